@@ -15,7 +15,6 @@ use crate::base::input::home;
 use crate::base::text::output::{Output, print_stderr};
 use crate::units::date;
 use command_line::CommandLine;
-use fallback::Fallback;
 use global_options::GlobalOptions;
 use maintain::migrate;
 use tools::suggest::suggest;
@@ -130,8 +129,8 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
 
     // The line is read before argh sees it, and again after each step that changes its words.
     let mut line = CommandLine::read(Arguments::get_args_info(), &words);
-    let fallback = Fallback::choose(&line);
-    if fallback == Some(Fallback::Devnet) {
+    let asks_devnet = fallback::asks_devnet(&line);
+    if asks_devnet {
         words = [&["--config", fallback::DEVNET_NODE], &words[..]].concat();
         line = CommandLine::read(Arguments::get_args_info(), &words);
     }
@@ -155,8 +154,9 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     let (json, outcome) = match parsed {
         Ok((command, global)) => {
             let json = line.wants_json || matches!(command, Command::Follow(_));
-            if let Some(fallback) = fallback {
-                print_stderr(fallback.notice());
+            if asks_devnet {
+                let node = fallback::DEVNET_NODE;
+                print_stderr(format_args!("asking {node}; name another node with --config"));
             }
 
             let outcome =

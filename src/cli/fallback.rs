@@ -1,17 +1,16 @@
 //! What a command uses when no node is named, installed or in the working directory: a devnet
-//! there, or else the network `main`. Both are guesses, so the command says which it has taken.
+//! there. That is a guess, so the command says so.
 //!
 //! In a directory where anybody may write, such as `/tmp`, only the user's own configuration
 //! counts.
 //!
-//! May import: `command_line`, `global_options`.
+//! May import: `command_line`.
 
 use crate::services::rescue;
 use std::fs;
 use std::path::Path;
 
 use super::command_line::CommandLine;
-use super::global_options::USING_MAIN;
 use crate::base::failure::Failure;
 use crate::base::input::config::{CONFIG_FILE_NAME, Layers, is_trusted_entry};
 use crate::base::text::output::shell_quote;
@@ -21,45 +20,25 @@ use crate::settings::SettingKey;
 /// The node of a devnet that commands ask.
 pub(crate) const DEVNET_NODE: &str = "devnet/node-1";
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fallback {
-    Devnet,
-    /// For commands that take the network only from a configuration. Those with `--network` say
-    /// themselves when they use `main`.
-    Main,
-}
-
-impl Fallback {
-    pub(crate) fn choose(line: &CommandLine<'_>) -> Option<Fallback> {
-        let naming = ["--config", "--api", "--network", "--data-dir"];
-        if !line.declares("--config") || naming.iter().any(|it| line.has(it)) {
-            return None;
-        }
-
-        let user = rustix::process::geteuid().as_raw();
-        let fallback = match line.command_words()[..] {
-            _ if may_ask_devnet(line) && has_trusted_devnet(Path::new("."), user) => Self::Devnet,
-            ["run" | "check"] | ["archive" | "db" | "sign-state", _] => Self::Main,
-            _ => return None,
-        };
-
-        let layers = Layers::read(None).ok().filter(|it| it.file.is_none())?;
-        let is_set = |key| layers.raw.get(key).is_some();
-        // A node needs no file: it may run by the environment, or by the defaults.
-        let has_node =
-            [SettingKey::ApiSocket, SettingKey::DataDir, SettingKey::Secret, SettingKey::Ledger]
-                .into_iter()
-                .any(is_set)
-                || layers.api_socket().is_ok_and(|it| it.try_exists().unwrap_or(true));
-        (!is_set(SettingKey::Network) && (fallback == Self::Main || !has_node)).then_some(fallback)
+/// Whether this command is to ask [`DEVNET_NODE`].
+pub(crate) fn asks_devnet(line: &CommandLine<'_>) -> bool {
+    let naming = ["--config", "--api", "--network", "--data-dir"];
+    if !line.declares("--config") || naming.iter().any(|it| line.has(it)) {
+        return false;
+    }
+    let user = rustix::process::geteuid().as_raw();
+    if !may_ask_devnet(line) || !has_trusted_devnet(Path::new("."), user) {
+        return false;
     }
 
-    pub(crate) fn notice(self) -> String {
-        match self {
-            Self::Devnet => format!("asking {DEVNET_NODE}; name another node with --config"),
-            Self::Main => format!("{USING_MAIN}; name your node with --config"),
-        }
-    }
+    // A node needs no file: it may run by the environment, or by the defaults.
+    Layers::read(None).is_ok_and(|layers| {
+        use SettingKey::{ApiSocket, DataDir, Ledger, Network, Secret};
+        let keys = [Network, ApiSocket, DataDir, Secret, Ledger];
+        let is_configured =
+            layers.file.is_some() || keys.iter().any(|it| layers.raw.get(*it).is_some());
+        !is_configured && !layers.api_socket().is_ok_and(|it| it.try_exists().unwrap_or(true))
+    })
 }
 
 /// Says how to name the devnet, if a command has found no running node and has not asked that one.

@@ -20,15 +20,13 @@ use crate::settings::SettingKey;
 
 pub(crate) const ALL: &[Flag] = &[CONFIG, API, JSON];
 
-pub(crate) const USING_MAIN: &str = "using the unlaunched network main";
-
 const CONFIG: Flag = config("configuration of the node");
 const API: Flag = api("socket of the node or http://HOST:PORT, instead");
 const JSON: Flag = json("print one JSON object");
 const RUN_CONFIG: Flag =
     config("configuration; otherwise the installed one, or hypernode.toml in this directory");
 const NETWORK_CONFIG: Flag =
-    config("configuration that names the network; without it that of the installed node, or main");
+    config("configuration that names the network; without it that of the installed node");
 const KEY_CONFIG: Flag =
     config("configuration that names the network, and the key file unless FILE is given");
 const KV_API: Flag = api("socket of the node, or http://HOST:PORT of a node or gateway, instead");
@@ -67,7 +65,7 @@ impl GlobalOptions {
         ApiClient::from_options(self.api.as_deref(), self.config())
     }
 
-    /// The network that `--network` has named, or else that of the node, or else `main`.
+    /// The network that `--network` has named, or else that of the node.
     pub(crate) fn network(&self, named: Option<&str>) -> Result<Network, Failure> {
         named.map_or_else(|| configured_network(&Layers::read(self.config())?), network_file::load)
     }
@@ -97,18 +95,17 @@ impl GlobalOptions {
     }
 }
 
-/// The network of a configuration, or `main` if it names none.
+/// The network of a configuration, for a command that could be given `--network` instead.
 pub(crate) fn configured_network(layers: &Layers) -> Result<Network, Failure> {
     match layers.raw.get(SettingKey::Network) {
         Some(_) => layers.network(),
-        None => Ok(fall_back_to_main()),
+        None => Err(no_network_failure()),
     }
 }
 
-/// The last default. It is hardly ever what the user means, so this says that it is used.
-pub(crate) fn fall_back_to_main() -> Network {
-    print_stderr(format_args!("{USING_MAIN}; name yours with --network or --config"));
-    Network::main()
+pub(crate) fn no_network_failure() -> Failure {
+    Failure::usage("no network is named")
+        .action("name its file with --network FILE, or a node of it with --config")
 }
 
 /// The global options that a command takes. They also hold for the commands below it.

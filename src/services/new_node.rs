@@ -162,16 +162,12 @@ impl NewNode {
         Ok(node)
     }
 
-    /// Completes the node for the network that `choice` names: `main`, `test`, or a file, which is
-    /// not copied.
-    pub(crate) fn init(&self, network: &Network, choice: &str) -> Result<NodeOutcome, Failure> {
-        let in_config = match choice {
-            "main" | "test" => choice.into(),
-            path => absolute(Path::new(path))?,
-        };
+    /// Completes the node for the network in `file`, which is not copied.
+    pub(crate) fn init(&self, network: &Network, file: &str) -> Result<NodeOutcome, Failure> {
+        let in_config = absolute(Path::new(file))?;
         self.finish(network, &in_config, default_listen(network, &self.public_key), &[])?;
         Ok(NodeOutcome::Initialised {
-            network: choice.to_owned(),
+            network: file.to_owned(),
             config: self.config.clone(),
             key: self.key.clone(),
             key_kept: self.key_existed,

@@ -37,9 +37,9 @@ use super::{API_SOCKET, DATA_DIR, KEY_FILE, SIGN_DIR};
 use crate::units::time_zone;
 
 settings! {
-    /// `main`, `test`, or the path of a network file.
+    /// The path of a network file, or else `main` or `test`.
     Network => network_source: String = from_text(|it| Ok(it.to_owned())),
-        key("network", Path).default("main").reloads();
+        key("network", Path).reloads();
     Secret => key: PathBuf = path,
         key("key", Path).default(KEY_FILE);
     Listen => listen: Endpoint = from_text(value::parse_listen),

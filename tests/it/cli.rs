@@ -79,7 +79,7 @@ fn network_is_that_of_the_node_here_or_of_a_devnet_or_main() {
         let output = command.arg("clock").current_dir(&dir).output().unwrap();
         String::from_utf8([output.stderr, output.stdout].concat()).unwrap()
     };
-    assert!(clock().starts_with("using the unlaunched network main; "), "{}", clock());
+    assert!(clock().contains("no network is named"), "{}", clock());
     fs::create_dir_all(dir.path().join("devnet/node-1")).unwrap();
     fs::write(dir.path().join("devnet/node-1/hypernode.toml"), "network = 'test'").unwrap();
     assert!(clock().starts_with("asking devnet/node-1; ") && clock().contains("\ntest: round"));
@@ -157,7 +157,7 @@ fn bad_key_and_bad_network_are_different_errors() {
     let file = file.to_str().expect("a path");
     assert!(bad(1, &["address", "--network", "main", "zz"]).contains("character 1"));
     assert!(bad(1, &["address", "--network", "main", "abcd"]).contains("32 or 64 bytes"));
-    assert!(bad(66, &["address", "--network", file, "00"]).contains("main, test, or the path"));
+    assert!(bad(66, &["address", "--network", file, "00"]).contains("the path of the network"));
     fs::write(file, "name = 3\n").unwrap();
     assert!(bad(78, &["clock", "--network", file]).contains("line 1: "));
     assert_eq!(bad_json(78, &["clock", "--network", file, "--json"])["code"], "network");
@@ -234,11 +234,12 @@ fn missing_shared_or_damaged_key_file_is_refused() {
 
 #[test]
 fn init_never_overwrites_a_node() {
+    const COIN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/config/coin.toml");
     let folder = tempfile::tempdir().expect("a folder");
     let dir = folder.path().join("node");
     let dir = dir.to_str().expect("a path");
-    let made = json(&good(&["init", "--network", "test", "--dir", dir, "--json"]));
-    let shown = json(&good(&["key", "show", "--network", "test", "--json", text(&made["key"])]));
+    let made = json(&good(&["init", "--network", COIN, "--dir", dir, "--json"]));
+    let shown = json(&good(&["key", "show", "--network", COIN, "--json", text(&made["key"])]));
     assert_eq!(shown["addresses"][0]["address"], made["address"]);
     let contents = |dir: &str| {
         let mut files: Vec<(String, Vec<u8>)> = fs::read_dir(dir)
@@ -250,11 +251,11 @@ fn init_never_overwrites_a_node() {
         files
     };
     let before = contents(dir);
-    assert!(bad(1, &["init", "--network", "main", "--dir", dir]).contains("exists already"));
+    assert!(bad(1, &["init", "--network", COIN, "--dir", dir]).contains("exists already"));
     assert_eq!(contents(dir), before);
     // A key that was imported first is used.
     fs::remove_file(text(&made["config"])).unwrap();
-    let again = json(&good(&["init", "--network", "test", "--dir", dir, "--json"]));
+    let again = json(&good(&["init", "--network", COIN, "--dir", dir, "--json"]));
     assert_eq!(again["public_key"], made["public_key"]);
     assert_eq!(again["key_kept"], true);
     assert_eq!(contents(dir), before);

@@ -142,6 +142,7 @@ fn example_configuration_equals_file_in_repository_and_is_valid() {
         unset.map(|row| row["key"].as_str().unwrap()).fold(EXAMPLE.to_owned(), |text, key| {
             text.replace(&format!("# {key} ="), &format!("{key} ="))
         });
+    fs::write(folder.path().join("network.toml"), include_str!("../../config/coin.toml")).unwrap();
     // Only UTC is known without tzdata.
     fs::write(&config, whole.replace("Europe/Berlin", "UTC")).unwrap();
     good(&["config", "check", "--config", &config]);

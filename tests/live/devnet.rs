@@ -104,7 +104,7 @@ fn devnet_does_not_touch_a_foreign_directory() {
 fn node_refuses_to_run_a_network_without_founders() {
     let folder = Folder::new();
     let dir = folder.path().display().to_string();
-    text(&hypernode(&["init", "--network", "main", "--dir", &dir]));
+    std::fs::write(folder.path().join("hypernode.toml"), "network = 'main'").unwrap();
     let output = hypernode(&["run", "--config", &format!("{dir}/hypernode.toml")]);
     assert_eq!(output.status.code(), Some(78));
     let said = String::from_utf8_lossy(&output.stderr).into_owned();

@@ -191,10 +191,26 @@ impl Layers {
 
     /// The network, by its name or its file.
     pub fn network(&self) -> Result<Network, Failure> {
-        match self.network_file() {
-            Some(file) => network_file::load_file(&file),
-            None => network_file::load(self.text(SettingKey::Network).unwrap_or_default()),
+        match (self.network_file(), self.text(SettingKey::Network)) {
+            (Some(file), _) => network_file::load_file(&file),
+            (None, Some(name)) => network_file::load(name),
+            (None, None) => Err(self.no_network_failure()),
         }
+    }
+
+    fn no_network_failure(&self) -> Failure {
+        let (message, action) = match &self.file {
+            Some(file) => (
+                format!("{} names no network", file.display()),
+                "set `network` there to the path of the network file",
+            ),
+            None => (
+                "there is no node here, and so no network".to_owned(),
+                "name your node with --config, or make one with `hypernode join` or `hypernode network new`. \
+                 `hypernode devnet` runs a network to try",
+            ),
+        };
+        Failure::new(Exit::Configuration, "no_network", message).action(action)
     }
 
     /// The network with the newest trust list that the node has saved. Fails if we may not read that.
@@ -210,9 +226,9 @@ impl Layers {
         Ok(way_back.network_in_force(file))
     }
 
-    /// The file of the network; `None` if it is built in.
+    /// The file of the network; `None` if it is built in, or if none is named.
     pub(crate) fn network_file(&self) -> Option<PathBuf> {
-        let is_built_in = matches!(self.text(SettingKey::Network), Some("main" | "test"));
+        let is_built_in = matches!(self.text(SettingKey::Network)?, "main" | "test");
         (!is_built_in).then(|| self.path(SettingKey::Network))
     }
 
@@ -289,8 +305,9 @@ mod tests {
     }
 
     #[test]
-    fn built_in_configuration_is_valid() {
-        let layers = Layers { raw: Raw::default(), file: None, base_dir: "/".into() };
+    fn built_in_configuration_lacks_only_a_network() {
+        assert!(layers_of("").settings().unwrap_err().has_code("no_network"));
+        let layers = layers_of("network = 'test'");
         let config = layers.settings().expect("it is right");
         assert_eq!(config.listen, Endpoint { ip: Ipv6Addr::UNSPECIFIED.into(), port: PORT });
         assert_eq!(config.memory, MemoryClass::of_machine());
@@ -306,8 +323,8 @@ mod tests {
 
     #[test]
     fn probing_for_others_is_on_by_default_and_a_change_needs_a_restart() {
-        let [on, off] =
-            ["", "probe_for_others = false"].map(|it| layers_of(it).settings().unwrap());
+        let [on, off] = ["", "probe_for_others = false"]
+            .map(|it| layers_of(&format!("network = 'test'\n{it}")).settings().unwrap());
         assert!(on.probes_for_others && !off.probes_for_others);
         assert_eq!(on.changes_needing_restart(&off), ["probe_for_others"]);
         let faults = layers_of("probe_for_others = 'maybe'").faults();

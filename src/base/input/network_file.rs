@@ -22,7 +22,7 @@ pub(crate) fn load(choice: &str) -> Result<Network, Failure> {
         "main" => Ok(Network::main()),
         "test" => Ok(Network::test()),
         file => load_file(Path::new(file)).map_err(|failure| match failure.exit() {
-            Exit::Missing => failure.action("a network is main, test, or the path of its file"),
+            Exit::Missing => failure.action("give the path of the network's file"),
             _ => failure,
         }),
     }

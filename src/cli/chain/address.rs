@@ -26,7 +26,7 @@ pub(crate) struct Address {
     #[argh(option, from_str_fn(parse_unsigned))]
     pub from: Option<u64>,
 
-    /// ask no node: main, test, or the path of a network file
+    /// ask no node: the path of a network file
     #[argh(option)]
     pub network: Option<String>,
 

@@ -17,7 +17,7 @@ use crate::units::duration::words;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "clock")]
 pub(crate) struct Clock {
-    /// main, test, or the path of a network file; otherwise the node's
+    /// the path of a network file; otherwise the node's
     #[argh(option)]
     pub network: Option<String>,
 

@@ -33,7 +33,7 @@ const PING_COUNT_MAX: u64 = 20;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "ping")]
 pub(crate) struct Ping {
-    /// main, test, or the path of a network file, instead
+    /// the path of a network file, instead
     #[argh(option)]
     pub network: Option<String>,
 

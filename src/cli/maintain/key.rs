@@ -53,7 +53,7 @@ pub(crate) struct New {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "show")]
 pub(crate) struct Show {
-    /// main, test, or the path of a network file: print this address only
+    /// the path of a network file: print this address only
     #[argh(option)]
     pub network: Option<String>,
 
@@ -150,6 +150,7 @@ impl Key {
             }
         };
 
+        let is_named = named_network.is_some();
         let (networks, own_network) = match named_network {
             Some(network) => (vec![network], None),
             None => {
@@ -174,9 +175,8 @@ impl Key {
 
         out.line(format_args!("key file    {}", report.file.display()))?;
         out.line(format_args!("public key  {}", report.public_key))?;
-        for NetworkAddress { network, address } in
-            report.own.map_or(report.addresses, |it| vec![it])
-        {
+        let named = report.addresses.first().filter(|_| is_named);
+        if let Some(NetworkAddress { network, address }) = named.or(report.own.as_ref()) {
             out.line(format_args!("address     {address} ({network})"))?;
         }
         Ok(Exit::Done)

@@ -16,7 +16,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
 use crate::base::input::network_file;
 use crate::base::text::output::Output;
-use crate::cli::global_options::{GlobalOptions, configured_network, fall_back_to_main};
+use crate::cli::global_options::{GlobalOptions, configured_network, no_network_failure};
 use crate::services::devnet::directory::MARKER_FILE;
 use crate::services::devnet::ledger::LEDGER_FILE;
 use crate::settings::SettingKey;
@@ -96,7 +96,7 @@ fn ledger_and_network(
 ) -> Result<(PathBuf, Network), Failure> {
     let named = network.map(network_file::load).transpose()?;
     if let Some(path) = ledger {
-        let network = named.map_or_else(|| default_network(global, &|_| true), Ok)?;
+        let network = named.map_or_else(|| default_network(global), Ok)?;
         return Ok((path.to_owned(), network));
     }
     let layers = Layers::read(global.config())?;
@@ -116,17 +116,14 @@ fn devnet_ledger(layers: &Layers) -> Option<PathBuf> {
 }
 
 /// The network of the node that `--config` names. Without that option, the network of the node that
-/// is found counts only if it has a ledger and `fits`. Otherwise it is `main`.
-fn default_network(
-    global: &GlobalOptions,
-    fits: &dyn Fn(&Network) -> bool,
-) -> Result<Network, Failure> {
+/// is found counts only if it has a ledger.
+fn default_network(global: &GlobalOptions) -> Result<Network, Failure> {
     if global.config.is_some() {
         return global.network(None);
     }
     let layers = Layers::read(None).ok().filter(|it| it.raw.get(SettingKey::Network).is_some());
     let found = layers.and_then(|it| it.network().ok());
-    Ok(found.filter(|it| it.source == Source::Ledger && fits(it)).unwrap_or_else(fall_back_to_main))
+    found.filter(|it| it.source == Source::Ledger).ok_or_else(no_network_failure)
 }
 
 /// The failure of a command that needs a ledger it cannot read.

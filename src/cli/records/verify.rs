@@ -21,7 +21,7 @@ use crate::units::date;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "verify")]
 pub(crate) struct Verify {
-    /// main, test, or the path of a network file, from somebody whom you trust; otherwise the
+    /// the path of a network file, from somebody whom you trust; otherwise the
     /// node's
     #[argh(option)]
     pub network: Option<String>,

@@ -20,7 +20,7 @@ use crate::settings::contact::parse_contact;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "init")]
 pub(crate) struct Init {
-    /// main, test, or the path of a network file
+    /// the path of a network file
     #[argh(option)]
     pub network: String,
 
@@ -42,6 +42,14 @@ pub(crate) struct Init {
 impl Init {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let network = network_file::load(&self.network)?;
+        if network.founders.is_empty() {
+            let message =
+                format!("network {} has no founders, so no node can run on it", network.name);
+            return Err(Failure::usage(message).action(
+                "name the file of a launched network, or make one with `hypernode network new`. \
+                 `hypernode devnet` runs one to try",
+            ));
+        }
         if self.ledger.is_some() && network.source != Source::Ledger {
             return Err(
                 Failure::usage("this network has no PoW ledger").action("leave out --ledger")
@@ -78,12 +86,7 @@ fn print(node: &NewNode, network: &Network, out: &mut Output) -> Result<(), Fail
         true => "sudo systemctl start hypernode".to_owned(),
         false => systemd::start_command_text(&node.config),
     };
-    if network.founders.is_empty() {
-        out.line(format_args!(
-            "Network {} is not launched yet. `hypernode devnet` makes a private network to try.",
-            network.name
-        ))?;
-    } else if node.is_founder(network) {
+    if node.is_founder(network) {
         out.line(format_args!("This key is a founder of {}.", network.name))?;
         out.line(format_args!("Next: {next}"))?;
     } else {

@@ -49,6 +49,9 @@ impl Ledger {
         let mut command = Command::new(env!("CARGO_BIN_EXE_hypernode"));
         command.current_dir(self.dir.path()).arg("registry").args(words);
         command.args(["--ledger", "ledger.db"]);
+        if !words.contains(&"--network") {
+            command.args(["--network", "main"]);
+        }
         command
     }
 

@@ -31,7 +31,7 @@ pub(crate) struct Colors {
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; otherwise that of the configuration, or main
+    /// the path of a network file, or main for Bismuth's own ledger; otherwise the node's
     #[argh(option)]
     pub network: Option<String>,
 

@@ -10,7 +10,6 @@ use hypernode_core::internal::report::holder::NETWORK_IS_FULL;
 use hypernode_core::internal::report::holder::{read_registration, registration_fee};
 use hypernode_core::rules::registration::{Registration, Verdict};
 use hypernode_core::rules::registry::WEIGHT_MAX;
-use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::REGISTRY_MAX;
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::network::Network;
@@ -67,7 +66,7 @@ pub(crate) struct Register {
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; otherwise that of the configuration, or main
+    /// the path of a network file, or main for Bismuth's own ledger; otherwise the node's
     #[argh(option)]
     pub network: Option<String>,
 
@@ -135,7 +134,7 @@ impl Register {
 
     /// Bitcoin's relatives have no operation and data that could be checked without a node.
     fn refuse_coin_offline(&self, global: &GlobalOptions) -> Result<(), Failure> {
-        let network = self.network_of(global, self.address.as_deref().unwrap_or_default()).ok();
+        let network = self.choose_network(global).ok();
         let action = match network.as_ref().and_then(Coin::of) {
             Some(coin) => format!(
                 "give only --reward and --weight, or run `hypernode-wallet register --reward \
@@ -160,7 +159,7 @@ impl Register {
             );
         };
 
-        let network = self.network_of(global, address)?;
+        let network = self.choose_network(global)?;
         let ip = self.ip_in_data(&network)?;
         let reward = self.reward.as_ref().map(|it| format!(",reward={it}")).unwrap_or_default();
         // Under today's rules, 0.0.0.0 stands for an IP that is left out.
@@ -233,12 +232,9 @@ impl Register {
         })
     }
 
-    /// The network that was named, or else the configured one if the address is of it, or main.
-    fn network_of(&self, global: &GlobalOptions, address: &str) -> Result<Network, Failure> {
-        if let Some(named) = &self.network {
-            return network_file::load(named);
-        }
-        default_network(global, &|it| Address::parse(address, it.prefix()).is_ok())
+    /// The network that was named, or else the configured one.
+    fn choose_network(&self, global: &GlobalOptions) -> Result<Network, Failure> {
+        self.network.as_deref().map_or_else(|| default_network(global), network_file::load)
     }
 
     /// Validates the registration as far as is possible without a ledger.

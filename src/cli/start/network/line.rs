@@ -21,6 +21,10 @@ pub(crate) struct Line {
 
 impl Line {
     pub(super) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        if self.file.is_none() {
+            // The general advice is `--network`, which this command lacks.
+            global.network_file()?;
+        }
         let network = global.network_in_force(self.file.as_deref())?;
         print(&JoinLineDocument::new(&network).map_err(line_failure)?, global.json, out)
     }
