@@ -42,8 +42,7 @@ export function AddressForm({ masternode: { given, transaction, register_with, w
     ? ["Owner, as the command has printed it", "Reward address, as the command has printed it"]
     : ["PoW address that holds your coins", "PoW address for rewards, if it is another one"];
   const fields = wallet?.coin
-    ? html`${field("reward", "Your address for rewards", true)}<input type="hidden" name="owner" />
-        ${hint("Take it from another wallet than the collateral's, or spending a reward may spend the collateral.")}`
+    ? html`${field("reward", "Your address for rewards", true)}<input type="hidden" name="owner" />`
     : html`${field("owner", owner, !register_with)}
         <${Fold} title="Reward address and IP address" open=${Boolean(given.reward || given.ip)}>
           ${field("reward", reward)}
@@ -95,7 +94,9 @@ function WalletFields({ operation, data, link }) {
 /** Where to get the wallet tool, and how to check it. @param {{release?: NonNullable<Masternode["wallet"]>["release"]}} props */
 function ToolSource({ release }) {
   const [tool, description, signatures] = ["hypernode-wallet", "release.toml", "release.toml.minisig"].map((name) =>
-    release ? html`<a href="${release.url}/${name}" target="_blank" rel="noreferrer">${name}</a>` : html`<code>${name}</code>`,
+    release
+      ? html`<a href="${release.url}/${name}" target="_blank" rel="noreferrer">${name}</a>`
+      : html`<code>${name}</code>`,
   );
   return html`<p id="tool-source">
       Download ${tool} from the coin's release${release ? html` at <code>${release.url}</code>` : ", which the coin's own site links to"}.

@@ -42,8 +42,10 @@ fn answers_on(
     own: Option<u64>,
     intended: &IntendedRegistration,
 ) -> HolderStatus {
-    let at = REGISTERED_AT.parse().ok();
-    let entry = |address, since| Registered { since, ..Registered::member(address, at, 1) };
+    let at: SocketAddrV4 = REGISTERED_AT.parse().unwrap();
+    let (ip, port) = (*at.ip(), at.port());
+    let entry =
+        |address, since| Registered { ip, port, since, ..Registered::member(address, None, 1) };
     let registry = vec![entry(Address([1; 25]), 10); members];
     let report = LedgerReport {
         question: Question::default(),

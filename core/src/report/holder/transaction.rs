@@ -273,9 +273,7 @@ impl HolderInputs<'_> {
         let is_by_wallet = self.network.registers_by_operation();
         let reward = self.intended.reward.as_deref().unwrap_or_default();
         if self.coin().is_some_and(|coin| coin.script_of(reward).is_err()) {
-            let message = "Give the address for your rewards. Take it from another wallet than the \
-                           collateral's, or spending a reward may spend the collateral.";
-            return ("no_reward", message.to_owned());
+            return ("no_reward", "Give the address for your rewards.".to_owned());
         }
         if is_by_wallet && from.is_none() {
             return ("no_owner", "Give the owner's PoW address, to have it checked.".to_owned());

@@ -19,7 +19,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .when("two heartbeats in a row have not [counted](../use/pow-ledger.md#turns-and-shares)")
         .alerts(),
     suggestion("registration_moved", "This board has another IP than it has registered")
-        .when("the registered IP is no longer the node's. It earns all the same")
+        .when("on a network of the older form, the registered IP is no longer the node's. It earns all the same")
         .alerts()
         .for_maintainers(),
     suggestion("row_refused", "A later transaction was refused")
