@@ -42,7 +42,8 @@ pub mod homes {
 
 pub mod network {
     pub use crate::types::network::file::{
-        begins_with_todays_rules, genesis_rules, later_parameters_at_genesis, with_todays_rules,
+        begins_with_todays_rules, genesis_rules, later_parameters_at_genesis, with_private_records,
+        with_todays_rules,
     };
     pub use crate::types::network::genesis_rules::GenesisRules;
     pub use crate::types::network::trusted::{is_reader, key_comments};

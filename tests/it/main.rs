@@ -16,6 +16,7 @@ mod golden;
 mod halt;
 mod history;
 mod input;
+mod launch;
 mod limits;
 mod migrate;
 mod networks;

@@ -267,6 +267,7 @@ function publicStates(village) {
       choices: [],
       leave_command: null,
       network_file: 'name = "coin"',
+      release: { url: "https://example.org/hypernode/1", keys: ["RW".padEnd(56, "Q")] },
     },
     given: { owner: null },
     transaction: { command: `python3 hypernode-wallet register ${DATA}` },

@@ -175,6 +175,12 @@ def test_release_is_signed_and_renewed_only_with_the_wallet_tool_of_its_packages
     assert "another wallet tool" in maintainer.run("release sign again a", code=1)
 
 
+def test_coin_makes_nothing_while_the_check_of_the_launch_fails(maintainer):
+    maintainer.checkout.add_script("bin/hypernode", '[ "$2" != check ] || [ "$5" = ledger.db ]')
+    assert "before you make cards" in maintainer.coin(2, 1, "abc", code=1)
+    maintainer.coin(2, 1, "abc", "--ledger ledger.db")
+
+
 def test_coin_finds_the_keys_in_the_package_or_beside_it(maintainer):
     maintainer.edit("www/1/publishers.toml", re.escape(maintainer.keys("c")[0]), maintainer.keys("d")[0])
     assert "trust other keys" in maintainer.coin(2, 1, "abd", code=1)

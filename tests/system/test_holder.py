@@ -16,7 +16,7 @@ from lib import internet
 from lib.cluster import Cluster
 from lib.coin_network import Server, set_up_servers, short_rounds
 from lib.commands import attempt, run
-from lib.namespaces import PORT, address
+from lib.namespaces import address
 from lib.waiting import wait
 from test_openapi import SPEC, check_value
 
@@ -52,7 +52,7 @@ class Coin(Cluster):
         self.file, registrations = set_up_servers(program, servers, *LEDGER_OPTIONS, *rounds, *readers, *options)
 
         made = json.loads(run(program, "init", "--network", self.file, "--dir", self.board.directory, "--json"))
-        registrations[self.board.name] = f"{self.board.ip}:{PORT}:{made['address']}"
+        registrations[self.board.name] = f"0.0.0.0:0:{made['address']}"
         for node in self:
             node.data = registrations[node.name]
             node.address = node.data.split(":")[2]
@@ -123,6 +123,7 @@ def give_owner(coin):
     for key, text in {"owner": OWNER[1:], "reward": "Bis1" + "x" * 33, "ip": "203.0.113.1:6969"}.items():
         assert board.request("/v1/masternode", {key: text})["error"]["code"] == f"bad_{key}"
         assert f"--{key}: " in board.attempt("registry", "register", f"--{key}", text).stderr
+    assert "public network" in board.attempt("monitor", "add", "shop", "https://192.168.1.9/?token=1").stderr
     assert "registry register --config " in board.attempt("status").stdout
     coin.send("pay", "--to", OWNER, "--amount", 500)
     board.attempt("registry", "register", "--owner", f" {OWNER.upper()}\n", "--reward", REWARD)
@@ -170,7 +171,7 @@ def earn(coin, data):
     board = coin.board
     coin.send("register", "--owner", OWNER, "--data", data)
     active = coin.bury("active")
-    entry = {"owner": OWNER, "reward": REWARD, "ip": board.ip, "port": PORT, "weight": 1}
+    entry = {"owner": OWNER, "reward": REWARD, "ip": "0.0.0.0", "port": 0, "weight": 1}
     assert active["registration"]["entry"] == entry
     assert (active["warnings"], active["transaction"], active["leave"]["data"]) == ([], None, board.data)
     week = active["shares"]["week"]
@@ -266,7 +267,7 @@ def test_register_knows_its_network_and_warns(network):
     assert (said["code"], said["collateral"][0]) == ("ok", "500")
     assert "private" in said["warnings"][0] and "7 days old" in said["warnings"][1]
     words[words.index("192.168.1.5")] = "203.0.113.9"
-    assert "--network" in json.loads(attempt(network.program, *words).stdout)["message"]
+    assert "--network" in json.loads(attempt(network.program, *words).stdout)["error"]["action"]
     coin.file.write_text(coin.file.read_text().replace("first_height = 1", "first_height = 5000"))
     assert json.loads(attempt(network.program, *words, "--network", coin.file).stdout)["code"] == "too_early"
 

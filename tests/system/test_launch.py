@@ -63,12 +63,13 @@ class Launch:
         self.write_ledger("mine", "--blocks", 120, "--at", int(time.time()) - 7200, "--spacing", "1m")
 
     def check(self, pattern="^$", replacement="", count=0, ledger=("--ledger", "ledger.db")):
-        """The codes of the warnings after an edit of the network file."""
+        """The codes of the findings after an edit of the network file."""
         edited = self.network.directory / "edited.toml"
         text = self.file.read_text().replace('"local"', '"synchronised"')
         edited.write_text(re.sub(pattern, replacement, text, count=count))
         done = self.run("network", "check", edited, *ledger, "--strict", "--json")
-        warnings = json.loads(done.stdout)["warnings"]
+        answer = json.loads(done.stdout)
+        warnings = answer["errors"] + answer["warnings"]
         assert done.returncode == bool(warnings) and all(it["action"] for it in warnings), done.stdout
         return {it["code"] for it in warnings}
 
@@ -147,7 +148,7 @@ def test_wrong_option_makes_no_files(launch):
 @pytest.mark.parametrize("ledger", ["ledger.db", "nope.db"])
 def test_new_and_init_warn_only_of_a_missing_ledger_and_steps_follow_the_manual(launch: Launch, ledger: str) -> None:
     words = "network new --name coin --as one --dir one --public 203.0.113.1 --collateral 50 --clock local --no-start"
-    new = launch.run(*words.split(), "--ledger", ledger)
+    new = launch.run(*words.split(), "--no-restart-keys", "--ledger", ledger)
     init = launch.run("init", "--network", launch.file, "--dir", "two", "--ledger", ledger)
     for done in new, init:
         assert done.returncode == 0, done.stderr

@@ -263,6 +263,7 @@ def from_python(page, computers):
     ):
         write_ledgers([server], words)
     options = f"--ledger {LEDGER} --first-height 20 --depth 1 --step 1 --slot 1s --slots 3 --start 3s"
+    options += " --no-restart-keys"
     made = server.sh(f"sudo hypernode network new --name coin --as one --public 203.0.113.1 {options}")
     write_ledgers([server], f"register --owner {founder} --data {re.search(r'register, data (.+)', made)[1]}")
     server.start(Example(f"while sleep 1; do sudo hypernode pow-ledger mine {LEDGER}; done"))

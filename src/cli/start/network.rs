@@ -1,7 +1,5 @@
 //! `network`: creates or shows a network, checks its file, or computes a checkpoint for it.
 
-use std::path::{Path, PathBuf};
-
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::internal::Coin;
 use hypernode_core::internal::network::{GenesisRules, genesis_rules};
@@ -16,21 +14,19 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::network_file;
 use crate::base::text::output::Output;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::ListingDocument;
-use crate::shell::host::clock::SystemClock;
 use crate::units::date::format_to_second;
 use crate::units::duration::words;
 use crate::units::number::parse_unsigned;
-use launch_check::Risk;
+use check::Check;
 use line::Line;
 use new::New;
 use restart::Restart;
-use review::Finding;
 use trust::Trust;
 
+mod check;
 mod clock_check;
 mod keeper;
 mod launch_check;
@@ -66,27 +62,9 @@ pub(crate) enum Action {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "show")]
 pub(crate) struct Show {
-    /// main, test, or the path of a network file; otherwise the node's
+    /// the path of a network file; otherwise the node's
     #[argh(option)]
     pub network: Option<String>,
-}
-
-/// Check a network file: errors, and what is allowed but hardly meant, each with its line. For the
-/// network of a coin, also what would go wrong at the launch.
-#[derive(FromArgs, ArgsInfo, Debug)]
-#[argh(subcommand, name = "check")]
-pub(crate) struct Check {
-    /// the coin's PoW ledger, to check the founders' registrations and the time between blocks
-    #[argh(option)]
-    pub ledger: Option<PathBuf>,
-
-    /// exit with 1 if there is a warning
-    #[argh(switch)]
-    pub strict: bool,
-
-    /// the network file; otherwise the node's
-    #[argh(positional)]
-    pub file: Option<PathBuf>,
 }
 
 /// Print a checkpoint for the network file, with new voters: the way out when more than a third of
@@ -151,18 +129,6 @@ struct ListedRow {
     electorate: Option<usize>,
 }
 
-#[derive(Serialize)]
-struct Verdict {
-    file: PathBuf,
-    valid: bool,
-    /// Nodes whose files have the same id are on one network; null while the file is not valid.
-    id: Option<String>,
-    errors: Vec<Finding>,
-    warnings: Vec<Finding>,
-    /// What whoever launches the network must know, such as whom it trusts.
-    notes: Vec<String>,
-}
-
 impl Network {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         match self.action {
@@ -186,75 +152,6 @@ impl Show {
             print(&network, out)?;
         }
         Ok(Exit::Done)
-    }
-}
-
-impl Check {
-    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let file = self.file.clone().map_or_else(|| global.network_file(), Ok)?;
-        let text = network_file::read(&file)?;
-        let (errors, mut warnings) = review::find_errors_and_warnings(&text);
-        let network = Definition::parse(&text).ok();
-
-        let mut notes = Vec::new();
-        if let Some(network) = &network {
-            let (risks, ledger_notes) = self.check_ledger(network, &file)?;
-            let lines = review::KeyLines::new(&text);
-            warnings.extend(risks.into_iter().map(|it| Finding::from_risk(&lines, it)));
-            notes = [launch_check::notes(network), ledger_notes].concat();
-        }
-
-        let exit = if !errors.is_empty() {
-            Exit::Configuration
-        } else if self.strict && !warnings.is_empty() {
-            Exit::Failed
-        } else {
-            Exit::Done
-        };
-
-        if global.json {
-            let valid = errors.is_empty();
-            let id = network.map(|it| it.id().to_string());
-            out.json("network.check", &Verdict { file, valid, id, errors, warnings, notes })?;
-            return Ok(exit);
-        }
-
-        let name = file.display();
-        let style = out.style();
-        errors.iter().try_for_each(|it| it.print(&file, style.bad("error"), out))?;
-        warnings.iter().try_for_each(|it| it.print(&file, style.warn("warning"), out))?;
-        notes.iter().try_for_each(|note| out.line(format_args!("{name}: note: {note}")))?;
-        if let Some(network) = network {
-            let (founders, id) = (network.founders.len(), network.id());
-            out.line(format_args!(
-                "{name}: valid: network {}, id {id}, founders: {founders}",
-                network.name
-            ))?;
-        }
-        Ok(exit)
-    }
-
-    /// The risks and the notes that the ledger shows.
-    fn check_ledger(
-        &self,
-        network: &Definition,
-        file: &Path,
-    ) -> Result<(Vec<Risk>, Vec<String>), Failure> {
-        match &self.ledger {
-            Some(_) if network.source != Source::Ledger => {
-                Err(Failure::usage("this network has no PoW ledger").action("leave out --ledger"))
-            }
-            Some(path) => {
-                let now = SystemClock::start().now().wall;
-                Ok(ledger_check::find_risks_and_notes(network, file, path, now))
-            }
-            None if launch_check::applies_to(network) => {
-                let message = "not checked: unless the founders are registered there, the first four who register take over";
-                let risk = Risk::new("ledger_unchecked", "ledger", message, "add --ledger FILE");
-                Ok((vec![risk], Vec::new()))
-            }
-            None => Ok(Default::default()),
-        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 
-use hypernode_core::internal::network::with_todays_rules;
+use hypernode_core::internal::network::{with_private_records, with_todays_rules};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
@@ -275,8 +275,13 @@ fn new_network(
         let readers = readers.map(|(key, at)| LedgerReader::new(*key, HostPort::Ip(*at)));
         network.set_readers(readers.collect()).expect(VALID);
     }
-    let profile = if options.kind == Kind::Members { Profile::Devnet } else { Profile::Ledger };
-    Ok(with_todays_rules(&network, profile).expect(VALID))
+    let network = match options.kind {
+        Kind::Members => {
+            with_todays_rules(&network, Profile::Devnet).and_then(|it| with_private_records(&it))
+        }
+        Kind::Ledger | Kind::Coin => with_todays_rules(&network, Profile::Ledger),
+    };
+    Ok(network.expect(VALID))
 }
 
 fn network_text(
@@ -355,7 +360,7 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::internal::network::begins_with_todays_rules;
+    use hypernode_core::internal::network::genesis_rules;
     use hypernode_core::types::network::SLOTS_MAX;
 
     use super::*;
@@ -410,7 +415,8 @@ mod tests {
                 let options = NetworkOptions { nodes, slot_seconds, slots, kind };
                 let origin = Timestamp::from_secs(1_800_000_000);
                 let files = DevnetFiles::make(&directory, options, origin).unwrap();
-                assert!(begins_with_todays_rules(&files.network));
+                let rules = genesis_rules(&files.network).expect("it has today's rules");
+                assert_eq!(rules.is_private(), kind == Kind::Members);
                 assert_eq!((files.kind, files.nodes.len()), (kind, usize::from(nodes)));
                 assert_eq!(files.network.readers().is_empty(), kind != Kind::Coin);
                 let first = fs::read_to_string(files.nodes[0].config()).unwrap();

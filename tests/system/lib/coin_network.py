@@ -45,6 +45,8 @@ def make_network(ask, founders, *options, restart_keys=()):
         words += ["--member", f"{it.name}={it.public_key}@{it.address}"]
     for key in restart_keys:
         words += ["--restart-key", key]
+    if not restart_keys and "--restart-key" not in options:
+        words.append("--no-restart-keys")
 
     return {it["name"]: it["data"] for it in ask(*words, *options)["registrations"]}
 

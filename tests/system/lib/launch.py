@@ -56,7 +56,7 @@ class Launch:
         self.clock.run_until(self.clock.now + HOUR // 4)
 
         holder = board.get("/v1/status")["holder"]
-        self._register(board, f"{holder['transaction']['ip']}:6969:{holder['address']}", weight)
+        self._register(board, "{ip}:{port}:".format(**holder["transaction"]) + holder["address"], weight)
         self.world.network.log(f"{board} sends its registration")
 
     def _register(self, machine, data, weight):

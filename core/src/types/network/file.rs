@@ -268,6 +268,12 @@ pub fn with_todays_rules(network: &Network, profile: Profile) -> Result<Network,
     validate(to_file(&network))
 }
 
+/// A new network with today's rules, changed so that only its members can read.
+pub fn with_private_records(network: &Network) -> Result<Network, NetworkError> {
+    let genesis_rules = network.genesis_rules.map(GenesisRules::with_private_records);
+    validate(to_file(&Network { genesis_rules, ..network.clone() }))
+}
+
 /// Whether a network accepts `Bis1` addresses although its definition does not say so.
 fn has_implied_address_forms(network: &Network) -> bool {
     network.source == Source::Ledger

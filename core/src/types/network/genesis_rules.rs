@@ -56,9 +56,18 @@ impl GenesisRules {
         GenesisRules { revision: REVISION_MAX, ..self }
     }
 
+    pub(super) fn with_private_records(self) -> GenesisRules {
+        GenesisRules { private: true, ..self }
+    }
+
     /// The revision of the rules. Networks that release 0.5.0 has made have 0.
     pub fn revision(self) -> u64 {
         self.revision
+    }
+
+    /// Whether nodes give records only to members.
+    pub fn is_private(self) -> bool {
+        self.private
     }
 
     /// What the network's definition lists. Revision 0 is left out, so that older ids stay.

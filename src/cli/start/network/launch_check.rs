@@ -1,9 +1,10 @@
-//! Finds what would go wrong at the launch of a network with a PoW ledger, as far as its file
-//! tells. What the ledger tells is in `ledger_check.rs`.
+//! Finds what would go wrong at the launch of a network, as far as its file tells. What a PoW
+//! ledger tells is in `ledger_check.rs`.
 
 use hypernode_core::internal::Coin;
 use hypernode_core::internal::network::{begins_with_todays_rules, genesis_rules, is_reader};
 use hypernode_core::internal::report::trust::OLDER_FORM_FLAWS;
+use hypernode_core::types::clock::{Slot, Timestamp};
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::title;
@@ -39,6 +40,38 @@ impl Risk {
     ) -> Risk {
         Risk { code, key, item: None, message: message.into(), action: action.into() }
     }
+}
+
+/// Whether a finding with this code must be fixed before the first round. An unread ledger counts,
+/// since it does not show that the founders are registered.
+pub(super) fn stops_launch(code: &str) -> bool {
+    let unread = ["ledger_unchecked", "ledger_unreadable", "ledger_empty"];
+    ["older_form", "older_revision", "founder_unregistered"].contains(&code)
+        || unread.contains(&code)
+}
+
+/// When the first round begins.
+pub(super) fn launch_time(network: &Network) -> Timestamp {
+    network.clock.start_of(network.first_round, Slot(0))
+}
+
+/// The risk in the rules of a network without a ledger that has not begun yet.
+pub(super) fn check_new_members_rules(network: &Network) -> Option<Risk> {
+    let (code, message, action) = match genesis_rules(network) {
+        _ if network.source != Source::Members => return None,
+        None => (
+            "older_form",
+            "without a table [rules], anybody can read the records, and writes are slow",
+            "add the three lines `[rules]`, `pace_ms = 1000` and `private = true` at the end",
+        ),
+        Some(rules) if !rules.is_private() => (
+            "not_private",
+            "anybody who has this file and reaches a member can read all records",
+            "set `private = true` in [rules]",
+        ),
+        Some(_) => return None,
+    };
+    Some(Risk::new(code, "rules", message, format!("{action}, in the files of all founders")))
 }
 
 /// Whether a network takes its members from a ledger, and has founders to launch it.

@@ -9,12 +9,12 @@ use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::internal::registry::leavers::find_entry;
 use hypernode_core::internal::registry::ledger::LedgerFollower;
 use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::clock::{Slot, Timestamp};
+use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{Founder, Network};
 
-use super::launch_check::{Risk, founder_title, registration_data};
+use super::launch_check::{Risk, founder_title, launch_time, registration_data};
 use crate::base::text::output::{escape_path, shell_quote};
 use crate::base::text::progress::Progress;
 use crate::documents::wallet::describe_large_payees;
@@ -137,10 +137,6 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
         newest_mined_at: newest,
         block_ms: (newest.since(oldest) / (height - first)).max(1),
     })
-}
-
-fn launch_time(network: &Network) -> Timestamp {
-    network.clock.start_of(network.first_round, Slot(0))
 }
 
 /// Checks where the ledger and the clock stand today.

@@ -24,7 +24,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::PORT;
 use crate::base::input::host_name::{self, parse_name};
 use crate::base::input::period::{Deadline, parse_deadline};
-use crate::base::text::output::{Output, print_stderr, shell_quote};
+use crate::base::text::output::{Output, shell_quote};
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::start::{hints, launch, mailbox_question};
 use crate::services::new_node::outcome::NodeOutcome;
@@ -56,7 +56,7 @@ pub(crate) struct New {
     pub member: Option<Name>,
 
     /// friends (boards in different homes) or programs (machines in one room, with SSDs). At a
-    /// terminal you are asked; a script without it gets rules 1. Leave it out for a coin
+    /// terminal you are asked, and elsewhere it is friends. Leave it out for a coin
     #[argh(option, long = "for", from_str_fn(parse_profile))]
     pub profile: Option<Profile>,
     /// how long a slot takes, in which one member may add a block; 10s by default, 1s for programs,
@@ -95,9 +95,12 @@ pub(crate) struct New {
     /// given again; by default the first five founders with an address
     #[argh(option, long = "reader")]
     pub readers: Vec<String>,
-    /// a public key that signs a restart when too many voters are gone; may be given again
+    /// for a coin: a public key that signs a restart when too many voters are gone; give three
     #[argh(option, long = "restart-key", from_str_fn(parse_public_key))]
     pub restart_keys: Vec<PublicKey>,
+    /// make a coin's network without restart keys, which stops when a third of its voters vanish
+    #[argh(switch)]
+    pub no_restart_keys: bool,
     /// how many of the ledger's newest blocks do not count yet; 30 by default
     #[argh(option, from_str_fn(parse_unsigned))]
     pub depth: Option<u64>,
@@ -159,9 +162,7 @@ struct NewNetworkDocument {
 impl New {
     pub(crate) fn run(mut self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let member = self.member.map_or_else(|| host_name::from_hostname("--as"), Ok)?;
-        if self.is_public() {
-            self.profile = self.profile.or(Some(Profile::Ledger));
-        } else {
+        if !self.is_public() {
             self.refuse_public_options()?;
             if self.profile.is_none() && !global.json {
                 self.profile = ask_profile(out)?;
@@ -173,6 +174,7 @@ impl New {
         // The network is first validated with a dummy key, so that a wrong argument leaves no files
         // behind.
         self.build_network(member, PublicKey([0; 32]), listen)?;
+        self.require_restart_keys()?;
         NewNode::refuse_if_configured(self.dir.as_deref())?;
 
         self.clock = Some(clock_check::choose(self.clock, !global.json, out)?);
@@ -185,7 +187,7 @@ impl New {
             ledger: self.ledger.clone(),
         })?;
 
-        let may_ask = self.profile == Some(Profile::Friends) && !self.is_public() && !global.json;
+        let may_ask = self.profile() == Profile::Friends && !self.is_public() && !global.json;
         mailbox_question::save_choice(&node, self.mailbox.as_ref(), may_ask, out)?;
 
         // The network is built anew with the real key. Its origin is computed again too, since the
@@ -210,6 +212,10 @@ impl New {
 
         hints::warn_about_ledger(&node);
         if self.no_start { Ok(Exit::Done) } else { launch::start(&node.config, out) }
+    }
+
+    fn profile(&self) -> Profile {
+        self.profile.unwrap_or(if self.is_public() { Profile::Ledger } else { Profile::Friends })
     }
 
     /// The seconds of a slot, and the forging slots of a round.
@@ -256,12 +262,9 @@ impl New {
             "Network {} begins in {start}, with you as {member}.",
             network.name
         ))?;
-        out.line(match self.profile {
-            Some(_) => format!(
-                "A round takes {round}. Writes are final at once, and only members can read."
-            ),
-            None => format!("A round takes {round}; at its end it is sealed."),
-        })?;
+        out.line(format_args!(
+            "A round takes {round}. Writes are final at once, and only members can read."
+        ))?;
 
         out.line(format_args!("Your key is {}.", node.key.display()))?;
         out.line(match self.members.is_empty() {
@@ -314,11 +317,9 @@ impl New {
             toml::Value::String(self.name.clone()),
             self.prefix.unwrap_or(Constants::default().prefix),
         );
-        let mut network = Network::parse(&text).map_err(|error| invalid_network(&error))?;
-
-        if let Some(profile) = self.profile {
-            network = with_todays_rules(&network, profile).map_err(|it| invalid_network(&it))?;
-        }
+        let mut network = Network::parse(&text)
+            .and_then(|it| with_todays_rules(&it, self.profile()))
+            .map_err(|error| invalid_network(&error))?;
         if self.is_public() {
             self.complete_public(&mut network)?;
         }
@@ -346,13 +347,9 @@ fn parse_profile(text: &str) -> Result<Profile, String> {
     found.ok_or_else(|| format!("{text:?} is neither friends nor programs"))
 }
 
-/// Asks at a terminal what the network is for. A script gets no profile, as in release 0.1.0, since
-/// it may rely on a block in every slot.
+/// Asks what the network is for. `None` if there is no terminal.
 fn ask_profile(out: &mut Output) -> Result<Option<Profile>, Failure> {
     if !(io::stdin().is_terminal() && out.is_terminal()) {
-        print_stderr(
-            "this network has rules 1. With --for friends or --for programs it is quiet, private and fast",
-        );
         return Ok(None);
     }
     out.line("What is the network for?")?;

@@ -51,6 +51,7 @@ impl New {
         let given = [
             ("--reader", !self.readers.is_empty()),
             ("--restart-key", !self.restart_keys.is_empty()),
+            ("--no-restart-keys", self.no_restart_keys),
             ("--depth", self.depth.is_some()),
             ("--step", self.step.is_some()),
             ("--first-height", self.first_height.is_some()),
@@ -61,6 +62,24 @@ impl New {
         let Some((option, _)) = given.iter().find(|(_, is_given)| *is_given) else { return Ok(()) };
         Err(Failure::usage(format!("{option} is for the public network of a coin"))
             .action("add --collateral COINS and --ledger FILE"))
+    }
+
+    /// Fails if a coin's network would have no restart keys, unless that is asked for.
+    pub(super) fn require_restart_keys(&self) -> Result<(), Failure> {
+        match (self.restart_keys.is_empty(), self.no_restart_keys) {
+            (false, true) => {
+                Err(Failure::usage("--restart-key and --no-restart-keys exclude each other"))
+            }
+            (true, false) if self.is_public() => Err(Failure::usage(
+                "a coin's network needs restart keys, or its seals and payouts stop when a third of \
+                 the voters vanish",
+            )
+            .action(
+                "let three people run `hypernode key new restart.pem`, and give each public key \
+                 with --restart-key. For a trial, add --no-restart-keys",
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// The tables `[parameters]` and `[ledger]`. Most defaults are those of the network `main`.
@@ -178,7 +197,7 @@ fn print_registrations(
         out.verbatim(format_args!("     {who}: {how} {data}"))?;
     }
     if Coin::of(network).is_some() {
-        out.line("   ADDRESS gets the rewards, and must be of another wallet. For a cold wallet, add --psbt FILE.")?;
+        out.line("   ADDRESS gets the rewards. For a cold wallet, add --psbt FILE.")?;
     }
     Ok(())
 }

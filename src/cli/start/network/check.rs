@@ -1,0 +1,146 @@
+//! `network check`: says what is wrong with a network file, and whether its network may be launched.
+
+use std::path::{Path, PathBuf};
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::network::{Network, Source};
+use serde::Serialize;
+
+use super::launch_check::{self, Risk, launch_time, stops_launch};
+use super::ledger_check;
+use super::review::{self, Finding};
+use crate::base::exit::Exit;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::config::Layers;
+use crate::base::input::network_file;
+use crate::base::text::output::Output;
+use crate::cli::global_options::GlobalOptions;
+use crate::shell::host::clock::SystemClock;
+
+/// Check a network file: errors, and what is allowed but hardly meant, each with its line. Before
+/// the first round, exit with 1 if it has older rules, or unless a coin's founders are registered.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "check")]
+pub(crate) struct Check {
+    /// the coin's PoW ledger, to check the founders' registrations and the time between blocks;
+    /// before the first round, otherwise the node's
+    #[argh(option)]
+    pub ledger: Option<PathBuf>,
+
+    /// exit with 1 if there is a warning
+    #[argh(switch)]
+    pub strict: bool,
+
+    /// the network file; otherwise the node's
+    #[argh(positional)]
+    pub file: Option<PathBuf>,
+}
+
+#[derive(Serialize)]
+struct Verdict {
+    file: PathBuf,
+    valid: bool,
+    /// Nodes whose files have the same id are on one network; null while the file is not valid.
+    id: Option<String>,
+    /// Before the first round, a valid file has here what must be fixed for the launch.
+    errors: Vec<Finding>,
+    warnings: Vec<Finding>,
+    /// What whoever launches the network must know, such as whom it trusts.
+    notes: Vec<String>,
+}
+
+impl Check {
+    pub(super) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let file = self.file.clone().map_or_else(|| global.network_file(), Ok)?;
+        let text = network_file::read(&file)?;
+        let (errors, mut warnings) = review::find_errors_and_warnings(&text);
+        let network = Network::parse(&text).ok();
+        let now = SystemClock::start().now().wall;
+        let is_before_launch = network.as_ref().is_some_and(|it| now < launch_time(it));
+
+        let mut notes = Vec::new();
+        if let Some(network) = &network {
+            let own_ledger = || find_own_ledger(global, network).filter(|_| is_before_launch);
+            let ledger = self.ledger.clone().or_else(own_ledger);
+            let (mut risks, ledger_notes) = check_ledger(network, &file, ledger.as_deref(), now)?;
+            risks.extend(
+                launch_check::check_new_members_rules(network).filter(|_| is_before_launch),
+            );
+
+            let lines = review::KeyLines::new(&text);
+            warnings.extend(risks.into_iter().map(|it| Finding::from_risk(&lines, it)));
+            notes = [launch_check::notes(network), ledger_notes].concat();
+        }
+
+        let is_obstacle = |it: &Finding| is_before_launch && it.code.is_some_and(stops_launch);
+        let (obstacles, warnings): (Vec<_>, Vec<_>) = warnings.into_iter().partition(is_obstacle);
+        let exit = if !errors.is_empty() {
+            Exit::Configuration
+        } else if !obstacles.is_empty() || self.strict && !warnings.is_empty() {
+            Exit::Failed
+        } else {
+            Exit::Done
+        };
+
+        let verdict = Verdict {
+            file,
+            valid: errors.is_empty(),
+            id: network.as_ref().map(|it| it.id().to_string()),
+            errors: errors.into_iter().chain(obstacles).collect(),
+            warnings,
+            notes,
+        };
+        match global.json {
+            true => out.json("network.check", &verdict)?,
+            false => verdict.print(network.as_ref(), out)?,
+        }
+        Ok(exit)
+    }
+}
+
+impl Verdict {
+    fn print(&self, network: Option<&Network>, out: &mut Output) -> Result<(), Failure> {
+        let Verdict { file, errors, warnings, notes, .. } = self;
+        let (name, style) = (file.display(), out.style());
+        errors.iter().try_for_each(|it| it.print(file, style.bad("error"), out))?;
+        warnings.iter().try_for_each(|it| it.print(file, style.warn("warning"), out))?;
+        notes.iter().try_for_each(|note| out.line(format_args!("{name}: note: {note}")))?;
+
+        let Some(network) = network else { return Ok(()) };
+        let state = if errors.is_empty() { "valid" } else { "not ready for the launch" };
+        let (founders, id) = (network.founders.len(), network.id());
+        out.line(format_args!(
+            "{name}: {state}: network {}, id {id}, founders: {founders}",
+            network.name
+        ))
+    }
+}
+
+/// The ledger that the node on this machine reads, if that node is of this network.
+fn find_own_ledger(global: &GlobalOptions, network: &Network) -> Option<PathBuf> {
+    let layers = Layers::read(global.config()).ok()?;
+    let is_same = layers.network().is_ok_and(|it| it.id() == network.id());
+    layers.ledger().filter(|_| is_same && network.source == Source::Ledger)
+}
+
+/// The risks and the notes that the ledger shows.
+fn check_ledger(
+    network: &Network,
+    file: &Path,
+    ledger: Option<&Path>,
+    now: Timestamp,
+) -> Result<(Vec<Risk>, Vec<String>), Failure> {
+    match ledger {
+        Some(_) if network.source != Source::Ledger => {
+            Err(Failure::usage("this network has no PoW ledger").action("leave out --ledger"))
+        }
+        Some(path) => Ok(ledger_check::find_risks_and_notes(network, file, path, now)),
+        None if launch_check::applies_to(network) => {
+            let message = "not checked: unless the founders are registered there, the first four who register take over";
+            let risk = Risk::new("ledger_unchecked", "ledger", message, "add --ledger FILE");
+            Ok((vec![risk], Vec::new()))
+        }
+        None => Ok(Default::default()),
+    }
+}
