@@ -97,3 +97,11 @@ fn init_makes_no_node_for_a_network_without_founders() {
     let said = bad(2, &["init", "--network", "main", "--dir", dir.to_str().unwrap()]);
     assert!(said.contains("hypernode network new") && !dir.exists(), "{said}");
 }
+
+#[test]
+fn machine_without_a_network_is_checked_all_the_same() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("hypernode.toml"), "api_socket = 'api.sock'").unwrap();
+    let said = stdout(&run(&["check", "--config", dir.path().to_str().unwrap()]));
+    assert!(said.contains("names no network") && said.contains("clock"), "{said}");
+}

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::compact::CompactSort;
+use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use super::status::beside;
@@ -80,9 +81,22 @@ impl Check {
     }
 }
 
+/// Looks at a machine that has no node yet. It is measured by what a coin's network needs.
+fn check_bare_machine(
+    global: &GlobalOptions,
+    status: &Result<StatusDocument, Failure>,
+) -> Vec<Finding> {
+    let settings = Layers::read(global.config()).and_then(|it| it.valid_settings(Network::main()));
+    settings.map(|it| machine::check(&it, status)).unwrap_or_default()
+}
+
 fn run_checks(global: &GlobalOptions, status: &Result<StatusDocument, Failure>) -> Vec<Finding> {
     let config = match Layers::read(global.config()).and_then(|it| it.settings()) {
         Ok(config) => config,
+        Err(failure) if failure.has_code("no_network") => {
+            let finding = Finding::from_failure("configuration", &failure);
+            return [finding].into_iter().chain(check_bare_machine(global, status)).collect();
+        }
         Err(failure) => return vec![Finding::from_failure("configuration", &failure)],
     };
 
