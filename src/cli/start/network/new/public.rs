@@ -40,7 +40,7 @@ impl New {
     pub(super) fn registrations(&self, network: &Network) -> Vec<FounderRegistration> {
         let describe = |(number, founder): (usize, &Founder)| {
             let endpoint = founder.endpoint.filter(|_| number > 0 || self.public.is_some());
-            let data = registration_data(network, &Founder { endpoint, ..founder.clone() });
+            let data = registration_data(network, &Founder { endpoint, ..*founder });
             FounderRegistration { name: founder.name, data }
         };
         network.founders.iter().enumerate().map(describe).collect()
