@@ -16,8 +16,9 @@ fn new_network<'a>(dir: &'a Path, options: &[&'a str]) -> Vec<&'a str> {
 
 /// The exit code of `network check`, and the codes of its errors.
 fn check(file: &Path, options: &[&str]) -> (Option<i32>, Vec<Value>) {
-    let output = run(&[&["network", "check", "--json", file.to_str().unwrap()], options].concat());
-    let errors = json(&stdout(&output))["errors"].as_array().unwrap().clone();
+    let output =
+        run(&[&["network", "check", "--json", file.to_str().expect("a path")], options].concat());
+    let errors = json(&stdout(&output))["errors"].as_array().expect("a list").clone();
     (output.status.code(), errors.iter().map(|it| it["code"].clone()).collect())
 }
 
