@@ -1,6 +1,6 @@
 //! `registry register`: builds and checks the PoW transaction that registers a member.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
@@ -10,7 +10,6 @@ use hypernode_core::internal::report::holder::NETWORK_IS_FULL;
 use hypernode_core::internal::report::holder::{read_registration, registration_fee};
 use hypernode_core::rules::registration::{Registration, Verdict};
 use hypernode_core::rules::registry::WEIGHT_MAX;
-use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::REGISTRY_MAX;
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::network::Network;
@@ -31,6 +30,8 @@ use crate::documents::{GivenChange, bis_link};
 use crate::settings::pow_address::has_bad_checksum;
 use crate::units::number::parse_unsigned;
 
+const NO_IP: &str = "0.0.0.0";
+
 /// Print what to send to the PoW ledger to register a member, and check it. Without --address, the
 /// running node does that for itself, and remembers owner, reward address and IP.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -44,11 +45,12 @@ pub(crate) struct Register {
     #[argh(option)]
     pub address: Option<String>,
 
-    /// its public IP address; a running node finds that out itself
+    /// an IP address to publish on the coin's chain, for ever; none by default, since the network
+    /// needs none
     #[argh(option)]
     pub ip: Option<String>,
 
-    /// its port; 6969 by default
+    /// the port that goes with --ip; 6969 by default
     #[argh(option)]
     pub port: Option<String>,
 
@@ -64,7 +66,7 @@ pub(crate) struct Register {
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; otherwise that of the configuration, or main
+    /// the path of a network file, or main for Bismuth's own ledger; otherwise the node's
     #[argh(option)]
     pub network: Option<String>,
 
@@ -132,11 +134,11 @@ impl Register {
 
     /// Bitcoin's relatives have no operation and data that could be checked without a node.
     fn refuse_coin_offline(&self, global: &GlobalOptions) -> Result<(), Failure> {
-        let network = self.network_of(global, self.address.as_deref().unwrap_or_default()).ok();
+        let network = self.choose_network(global).ok();
         let action = match network.as_ref().and_then(Coin::of) {
             Some(coin) => format!(
                 "give only --reward and --weight, or run `hypernode-wallet register --reward \
-                 ADDRESS {} IP:PORT:NODE`",
+                 ADDRESS {} 0.0.0.0:0:NODE`",
                 tool_options(coin, "FILE")
             ),
             None if self.weight.is_some() => "leave out --weight".to_owned(),
@@ -157,10 +159,14 @@ impl Register {
             );
         };
 
-        let network = self.network_of(global, address)?;
+        let network = self.choose_network(global)?;
         let ip = self.ip_in_data(&network)?;
         let reward = self.reward.as_ref().map(|it| format!(",reward={it}")).unwrap_or_default();
-        let data = format!("{ip}:{}:{address}{reward}", self.port.as_deref().unwrap_or("6969"));
+        // Under today's rules, 0.0.0.0 stands for an IP that is left out.
+        let may_leave_out = begins_with_todays_rules(&network);
+        let is_left_out = may_leave_out && ip == NO_IP;
+        let port = self.port.as_deref().unwrap_or(if is_left_out { "0" } else { "6969" });
+        let data = format!("{ip}:{port}:{address}{reward}");
         let order = Order { height: 0, sender: owner.clone(), kind: OrderKind::Register, data };
 
         // The report begins as accepted. The checks below add warnings, and may change its verdict.
@@ -184,12 +190,12 @@ impl Register {
             warnings: Vec::new(),
         };
 
-        // Under today's rules, 0.0.0.0 stands for an IP that is left out.
-        let is_left_out = |ip: IpAddr| ip.is_unspecified() && begins_with_todays_rules(&network);
-        if ip.parse().is_ok_and(|ip| !is_public(ip) && !is_left_out(ip)) {
-            report
-                .warnings
-                .push(format!("{ip} is private: give the public IP that your router shows"));
+        if ip.parse().is_ok_and(|ip| !is_public(ip)) && !is_left_out {
+            let advice = match may_leave_out {
+                true => "leave out --ip",
+                false => "give the public IP that your router shows",
+            };
+            report.warnings.push(format!("{ip} is private: {advice}"));
         }
         if let Some(command) = network.register_command() {
             report.warnings.push(format!("on this coin, register with: {command} {}", order.data));
@@ -222,16 +228,13 @@ impl Register {
             Ok(ip) if network.register_command().is_none() => format!("[{ip}]"),
             Err(_) if !typed.is_empty() => typed.to_owned(),
             // A coin's own command has room only for IPv4.
-            Ok(_) | Err(_) => "0.0.0.0".to_owned(),
+            Ok(_) | Err(_) => NO_IP.to_owned(),
         })
     }
 
-    /// The network that was named, or else the configured one if the address is of it, or main.
-    fn network_of(&self, global: &GlobalOptions, address: &str) -> Result<Network, Failure> {
-        if let Some(named) = &self.network {
-            return network_file::load(named);
-        }
-        default_network(global, &|it| Address::parse(address, it.prefix()).is_ok())
+    /// The network that was named, or else the configured one.
+    fn choose_network(&self, global: &GlobalOptions) -> Result<Network, Failure> {
+        self.network.as_deref().map_or_else(|| default_network(global), network_file::load)
     }
 
     /// Validates the registration as far as is possible without a ledger.

@@ -9,11 +9,12 @@ use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::internal::registry::leavers::find_entry;
 use hypernode_core::internal::registry::ledger::LedgerFollower;
 use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::clock::{Slot, Timestamp};
+use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::compact::{CollectTree, CompactSort};
+use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{Founder, Network};
 
-use super::launch_check::{Risk, founder_title, registration_data};
+use super::launch_check::{Risk, founder_title, launch_time, registration_data};
 use crate::base::text::output::{escape_path, shell_quote};
 use crate::base::text::progress::Progress;
 use crate::documents::wallet::describe_large_payees;
@@ -138,10 +139,6 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
     })
 }
 
-fn launch_time(network: &Network) -> Timestamp {
-    network.clock.start_of(network.first_round, Slot(0))
-}
-
 /// Checks where the ledger and the clock stand today.
 fn check_progress(network: &Network, ledger: &Ledger, now: Timestamp) -> Vec<Risk> {
     let mut risks = Vec::new();
@@ -257,7 +254,8 @@ fn check_founder(
         return Some(Risk::new("founder_unregistered", "founders", message, action));
     };
 
-    if let Some(listed) = founder.endpoint.filter(|it| it.ip.is_ipv4() && *it != entry.endpoint()) {
+    let differs = |listed: &Endpoint| !entry.ip.is_unspecified() && *listed != entry.endpoint();
+    if let Some(listed) = founder.endpoint.filter(|it| it.ip.is_ipv4()).filter(differs) {
         let message = format!("{who} is registered at {}, not at {listed}", entry.endpoint());
         let action = format!(
             "correct the endpoint, and see in `{explain_command}` that the owner is the right one"

@@ -31,19 +31,19 @@ pub(super) struct FounderRegistration {
     data: String,
 }
 
-impl FounderRegistration {
-    pub(super) fn list(network: &Network) -> Vec<FounderRegistration> {
-        let of = |it: &Founder| FounderRegistration {
-            name: it.name,
-            data: registration_data(network, it),
-        };
-        network.founders.iter().map(of).collect()
-    }
-}
-
 impl New {
     pub(super) fn is_public(&self) -> bool {
         self.collateral.is_some() || self.ledger.is_some()
+    }
+
+    /// What each founder has to register. The first one's IP is in it only if it was typed.
+    pub(super) fn registrations(&self, network: &Network) -> Vec<FounderRegistration> {
+        let describe = |(number, founder): (usize, &Founder)| {
+            let endpoint = founder.endpoint.filter(|_| number > 0 || self.public.is_some());
+            let data = registration_data(network, &Founder { endpoint, ..*founder });
+            FounderRegistration { name: founder.name, data }
+        };
+        network.founders.iter().enumerate().map(describe).collect()
     }
 
     /// Fails if an option is given that only a public network has.
@@ -51,6 +51,7 @@ impl New {
         let given = [
             ("--reader", !self.readers.is_empty()),
             ("--restart-key", !self.restart_keys.is_empty()),
+            ("--no-restart-keys", self.no_restart_keys),
             ("--depth", self.depth.is_some()),
             ("--step", self.step.is_some()),
             ("--first-height", self.first_height.is_some()),
@@ -61,6 +62,24 @@ impl New {
         let Some((option, _)) = given.iter().find(|(_, is_given)| *is_given) else { return Ok(()) };
         Err(Failure::usage(format!("{option} is for the public network of a coin"))
             .action("add --collateral COINS and --ledger FILE"))
+    }
+
+    /// Fails if a coin's network would have no restart keys, unless that is asked for.
+    pub(super) fn require_restart_keys(&self) -> Result<(), Failure> {
+        match (self.restart_keys.is_empty(), self.no_restart_keys) {
+            (false, true) => {
+                Err(Failure::usage("--restart-key and --no-restart-keys exclude each other"))
+            }
+            (true, false) if self.is_public() => Err(Failure::usage(
+                "a coin's network needs restart keys, or its seals and payouts stop when a third of \
+                 the voters vanish",
+            )
+            .action(
+                "let three people run `hypernode key new restart.pem`, and give each public key \
+                 with --restart-key. For a trial, add --no-restart-keys",
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// The tables `[parameters]` and `[ledger]`. Most defaults are those of the network `main`.
@@ -119,7 +138,7 @@ impl New {
         let path = shell_quote(file);
         let ledger = self.ledger.as_ref().map_or("FILE".to_owned(), shell_quote);
         out.line("\nBefore it begins:")?;
-        print_registrations(network, &path, out)?;
+        print_registrations(network, &self.registrations(network), &path, out)?;
         out.line(format_args!(
             "2. Check the launch once they are mined: hypernode network check {path} --ledger {ledger}"
         ))?;
@@ -153,7 +172,12 @@ impl New {
 }
 
 /// Prints the first step of a launch. `path` is that of the network file.
-fn print_registrations(network: &Network, path: &str, out: &mut Output) -> Result<(), Failure> {
+fn print_registrations(
+    network: &Network,
+    registrations: &[FounderRegistration],
+    path: &str,
+    out: &mut Output,
+) -> Result<(), Failure> {
     let (source, how) = match Coin::of(network) {
         Some(coin) => (
             "a wallet",
@@ -168,12 +192,12 @@ fn print_registrations(network: &Network, path: &str, out: &mut Output) -> Resul
         "1. Register each founder on the ledger, from {source} of its own that holds {} coins plus the fee:",
         network.collateral()
     ))?;
-    for founder in &network.founders {
-        let (who, data) = (founder_title(network, founder), registration_data(network, founder));
+    for (founder, FounderRegistration { data, .. }) in network.founders.iter().zip(registrations) {
+        let who = founder_title(network, founder);
         out.verbatim(format_args!("     {who}: {how} {data}"))?;
     }
     if Coin::of(network).is_some() {
-        out.line("   ADDRESS gets the rewards, and must be of another wallet. For a cold wallet, add --psbt FILE.")?;
+        out.line("   ADDRESS gets the rewards. For a cold wallet, add --psbt FILE.")?;
     }
     Ok(())
 }
