@@ -139,7 +139,7 @@ export function CoinTransaction({ wallet, weight = 1, offersTool = true }) {
   </div><//>`;
   return html`
     <${Switch} label="Weight" options=${options} chosen=${chosen} onChoose=${choose} />
-    <p>Send one transaction with these two outputs, in any order. The coins go to a wallet of yours that you use for nothing else. The fee must not be taken from them.</p>
+    <p>Send one transaction with these two outputs, in any order. The coins go to a new address of your wallet, and the fee must not be taken from them. Then lock or freeze that coin, so that no payment spends it.</p>
     <${WalletField} id="amount" label="Exact amount, in whole ${wallet.unit}" rows=${1} text=${amount} />
     <${WalletField} id="payload" label="OP_RETURN in hex, with 0 coins" rows=${5} text=${payload} />
     <${Fold} id="electrum" title="In Electrum"><div class="stack">

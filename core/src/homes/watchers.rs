@@ -274,6 +274,12 @@ impl Watchers {
         self.request_of(member).is_some() && !(is_reader && self.has_open_alarm(member))
     }
 
+    /// Whether this node is a reader on which some board relies for its alerts.
+    pub fn serves_boards(&self) -> bool {
+        self.readers.as_ref().is_some_and(ReaderWatchers::is_reader_itself)
+            && self.watched.len() > 1
+    }
+
     /// Whether the owner of a member was told that it is away, and not yet that it is back.
     pub(crate) fn has_open_alarm(&self, member: &PublicKey) -> bool {
         self.watched.get(member).is_some_and(Watched::is_reported_away)

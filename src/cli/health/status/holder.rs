@@ -232,8 +232,8 @@ impl Lines {
             true,
         );
         let outputs = format!(
-            "One transaction with two outputs: exactly {amount} coins to a wallet of yours that you \
-             use for nothing else, and an OP_RETURN with this payload in hex."
+            "One transaction with two outputs: exactly {amount} coins to a new address of your \
+             wallet, and an OP_RETURN with this payload in hex. Then lock or freeze that coin."
         );
         self.add("send", &outputs, true);
         self.add_unwrapped("payload", payload);

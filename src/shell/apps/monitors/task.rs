@@ -133,7 +133,9 @@ impl MonitorTask {
         let zone_of = |owner: &PublicKey| handle.settings.zone_of(node, owner);
         let frames =
             host.step(now, node, line, &zone_of, handle.settings.configured.probes_for_others);
-        let has_work = host.machine.needs_worker() || engine.contact().is_some();
+        let has_work = host.machine.needs_worker()
+            || engine.contact().is_some()
+            || node.watchers().serves_boards();
         self.keep_fallback(has_work && host.worker.needs_fallback(now.mono));
         if !host.machine.is_idle() {
             handle.ticker.request(now.mono);
