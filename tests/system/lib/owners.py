@@ -12,7 +12,7 @@ from .public_alerts import TEXTS
 from .waiting import wait
 
 ALARM, ALL_CLEAR = (it.replace("WHO", r".+") for it in TEXTS["off"])
-# Tells the contacts that owners set later from those with which their boards have joined.
+# Tells the contacts that owners set later from their first ones.
 NEW_SECRET = "tell-only-readers"
 NEW_CONTACT_ASKED = "An earlier release has given your contact"
 # The third watcher writes two minutes after the first.
@@ -26,8 +26,9 @@ class Owners:
         # When each board that has lost its power did so.
         self.cuts: dict[str, list[float]] = {}
 
-    def join_options(self, node: Node) -> list[str]:
-        return ["--contact", Ntfy.contact(node.name)] if node in self.boards else []
+    def set_first_contacts(self) -> None:
+        for node in self.boards:
+            node.run("watch", "--contact", Ntfy.contact(node.name))
 
     def start_senders(self, nodes: list[Node]) -> None:
         """Runs `hypernode watch` beside these nodes, as the package does."""
