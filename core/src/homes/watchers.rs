@@ -150,6 +150,18 @@ impl Watched {
         self.notified_at(Occasion::Away) > self.notified_at(Occasion::Back)
     }
 
+    /// Otherwise a watcher that gets our request later would send the test again.
+    fn forget_answered_test(&mut self) {
+        if self.notified_at(Occasion::Test) >= self.request.tested_at {
+            self.request.tested_at = Timestamp(0);
+        }
+    }
+
+    /// Any board can write to such a contact, but few have a mail account.
+    fn has_web_contact(&self) -> bool {
+        self.request.contact.as_ref().is_some_and(|it| it.web_host().is_some())
+    }
+
     /// How many messages we have sent on the present day of the daily limit.
     fn sent_today(&self, now: Timestamp) -> u32 {
         let (day, count) = self.sent;
@@ -358,6 +370,7 @@ impl Watchers {
         let own = &self.watched[&self.own_key];
         let is_left_to_us = self.readers.as_ref()?.leave_all_clear_to_us(&own.request.watchers);
         let is_due = is_left_to_us
+            && own.has_web_contact()
             && self.has_heard_of_alarm
             && own.is_reported_away()
             && now >= own.request.muted_until;
@@ -390,6 +403,9 @@ impl Watchers {
             let is_too_soon = occasion == Occasion::Back
                 && presence.connected_ms(now.mono) < WAIT_AFTER_RECONNECT_MS;
             if now.mono >= since.plus(wait_ms) && !is_too_soon {
+                // The member was back when we began to wait, and may have been seen again since.
+                let back_at = Timestamp(now.wall.0.saturating_sub(now.mono.since(since)));
+                let at = if occasion == Occasion::Back { at.min(back_at) } else { at };
                 let contact = contact.clone();
                 notices.push(Notice { member: *member, contact, occasion, at, is_leaving });
             }
@@ -410,7 +426,8 @@ impl Watchers {
         let watched = &self.watched[member];
         let before = watched.request.watchers.iter().take_while(|key| **key != self.own_key);
         let mut wait_ms: u64 = before.map(|key| wait_for_watcher_ms(key, presence)).sum();
-        if occasion == Occasion::Back && self.self_reliant.contains(member) {
+        let is_left_to_member = self.self_reliant.contains(member) && watched.has_web_contact();
+        if occasion == Occasion::Back && is_left_to_member {
             wait_ms += OWN_ALL_CLEAR_WAIT_MS;
         }
 

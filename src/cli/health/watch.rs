@@ -292,6 +292,8 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
     }
 
     let message = format!("{who} could not send a message to {contact}");
-    Err(Failure::new(Exit::Failed, "not_sent", message)
-        .action("look at the contact; on the boards of these members `journalctl -u hypernode-watch` says why"))
+    Err(Failure::new(Exit::Failed, "not_sent", message).action(match status.ledger {
+        Some(_) => "look at the contact; `hypernode status` says whether the readers can send there",
+        None => "look at the contact; on the boards of these members `journalctl -u hypernode-watch` says why",
+    }))
 }

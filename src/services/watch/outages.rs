@@ -97,7 +97,7 @@ fn text_if_due(
             let began_before =
                 owner.alarmed_at.unwrap_or(notice.at).0.saturating_sub(ALARM_AFTER_MS);
             let outage = facts.explain_absence(&notice.member, Timestamp(began_before));
-            let to = Timestamp(facts.time.0.saturating_sub(1000 * waited));
+            let to = Timestamp(facts.time.0.saturating_sub(1000 * waited)).min(notice.at);
             let from = away_since.filter(|from| *from < to && Some(*from) > owner.cleared_at);
             let outage = outage
                 .map(|it| from.map_or(it, |from| facts.correct_start(&notice.member, it, from)));

@@ -85,6 +85,6 @@ class Owners:
         return float(wait(f"the alarm about {node}", seconds, lambda: self.times_of(node, ALARM))[0])
 
     def false_alerts(self) -> list[str]:
-        """All messages to owners whose boards had not lost their power."""
+        """All messages to owners whose boards had not lost their power, apart from those about a new contact."""
         early = [it for it in self.network.ntfy.messages if it.at < self.cuts.get(it.owner, [time.time()])[0]]
-        return [f"{it.owner}: {it.text}" for it in early if not it.text.startswith(NEW_CONTACT_ASKED)]
+        return [f"{it.owner}: {it.text}" for it in early if NEW_CONTACT_ASKED not in it.text]

@@ -11,7 +11,7 @@ use crate::contract::tables::Table;
 use crate::homes::presence::{AHEAD_MS, Identity, Presence, send, send_to_all};
 use crate::p2p::peers::{Peer, Peers};
 use crate::rules::sealed::SealedState;
-use crate::types::clock::{DAY_MS, Timestamp};
+use crate::types::clock::DAY_MS;
 use crate::types::key::PublicKey;
 use crate::types::watch::{Occasion, Told, WatchMessage};
 
@@ -43,9 +43,8 @@ impl Watchers {
         watched.sent = (if count == 0 { now } else { watched.sent.0 }, count + 1);
         let told = Told::sign(identity, member, occasion, now);
         watched.told.insert(occasion, told);
-        if is_own && occasion == Occasion::Test {
-            // Otherwise a watcher that we choose later would send the test again.
-            watched.request.tested_at = Timestamp(0);
+        if is_own {
+            watched.forget_answered_test();
         }
         ctx.db.put(Table::Watched, member.0.to_vec(), watched);
 
@@ -145,7 +144,11 @@ impl Watchers {
             return false;
         }
         if self.is_news(told) {
-            self.watched.entry(told.member).or_default().told.insert(told.occasion, *told);
+            let watched = self.watched.entry(told.member).or_default();
+            watched.told.insert(told.occasion, *told);
+            if told.member == self.own_key {
+                watched.forget_answered_test();
+            }
             self.unsaved_members.insert(told.member);
         }
         if is_for_us_alone {

@@ -67,6 +67,13 @@ impl Stage {
         self.world.deliver(host, Input::Contact(Some(contact.to_owned())), 0);
     }
 
+    /// Replaces the usual mail address, also after a restart.
+    fn use_web_contact(&mut self, host: usize) {
+        self.world.hosts[host].contact = Contact::parse(NEW_CONTACT).ok();
+        self.set_contact(host, NEW_CONTACT);
+        self.run_for(2_000);
+    }
+
     fn alert_status(&self, host: usize) -> AlertStatus {
         self.world.status(host).and_then(|it| it.alerts).expect("it runs")
     }
@@ -116,13 +123,13 @@ fn events(sent: &[Sent]) -> Vec<(usize, Occasion)> {
 #[test]
 fn only_readers_learn_a_contact_and_its_owner_can_test_it_at_once() {
     let (mut stage, board) = (watched_crowd("private", 30, 6), 20);
-    stage.set_contact(board, NEW_CONTACT);
-    stage.run_for(2_000);
+    stage.use_web_contact(board);
     assert_eq!(stage.alert_status(board).watchers.len(), SERVERS);
 
     stage.call(board, WatchCall { is_test: true, ..WatchCall::default() });
     assert_eq!(events(&stage.watch(0..30, 20_000)), [(board, Test)]);
-    assert!(stage.node(board).watchers().last_test().is_some());
+    let watchers = stage.node(board).watchers();
+    assert!(watchers.last_test().is_some() && watchers.own_request().tested_at == Timestamp(0));
 
     // No other member takes the place of a reader that is down.
     stage.world.switch_off(READERS[0]);
@@ -147,6 +154,7 @@ fn only_readers_learn_a_contact_and_its_owner_can_test_it_at_once() {
 fn owner_gets_one_alarm_from_a_reader_and_one_all_clear_from_the_board() {
     let (mut stage, board) = (watched_crowd("alerts", 30, 6), 20);
     stage.assert_all_are_well();
+    stage.use_web_contact(board);
 
     for is_power_cut in [true, false] {
         match is_power_cut {
@@ -168,13 +176,18 @@ fn owner_gets_one_alarm_from_a_reader_and_one_all_clear_from_the_board() {
 }
 
 #[test]
-fn reader_sends_the_all_clear_for_a_board_that_sends_nothing() {
+fn reader_sends_the_all_clear_by_mail_at_once_and_else_if_the_board_does_not() {
     let (mut stage, board) = (watched_crowd("silent", 20, 5), 15);
-    stage.world.switch_off(board);
-    assert_eq!(events(&stage.watch(0..SERVERS, stage.round_ms())), [(board, Away)]);
+    for expected_ms in [0..MINUTE_MS, 3 * MINUTE_MS..4 * MINUTE_MS] {
+        stage.world.switch_off(board);
+        assert_eq!(events(&stage.watch(0..SERVERS, stage.round_ms())), [(board, Away)]);
 
-    stage.world.start_at(board, stage.world.now);
-    assert_eq!(events(&stage.watch(0..SERVERS, 3 * stage.round_ms())), [(board, Back)]);
+        stage.world.start_at(board, stage.world.now);
+        let sent = stage.watch(0..SERVERS, 3 * stage.round_ms());
+        assert_eq!(events(&sent), [(board, Back)]);
+        assert!(expected_ms.contains(&sent[0].after_ms), "{sent:?}");
+        stage.use_web_contact(board);
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
+use hypernode_core::internal::Coin;
 use hypernode_core::internal::registry::leavers::find_entry;
 use hypernode_core::internal::registry::ledger::LedgerFollower;
 use hypernode_core::types::checkpoint::Registered;
@@ -245,9 +246,13 @@ fn check_founder(
         let message = format!(
             "{who} is not registered: it earns nothing, and the first four who register take its vote"
         );
+        let how = match Coin::of(network) {
+            Some(_) => "with `hypernode-wallet register`, from a wallet",
+            None => "from an address of its own",
+        };
         let action = format!(
-            "register {} from an address of its own that holds {} coins plus the fee; \
-             if you have, wait until it is mined; after that, `{explain_command}` says why it does not count",
+            "register {} {how} that holds {} coins plus the fee; if you have, wait until it is mined; \
+             after that, `{explain_command}` says why it does not count",
             registration_data(network, founder),
             network.collateral()
         );
