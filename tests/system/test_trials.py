@@ -74,6 +74,8 @@ def test_holders_keep_this_version_and_are_asked_once_for_a_new_contact(network)
     for machine in readers + holders:
         world.clock.finish(machine.update("hypernode", "update", "apply"))
         assert [code for _, code, _ in machine.trials] == [0], machine.trials
+        # The real package restarts the sender of alerts too, and this one does not.
+        world.clock.finish(machine.reboot())
     world.clock.run_until(world.clock.now + HOUR)
 
     assert [len(it.get("/v1/watch")["watchers"]) for it in holders] == [2] * 3

@@ -30,8 +30,6 @@ mod choice;
 mod exposure;
 mod readers;
 mod statements;
-#[cfg(test)]
-mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -621,3 +619,6 @@ fn wait_for_watcher_ms(watcher: &PublicKey, presence: &Presence) -> u64 {
         0
     }
 }
+
+#[cfg(test)]
+mod tests;
