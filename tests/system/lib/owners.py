@@ -53,10 +53,11 @@ class Owners:
 
     def find_keepers(self, nodes: list[Node]) -> list[Node]:
         """Those of the nodes that have another owner's new contact in any file."""
+        pattern = rf"{NEW_SECRET}\.(.+?)\.end".encode()
 
         def keeps(node: Node) -> bool:
             files = (it for it in node.directory.rglob("*") if it.is_file())
-            names = {name for it in files for name in re.findall(rf"{NEW_SECRET}\.(.+?)\.end".encode(), it.read_bytes())}
+            names = {name for it in files for name in re.findall(pattern, it.read_bytes())}
             return bool(names - {node.name.encode()})
 
         return [it for it in nodes if keeps(it)]
