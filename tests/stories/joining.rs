@@ -83,8 +83,9 @@ fn friends_make_a_network_and_join_it() {
     assert_eq!(typo["error"]["code"], "no_request");
     assert!(typo.to_string().contains("waiting: ben"), "{typo}");
     assert_eq!(anna.ask("members", &["admit", "ben"])["decisions"][0]["name"], "ben");
-    wait_for("a block of ben", || {
-        (ben.ask("status", &[])["duties"]["forged"].as_u64() > Some(0)).then_some(())
+    wait_for("ben as a member", || (ben.ask("status", &[])["masternode"] == true).then_some(()));
+    wait_for("a sealed record of ben", || {
+        (ben.ask("write", &["--wait", "hello"])["sealed"] == true).then_some(())
     });
     let answer = anna.ask("members", &[]);
     assert_eq!(answer["requests"], serde_json::json!([]));
@@ -96,8 +97,8 @@ fn friends_make_a_network_and_join_it() {
     wait_for("the request of cleo", || {
         (anna.ask("members", &[])["requests"][0]["name"] == "cleo").then_some(())
     });
-    wait_for("blocks at cleo", || {
-        (cleo.ask("status", &[])["tip"]["height"].as_u64() > Some(0)).then_some(())
+    wait_for("seals at cleo", || {
+        (cleo.ask("status", &[])["seal"]["index"].as_u64() > Some(0)).then_some(())
     });
     let network = fs::read_to_string(cleo.dir.join("network.toml")).expect("it was written");
     assert!(network.contains("[[checkpoint]]"), "{network}");
