@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::contract::pruned;
 use hypernode_core::contract::tables::{self, Reader, Table};
-use hypernode_core::internal::registry::leavers::{self, Departures, Leaver};
+use hypernode_core::internal::registry::leavers::{self, Departures, Leaver, Period};
 use hypernode_core::rules::figures::{Figures, MemberFigures};
 use hypernode_core::rules::registry::Registry;
 use hypernode_core::rules::sealed::SealedState;
@@ -54,6 +54,10 @@ pub(crate) struct PeriodDocument {
     /// With `left`, if the network names its coin: the address for each `reward` that is known here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coin_addresses: Option<BTreeMap<String, String>>,
+    /// With `left`: the first and the last round in which a node can have earned, unless those are
+    /// the ends of the period.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub earning_rounds: BTreeMap<String, (Round, Round)>,
     /// For each node: the rounds in which it was a member, in all its registrations together.
     #[serde(skip)]
     pub rounds_as_member: BTreeMap<String, u64>,
@@ -171,6 +175,7 @@ impl PeriodDocument {
             network_id: Some(network.id()),
             has_only_hex_addresses: network.address_forms() == AddressForms::Hex,
             coin_addresses: None,
+            earning_rounds: find_earning_rounds(&period, network, from, to),
             rounds_as_member: add_up_memberships(memberships.into_iter()),
         })
     }
@@ -234,6 +239,28 @@ impl RewardAddresses<'_> {
         self.first_registry
             .get_or_init(|| leavers::first_sealed_registry(self.db).unwrap_or_default())
     }
+}
+
+/// The value of [`PeriodDocument::earning_rounds`].
+fn find_earning_rounds(
+    period: &Period,
+    network: &Network,
+    from: Round,
+    to: Round,
+) -> BTreeMap<String, (Round, Round)> {
+    let members = period.figures.members.iter().map(|it| (it, to));
+    let leavers = period.leavers.iter().map(|it| (&it.figures, it.until));
+
+    let mut ranges: BTreeMap<Address, (Round, Round)> = BTreeMap::new();
+    for (member, last) in members.chain(leavers) {
+        // A newcomer earns after the round of its admission, and a founder from the first round on.
+        let first = if member.since > network.first_round { member.since.next() } else { from };
+        let range = ranges.entry(member.address).or_insert((first, last));
+        *range = (range.0.min(first), range.1.max(last));
+    }
+
+    ranges.retain(|_, (first, last)| *first > from || *last < to);
+    ranges.into_iter().map(|(address, range)| (address.to_string(), range)).collect_tree()
 }
 
 /// Adds up the rounds in which each node was a member. A node that has left and come back has new

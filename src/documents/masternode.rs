@@ -22,6 +22,7 @@ use super::change::{ChangeDocument, OldBoard};
 use super::payout::PayoutDocument;
 use super::payout_list::IncomeDocument;
 use super::payout_plan::NextPayoutDocument;
+use super::payout_tracker::PayoutTracker;
 use super::wallet::{UNKNOWN_PAYEE, WalletDocument, describe_large_payees, wallet_text};
 use super::{FiguresDocument, PeriodDocument, TurnsDocument, bis_link};
 use crate::units::date::format_in_words;
@@ -192,10 +193,11 @@ impl SharesDocument {
     pub(crate) fn read(
         db: &dyn Reader,
         node: &Node,
-        network: &Network,
+        announced: &PayoutTracker,
         day: u64,
         departures: &mut Departures,
     ) -> Self {
+        let network = node.network();
         let mut since = |first_day: u64| {
             let (period, is_whole) = read_days(db, node, network, first_day..=day, departures)?;
             let mut share = PeriodShare::new(period, &node.address().to_string());
@@ -206,7 +208,9 @@ impl SharesDocument {
             Some(share)
         };
         let (today, week) = (since(day), since(day.saturating_sub(6)));
-        let last_payout = PayoutDocument::read(db, node, network, departures);
+
+        let (report, unit) = (announced.latest.all().last().cloned(), announced.book.unit(network));
+        let last_payout = report.map(|it| PayoutDocument::read(db, node, it, unit, departures));
         SharesDocument { today, week, last_payout, next_payout: None, income: None }
     }
 

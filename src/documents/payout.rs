@@ -9,22 +9,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::internal::registry::leavers::Departures;
 use hypernode_core::node::Node;
-use hypernode_core::records::filter::Filter;
 use hypernode_core::rules::registry::Registry;
-use hypernode_core::types::clock::{Height, Round, Timestamp};
+use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{AddressForms, PowAddress, coins, units_of_decimal};
 use serde::{Deserialize, Serialize};
 
-use super::record_search::{PageRequest, RecordSearch};
-use super::wallet::unit_of;
-use super::{FigureDocument, NewRecord, PeriodDocument, RecordDocument};
+use super::{FigureDocument, NewRecord, PeriodDocument};
 use crate::units::number::format_count;
 
 pub(crate) const TOPIC: &str = "payout";
-/// How many of each reader's newest records are compared, since an old period may be paid late.
-pub(super) const RECORDS_PER_READER: usize = 6;
 /// How many hex digits of the network's id are in a payout's name.
 pub(crate) const ID_DIGITS: usize = 8;
 /// Bitcoin's ids have 64 characters, and Bismuth's 56.
@@ -49,6 +44,24 @@ pub(crate) struct PayoutReport {
     /// With it, a board needs only its own shares to know its part. Null if no part was rounded up.
     #[serde(default)]
     pub last_rounded_up: Option<MemberShares>,
+    /// The members that were paid for only some of their shares, since they had lost their
+    /// registration. Their reward addresses are in `except` too, and this explains the exception.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub paid_shares: Vec<PaidShares>,
+    /// The time of the coin's block that has the payout, if the maintainers have given it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mined_at: Option<Timestamp>,
+    /// When these rounds were first reported. A record has it if it corrects or repeats a report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_reported_at: Option<Timestamp>,
+}
+
+/// The shares for which a member was paid at one reward address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PaidShares {
+    pub member: String,
+    pub reward: String,
+    pub shares: u64,
 }
 
 /// The shares of a member in one payout.
@@ -59,13 +72,14 @@ pub(crate) struct MemberShares {
 }
 
 /// What a reader's record of this topic says.
-pub(super) enum Statement {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Statement {
     Report(PayoutReport),
     Withdrawal(Withdrawal),
 }
 
 /// The content of a record that takes back the reports about any of these rounds.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Withdrawal {
     pub withdrawn_from: Round,
     pub withdrawn_to: Round,
@@ -103,18 +117,8 @@ impl PayoutReport {
         })
     }
 
-    /// The sealed reports of the readers that still hold, each with its time. The first is about
-    /// the latest period.
-    pub(super) fn read_newest(
-        db: &dyn Reader,
-        node: &Node,
-        records_per_reader: usize,
-    ) -> Vec<(PayoutReport, Option<Timestamp>)> {
-        let records = read_newest_records(db, node, TOPIC, records_per_reader);
-        let mut reports =
-            list_standing(records.iter().map(|it| (it.content.as_str(), it.timestamp)));
-        reports.retain(|(report, _)| report.to <= node.sealed_state().round);
-        reports
+    pub(crate) fn overlaps(&self, from: Round, to: Round) -> bool {
+        self.from <= to && from <= self.to
     }
 
     /// Those among whom this payout was shared. `None` without exact figures of its rounds.
@@ -138,14 +142,40 @@ impl PayoutReport {
             return None;
         }
 
-        let mut amounts = BTreeMap::new();
-        for (address, sum) in sum_by_address(parse_units(&self.amount)?, payees) {
-            amounts.extend(parse_payee(address).map(|it| (it, self.round_up(sum))));
+        let total = parse_units(&self.amount)?;
+        let shares = Vec::from_iter(payees.iter().map(|it| it.shares));
+        let mut amounts: BTreeMap<PowAddress, u64> = BTreeMap::new();
+        for (payee, part) in payees.iter().zip(split_proportionally(total, &shares)) {
+            let Some(address) = payee.reward.as_deref().and_then(parse_payee) else { continue };
+            let part = match self.find_paid_shares(&payee.address, &address) {
+                Some(paid) => part_of_seller(total, paid.min(payee.shares), self.all_shares),
+                None => part,
+            };
+            if part > 0 {
+                *amounts.entry(address).or_default() += part;
+            }
         }
-        for address in self.except.iter().filter_map(|it| parse_payee(it)) {
+
+        for address in self.list_unexplained_exceptions() {
             amounts.remove(&address);
         }
+        amounts.values_mut().for_each(|units| *units = self.round_up(*units));
         Some(amounts)
+    }
+
+    fn find_paid_shares(&self, member: &str, reward: &PowAddress) -> Option<u64> {
+        let mut own = self.paid_shares.iter().filter(|it| it.member == member);
+        own.find(|it| parse_payee(&it.reward) == Some(*reward)).map(|it| it.shares)
+    }
+
+    /// The reward addresses whose amount does not follow from the figures and this report.
+    pub(super) fn list_unexplained_exceptions(&self) -> BTreeSet<PowAddress> {
+        let mut addresses =
+            BTreeSet::from_iter(self.except.iter().filter_map(|it| parse_payee(it)));
+        for address in self.paid_shares.iter().filter_map(|it| parse_payee(&it.reward)) {
+            addresses.remove(&address);
+        }
+        addresses
     }
 
     /// What is sent to a reward address whose members have earned this much.
@@ -184,7 +214,7 @@ impl PayoutReport {
     fn received_by(&self, node: &str, payees: &[FigureDocument]) -> Option<u64> {
         let own = payees.iter().filter(|it| it.address == node);
         let own = BTreeSet::from_iter(own.filter_map(|it| parse_payee(it.reward.as_deref()?)));
-        if own.iter().any(|it| self.excepts(it)) {
+        if !own.is_disjoint(&self.list_unexplained_exceptions()) {
             return None;
         }
 
@@ -198,6 +228,13 @@ impl Statement {
         match serde_json::from_str(text) {
             Ok(withdrawal) => Some(Statement::Withdrawal(withdrawal)),
             Err(_) => PayoutReport::parse(text).map(Statement::Report),
+        }
+    }
+
+    pub(super) fn to_record(&self) -> NewRecord {
+        match self {
+            Statement::Report(report) => report.to_record(),
+            Statement::Withdrawal(withdrawal) => withdrawal.to_record(),
         }
     }
 
@@ -217,93 +254,30 @@ impl Withdrawal {
     }
 }
 
-/// The readers' last sealed records of a topic, the newest first.
-pub(super) fn read_newest_records(
-    db: &dyn Reader,
-    node: &Node,
-    topic: &str,
-    count_per_reader: usize,
-) -> Vec<RecordDocument> {
-    let network = node.network();
-    let mut records = Vec::new();
-    let mut complete_from = None;
-    for reader in network.readers() {
-        let sender = Some(network.address_of(&reader.key));
-        let filter = Filter { topic: Some(topic.to_owned()), prefix: None, sender };
-        let found = search_newest(&RecordSearch::new(db, node, &filter), node, count_per_reader);
-
-        if found.len() == count_per_reader {
-            complete_from = complete_from.max(found.iter().filter_map(|it| it.height).min());
-        }
-        records.extend(found);
-    }
-
-    // An older record of one reader may have been withdrawn by one that was not read.
-    records.retain(|it| it.height >= complete_from);
-    records.compact_sort_by_key(|it| Reverse((it.height, it.number)));
-    records
-}
-
-/// One search reads only so many blocks, and says where to go on.
-fn search_newest(search: &RecordSearch<'_>, node: &Node, count: usize) -> Vec<RecordDocument> {
-    let mut records = Vec::new();
-    let mut before = Some(node.sealed_height().next());
-    while let Some(limit) = before.filter(|_| records.len() < count) {
-        let page = PageRequest { count: Some(count - records.len()), skip: 0 };
-        let found = search.search_backward(Height(1), limit, page).document;
-
-        before = found.older.filter(|older| *older < limit);
-        records.extend(found.records);
-    }
-    records
-}
-
-/// The reports that no newer record has corrected or withdrawn, the latest period first. `records`
-/// has the newest first.
-fn list_standing<'a, T>(records: impl Iterator<Item = (&'a str, T)>) -> Vec<(PayoutReport, T)> {
-    let mut decided: Vec<(Round, Round)> = Vec::new();
-    let mut reports = Vec::new();
-    for (content, extra) in records {
-        let Some(statement) = Statement::parse(content) else { continue };
-        let (from, to) = statement.rounds();
-        let is_replaced = decided.iter().any(|(first, last)| *first <= to && from <= *last);
-
-        match statement {
-            Statement::Report(_) if is_replaced => continue,
-            Statement::Report(report) => reports.push((report, extra)),
-            Statement::Withdrawal(_) => {}
-        }
-        decided.push((from, to));
-    }
-
-    reports.compact_sort_by_key(|(report, _)| Reverse(report.to));
-    reports
-}
-
 impl PayoutDocument {
-    /// The newest sealed report of a reader about the latest period, if there is one.
+    /// Works out this node's part of a report. `unit` is what amounts are counted in.
     pub(crate) fn read(
         db: &dyn Reader,
         node: &Node,
-        network: &Network,
+        report: PayoutReport,
+        unit: &str,
         departures: &mut Departures,
-    ) -> Option<PayoutDocument> {
-        let reports = PayoutReport::read_newest(db, node, RECORDS_PER_READER);
-        let (report, reported_at) = reports.into_iter().next()?;
-
+    ) -> PayoutDocument {
+        let network = node.network();
         let payees = report.read_payees(db, network, node.ledger().registry(), departures);
         let units = payees.and_then(|it| report.received_by(&node.address().to_string(), &it));
         let received = units.map(|it| coins(it.into()));
 
         let shares_since = read_shares_after(db, node, network, report.to, departures);
-        let message = describe(&report, received.as_deref(), shares_since, network);
-        Some(PayoutDocument { report, reported_at, received, shares_since, message })
+        let message = describe(&report, received.as_deref(), shares_since, network, unit);
+        let reported_at = report.first_reported_at;
+        PayoutDocument { report, reported_at, received, shares_since, message }
     }
 
     /// Takes our part from the book of payouts, which needs no figures.
-    pub(crate) fn set_received(&mut self, units: u64, network: &Network) {
+    pub(crate) fn set_received(&mut self, units: u64, network: &Network, unit: &str) {
         let received = self.received.insert(coins(units.into()));
-        self.message = describe(&self.report, Some(received), self.shares_since, network);
+        self.message = describe(&self.report, Some(received), self.shares_since, network, unit);
     }
 }
 
@@ -353,9 +327,9 @@ fn describe(
     received: Option<&str>,
     since: Option<u64>,
     network: &Network,
+    unit: &str,
 ) -> String {
     let PayoutReport { from, to, amount, transactions, .. } = report;
-    let unit = unit_of(network);
 
     let mut text = format!("The maintainers report {amount} {unit} paid for rounds {from} to {to}");
     text += &match find_shared_transactions(transactions) {
@@ -390,6 +364,13 @@ pub(crate) fn sum_by_address(total: u64, payees: &[FigureDocument]) -> BTreeMap<
     sums
 }
 
+/// What a member gets of a total if only `paid_shares` of its shares are paid. It is rounded down, so
+/// that it is never more than its whole part.
+pub(crate) fn part_of_seller(total: u64, paid_shares: u64, all_shares: u64) -> u64 {
+    let part = (u128::from(total) * u128::from(paid_shares)).checked_div(all_shares.into());
+    part.and_then(|it| it.try_into().ok()).unwrap_or(0)
+}
+
 /// The value of [`PayoutReport::last_rounded_up`] for a total.
 pub(crate) fn find_last_rounded_up(total: u64, payees: &[FigureDocument]) -> Option<MemberShares> {
     let shares = Vec::from_iter(payees.iter().map(|it| it.shares));
@@ -422,7 +403,7 @@ pub(crate) fn split_proportionally(total: u64, shares: &[u64]) -> Vec<u64> {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use super::*;
 
     pub(crate) fn payee(node: &str, reward: &str, shares: u64) -> FigureDocument {
@@ -482,26 +463,25 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn newer_record_corrects_or_withdraws_the_reports_about_its_rounds() {
-        let report = |from: u64, to: u64| {
-            format!(
-                r#"{{"from":{from},"to":{to},"amount":"1","at_least":"0","all_shares":1,"transactions":[]}}"#
-            )
+    fn address_of_a_seller_gets_its_paid_shares_and_those_of_its_other_boards() {
+        let [shared, alone, other] = ["1", "2", "3"].map(|digit| digit.repeat(56));
+        let payees = [("a", &shared, 4), ("b", &shared, 2), ("c", &alone, 3), ("d", &other, 1)]
+            .map(|(node, reward, shares)| payee(node, reward, shares));
+        let paid = |member: &str, reward: &str, shares| PaidShares {
+            member: member.to_owned(),
+            reward: reward.to_owned(),
+            shares,
         };
-        let standing = |newest_first: &[&str]| {
-            let reports = list_standing(newest_first.iter().map(|it| (*it, ())));
-            Vec::from_iter(reports.iter().map(|(it, ())| (it.from.0, it.to.0)))
+        let text =
+            r#"{"from":0,"to":9,"amount":"10","at_least":"0","all_shares":10,"transactions":[]}"#;
+        let report = PayoutReport {
+            except: vec![shared.clone(), alone.clone()],
+            paid_shares: vec![paid("a", &shared, 1), paid("c", &alone, 0)],
+            ..PayoutReport::parse(text).unwrap()
         };
 
-        let paid_late = standing(&[&report(0, 9), &report(10, 19)]);
-        assert_eq!(paid_late, [(10, 19), (0, 9)]);
-        let corrected = standing(&[&report(10, 15), &report(10, 19), &report(0, 9)]);
-        assert_eq!(corrected, [(10, 15), (0, 9)]);
-
-        let withdrawal =
-            Withdrawal { withdrawn_from: Round(10), withdrawn_to: Round(19) }.to_record();
-        assert_eq!(standing(&[&withdrawal.content, &report(10, 19), &report(0, 9)]), [(0, 9)]);
-        assert_eq!(standing(&[&report(10, 19), &withdrawal.content]), [(10, 19)]);
+        let got = ["a", "b", "c", "d"].map(|it| report.received_by(it, &payees));
+        assert_eq!(got, [3, 3, 0, 1].map(|coins| Some(coins * 100_000_000)));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What a holder is shown of the book of payouts: the sum, the list, and the list as CSV.
+//! What a holder is shown of the book of payouts: the sum and the list.
 
 use std::ops::Range;
 
@@ -10,13 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::payout::{find_shared_transactions, format_mark};
 use super::payout_book::{BookEntry, OwnPart, PayoutBook};
 use super::payout_plan::ExpectedPayout;
-use super::wallet::unit_of;
-use crate::units::csv;
 use crate::units::date::{format_day, format_in_words};
 use crate::units::number::format_count;
-
-const CSV_HEAD: &str =
-    "date,amount,unit,reward_address,transaction,first_day,last_day,from_round,to_round,source";
 
 /// The payouts to this board's reward addresses, as the maintainers have reported them
 /// (`hypernode.payouts/1`).
@@ -40,9 +35,13 @@ pub(crate) struct IncomeDocument {
     pub total: String,
     /// False if payouts are missing, so that the holder has got at least `total`.
     pub is_complete: bool,
-    /// How many payouts `total` is made of, and when the first was reported.
+    /// How many payouts `total` is made of, and the time of the first.
     pub count: u64,
     pub since: Option<Timestamp>,
+    /// When the time begins for which this board knows the payouts. `total` has none for earlier
+    /// times, in which the address may have had another board. Null if it knows them all.
+    #[serde(default)]
+    pub known_since: Option<Timestamp>,
     /// For how many periods this board cannot tell what the holder has got.
     pub missing: u64,
     /// The latest payout, with the sum of its rows.
@@ -59,6 +58,9 @@ pub(crate) struct IncomeDocument {
 pub(crate) struct ReceivedPayout {
     /// Null if the maintainers have reported nothing about these rounds.
     pub reported_at: Option<Timestamp>,
+    /// The time of the coin's block that has the payout. Null if the report does not say.
+    #[serde(default)]
+    pub mined_at: Option<Timestamp>,
     pub from: Round,
     pub to: Round,
     /// When the period began and ended.
@@ -75,7 +77,7 @@ pub(crate) struct ReceivedPayout {
 }
 
 impl PayoutsDocument {
-    /// Lists the payouts that were reported in `times`. `is_catching_up` says that some parts are
+    /// Lists the payouts that were made in `times`. `is_catching_up` says that some parts are
     /// not worked out yet.
     pub(crate) fn new(
         book: &PayoutBook,
@@ -88,7 +90,7 @@ impl PayoutsDocument {
         if let Some(times) = &times {
             // Of the oldest payouts the book keeps only a sum, which cannot be split by time. So they
             // are left out, and count as one missing period if `times` may include some of them.
-            let first_listed = book.entries.first().map(|it| it.reported_at);
+            let first_listed = book.entries.first().map(BookEntry::date);
             let reaches_back = older.payouts > 0 && first_listed.is_none_or(|it| times.start < it);
             missing = u64::from(reaches_back);
             older = Default::default();
@@ -107,7 +109,7 @@ impl PayoutsDocument {
                 Some(part) => {
                     units += i128::from(part);
                     count += 1;
-                    since = since.or(period.whole.reported_at);
+                    since = since.or(Some(period.whole.date()));
                 }
                 None => missing += 1,
             }
@@ -117,11 +119,12 @@ impl PayoutsDocument {
         payouts.reverse();
 
         let mut income = IncomeDocument {
-            unit: unit_of(network).to_owned(),
+            unit: book.unit(network).to_owned(),
             total: coins(units),
             is_complete: missing == 0 && !is_catching_up,
             count,
             since,
+            known_since: find_known_since(book, network, times),
             missing,
             last,
             next: None,
@@ -131,30 +134,19 @@ impl PayoutsDocument {
         income.message = income.describe();
         PayoutsDocument { income, payouts, unlisted: older.payouts, csv: None }
     }
+}
 
-    /// Ends with a newline. Days are in UTC.
-    pub(crate) fn to_csv(&self) -> String {
-        let row = |payout: &ReceivedPayout| {
-            let source = match (&payout.amount, payout.reported_at) {
-                (Some(_), _) => "reported by the maintainers",
-                (None, Some(_)) => "amount unknown: see your wallet",
-                (None, None) => "not reported: see your wallet",
-            };
-            [
-                format_day(payout.date()),
-                payout.amount.clone().unwrap_or_default(),
-                self.income.unit.clone(),
-                payout.address.clone().unwrap_or_default(),
-                payout.reference(),
-                format_day(payout.begins_at),
-                format_day(payout.ends_at),
-                payout.from.to_string(),
-                payout.to.to_string(),
-                source.to_owned(),
-            ]
-        };
-        csv::render(CSV_HEAD, self.payouts.iter().rev().map(row)) + "\n"
-    }
+/// The value of [`IncomeDocument::known_since`]. It is null too if no payout in `times` can be one
+/// of those that the board does not know.
+fn find_known_since(
+    book: &PayoutBook,
+    network: &Network,
+    times: Option<Range<Timestamp>>,
+) -> Option<Timestamp> {
+    let until = book.unknown_until()?;
+    let last_unknown = book.entries.iter().filter(|it| it.to <= until).map(BookEntry::date).max();
+    let is_later = times.zip(last_unknown).is_some_and(|(times, last)| last < times.start);
+    (!is_later).then(|| network.clock.start_of(until.next(), Slot(0)))
 }
 
 /// One period in which the holder has got something, or may have.
@@ -171,11 +163,12 @@ fn list_periods(book: &PayoutBook, network: &Network) -> Vec<Period> {
 
     let mut periods = Vec::new();
     let mut previous: Option<&BookEntry> = None;
-    for entry in &book.entries {
-        // No report covers the rounds between the previous payout and this one. If the holder was paid
-        // before the gap, the maintainers may have paid for the gap too, and not said so.
-        let before_gap = previous.filter(|it| it.part.is_paid() && it.to.next() < entry.from);
-        if let Some(before) = before_gap {
+    let unknown_until = book.unknown_until();
+    for entry in book.entries.iter().filter(|it| Some(it.to) > unknown_until) {
+        // No report covers the rounds between the previous payout and this one. If the holder earned
+        // on either side of the gap, the maintainers may have paid for it too, and not said so.
+        let before_gap = previous.filter(|it| it.to.next() < entry.from);
+        if let Some(before) = before_gap.filter(|it| it.may_have_paid() || entry.may_have_paid()) {
             let gap = ReceivedPayout::unreported(before.to.next(), entry.from.previous(), network);
             periods.push(unknown(gap));
         }
@@ -183,7 +176,7 @@ fn list_periods(book: &PayoutBook, network: &Network) -> Vec<Period> {
 
         let reported = ReceivedPayout::reported(entry, network);
         match &entry.part {
-            OwnPart::Missing => periods.push(unknown(reported)),
+            OwnPart::Open | OwnPart::Missing => periods.push(unknown(reported)),
             OwnPart::Known(amounts) if entry.part.is_paid() => {
                 let rows = amounts.iter().map(|(address, units)| ReceivedPayout {
                     amount: Some(coins((*units).into())),
@@ -201,7 +194,7 @@ fn list_periods(book: &PayoutBook, network: &Network) -> Vec<Period> {
                     rows,
                 });
             }
-            OwnPart::Known(_) | OwnPart::Open => {}
+            OwnPart::Known(_) => {}
         }
     }
     periods
@@ -209,9 +202,24 @@ fn list_periods(book: &PayoutBook, network: &Network) -> Vec<Period> {
 
 impl IncomeDocument {
     fn describe(&self) -> String {
+        let sentences = [Some(self.describe_sum()), self.describe_known_time()];
+        Vec::from_iter(sentences.into_iter().flatten()).join(" ")
+    }
+
+    /// A sentence about the time that the total leaves out, if there is any.
+    pub(crate) fn describe_known_time(&self) -> Option<String> {
+        let day = format_day(self.known_since?);
+        Some(format!("This board knows only the payouts for the time from {day} on."))
+    }
+
+    fn describe_sum(&self) -> String {
         let IncomeDocument { unit, total, .. } = self;
         let Some(last) = &self.last else {
-            return "The maintainers have reported no payout to your reward address.".to_owned();
+            return match self.is_complete && self.known_since.is_none() {
+                true => "The maintainers have reported no payout to your reward address.",
+                false => "No payout to your reward address is known here.",
+            }
+            .to_owned();
         };
 
         let at_least = if self.is_complete { "" } else { "at least " };
@@ -247,6 +255,7 @@ impl ReceivedPayout {
     fn unreported(from: Round, to: Round, network: &Network) -> ReceivedPayout {
         ReceivedPayout {
             reported_at: None,
+            mined_at: None,
             from,
             to,
             begins_at: network.clock.start_of(from, Slot(0)),
@@ -263,15 +272,16 @@ impl ReceivedPayout {
         let has_own_transaction = transactions.len() < entry.transactions.len();
         ReceivedPayout {
             reported_at: Some(entry.reported_at),
+            mined_at: entry.mined_at,
             data: has_own_transaction.then(|| format_mark(network, entry.from, entry.to)),
             transactions,
             ..ReceivedPayout::unreported(entry.from, entry.to, network)
         }
     }
 
-    /// When it was reported, or else when its period ended.
+    /// When it was mined, or else when it was first reported, or else when its period ended.
     pub(crate) fn date(&self) -> Timestamp {
-        self.reported_at.unwrap_or(self.ends_at)
+        self.mined_at.or(self.reported_at).unwrap_or(self.ends_at)
     }
 
     /// What to look for in a wallet.
@@ -324,15 +334,33 @@ mod tests {
     }
 
     #[test]
-    fn csv_has_dates_and_numbers_and_no_formula() {
-        let mut book = book([(0, 9, paid(150_000_000)), (10, 19, OwnPart::Missing)]);
-        book.entries[0].transactions = vec![format!("=1+{}", "1".repeat(61))];
-        book.address_texts.insert("ab".repeat(28), "@address".to_owned());
+    fn payout_counts_at_the_time_of_its_block() {
+        let mut book = book([(0, 9, paid(2))]);
+        book.entries[0].mined_at = Some(Timestamp(5));
+        let first_second = Timestamp(0)..Timestamp(1_000);
 
-        let csv = list(&book).to_csv();
-        let lines = Vec::from_iter(csv.lines());
-        assert!(lines[1].starts_with("1970-01-01,1.5,coins,'@address,'=1+1"), "{csv}");
-        assert!(lines[2].starts_with("1970-01-01,,coins,,"), "{csv}");
-        assert!(lines.iter().all(|it| it.split(',').count() == 10), "{csv}");
+        let income =
+            PayoutsDocument::new(&book, &Network::main(), Some(first_second), false).income;
+        assert_eq!((income.count, income.since), (1, Some(Timestamp(5))));
+    }
+
+    #[test]
+    fn new_board_names_the_day_from_which_it_knows_and_has_a_row_for_each_later_doubt() {
+        let list =
+            list(&book([(0, 47, OwnPart::Open), (48, 95, paid(1)), (96, 99, OwnPart::Open)]));
+        let known_since = Network::main().clock.start_of(Round(48), Slot(0));
+
+        assert_eq!(list.income.known_since, Some(known_since));
+        assert!(list.income.message.contains(&format_day(known_since)));
+        assert_eq!((list.payouts.len(), list.income.missing), (2, 1));
+    }
+
+    #[test]
+    fn first_payout_of_a_board_that_has_left_since_is_unknown_and_not_zero() {
+        let mut book = book([(0, 9, OwnPart::Open), (10, 19, OwnPart::Open)]);
+        book.member_since = Some(Round(12));
+
+        let list = list(&book);
+        assert_eq!((list.payouts[0].from, list.income.is_complete), (Round(10), false));
     }
 }

@@ -3,22 +3,22 @@
 //! A timer that is dead cannot say so. But every node knows the plan and the last report, so each
 //! can tell when a payout is overdue, whatever the cause.
 
-use hypernode_core::contract::tables::Reader;
 use hypernode_core::internal;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
-use hypernode_core::types::network::Network;
-use hypernode_core::types::point::SealRef;
+use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::pow::coins;
 use serde::{Deserialize, Serialize};
 
-use super::NewRecord;
-use super::payout::{PayoutReport, RECORDS_PER_READER, parse_units, read_newest_records};
-use super::wallet::unit_of;
+use super::payout::{PayoutReport, parse_units};
+use super::{NewRecord, RecordDocument};
 use crate::units::date::format_in_words;
 use crate::units::number::format_count;
 
 pub(crate) const TOPIC: &str = "payout-plan";
+/// The most later steps of a plan.
+pub(crate) const STEPS_MAX: usize = 100;
+const TICKER_CHARS_MAX: usize = 10;
 const HOUR_MS: u64 = 3_600_000;
 /// A payout must be sent, become final and be reported in a sealed round. On Bismuth, sending to
 /// 4,096 payees alone takes seven hours.
@@ -29,18 +29,44 @@ const GRACE_MS_MIN: u64 = HOUR_MS;
 const GRACE_MS_MAX: u64 = 18 * HOUR_MS;
 
 /// The content of a record that says how the maintainers pay. Amounts are coins.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PayoutPlan {
     /// Where the first period begins.
     pub first_round: Round,
     /// The length of a period. 0 ends the plan.
     pub rounds: u64,
-    /// What each period pays. Null if the plan has `per_round`.
+    /// What each period pays. Null if the plan has `per_round` or `block_share`.
     pub amount: Option<String>,
     /// What each round with blocks pays.
     pub per_round: Option<String>,
     /// The next payout comes after this round at the earliest, as when a period had too few blocks.
     pub earliest_end: Round,
+    /// The percentage of its block rewards that the paying wallet shares.
+    #[serde(default)]
+    pub block_share: Option<String>,
+    /// The later steps of the plan, the earliest first.
+    #[serde(default)]
+    pub then: Vec<PlanStep>,
+    /// The coin's symbol, such as `LTC`.
+    #[serde(default)]
+    pub ticker: Option<String>,
+}
+
+/// What a plan pays from some round on. One of the three values is set.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PlanStep {
+    pub from: Round,
+    pub amount: Option<String>,
+    pub per_round: Option<String>,
+    pub block_share: Option<String>,
+}
+
+/// The newest plan that a reader has announced. It may be one that ends the payouts.
+#[derive(Debug, Clone)]
+pub(super) struct PlanRecord {
+    pub plan: PayoutPlan,
+    pub writer: PublicKey,
+    pub number: u64,
 }
 
 /// What the readers' sealed records say about the payouts to come.
@@ -74,10 +100,6 @@ pub(crate) struct ExpectedPayout {
     pub amount: Option<String>,
 }
 
-/// The schedule as it was at some seal.
-#[derive(Default)]
-pub(crate) struct ScheduleCache(Option<(SealRef, PayoutSchedule)>);
-
 /// When the next payout is expected, by the maintainers' plan.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct NextPayoutDocument {
@@ -98,10 +120,18 @@ impl PayoutPlan {
         NewRecord { topic: TOPIC.to_owned(), content, number: None }
     }
 
-    fn parse(text: &str) -> Option<PayoutPlan> {
-        let plan: PayoutPlan = serde_json::from_str(text).ok()?;
-        let mut amounts = plan.amount.iter().chain(&plan.per_round);
-        amounts.all(|it| parse_units(it).is_some()).then_some(plan)
+    pub(super) fn parse(text: &str) -> Option<PayoutPlan> {
+        let mut plan: PayoutPlan = serde_json::from_str(text).ok()?;
+        plan.ticker = plan.ticker.and_then(|it| parse_ticker(&it).ok());
+
+        let has_numbers = |step: &PlanStep| {
+            let values = [&step.amount, &step.per_round, &step.block_share];
+            values.into_iter().flatten().all(|it| parse_units(it).is_some())
+        };
+        let is_valid = plan.then.len() <= STEPS_MAX
+            && plan.then.is_sorted_by_key(|it| it.from)
+            && plan.list_steps().iter().all(has_numbers);
+        is_valid.then_some(plan)
     }
 
     fn repeating(report: &PayoutReport) -> PayoutPlan {
@@ -109,18 +139,36 @@ impl PayoutPlan {
             first_round: report.to.next(),
             rounds: report.to.0 - report.from.0 + 1,
             amount: Some(report.amount.clone()),
-            per_round: None,
             earliest_end: report.to,
+            ..PayoutPlan::default()
         }
     }
 
-    /// What so many rounds pay. A period that is longer or shorter is paid in proportion.
-    fn units_for(&self, rounds: u64) -> Option<u64> {
-        let (amount, per_rounds) = match (&self.amount, &self.per_round) {
-            (Some(amount), _) => (amount, self.rounds),
-            (None, per_round) => (per_round.as_ref()?, 1),
-        };
-        let units = u128::from(parse_units(amount)?) * u128::from(rounds) / u128::from(per_rounds);
+    /// What is in force at first, and the later steps.
+    fn list_steps(&self) -> Vec<PlanStep> {
+        let PayoutPlan { amount, per_round, block_share, then, .. } = self.clone();
+        let first = PlanStep { from: Round(0), amount, per_round, block_share };
+        [first].into_iter().chain(then).collect()
+    }
+
+    /// What these rounds pay, each by the step that it is in. A period that is longer or shorter than
+    /// planned is paid in proportion. `None` if some of it depends on the block rewards.
+    fn units_for(&self, from: Round, to: Round) -> Option<u64> {
+        let mut units: u128 = 0;
+        let mut end = to.0.saturating_add(1);
+        for step in self.list_steps().iter().rev() {
+            let rounds = end.saturating_sub(step.from.max(from).0);
+            end = end.min(step.from.0);
+            if rounds == 0 {
+                continue;
+            }
+
+            let (amount, per_rounds) = match (&step.amount, &step.per_round) {
+                (Some(amount), _) => (amount, self.rounds),
+                (None, per_round) => (per_round.as_ref()?, 1),
+            };
+            units += u128::from(parse_units(amount)?) * u128::from(rounds) / u128::from(per_rounds);
+        }
         units.try_into().ok()
     }
 
@@ -130,28 +178,55 @@ impl PayoutPlan {
         Round(self.first_round.0.saturating_add(periods.saturating_mul(self.rounds)) - 1)
     }
 
-    /// Such as `700 LTC every 168 rounds`.
+    /// Such as `700 LTC every 168 rounds, and 350 LTC from round 8400 on`. Of the later steps it
+    /// names only the first.
     pub(crate) fn describe(&self, unit: &str) -> String {
         let every = format_count(self.rounds, "round");
-        match (&self.amount, &self.per_round) {
-            (Some(amount), _) => format!("{amount} {unit} every {every}"),
-            (None, Some(amount)) => format!("{amount} {unit} for each round, every {every}"),
-            (None, None) => format!("every {every}"),
+        let first = self.list_steps()[0].describe(unit);
+        let text = match &self.amount {
+            Some(_) => format!("{first} every {every}"),
+            None => format!("{first}, every {every}"),
+        };
+
+        match self.then.first() {
+            Some(next) => {
+                format!("{text}, and {} from round {} on", next.describe(unit), next.from)
+            }
+            None => text,
         }
     }
 }
 
-impl PayoutSchedule {
-    pub(crate) fn read(db: &dyn Reader, node: &Node) -> PayoutSchedule {
-        let records = read_newest_records(db, node, TOPIC, RECORDS_PER_READER);
-        let newest_plan = records.iter().find_map(|it| PayoutPlan::parse(&it.content));
-        let reports = PayoutReport::read_newest(db, node, RECORDS_PER_READER);
-        let newest_report = reports.first().map(|(report, _)| report);
+impl PlanStep {
+    pub(crate) fn describe(&self, unit: &str) -> String {
+        match (&self.amount, &self.per_round, &self.block_share) {
+            (Some(amount), ..) => format!("{amount} {unit}"),
+            (None, Some(amount), _) => format!("{amount} {unit} for each round"),
+            (None, None, Some(share)) => format!("{share} % of the paying wallet's block rewards"),
+            (None, None, None) => "a payout".to_owned(),
+        }
+    }
+}
 
+impl PlanRecord {
+    pub(super) fn parse(record: &RecordDocument) -> Option<PlanRecord> {
+        let plan = PayoutPlan::parse(&record.content)?;
+        Some(PlanRecord { plan, writer: record.sender, number: record.number })
+    }
+}
+
+impl PayoutSchedule {
+    /// `latest` is the report about the latest period, and `paid_until` its last round. A node may
+    /// know that round from its book alone.
+    pub(super) fn new(
+        plan: Option<&PayoutPlan>,
+        latest: Option<&PayoutReport>,
+        paid_until: Option<Round>,
+    ) -> PayoutSchedule {
         PayoutSchedule {
-            habit: newest_report.filter(|_| newest_plan.is_none()).map(PayoutPlan::repeating),
-            plan: newest_plan.filter(|it| it.rounds > 0),
-            paid_until: newest_report.map(|it| it.to),
+            habit: latest.filter(|_| plan.is_none()).map(PayoutPlan::repeating),
+            plan: plan.filter(|it| it.rounds > 0).cloned(),
+            paid_until,
         }
     }
 
@@ -164,11 +239,11 @@ impl PayoutSchedule {
     /// `None` without a plan.
     pub(crate) fn next_payout(
         &self,
-        network: &Network,
+        clock: &Clock,
+        unit: &str,
         now: Timestamp,
     ) -> Option<NextPayoutDocument> {
-        let next = self.expect(&network.clock)?;
-        Some(next.at(now, unit_of(network)))
+        Some(self.expect(clock)?.at(now, unit))
     }
 
     /// Like [`Self::next_payout`], but also where the maintainers pay without a plan.
@@ -185,8 +260,7 @@ impl PayoutSchedule {
     pub(crate) fn expect_period(&self, clock: &Clock) -> Option<ExpectedPeriod> {
         let next = self.expect_by_plan_or_habit(clock)?;
         let from = self.first_unpaid_round()?;
-        let rounds = next.to.0.saturating_sub(from.0).saturating_add(1);
-        Some(ExpectedPeriod { from, to: next.to, units: next.plan.units_for(rounds) })
+        Some(ExpectedPeriod { from, to: next.to, units: next.plan.units_for(from, next.to) })
     }
 
     fn expect_by_plan_or_habit(&self, clock: &Clock) -> Option<NextPayoutDocument> {
@@ -214,15 +288,6 @@ impl PayoutSchedule {
     }
 }
 
-impl ScheduleCache {
-    /// Reads the schedule only after a new seal.
-    pub(crate) fn read(&mut self, db: &dyn Reader, node: &Node) -> &PayoutSchedule {
-        let seal = node.newest_seal();
-        self.0.take_if(|(read_at, _)| *read_at != seal);
-        &self.0.get_or_insert_with(|| (seal, PayoutSchedule::read(db, node))).1
-    }
-}
-
 impl NextPayoutDocument {
     fn at(mut self, now: Timestamp, unit: &str) -> NextPayoutDocument {
         let (plan, due) = (self.plan.describe(unit), format_in_words(self.due_at));
@@ -232,6 +297,17 @@ impl NextPayoutDocument {
             false => format!("The maintainers plan {plan}. The next payout is due after {due}."),
         };
         self
+    }
+}
+
+/// Checks a coin's symbol. With only letters and digits it is safe in terminals and spreadsheets.
+pub(crate) fn parse_ticker(text: &str) -> Result<String, String> {
+    let is_plain = text.bytes().all(|it| it.is_ascii_alphanumeric());
+    match is_plain && (1..=TICKER_CHARS_MAX).contains(&text.len()) {
+        true => Ok(text.to_owned()),
+        false => {
+            Err(format!("a ticker has 1 to {TICKER_CHARS_MAX} letters or digits, such as LTC"))
+        }
     }
 }
 
@@ -251,8 +327,8 @@ mod tests {
             first_round: Round(first_round),
             rounds: 168,
             amount: Some("700".to_owned()),
-            per_round: None,
             earliest_end: Round(earliest_end),
+            ..PayoutPlan::default()
         };
         PayoutSchedule { plan: Some(plan), paid_until: paid_until.map(Round), habit: None }
     }
@@ -314,5 +390,31 @@ mod tests {
 
         let schedule = PayoutSchedule { plan: PayoutPlan::parse(&text("1")), ..Default::default() };
         assert!(!schedule.expect(&HOURS).unwrap().at(Timestamp(1 << 50), "LTC").is_overdue);
+    }
+
+    #[test]
+    fn period_across_a_date_is_estimated_in_proportion_and_a_block_share_not_at_all() {
+        let step = |from, amount: Option<&str>| PlanStep {
+            from: Round(from),
+            amount: amount.map(str::to_owned),
+            per_round: None,
+            block_share: amount.is_none().then(|| "90".to_owned()),
+        };
+        let then = vec![step(210, Some("350")), step(504, None)];
+        let plan = PayoutPlan { then, ..weekly(0, 0, None).plan.unwrap() };
+
+        let weeks = [0, 168, 336, 337].map(|it| plan.units_for(Round(it), Round(it + 167)));
+        assert_eq!(weeks, [Some(70_000_000_000), Some(43_750_000_000), Some(35_000_000_000), None]);
+        assert_eq!(plan.describe("LTC"), "700 LTC every 168 rounds, and 350 LTC from round 210 on");
+    }
+
+    #[test]
+    fn ticker_that_is_no_plain_word_is_dropped_from_a_plan() {
+        for (ticker, is_kept) in [("BIS", true), ("=1+1", false), ("", false), ("\u{1b}[2J", false)]
+        {
+            let plan = PayoutPlan { ticker: Some(ticker.to_owned()), ..PayoutPlan::default() };
+            let read = PayoutPlan::parse(&plan.to_record().content).unwrap();
+            assert_eq!(read.ticker.is_some(), is_kept, "{ticker:?}");
+        }
     }
 }

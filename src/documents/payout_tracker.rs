@@ -7,35 +7,52 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use hypernode_core::contract::pruned;
 use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::internal::registry::leavers::Departures;
 use hypernode_core::node::Node;
-use hypernode_core::types::clock::Round;
-use hypernode_core::types::compact::{CollectTree, CompactSort};
+use hypernode_core::types::clock::{Height, Round};
+use hypernode_core::types::compact::CollectTree;
+use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::point::SealRef;
 use hypernode_core::types::pow::PowAddress;
 
 use super::FigureDocument;
-use super::payout::{
-    PayoutReport, RECORDS_PER_READER, Statement, TOPIC, parse_payee, read_newest_records,
-};
+use super::payout::{PayoutReport, Statement, TOPIC, parse_payee};
 use super::payout_book::{BoardShares, ENTRIES_MAX, OwnPart, PayoutBook, ShareReading};
-use super::payout_plan::PayoutSchedule;
+use super::payout_plan::{self, PayoutSchedule, PlanRecord};
+use super::payout_records::{StandingReports, list_readers, parse_statement};
+use super::public_payouts::PAYOUTS_KEPT;
 
 /// Each takes a pass over the seals of its period, and the node has only one thread.
 const PARTS_PER_STEP_MAX: usize = 8;
+/// How many of each reader's newest plans are read, since some may be malformed or lack the ticker.
+const PLANS_PER_READER: usize = 6;
 
-/// The book, and the work that is left to do on it.
+/// The book, what else the readers have announced, and the work that is left to do.
 #[derive(Clone, Default)]
 pub(crate) struct PayoutTracker {
     pub book: PayoutBook,
-    /// The seal up to which the reports were read. `None` before the first step.
-    seal: Option<SealRef>,
-    /// The reward address for which the open entries were queued.
-    reward: Option<PowAddress>,
+    pub schedule: PayoutSchedule,
+    /// The reports about the last few periods.
+    pub latest: StandingReports,
+    pub(super) plan: Option<PlanRecord>,
+    /// `None` before the first step.
+    last_look: Option<Look>,
     /// The reports whose part is still to be worked out, the earliest period first.
     queue: VecDeque<PayoutReport>,
+}
+
+/// How things stood when the records were read.
+#[derive(Clone)]
+struct Look {
+    seal: SealRef,
+    height: Height,
+    reward: Option<PowAddress>,
+    readers: Vec<PublicKey>,
+    /// Whether old records were still being fetched.
+    lacks_records: bool,
 }
 
 /// The sealed chain, as one holder's board sees it.
@@ -48,16 +65,29 @@ pub(crate) struct HolderView<'a> {
 }
 
 impl PayoutTracker {
-    pub(crate) fn new(book: PayoutBook) -> PayoutTracker {
+    pub(crate) fn new(mut book: PayoutBook) -> PayoutTracker {
+        book.reopen_assumed_zeros();
         PayoutTracker { book, ..PayoutTracker::default() }
     }
 
     pub(crate) fn has_work(&self, node: &Node) -> bool {
-        self.seal != Some(node.newest_seal()) || self.is_catching_up()
+        self.must_read_records(node) || self.is_catching_up()
     }
 
+    /// Whether the book may still gain payouts of the past.
     pub(crate) fn is_catching_up(&self) -> bool {
-        !self.queue.is_empty()
+        !self.queue.is_empty() || self.lacks_records()
+    }
+
+    /// Whether the node still fetches old records, which may have reports.
+    pub(crate) fn lacks_records(&self) -> bool {
+        self.last_look.as_ref().is_some_and(|it| it.lacks_records)
+    }
+
+    fn must_read_records(&self, node: &Node) -> bool {
+        let is_current =
+            |it: &Look| it.seal == node.newest_seal() && it.readers == list_readers(node);
+        !self.last_look.as_ref().is_some_and(is_current)
     }
 
     /// Notes how a wallet writes a reward address.
@@ -67,10 +97,11 @@ impl PayoutTracker {
 
     /// Reads the reports of a new seal, and works out a few parts.
     pub(crate) fn step(&mut self, view: &HolderView<'_>, departures: &mut Departures) {
-        if self.seal != Some(view.node.newest_seal()) {
+        if self.must_read_records(view.node) || self.has_fetched_records(view.db) {
+            self.note_membership(view);
             self.read_reports(view);
+            self.read_plan(view);
             self.keep_readings(view);
-            self.seal = Some(view.node.newest_seal());
         }
 
         for _ in 0..PARTS_PER_STEP_MAX {
@@ -83,36 +114,84 @@ impl PayoutTracker {
         }
     }
 
-    /// Most seals bring no report, so the newest few records say whether to read them all.
+    fn has_fetched_records(&self, db: &dyn Reader) -> bool {
+        self.lacks_records() && pruned::missing_records(db).is_none()
+    }
+
+    fn note_membership(&mut self, view: &HolderView<'_>) {
+        if view.reward.is_some() && self.book.member_since.is_none() {
+            let state = view.node.sealed_state();
+            let counters = state.figures.of(&view.node.address());
+            self.book.member_since = Some(counters.map_or(state.round, |it| it.since));
+        }
+    }
+
+    /// Reads the reports that are new. It reads all of them if older ones may count differently now.
     fn read_reports(&mut self, view: &HolderView<'_>) {
-        let mut trial = self.book.clone();
-        view.apply_records(&mut trial, RECORDS_PER_READER);
-        let is_first_look = self.seal.is_none() || self.reward != view.reward;
-        if !is_first_look && trial == self.book {
-            return;
+        let look = Look::at(view);
+        let earlier = self.last_look.replace(look.clone()).filter(|it| it.is_continued_by(&look));
+        let lowest = earlier.map_or(Height(1), |it| it.height.next());
+
+        let has_withdrawal = self.apply_records(view, lowest);
+        // A withdrawal makes an older report one of the latest.
+        if has_withdrawal && lowest > Height(1) {
+            self.apply_records(view, Height(1));
+        }
+    }
+
+    /// Applies the records from a block on, and queues the reports whose part is not known. Returns
+    /// whether there was a withdrawal among them.
+    fn apply_records(&mut self, view: &HolderView<'_>, lowest: Height) -> bool {
+        let records =
+            self.book.readers.read_records(view.db, view.node, TOPIC, lowest, ENTRIES_MAX);
+        self.book.readers.accept(&records);
+        if lowest == Height(1) {
+            self.latest = StandingReports::default();
         }
 
-        let mut reports = view.apply_records(&mut self.book, ENTRIES_MAX);
-        // Only a board that has just left can have got anything without a reward address.
-        if view.reward.is_none() {
-            reports.drain(..reports.len().saturating_sub(RECORDS_PER_READER));
+        let mut has_withdrawal = false;
+        let mut reports: BTreeMap<Round, PayoutReport> =
+            self.queue.drain(..).map(|it| (it.from, it)).collect_tree();
+        for record in records {
+            let at = record.timestamp.unwrap_or_default();
+            let statement = parse_statement(&record.content, at, &view.network.clock);
+            let Some(mut statement) = statement else { continue };
+
+            self.latest.apply(&mut statement, at);
+            self.book.apply(&statement, (at, record.number));
+            match statement {
+                Statement::Report(report) => drop(reports.insert(report.from, report)),
+                Statement::Withdrawal(_) => has_withdrawal = true,
+            }
         }
+        self.latest.keep_latest(PAYOUTS_KEPT);
+
         // A part that was missing may be found now, if the board has fetched old blocks.
-        reports.retain(|report| match self.book.find_entry(report).map(|it| &it.part) {
-            Some(OwnPart::Open) => true,
-            Some(OwnPart::Missing) => is_first_look && view.reward.is_some(),
-            Some(OwnPart::Known(_)) | None => false,
-        });
-        reports.compact_sort_by_key(|it| it.from);
+        let is_unknown = |report: &PayoutReport| {
+            self.book.find_entry(report).is_some_and(|it| it.part.units().is_none())
+        };
+        self.queue = reports.into_values().filter(is_unknown).collect();
+        has_withdrawal
+    }
 
-        self.queue = reports.into();
-        self.reward = view.reward;
+    fn read_plan(&mut self, view: &HolderView<'_>) {
+        let (readers, topic) = (&mut self.book.readers, payout_plan::TOPIC);
+        let records = readers.read_records(view.db, view.node, topic, Height(1), PLANS_PER_READER);
+        readers.accept(&records);
+
+        let mut plans = Vec::from_iter(records.iter().filter_map(PlanRecord::parse));
+        let ticker = plans.iter().rev().find_map(|it| it.plan.ticker.clone());
+        self.book.ticker = ticker.or(self.book.ticker.take());
+        self.plan = plans.pop();
+
+        let plan = self.plan.as_ref().map(|it| &it.plan);
+        let paid_until = self.book.entries.last().map(|it| it.to);
+        self.schedule = PayoutSchedule::new(plan, self.latest.all().last(), paid_until);
     }
 
     /// Saves the counters at both ends of the period that is paid next.
     fn keep_readings(&mut self, view: &HolderView<'_>) {
-        let schedule = PayoutSchedule::read(view.db, view.node);
-        let Some(next) = schedule.expect_period(&view.network.clock) else { return };
+        let Some(next) = self.schedule.expect_period(&view.network.clock) else { return };
 
         for round in [next.from.previous(), next.to] {
             if let Some(reading) = view.read_counters(round) {
@@ -122,27 +201,27 @@ impl PayoutTracker {
     }
 }
 
-impl HolderView<'_> {
-    /// Applies the newest records of each reader, and returns the reports among them.
-    fn apply_records(&self, book: &mut PayoutBook, count: usize) -> Vec<PayoutReport> {
-        let mut reports = Vec::new();
-        for record in read_newest_records(self.db, self.node, TOPIC, count).iter().rev() {
-            let Some(statement) = Statement::parse(&record.content) else { continue };
-            let order = (record.timestamp.unwrap_or_default(), record.number);
-
-            match statement {
-                // Rounds that are not sealed cannot have been paid.
-                Statement::Report(report) if report.to > self.node.sealed_state().round => {}
-                Statement::Report(ref report) => {
-                    book.apply(&statement, order);
-                    reports.push(report.clone());
-                }
-                Statement::Withdrawal(_) => book.apply(&statement, order),
-            }
+impl Look {
+    fn at(view: &HolderView<'_>) -> Look {
+        Look {
+            seal: view.node.newest_seal(),
+            height: view.node.sealed_height(),
+            reward: view.reward,
+            readers: list_readers(view.node),
+            lacks_records: pruned::missing_records(view.db).is_some(),
         }
-        reports
     }
 
+    /// Whether a later look needs only the records above this one's height.
+    fn is_continued_by(&self, later: &Look) -> bool {
+        self.height <= later.height
+            && self.reward == later.reward
+            && self.readers == later.readers
+            && !self.lacks_records
+    }
+}
+
+impl HolderView<'_> {
     fn work_out_part(
         &self,
         report: &PayoutReport,
@@ -150,13 +229,14 @@ impl HolderView<'_> {
         departures: &mut Departures,
     ) -> OwnPart {
         let ledger = self.node.ledger().registry();
-        match report.read_payees(self.db, self.network, ledger, departures) {
-            Some(payees) => {
-                let node = self.node.address().to_string();
-                part_by_figures(report, &payees, &node, self.reward)
-            }
-            None => self.part_without_figures(report, book),
-        }
+        let Some(payees) = report.read_payees(self.db, self.network, ledger, departures) else {
+            return self.part_without_figures(report, book);
+        };
+
+        // The address of a board that has left may go on earning with other boards.
+        let last_paid = || parse_payee(book.find_last_paid_address(report.from)?);
+        let node = self.node.address().to_string();
+        part_by_figures(report, &payees, &node, self.reward.or_else(last_paid))
     }
 
     fn part_without_figures(&self, report: &PayoutReport, book: &PayoutBook) -> OwnPart {
@@ -168,11 +248,9 @@ impl HolderView<'_> {
         let was_paid = book.was_paid_before(report.from);
         let was_earning = was_paid || start.as_ref().is_some_and(|it| !it.boards.is_empty());
 
-        if !was_earning && self.reward.is_none() {
-            return OwnPart::Open;
-        }
+        // The address may have had a board that has left, so this does not prove that it got nothing.
         if !was_earning && !self.had_board_before(report.to) {
-            return OwnPart::Known(BTreeMap::new());
+            return OwnPart::Open;
         }
         if was_paid && start.is_none() {
             return OwnPart::Missing;
@@ -223,15 +301,17 @@ fn part_by_figures(
         own.extend(earners().filter_map(reward_of).find(|it| *it == present));
     }
 
-    let amounts = report.amounts(payees).unwrap_or_default();
-    let mut known = BTreeMap::new();
-    for address in own {
-        match amounts.get(&address) {
-            Some(units) => known.insert(address.to_string(), *units),
-            None => return OwnPart::Missing,
-        };
+    if own.is_empty() {
+        return OwnPart::Known(BTreeMap::new());
     }
-    OwnPart::Known(known)
+
+    let is_explained = own.is_disjoint(&report.list_unexplained_exceptions());
+    let Some(amounts) = report.amounts(payees).filter(|_| is_explained) else {
+        return OwnPart::Missing;
+    };
+    OwnPart::Known(
+        own.iter().filter_map(|it| Some((it.to_string(), *amounts.get(it)?))).collect_tree(),
+    )
 }
 
 /// What a reward address has got, by its boards' counters at both ends of the period. `None` if its

@@ -26,8 +26,9 @@ use super::names::MemberNames;
 use super::payout::parse_payee;
 use super::payout_estimate::was_heard_lately;
 use super::payout_plan::ExpectedPayout;
+use super::payout_tracker::PayoutTracker;
 use super::public_payouts::{self, PayeeDocument, PublicPayout, PublicPayouts, RecentEarnings};
-use super::wallet::{read_wallet_text, unit_of, wallet_text};
+use super::wallet::{read_wallet_text, wallet_text};
 use crate::units::short_form::ShortForm;
 
 /// The memory of a full list, with its texts.
@@ -82,7 +83,7 @@ pub(crate) struct PublicListDocument<'a> {
 pub(crate) struct PublicSummary {
     network: String,
     /// What amounts are counted in, such as `LTC`.
-    unit: &'static str,
+    unit: String,
     /// The round of the newest seal, and the end of its last slot. Null before the first seal.
     round: Option<Round>,
     sealed_at: Option<Timestamp>,
@@ -182,10 +183,11 @@ impl PublicList {
     pub(crate) fn read(
         db: &dyn Reader,
         node: &Node,
-        network: &Network,
+        announced: &PayoutTracker,
         departures: &mut Departures,
         earlier: Option<PublicList>,
     ) -> PublicList {
+        let network = node.network();
         let seal = node.newest_seal();
         let state = node.sealed_state();
         // Seal 0 is the genesis, which closes no round.
@@ -202,7 +204,7 @@ impl PublicList {
         }
 
         let earlier = earlier.map(|it| it.payouts).unwrap_or_default();
-        let payouts = PublicPayouts::read(db, node, network, departures, earlier);
+        let payouts = PublicPayouts::read(db, node, announced.latest.all(), departures, earlier);
 
         let mut rows = list_members(node, network, &shares);
         rows.compact_sort_by_key(|it| Reverse((it.shares, it.weight)));
@@ -217,7 +219,7 @@ impl PublicList {
 
         let summary = PublicSummary {
             network: network.name.clone(),
-            unit: unit_of(network),
+            unit: announced.book.unit(network).to_owned(),
             round,
             sealed_at,
             total: rows.len(),

@@ -9,18 +9,16 @@ use hypernode_core::contract::tables::Reader;
 use hypernode_core::internal::registry::leavers::Departures;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
-use hypernode_core::types::compact::{CollectTree, CompactSort};
+use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{PowAddress, coins};
 use serde::Serialize;
 
-use super::payout::{
-    PayoutReport, find_shared_transactions, format_mark, parse_payee, parse_units,
-};
+use super::payout::{PayoutReport, find_shared_transactions, format_mark, parse_units};
 use super::payout_estimate::round_roughly;
 
-const PAYOUTS_KEPT: usize = 8;
+pub(super) const PAYOUTS_KEPT: usize = 8;
 /// So many of them say what a node has earned lately.
 const RECENT_PAYOUTS: usize = 4;
 /// The memory of the amounts, for each member of the network.
@@ -35,7 +33,6 @@ pub(super) struct PublicPayouts(Vec<WorkedOutPayout>);
 
 struct WorkedOutPayout {
     report: PayoutReport,
-    reported_at: Option<Timestamp>,
     /// In how many rounds the most present member was heard.
     rounds: u64,
     /// Sorted by key. `None` if this node has no exact figures of the period.
@@ -56,6 +53,8 @@ pub(crate) struct PublicPayout {
     /// About what a node of weight 1 has got, if it ran all the time.
     per_weight: Option<String>,
     reported_at: Option<Timestamp>,
+    /// The time of the coin's block that has it. Null if the report does not say.
+    mined_at: Option<Timestamp>,
     transaction: Option<String>,
     /// The data of the payments, where each payee has a transaction of its own.
     data: Option<String>,
@@ -84,15 +83,13 @@ impl PublicPayouts {
     pub(super) fn read(
         db: &dyn Reader,
         node: &Node,
-        network: &Network,
+        reports: &[PayoutReport],
         departures: &mut Departures,
         mut earlier: PublicPayouts,
     ) -> PublicPayouts {
-        // Some of the records may be corrections.
-        let reports = PayoutReport::read_newest(db, node, 2 * PAYOUTS_KEPT);
-
+        let network = node.network();
         let mut payouts = Vec::new();
-        for (report, reported_at) in reports.into_iter().take(PAYOUTS_KEPT) {
+        for report in reports.iter().rev().take(PAYOUTS_KEPT).cloned() {
             if let Some(at) = earlier.0.iter().position(|it| it.report == report) {
                 payouts.push(earlier.0.swap_remove(at));
                 continue;
@@ -103,9 +100,8 @@ impl PublicPayouts {
             payouts.push(WorkedOutPayout {
                 rounds: most_rounds.unwrap_or(report.to.0 - report.from.0 + 1),
                 amounts: payees.and_then(|it| report.amounts(&it)).map(|it| index_by_key(&it)),
-                excepted: report.except.iter().filter_map(|it| parse_payee(it)).collect_tree(),
+                excepted: report.list_unexplained_exceptions(),
                 report,
-                reported_at,
             });
         }
         PublicPayouts(payouts)
@@ -172,7 +168,8 @@ impl WorkedOutPayout {
             ends_at: network.clock.end_of_forging(to),
             amount: amount.clone(),
             per_weight: self.units_per_weight().map(|it| coins(round_roughly(it).into())),
-            reported_at: self.reported_at,
+            reported_at: self.report.first_reported_at,
+            mined_at: self.report.mined_at,
             transaction: transactions.first().cloned(),
             data: has_many.then(|| format_mark(network, from, to)),
         }

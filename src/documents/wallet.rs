@@ -20,6 +20,8 @@ use super::join_line;
 
 /// Stands for a reward address of which this node has only the hash.
 pub(crate) const UNKNOWN_PAYEE: &str = "an address that this node does not know";
+/// What amounts are counted in if the coin has no known ticker.
+pub(crate) const UNNAMED_UNIT: &str = "coins";
 /// How a holder runs the file of the release. A download is not executable.
 pub(super) const TOOL: &str = "python3 hypernode-wallet";
 
@@ -190,7 +192,7 @@ pub(crate) fn unit_of(network: &Network) -> &'static str {
         Some("litecoin") => "LTC",
         Some("dogecoin") => "DOGE",
         Some("dash") => "DASH",
-        _ => "coins",
+        _ => UNNAMED_UNIT,
     }
 }
 

@@ -68,14 +68,14 @@ export function day(time, timeZone) {
   return new Date(time).toLocaleDateString(LOCALE, { day: "numeric", month: "short", timeZone });
 }
 
-/** A day with its year. @param {number} time */
-export function date(time) {
-  return `${day(time)} ${new Date(time).getFullYear()}`;
+/** A day with its year, in UTC like the days of commands and exported files. @param {number} time */
+export function utcDate(time) {
+  return `${day(time, "UTC")} ${new Date(time).getUTCFullYear()}`;
 }
 
-/** @param {number} from @param {number} to */
-export function period(from, to) {
-  return date(from) === date(to) ? `${date(from)}, ${clock(from)} to ${clock(to)}` : `${moment(from)} to ${moment(to)}`;
+/** Such as `6 Jan 2027, 14:02 UTC`. @param {number} time */
+export function utcMoment(time) {
+  return `${utcDate(time)}, ${new Date(time).toISOString().slice(11, 16)} UTC`;
 }
 
 /** @param {number} time */

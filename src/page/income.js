@@ -1,9 +1,9 @@
 // What a holder has received: the sum, the last payout and the next, and a chart and a list of all payouts.
 
 import { ask } from "./api.js";
-import { coins, count, date, duration, expected, period, roughCoins, when } from "./format.js";
+import { coins, count, duration, expected, roughCoins, utcDate, utcMoment, when } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
-import { download, useControls } from "./tools.js";
+import { Field, download, useControls } from "./tools.js";
 import { Card, Problem, hint, html, legend, useState } from "./ui.js";
 
 /** @import { Income, Masternode, Payout } from "./types.js" */
@@ -37,7 +37,7 @@ export function describeNext(next, now) {
   if (!next) return ["not announced", "The maintainers have not said when they pay."];
   const { due_at, is_overdue, is_planned } = next;
   if (is_overdue && !is_planned) return ["not announced", "The maintainers have not said when they pay again."];
-  if (is_overdue) return ["overdue", `It was due on ${date(due_at)}. Shares do not expire.`];
+  if (is_overdue) return ["overdue", `It was due on ${utcDate(due_at)}. Shares do not expire.`];
 
   const condition = is_planned ? "" : ", if they pay as last time";
   if (due_at <= now + 1000) return ["due now", `Expected since ${when(due_at)}${condition}`];
@@ -56,7 +56,7 @@ function describeOwnNext({ next, estimate }, { registration, quorum }, now) {
 
 /** @param {{income: Income, masternode: Masternode}} props */
 export function Earnings({ income, masternode }) {
-  const { unit, total, is_complete, since, last, estimate } = income;
+  const { unit, total, is_complete, since, known_since, last, estimate } = income;
   const [due, dueNote] = describeOwnNext(income, masternode, useOverview().time);
   const exactly = roughCoins(total) === coins(total) ? "" : `${coins(total)} `;
 
@@ -64,7 +64,7 @@ export function Earnings({ income, masternode }) {
     <dl class="money">
       <${Figure} id="total" title="Received in all" unit=${unit}
         value=${[!is_complete && qualifier("at least"), roughCoins(total)]}
-        notes=${[since !== null && `${exactly}in ${count(income.count, "payout")} since ${date(since)}`]} />
+        notes=${[since !== null && `${exactly}in ${count(income.count, "payout")} since ${utcDate(since)}`]} />
       <${Figure} id="last-payout" title="Last payout" unit=${last?.amount && unit}
         value=${last ? (last.amount ? roughCoins(last.amount) : "unknown") : "none yet"}
         notes=${[last && `on ${dateOf(last)}`]} />
@@ -72,15 +72,15 @@ export function Earnings({ income, masternode }) {
         notes=${[estimate && html`<b>about ${coins(estimate)} ${unit}</b>`, dueNote]} />
     </dl>
     ${income.missing > 0 && hint(`This board cannot tell what you got for ${count(income.missing, "period")}. Your wallet shows it.`)}
+    ${known_since && hint(`This board knows only the payouts for the time from ${utcDate(known_since)} on.`)}
     ${hint("The coin's maintainers report these amounts. They cover all boards with your reward address. Only your wallet proves that they have arrived.")}
   <//>`;
 }
 
-/** With the time of day while payouts are less than a day old. @param {{reported_at: number | null, ends_at: number}} payout */
-export function dateOf({ reported_at, ends_at }) {
-  const time = reported_at ?? ends_at;
-  const isToday = date(time) === date(Date.now());
-  return isToday ? `${date(time)}, ${when(time)}` : date(time);
+/** With the time of day if that is today. @param {Payout} payout */
+export function dateOf({ mined_at, reported_at, ends_at }) {
+  const time = mined_at ?? reported_at ?? ends_at;
+  return utcDate(time) === utcDate(Date.now()) ? utcMoment(time) : utcDate(time);
 }
 
 /** One bar for each period. The list below has the same figures. @param {{payouts: Payout[], unit: string}} props */
@@ -127,10 +127,35 @@ export function PayoutRow({ payout, unit }) {
       ${amount === null ? html`<span class="soft">${missing}</span>` : html`<b>${coins(amount)} ${unit}</b>`}
     </summary>
     <dl class="small">
-      <dt>For the time</dt><dd>${period(payout.begins_at, payout.ends_at)}</dd>
+      <dt>For the time</dt><dd>${utcMoment(payout.begins_at)} to ${utcMoment(payout.ends_at)}</dd>
       ${facts.map(([label, value]) => value && html`<dt>${label}</dt><dd><code>${value}</code></dd>`)}
     </dl>
   </details></li>`;
+}
+
+/** The list as a file for a tax tool, which finds a coin's prices by its ticker. @param {{unit: string}} props */
+function TaxExport({ unit }) {
+  const { network } = useOverview();
+  const { Form, Button, problem } = useControls();
+
+  /** @param {{layout: string, ticker: string}} values */
+  async function save({ layout, ticker }) {
+    const query = new URLSearchParams({ csv: "1", layout, ticker: ticker.trim() });
+    download(`payouts-${network}-${layout}.csv`, (await ask(`v1/payouts?${query}`)).csv);
+  }
+
+  return html`<details id="tax-export">
+    <summary>For a tax tool</summary>
+    <${Form} action=${save}>
+      <label>Tax tool
+        <select name="layout"><option value="koinly">Koinly</option><option value="bittytax">BittyTax</option></select>
+      </label>
+      <${Field} name="ticker" label="The coin's ticker" required maxlength="10" defaultValue=${unit === "coins" ? "" : unit} />
+      ${hint("If a row has no amount, fill it in from your wallet.")}
+      ${problem}
+      <${Button}>Download<//>
+    <//>
+  </details>`;
 }
 
 /** @param {{income: Income}} props */
@@ -151,6 +176,8 @@ export function Payouts({ income: { unit, total, missing, last } }) {
     </ul>
     ${payouts.length > limit && html`<button id="all-payouts" onClick=${() => setLimit(Infinity)}>Show all</button>`}
     ${answer?.unlisted > 0 && hint(`The total also has ${count(answer.unlisted, "older payout")}.`)}
+    ${hint("Days are in UTC.")}
+    <${TaxExport} unit=${unit} />
   <//>`;
 }
 

@@ -339,6 +339,9 @@ impl Driver {
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));
 
         log_start(settings, &public_key);
+        let ledger_poller = watch_ledger(settings);
+        engine.borrow_mut().ledger_path = ledger_poller.as_ref().map(|it| it.path().to_owned());
+
         Ok(Driver {
             clock,
             engine,
@@ -351,7 +354,7 @@ impl Driver {
             reporter: HealthReporter::default(),
             safeguards: Safeguards::new(settings, way_back, launch.rescue.take()),
             submissions,
-            ledger_poller: watch_ledger(settings),
+            ledger_poller,
             pending_replies: BTreeMap::new(),
             last_request_id: 0,
             control,

@@ -10,6 +10,7 @@
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::fmt;
+use std::path::PathBuf;
 use std::rc::Rc;
 
 use hypernode_core::contract::event::step::{Input, IntendedRegistration, Output, RestoredKey};
@@ -28,7 +29,7 @@ use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, OpenError, Setup};
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::rules::names::Names;
-use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
+use hypernode_core::types::clock::{Monotonic, Now, Round, Timestamp};
 use hypernode_core::types::cold_key::{ColdOrder, Role};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
@@ -51,7 +52,7 @@ use crate::documents::TurnsDocument;
 use crate::documents::change;
 use crate::settings::Settings;
 use crate::settings::change::ChangeGoal;
-use disk_monitor::DiskMonitor;
+use disk_monitor::{DiskMonitor, UnpaidRounds};
 use inputs::InputQueue;
 use recent_health::RecentHealth;
 use recording::{Recorder, RecordingReader};
@@ -120,6 +121,8 @@ pub struct Engine {
     has_found_damage: Cell<bool>,
     /// What the tasks beside the core have found. `judge` adds the state of the line.
     pub(crate) board: BoardFacts,
+    /// The PoW ledger's file, if this node reads one.
+    pub(crate) ledger_path: Option<PathBuf>,
     /// The change of the registration that the holder has begun.
     pub(crate) change: Option<ChangeGoal>,
     /// The verdicts about lines and power. They outlast a core that is reopened.
@@ -198,6 +201,7 @@ impl Engine {
             last_network: None,
             has_found_damage: Cell::new(false),
             board: BoardFacts::default(),
+            ledger_path: None,
             change: None,
             line: HomeLine::default(),
             tally: TurnTally::default(),
@@ -208,6 +212,17 @@ impl Engine {
     /// Says for how long blocks without records are kept, from the next event on.
     pub fn set_keep(&mut self, keep: Keep) {
         self.disk_monitor.set_retention_setting(keep);
+    }
+
+    /// Says from which round on the next payout needs figures, so that a reader's pruning spares
+    /// them. `None` if nothing is known of payouts.
+    pub(crate) fn set_first_unpaid_round(&self, round: Option<Round>) {
+        self.disk_monitor.unpaid.set(round.map_or(UnpaidRounds::Unannounced, UnpaidRounds::From));
+    }
+
+    /// Whether this node reads a PoW ledger, or is about to.
+    pub(crate) fn has_ledger(&self) -> bool {
+        self.ledger_path.is_some() || self.node().is_ok_and(|it| it.ledger().tip().is_some())
     }
 
     /// Passes an input and a batch of client requests to the core, performs its writes, and returns

@@ -17,7 +17,7 @@ use crate::shell::disk::way_back::WayBack;
 use crate::shell::engine::Engine;
 pub(crate) use damaged_files::DamagedFiles;
 pub(crate) use key_spaces::{KeySpaces, REPORT_TIMEOUT_MS};
-pub(crate) use payouts::find_overdue_payout;
+pub(crate) use payouts::{find_missing_ledger, find_overdue_payout};
 
 mod damaged_files;
 mod debian_updates;

@@ -27,15 +27,13 @@ class Maintainer:
         self.ledger = stage.network.directory / "payer-ledger.db"
         self.first_round = stage.sealed_round()
         self.paid_until, self.transactions = self.first_round - 1, []
-        # How many payouts have left out a seller that was still listed. Its board cannot tell its part of those.
-        self.exceptions = 0
         self.coin.fund("treasury", 100)
 
     def pay(self):
         directory = self.stage.network.directory
         wait("a new seal", self.stage.network.rounds(6), lambda: self.stage.sealed_round() > self.paid_until)
         start = [] if self.transactions else ["--from", str(self.first_round)]
-        payout = self.server.ask("rewards", "--amount", AMOUNT, "--payout", directory / "payouts", *start)
+        payout = self.server.write_payout("--amount", AMOUNT, "--payout", directory / "payouts", *start)
 
         words = [payout["file"], "--ledger", self.ledger, "--store", directory / "signed.db", "--send"]
         self.coin.ask("follow", "--ledger", self.ledger, "--once")
@@ -46,7 +44,6 @@ class Maintainer:
         self.server.ask("rewards", "--announce", payout["file"].replace(".csv", ".json"), "--transaction", sent)
         self.paid_until = payout["to"]
         self.transactions.append(sent)
-        self.exceptions += "sold" in payout
         self.stage.log(f"payout {len(self.transactions)}: rounds {payout['from']} to {payout['to']}")
 
     def pay_until(self, count):
@@ -105,9 +102,11 @@ def test_total_is_what_the_wallet_has_received(network, size):
     listed = board.get("/v1/payouts")
     check_value(listed, SPEC["components"]["schemas"]["Payouts"], "payouts")
     print(f"the wallet has received {received}, and the board says: {listed['message']}")
-    assert (Decimal(listed["total"]), listed["missing"]) == (sum(received.values()), maintainer.exceptions), listed
+    assert (Decimal(listed["total"]), listed["missing"]) == (sum(received.values()), 0), listed
 
     rows = list(csv.DictReader(io.StringIO(board.run("payouts", "--csv").stdout)))
+    if listed["known_since"]:
+        assert rows.pop(0)["source"].startswith("earlier payouts unknown")
     for address, amount in received.items():
         assert sum(Decimal(it["amount"]) for it in rows if it["reward_address"] == address) == amount
     for row in rows:

@@ -141,7 +141,7 @@ def check_can_be_found(it, server, stranger):
 
 
 def pay(coin, server, holders):
-    payout = server.ask("rewards", "--amount", "100", "--from", "0", "--payout", coin.network.directory / "payouts")
+    payout = server.write_payout("--amount", "100", "--from", "0", "--payout", coin.network.directory / "payouts")
     coin.ask("pay", "--ledger", coin.ledger(server.name), payout["file"], "--send")
     coin.mine()
     owed = {it["reward_address"]: Decimal(it["amount"]) for it in payout["rewards"]}

@@ -49,7 +49,7 @@ use crate::types::pow::{PowAddress, PowBlock};
 use history::{History, SavedHistory};
 
 pub use crate::types::pow::PowBlockRef;
-pub use report::{LedgerExtract, nodes_without_collateral};
+pub use report::LedgerExtract;
 
 /// How many blocks can be taken back. The cut-off lies up to `LEDGER_DEPTH_PLUS_STEP_MAX` blocks
 /// below the last one in time; there is as much room again for the blocks after that one.
@@ -281,7 +281,7 @@ impl LedgerFollower {
 
     /// The cut-off height of a round: the last block whose registrations count. `None` as long as
     /// our ledger cannot tell.
-    pub(crate) fn cutoff_height(&self, round: Round) -> Option<u64> {
+    pub fn cutoff_height(&self, round: Round) -> Option<u64> {
         if self.network.source != Source::Ledger || self.is_unreadable() || !self.is_caught_up {
             return None;
         }

@@ -302,7 +302,7 @@ fn failure_from_answer(answer: &Answer) -> Failure {
         Ok(Refusal { error: ErrorDetails { code, message, action } }) => {
             let exit = match code.as_str() {
                 "storage_failed" => Exit::Storage,
-                "fetching_records" | "rules_1" | "unavailable" => Exit::Later,
+                "fetching_records" | "ledger_unread" | "rules_1" | "unavailable" => Exit::Later,
                 // The request was built from the user's arguments, so a bad request is a usage
                 // error.
                 _ if answer.status == BAD_REQUEST => Exit::Usage,

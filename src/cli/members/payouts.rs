@@ -8,7 +8,9 @@ use crate::base::input::period;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
+use crate::documents::payout_csv::TaxLayout;
 use crate::documents::payout_list::{PayoutsDocument, ReceivedPayout};
+use crate::documents::payout_plan::parse_ticker;
 use crate::units::date::format_day;
 use crate::units::number::format_count;
 
@@ -17,21 +19,29 @@ use crate::units::number::format_count;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "payouts")]
 pub(crate) struct Payouts {
-    /// only those reported from this year, day or time in UTC on, as in 2027 or 2027-04-06, or in
-    /// the last 30d
+    /// only those from this year, month, day or time in UTC on, as in 2027, 2027-04 or 2027-04-06,
+    /// or in the last 30d
     #[argh(option, from_str_fn(parse_span))]
     pub from: Option<TimeSpan>,
 
-    /// only those reported up to the end of this year, day or time
+    /// only those up to the end of this year, month, day or time
     #[argh(option, from_str_fn(parse_span))]
     pub to: Option<TimeSpan>,
 
     /// print lines with commas, for a spreadsheet or the tax office
     #[argh(switch)]
     pub csv: bool,
+
+    /// print the CSV that a tax tool imports: koinly or bittytax
+    #[argh(option)]
+    pub layout: Option<TaxLayout>,
+
+    /// for a CSV: the coin's symbol, such as LTC, if the maintainers have not named it
+    #[argh(option, from_str_fn(parse_ticker))]
+    pub ticker: Option<String>,
 }
 
-/// A year, a day or a moment, in Unix seconds. The end is exclusive.
+/// A year, a month, a day or a moment, in Unix seconds. The end is exclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TimeSpan {
     start: u64,
@@ -40,8 +50,12 @@ pub(crate) struct TimeSpan {
 
 impl Payouts {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        if self.csv && global.json {
+        let is_csv = self.csv || self.layout.is_some();
+        if is_csv && global.json {
             return Err(Failure::usage("--csv and --json exclude each other"));
+        }
+        if self.ticker.is_some() && !is_csv {
+            return Err(Failure::usage("--ticker needs --csv or --layout"));
         }
         if self.from.zip(self.to).is_some_and(|(from, to)| from.start >= to.end) {
             return Err(Failure::usage("--from is after --to"));
@@ -57,19 +71,40 @@ impl Payouts {
             return api.fetch_and_print(&path, out);
         }
         let list: PayoutsDocument = api.fetch_json(&path)?;
-        if self.csv {
-            out.verbatim(list.to_csv().trim_end())?;
-            list_caveats(&list).into_iter().for_each(print_stderr);
+        if is_csv {
+            self.print_csv(list, out)?;
         } else {
             self.print(&list, out)?;
         }
         Ok(Exit::Done)
     }
 
+    fn print_csv(self, mut list: PayoutsDocument, out: &mut Output) -> Result<(), Failure> {
+        list.income.unit = self.ticker.unwrap_or(list.income.unit);
+        let text = match self.layout {
+            None => list.to_csv(),
+            Some(layout) => list.to_tax_csv(layout).ok_or_else(|| {
+                Failure::usage(
+                    "the maintainers have not named the coin's ticker, which a tax tool needs",
+                )
+                .action("add it, as in --ticker LTC")
+            })?,
+        };
+
+        out.verbatim(text.trim_end())?;
+        list.income
+            .describe_known_time()
+            .into_iter()
+            .chain(list_caveats(&list))
+            .for_each(print_stderr);
+        Ok(())
+    }
+
     /// The sum comes last, where a long list does not push it off the screen.
     fn print(&self, list: &PayoutsDocument, out: &mut Output) -> Result<(), Failure> {
         let is_whole = self.from.or(self.to).is_none();
-        if list.payouts.is_empty() && !is_whole {
+        let is_sure = list.income.is_complete && list.income.known_since.is_none();
+        if list.payouts.is_empty() && !is_whole && is_sure {
             return out.line("The maintainers have reported no payout to you in this time.");
         }
         if !list.payouts.is_empty() {
@@ -87,10 +122,10 @@ impl Payouts {
 
 fn render_table(list: &PayoutsDocument, out: &Output) -> String {
     let amount = format!(">{}", list.income.unit);
-    let mut table = Table::new(&["reported", &amount, "period", "to", "transaction"]);
+    let mut table = Table::new(&["date (UTC)", &amount, "period", "to", "transaction"]);
     for payout in list.payouts.iter().rev() {
         table.add_row(vec![
-            payout.reported_at.map_or("no report".to_owned(), format_day),
+            payout.reported_at.map_or("no report".to_owned(), |_| format_day(payout.date())),
             payout.amount.as_deref().map_or("unknown".to_owned(), pad_decimals),
             describe_days(payout),
             payout.address.as_deref().map_or(String::new(), |it| out.address(it)),
@@ -143,14 +178,21 @@ fn list_caveats(list: &PayoutsDocument) -> Vec<String> {
 }
 
 fn parse_span(text: &str) -> Result<TimeSpan, String> {
-    let is_year = text.len() == 4 && text.bytes().all(|it| it.is_ascii_digit());
-    let (first, last) = match is_year {
-        true => (format!("{text}-01-01"), format!("{text}-12-31")),
-        false => (text.to_owned(), text.to_owned()),
+    let digits = text.replace(|it: char| it.is_ascii_digit(), "0");
+    let (first, last) = match digits.as_str() {
+        "0000" => (format!("{text}-01-01"), format!("{text}-12-31")),
+        "0000-00" => {
+            let mut days = (28..=31).map(|day| format!("{text}-{day}"));
+            (
+                format!("{text}-01"),
+                days.rfind(|it| period::parse_range(it).is_ok()).unwrap_or_default(),
+            )
+        }
+        _ => (text.to_owned(), text.to_owned()),
     };
 
-    let (start, _) =
-        period::parse_range(&first).map_err(|why| format!("{why}, nor a year such as 2027"))?;
+    let (start, _) = period::parse_range(&first)
+        .map_err(|why| format!("{why}, nor a year or a month such as 2027 or 2027-04"))?;
     let (_, end) = period::parse_range(&last)?;
     Ok(TimeSpan { start: start.0 / 1000, end: end.0 / 1000 })
 }
@@ -160,12 +202,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn year_and_day_count_to_their_end() {
+    fn year_month_and_day_count_to_their_end() {
         let new_year = 1_798_761_600;
         let span = |days: u64| Ok(TimeSpan { start: new_year, end: new_year + days * 86_400 });
 
         assert_eq!(parse_span("2027"), span(365));
         assert_eq!(parse_span("2027-01-01"), span(1));
-        assert!(parse_span("2027-02-30").is_err());
+        assert_eq!(parse_span("2027-01"), span(31));
+        assert_eq!(parse_span("2027-02").map(|it| it.end), span(31 + 28).map(|it| it.end));
+        assert!(parse_span("2027-02-30").is_err() && parse_span("2027-13").is_err());
     }
 }

@@ -31,7 +31,7 @@ mod explain;
 mod feed;
 mod list;
 mod register;
-mod replay;
+pub(super) mod replay;
 mod running_node;
 
 /// Register a node, or show what a PoW ledger says: who is registered, and why not.

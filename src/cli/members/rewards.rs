@@ -9,13 +9,11 @@
 //! registered, and for a `Bis1` address on a node that has not read the ledger. Without an amount
 //! to share, the rows end with the `unit` of `amount`, which is `percent`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::contract::status::LedgerState;
-use hypernode_core::internal::registry::ledger::nodes_without_collateral;
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::{Name, title};
@@ -29,26 +27,30 @@ use crate::base::input::period;
 use crate::base::text::output::{Output, escape_path, print_stderr, shorten_address};
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::payout::{parse_payee, split_proportionally};
+use crate::documents::payout::{parse_payee, part_of_seller, split_proportionally};
+use crate::documents::payout_plan::parse_ticker;
 use crate::documents::wallet::UNKNOWN_PAYEE;
-use crate::documents::{
-    FigureDocument, FiguresDocument, LedgerDocument, MasternodeDocument, PeriodDocument,
-};
+use crate::documents::{FigureDocument, FiguresDocument, MasternodeDocument, PeriodDocument};
 use crate::shell::host::clock::SystemClock;
+use crate::units::date::format_to_second;
 use crate::units::number::{format_count, parse_unsigned};
 use payout::PayoutDirectory;
+use plan::{LaterStep, parse_percentage, parse_step};
+use sellers::LostShares;
 
 mod announce;
 mod paid;
 mod payout;
+mod plan;
+mod sellers;
 
 /// Amounts have eight decimals, as on the PoW ledger.
 const DECIMALS: usize = 8;
 /// The default amount is 100, so that the shares read as percentages.
 const DEFAULT_AMOUNT: u64 = 100 * 10_u64.pow(8);
 const DAY_SECONDS: u64 = 86_400;
-/// While the list of members is not stuck, a seller is out of it after this many rounds.
-const USUAL_LEAVING_ROUNDS: u64 = 3;
+/// The numbers that are Unix times from 2017 to 2096. No network has that many rounds.
+const UNIX_TIMES: std::ops::Range<u64> = 1_500_000_000..4_000_000_000;
 
 const PRUNED_WARNING: &str = "this time is pruned, so whole days are counted: a node that keeps all blocks may get other amounts";
 
@@ -98,7 +100,11 @@ pub(crate) struct Rewards {
     #[argh(option)]
     pub except: Vec<String>,
 
-    /// for --announce: take back what was announced about the rounds of this file
+    /// for --announce: the time of the coin's block that has the payout, in Unix seconds
+    #[argh(option, from_str_fn(parse_block_time))]
+    pub mined_at: Option<Timestamp>,
+
+    /// take back the report about the rounds of --announce, or about the rounds --from and --to
     #[argh(switch)]
     pub withdraw: bool,
 
@@ -106,6 +112,26 @@ pub(crate) struct Rewards {
     /// and next after round --to at the earliest; 0 ends that
     #[argh(option)]
     pub every: Option<u32>,
+
+    /// for --every, in place of --amount: the percentage of its block rewards that your wallet shares
+    #[argh(option, from_str_fn(parse_percentage))]
+    pub block_share: Option<String>,
+
+    /// for --every: what you pay from a later round on, as in 8400=350 or 8400=90%; may be repeated
+    #[argh(option, from_str_fn(parse_step))]
+    pub then: Vec<LaterStep>,
+
+    /// for --every: the coin's symbol, such as LTC, which holders need for their tax tools
+    #[argh(option, from_str_fn(parse_ticker))]
+    pub ticker: Option<String>,
+
+    /// show the announced plan, and whether this node can pay
+    #[argh(switch)]
+    pub plan: bool,
+
+    /// on a reader: write the reports of replaced readers again, so that new boards get them
+    #[argh(switch)]
+    pub repeat: bool,
 }
 
 /// One end of a period. A round belongs to the day on which it begins. Times are Unix seconds.
@@ -135,8 +161,7 @@ struct Answer {
     to: Round,
     amount: String,
     rewards: Vec<Reward>,
-    /// The members that a payout leaves out, since their collateral was spent some rounds before
-    /// its end.
+    /// The members that a payout leaves out in some rounds, since they had lost their registration.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     sold: Vec<String>,
     /// The payout file, if one was written.
@@ -150,6 +175,9 @@ struct Reward {
     address: String,
     /// Null where there is no PoW ledger, and for founders that were not registered.
     reward_address: Option<String>,
+    /// How a wallet writes `reward_address`, where that is a hash.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    coin_address: Option<String>,
     /// The digest of a `Bis1` reward address whose text this node does not know.
     #[serde(skip)]
     digest: Option<PowAddress>,
@@ -158,17 +186,29 @@ struct Reward {
     /// In the smallest units.
     #[serde(serialize_with = "serialize_amount")]
     amount: u64,
+    /// The shares that are paid, if the member has lost any of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    paid_shares: Option<u64>,
 }
 
 impl Rewards {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         self.check_options(global)?;
         let api = global.client()?;
+        if self.withdraw {
+            return announce::withdraw(&self, &api, global.json, out);
+        }
         if let Some(file) = &self.announce {
-            return announce::run(&self, file, &api, global.json, out);
+            return announce::report(&self, file, &api, global.json, out);
+        }
+        if self.repeat {
+            return announce::repeat(&api, global.json, out);
         }
         if let Some(rounds) = self.every {
-            return announce::run_for_plan(&self, rounds, &api, global.json, out);
+            return plan::announce(&self, rounds, &api, global.json, out);
+        }
+        if self.plan {
+            return plan::show(&api, global.json, out);
         }
 
         // The directory is opened first, since it tells where the next payout begins.
@@ -198,7 +238,7 @@ impl Rewards {
     }
 
     /// Shares the amount by the node's figures. With a `directory`, the result is to be paid, so
-    /// the figures must be exact, and sellers get nothing.
+    /// the figures must be exact, and sellers lose the rounds after their sale.
     fn work_out_split(
         &self,
         api: &ApiClient,
@@ -223,16 +263,20 @@ impl Rewards {
             return Err(empty_period_failure(from > to, is_quiet));
         }
 
+        let mut lost = LostShares::new();
+        if is_payout && status.as_ref().is_none_or(|it| it.ledger.is_some()) {
+            let may_end_earlier = self.to.is_none();
+            lost = sellers::wait_for_ledger(&mut period, may_end_earlier, api)?;
+        }
+
+        let FiguresDocument { to, rounds, .. } = period.figures;
         let amount = match self.per_round {
             Some(per_round) => amount_for_rounds(per_round, rounds)?,
             None => self.amount.unwrap_or(DEFAULT_AMOUNT),
         };
-        let sold = if is_payout { find_sold(&period.figures, api)? } else { Vec::new() };
-
-        let network_id = period.network_id;
-        let coin_addresses = period.coin_addresses.take();
-        let mut rewards = share(amount, period)?;
-        leave_out_sold(&mut rewards, &sold)?;
+        let (network_id, coin_addresses) = (period.network_id, period.coin_addresses.clone());
+        let rewards = share(amount, period, &lost)?;
+        let sold = list_sellers(&rewards)?;
 
         Ok(Split {
             answer: Answer { from, to, amount: format_amount(amount), rewards, sold, file: None },
@@ -250,6 +294,9 @@ impl Rewards {
             Some((PeriodBound::Time(since, _), PeriodBound::Time(_, until))) => since >= until,
             Some(_) | None => false,
         };
+        let is_report = self.announce.is_some() || self.withdraw;
+        let tasks =
+            [self.payout.is_some(), is_report, self.every.is_some(), self.plan, self.repeat];
 
         let mistakes = [
             (is_reversed, "--from is after --to"),
@@ -266,15 +313,22 @@ impl Rewards {
                 self.announce.is_some() && self.transaction.is_empty() && !self.withdraw,
                 "--announce needs the --transaction",
             ),
-            (self.withdraw && self.announce.is_none(), "--withdraw needs --announce"),
             (
-                self.every.is_some() && (self.announce.is_some() || self.payout.is_some()),
-                "--every excludes --announce and --payout",
+                tasks.iter().filter(|it| **it).count() > 1,
+                "--payout, --announce, --every, --plan and --repeat exclude each other",
             ),
             (
-                self.announce.is_some() && self.payout.is_some(),
-                "--announce and --payout exclude each other",
+                self.every.is_none()
+                    && (self.block_share.is_some()
+                        || self.ticker.is_some()
+                        || !self.then.is_empty()),
+                "--block-share, --then and --ticker need --every",
             ),
+            (
+                self.withdraw && self.announce.is_none() && self.to.is_none(),
+                "--withdraw needs --announce, or the rounds --from and --to",
+            ),
+            (self.announce.is_none() && self.mined_at.is_some(), "--mined-at needs --announce"),
             (
                 self.announce.is_none()
                     && (self.at_least.is_some() || self.transaction.len() + self.except.len() > 0),
@@ -361,43 +415,6 @@ fn check_exact(period: &PeriodDocument, api: &ApiClient) -> Result<(), Failure> 
     Ok(())
 }
 
-/// The members at the end of a period whose collateral the ledger had shown as spent some rounds
-/// before.
-fn find_sold(figures: &FiguresDocument, api: &ApiClient) -> Result<Vec<String>, Failure> {
-    let Some(round) = figures.to.0.checked_sub(USUAL_LEAVING_ROUNDS) else { return Ok(Vec::new()) };
-    // The state comes first, since a node may finish reading just after it has refused.
-    let state = api.status()?.ledger.map_or(LedgerState::None, |it| it.state);
-    let answer = api.fetch_json(&format!("/v1/ledger?round={round}"));
-    let Some(ledger) = ledger_if_kept(answer, state)? else { return Ok(Vec::new()) };
-
-    let spent =
-        BTreeSet::from_iter(nodes_without_collateral(&ledger.extract).map(|it| it.to_string()));
-    let is_sold = |it: &&FigureDocument| it.shares > 0 && spent.contains(&it.address);
-    Ok(figures.members.iter().filter(is_sold).map(|it| it.address.clone()).collect())
-}
-
-/// `None` if the node reads no ledger, or no longer has that part of it. Any other failure ends the
-/// payout, which might otherwise pay members who have sold.
-fn ledger_if_kept(
-    answer: Result<LedgerDocument, Failure>,
-    state: LedgerState,
-) -> Result<Option<LedgerDocument>, Failure> {
-    let is_missing = answer.as_ref().is_err_and(|it| it.has_code("not_found"));
-    if !is_missing {
-        return answer.map(Some);
-    }
-
-    let (why, advice) = match state {
-        LedgerState::None | LedgerState::Following => return Ok(None),
-        LedgerState::Reading => ("is still reading its ledger", "try again in a few minutes"),
-        LedgerState::Fault | LedgerState::Damaged => {
-            ("cannot read its ledger", "`hypernode status` says what to do")
-        }
-    };
-    let message = format!("this node {why}, so it cannot say who has sold, and no file is written");
-    Err(Failure::new(Exit::Later, "ledger_unread", message).action(advice))
-}
-
 fn amount_for_rounds(per_round: u64, rounds: u64) -> Result<u64, Failure> {
     per_round.checked_mul(rounds).ok_or_else(|| {
         Failure::usage(format!("--per-round is too large for {rounds} rounds"))
@@ -405,46 +422,60 @@ fn amount_for_rounds(per_round: u64, rounds: u64) -> Result<u64, Failure> {
     })
 }
 
-/// Gives nothing to members who were still listed after their sale. Their part is not shared again,
-/// so that all others get what any node computes.
-fn leave_out_sold(rewards: &mut [Reward], sold: &[String]) -> Result<(), Failure> {
+/// The members that have lost shares. Fails if nothing is left to pay.
+fn list_sellers(rewards: &[Reward]) -> Result<Vec<String>, Failure> {
+    let sellers = rewards.iter().filter(|it| it.paid_shares.is_some());
+    let mut sold = Vec::from_iter(sellers.map(|it| it.address.clone()));
+    sold.dedup();
     if sold.is_empty() {
-        return Ok(());
+        return Ok(sold);
     }
+
     print_stderr(format_args!(
-        "warning: these are left out, since they have spent their collateral, and stayed members \
-         only while the list of members was stuck: {}",
+        "warning: these are left out of the rounds in which they had lost their registration, and \
+         stayed members only because the list of members was stuck: {}",
         sold.join(", ")
     ));
-
-    for reward in rewards.iter_mut().filter(|it| sold.contains(&it.address)) {
-        reward.amount = 0;
-    }
     if rewards.iter().all(|it| it.amount == 0) {
         return Err(Failure::new(Exit::Failed, "nobody", "nobody else was there in these rounds"));
     }
-    Ok(())
+    Ok(sold)
 }
 
-/// Splits an amount among the payees, and sorts them for printing.
-fn share(amount: u64, period: PeriodDocument) -> Result<Vec<Reward>, Failure> {
+/// Splits an amount among the payees, and sorts them for printing. The `lost` shares are not shared
+/// again, so that all others get what any node computes.
+fn share(
+    amount: u64,
+    mut period: PeriodDocument,
+    lost: &LostShares,
+) -> Result<Vec<Reward>, Failure> {
+    let coin_addresses = period.coin_addresses.take().unwrap_or_default();
     let (may_have_digests, payees) = (!period.has_only_hex_addresses, period.into_payees());
     let shares: Vec<u64> = payees.iter().map(|member| member.shares).collect();
-    if shares.iter().all(|share| *share == 0) {
+    let all_shares = shares.iter().sum();
+    if all_shares == 0 {
         let message = "nobody was there in these rounds, so there is nobody to share with";
         return Err(Failure::new(Exit::Failed, "nobody", message));
     }
 
-    let rewards = payees.into_iter().zip(split_proportionally(amount, &shares));
-    let rewards = rewards.map(|(member, amount)| Reward {
-        name: member.name,
-        address: member.address,
-        reward_address: member.reward,
-        digest: None,
-        rounds: member.rounds,
-        amount,
-    });
-    let mut rewards: Vec<Reward> = rewards.collect();
+    let describe = |(member, part): (FigureDocument, u64)| {
+        let lost = lost.get(&(member.address.clone(), member.reward.clone()));
+        let paid_shares =
+            lost.filter(|_| member.shares > 0).map(|it| member.shares.saturating_sub(*it));
+        Reward {
+            name: member.name,
+            address: member.address,
+            coin_address: member.reward.as_ref().and_then(|it| coin_addresses.get(it)).cloned(),
+            reward_address: member.reward,
+            digest: None,
+            rounds: member.rounds,
+            amount: paid_shares.map_or(part, |it| part_of_seller(amount, it, all_shares)),
+            paid_shares,
+        }
+    };
+    let parts = split_proportionally(amount, &shares);
+    let mut rewards = Vec::from_iter(payees.into_iter().zip(parts).map(describe));
+
     rewards.compact_sort_by_key(|reward| (reward.name, reward.address.clone()));
     warn_of_missing_addresses(&mut rewards, may_have_digests);
     Ok(rewards)
@@ -536,7 +567,7 @@ fn render_table(
     let render = |show: fn(&str) -> String| {
         let unit = if is_percent { ">percent" } else { ">amount" };
         let mut table = Table::new(&["member", ">rounds", unit, "to"]);
-        for Reward { name, address, reward_address, digest, rounds, amount } in rewards {
+        for Reward { name, address, reward_address, digest, rounds, amount, .. } in rewards {
             let to = match (reward_address, coin_addresses) {
                 (None, _) if digest.is_some() => "Bis1… (not known here)".to_owned(),
                 (None, _) => "-".to_owned(),
@@ -628,11 +659,28 @@ fn warn_of_missing_addresses(rewards: &mut [Reward], may_have_digests: bool) {
 
 /// A round, a day or a moment from its text.
 fn parse_bound(text: &str) -> Result<PeriodBound, String> {
-    if let Ok(round) = parse_unsigned(text) {
-        return Ok(PeriodBound::Round(round));
+    if parse_unsigned(text).is_ok() {
+        return parse_round(text).map(|it| PeriodBound::Round(it.0));
     }
     let (since, until) = period::parse_range(text).map_err(|why| format!("{why}, nor a round"))?;
     Ok(PeriodBound::Time(since.0 / 1000, until.0 / 1000))
+}
+
+fn parse_round(text: &str) -> Result<Round, String> {
+    let number = parse_unsigned(text).map_err(|_| format!("{text:?} is no round"))?;
+    if UNIX_TIMES.contains(&number) {
+        let time = format_to_second(Timestamp::from_secs(number));
+        return Err(format!(
+            "a number is a round, and {number} looks like the Unix time of {time}"
+        ));
+    }
+    Ok(Round(number))
+}
+
+fn parse_block_time(text: &str) -> Result<Timestamp, String> {
+    let seconds = parse_unsigned(text).ok().filter(|it| (1..UNIX_TIMES.end).contains(it));
+    let error = || format!("{text:?} is no time in Unix seconds, such as 1799159711");
+    seconds.map(Timestamp::from_secs).ok_or_else(error)
 }
 
 /// Parses a decimal amount into its smallest units.
@@ -668,6 +716,7 @@ fn serialize_amount<S: Serializer>(units: &u64, serializer: S) -> Result<S::Ok, 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::documents::payout::tests::payee;
 
     #[test]
     fn period_ends_at_a_round_a_day_or_a_moment() {
@@ -684,39 +733,33 @@ mod tests {
     }
 
     #[test]
-    fn seller_gets_nothing_and_the_others_no_more() {
-        let reward = |address: &str| Reward {
-            name: None,
-            address: address.to_owned(),
-            reward_address: None,
-            digest: None,
-            rounds: 1,
-            amount: 5,
+    fn unix_time_is_not_taken_for_a_round() {
+        assert!(parse_bound("1799159711").unwrap_err().contains("2027-01-05 14:35:11Z"));
+        assert!(parse_block_time("1799159711000").is_err());
+    }
+
+    #[test]
+    fn seller_is_paid_for_the_shares_that_are_left_and_the_others_no_more() {
+        let members = vec![payee("2", "x", 6), payee("3", "y", 4)];
+        let rewards_after = |lost: &[(&str, &str, u64)]| {
+            let period = serde_json::json!({
+                "from": 0, "to": 9, "rounds": 10, "members": members, "left": [],
+                "coin_addresses": {"x": "ltc1x"},
+            });
+            let lost = lost.iter().map(|(node, reward, shares)| {
+                (((*node).to_owned(), Some((*reward).to_owned())), *shares)
+            });
+            share(100, serde_json::from_value(period).unwrap(), &lost.collect()).unwrap()
         };
-        let mut rewards = [reward("seller"), reward("holder")];
 
-        leave_out_sold(&mut rewards, &["seller".to_owned()]).unwrap();
-        assert_eq!(rewards.each_ref().map(|it| it.amount), [0, 5]);
-        assert!(
-            leave_out_sold(&mut rewards, &["holder".to_owned()]).unwrap_err().has_code("nobody")
-        );
-    }
+        let rewards = rewards_after(&[("2", "x", 4)]);
+        let parts = Vec::from_iter(rewards.iter().map(|it| (it.amount, it.paid_shares)));
+        assert_eq!(parts, [(20, Some(2)), (40, None)]);
+        assert_eq!(rewards[0].coin_address.as_deref(), Some("ltc1x"));
+        assert_eq!(list_sellers(&rewards).unwrap(), ["2"]);
 
-    #[test]
-    fn payout_goes_on_without_a_ledger_but_not_without_an_answer() {
-        let failure = |code| Err(Failure::new(Exit::Failed, code, "no"));
-        for state in [LedgerState::None, LedgerState::Following] {
-            assert!(ledger_if_kept(failure("not_found"), state).unwrap().is_none());
-            assert!(ledger_if_kept(failure("timeout"), state).is_err());
-        }
-    }
-
-    #[test]
-    fn payout_waits_for_a_ledger_that_is_not_read() {
-        for state in [LedgerState::Reading, LedgerState::Fault, LedgerState::Damaged] {
-            let answer = Err(Failure::new(Exit::Failed, "not_found", "no"));
-            assert!(ledger_if_kept(answer, state).is_err_and(|it| it.exit() == Exit::Later));
-        }
+        let all_sold = rewards_after(&[("2", "x", 6), ("3", "y", 4)]);
+        assert!(list_sellers(&all_sold).unwrap_err().has_code("nobody"));
     }
 
     #[test]

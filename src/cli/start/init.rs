@@ -10,7 +10,7 @@ use super::hints;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::{config, network_file};
-use crate::base::text::output::Output;
+use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::services::new_node::{NewNode, NodeOptions, absolute, contact_warning, systemd};
 use crate::settings::contact::parse_contact;
@@ -61,12 +61,25 @@ impl Init {
         let node = NewNode::prepare_unconfigured(options)?;
         let outcome = node.init(&network, &self.network)?;
         hints::warn_about_ledger(&node);
+        warn_of_reader_without_ledger(&node, &network);
         if global.json {
             out.json("init", &outcome)?;
         } else {
             print(&node, &network, out)?;
         }
         Ok(Exit::Done)
+    }
+}
+
+/// The key shows that the node is a reader, and a moved reader easily loses its `ledger`.
+fn warn_of_reader_without_ledger(node: &NewNode, network: &Network) {
+    if node.options.ledger.is_none() && network.readers().iter().any(|it| it.key == node.public_key)
+    {
+        print_stderr(format_args!(
+            "warning: this key is one of the network's readers, so the node needs the coin's ledger. \
+             Add the line ledger = \"FILE\" to {}. Until then it alerts, and cannot pay",
+            escape_path(&node.config)
+        ));
     }
 }
 

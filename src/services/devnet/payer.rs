@@ -45,9 +45,9 @@ fn plan_from(first_round: Round) -> PayoutPlan {
     PayoutPlan {
         first_round,
         rounds: ROUNDS_PER_PAYOUT,
-        amount: None,
         per_round: Some(COINS_PER_ROUND.to_string()),
         earliest_end: first_round,
+        ..PayoutPlan::default()
     }
 }
 
@@ -103,6 +103,9 @@ fn pay(reader: &Path, ledger: &Path, from: Round) -> Option<Round> {
         transactions: Vec::new(),
         except: unpaid,
         last_rounded_up: find_last_rounded_up(total, &payees),
+        paid_shares: Vec::new(),
+        mined_at: None,
+        first_reported_at: None,
     };
 
     // A missing report is no fault.

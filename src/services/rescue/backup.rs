@@ -6,6 +6,7 @@ use super::board::Board;
 use super::trouble::Damage;
 use crate::base::failure::Failure;
 use crate::base::input::secret;
+use crate::documents::payout_book::PayoutBook;
 use crate::services::change::repair;
 use crate::services::setup::restore::refuse;
 use crate::settings::SettingKey;
@@ -36,7 +37,7 @@ pub(super) fn gather(board: &Board<'_>) -> Result<Backup, Failure> {
         port: configured.listen.port,
         key: key.to_pem(),
         settings,
-        payouts: payout_file::read(&data_dir).unwrap_or_default(),
+        payouts: payout_file::read(&data_dir).unwrap_or_default().map(PayoutBook::into_backup),
         ..Backup::default()
     })
 }

@@ -23,6 +23,7 @@ use gather::{BLOCK_ROWS_MAX, BlockBuilder, COMPRESSED_ROW_SENDERS, ParsedRow};
 mod access;
 mod cell;
 mod colors;
+mod cutoffs;
 mod dummy;
 mod gather;
 mod plain;

@@ -7,7 +7,9 @@
 //! - one day, if less than one and a half times the reserve is left;
 //! - the last three or so rounds, if that has not made enough room.
 //!
-//! A reader keeps more than those 30 days if they do not cover the rounds that are not paid yet.
+//! A reader also keeps the rounds that are not paid yet, since nobody can be paid without their
+//! figures. It gives them up only if space has been exhausted for a day, which leaves its owner time
+//! to make room, and if the database is so large that pruning it helps.
 //!
 //! Deleting needs room too, so a node whose map is full gets another 64 MiB to prune in, unless
 //! `keep` is `"all"`.
@@ -15,14 +17,16 @@
 //! A node that has jumped stops fetching records at half of the reserve, and cannot evict
 //! meanwhile. So a node that has evicted records jumps only if it cannot catch up.
 
+use std::cell::Cell;
+
 use hypernode_core::contract::event::step::{DiskReserve, Input};
 use hypernode_core::contract::status::DiskStatus;
 use hypernode_core::node::Node;
 use hypernode_core::retention::policy::{DEFAULT_KEEP_MS, Keep, Retention, Room};
-use hypernode_core::types::clock::{DAY_MS, Monotonic, Now};
+use hypernode_core::types::clock::{DAY_MS, Monotonic, Now, Round};
 
 use super::growth::{GrowthEstimator, SizeSample};
-use crate::documents::payout_plan::{ScheduleCache, is_reader};
+use crate::documents::payout_plan::is_reader;
 use crate::shell::disk::lmdb::{DiskUsage, Store};
 use crate::shell::host::idle_pace::IdlePace;
 use crate::shell::host::ticker::period_end;
@@ -52,9 +56,36 @@ pub(crate) struct DiskMonitor {
     /// Whether the core was last told that the database has outgrown its disk.
     is_reported_outgrown: bool,
     next_measurement: Monotonic,
-    payout_schedule: ScheduleCache,
-    /// On a reader that has to prune: how long the sealed rounds that are not paid yet have taken.
-    unpaid_ms: u64,
+    pub unpaid: Cell<UnpaidRounds>,
+    /// On a reader: for how long blocks must be kept for the next payout. `None` on other nodes, and
+    /// once a reader has to give them up.
+    needed_ms: Option<u64>,
+    /// Since when space has been exhausted without a break.
+    exhausted_since: Option<Monotonic>,
+}
+
+/// The rounds whose figures the next payout needs.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) enum UnpaidRounds {
+    /// The readers' records are not read yet, so any round may be unpaid.
+    #[default]
+    Unread,
+    /// The maintainers have announced neither a plan nor a payout.
+    Unannounced,
+    From(Round),
+}
+
+impl UnpaidRounds {
+    /// For how long blocks must be kept, counted back from the round `sealed`.
+    fn needed_ms(self, sealed: Round, round_ms: u64) -> u64 {
+        let first = match self {
+            UnpaidRounds::Unread => Round(0),
+            UnpaidRounds::Unannounced => return DEFAULT_KEEP_MS,
+            UnpaidRounds::From(round) => round,
+        };
+        // Pruning goes by whole days, and a period also needs the figures of the round before it.
+        sealed.next().0.saturating_sub(first.0) * round_ms + 2 * DAY_MS
+    }
 }
 
 impl DiskMonitor {
@@ -101,9 +132,9 @@ impl DiskMonitor {
         self.reserve = self.usage.map_or(self.reserve, |it| it.reserve_state(self.reserve));
 
         // The maintainers pay from a reader's node, so its pruning must spare the unpaid rounds.
-        if self.room() > Room::Ample && is_reader(node) {
-            self.unpaid_ms = self.measure_unpaid_rounds(store, node) * round_ms;
-        }
+        let spares_unpaid = !self.must_give_up_unpaid_rounds(now.mono) && is_reader(node);
+        let needed_ms = self.unpaid.get().needed_ms(node.sealed_state().round, round_ms);
+        self.needed_ms = spares_unpaid.then_some(needed_ms);
 
         let retention = self.retention();
         let interval_ms = if retention.room >= Room::Short {
@@ -171,30 +202,35 @@ impl DiskMonitor {
     }
 
     fn retention(&self) -> Retention {
-        spare_unpaid_rounds(Retention { keep: self.keep, room: self.room() }, self.unpaid_ms)
+        spare_unpaid_rounds(Retention { keep: self.keep, room: self.room() }, self.needed_ms)
     }
 
     fn room(&self) -> Room {
         self.usage.map(|usage| usage.disk_pressure()).unwrap_or_default()
     }
 
-    fn measure_unpaid_rounds(&mut self, store: &Store, node: &Node) -> u64 {
-        let first_unpaid = self.payout_schedule.read(&store.reader(), node).first_unpaid_round();
-        first_unpaid.map_or(0, |it| node.sealed_state().round.next().0.saturating_sub(it.0))
+    /// Notes how long space has been exhausted, and decides by that and by the database's size.
+    fn must_give_up_unpaid_rounds(&mut self, now: Monotonic) -> bool {
+        let is_exhausted = self.room() == Room::Exhausted;
+        self.exhausted_since = is_exhausted.then(|| self.exhausted_since.unwrap_or(now));
+
+        let has_waited = self.exhausted_since.is_some_and(|it| now.since(it) >= DAY_MS);
+        has_waited && self.usage.is_some_and(|it| it.is_outgrown())
     }
 }
 
-/// Keeps the blocks of the last `unpaid_ms`, unless the owner has chosen or the disk is almost full.
-fn spare_unpaid_rounds(usual: Retention, unpaid_ms: u64) -> Retention {
-    // Pruning goes by whole days, and a period also needs the figures of the round before it.
-    let needed_ms = unpaid_ms + 2 * DAY_MS;
-    let has_room = matches!(usual.room, Room::Low | Room::Short);
-    if usual.keep != Keep::Auto || !has_room || needed_ms <= DEFAULT_KEEP_MS {
-        return usual;
-    }
+/// Keeps the blocks of the last `needed_ms`, unless the owner has chosen.
+fn spare_unpaid_rounds(usual: Retention, needed_ms: Option<u64>) -> Retention {
+    let Some(needed_ms) = needed_ms.filter(|_| usual.keep == Keep::Auto) else { return usual };
 
-    // Each change begins a new pass of pruning, so the time grows in large steps.
-    Retention { keep: Keep::For(needed_ms.next_multiple_of(DEFAULT_KEEP_MS)), ..usual }
+    // Each change begins a new pass of pruning, so the time grows in steps.
+    let step_ms = match usual.room {
+        Room::Ample => return usual,
+        Room::Low | Room::Short if needed_ms <= DEFAULT_KEEP_MS => return usual,
+        Room::Low | Room::Short => DEFAULT_KEEP_MS,
+        Room::Exhausted => DAY_MS,
+    };
+    Retention { keep: Keep::For(needed_ms.next_multiple_of(step_ms)), ..usual }
 }
 
 #[cfg(test)]
@@ -202,17 +238,41 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unpaid_rounds_are_pruned_only_when_the_disk_is_almost_full() {
-        let kept_days = |keep, room, unpaid_days: u64| {
-            let retention = spare_unpaid_rounds(Retention { keep, room }, unpaid_days * DAY_MS);
+    fn reader_keeps_the_unpaid_rounds_however_little_room_is_left() {
+        let kept_days = |keep, room, unpaid: UnpaidRounds| {
+            let needed_ms = unpaid.needed_ms(Round(99), DAY_MS);
+            let retention = spare_unpaid_rounds(Retention { keep, room }, Some(needed_ms));
             retention.keep_ms().map(|ms| ms / DAY_MS)
         };
+        let last_days = |days: u64| UnpaidRounds::From(Round(100 - days));
 
-        assert_eq!(kept_days(Keep::Auto, Room::Ample, 100), None);
-        assert_eq!(kept_days(Keep::Auto, Room::Low, 7), Some(30));
-        assert_eq!(kept_days(Keep::Auto, Room::Low, 29), Some(60));
-        assert_eq!(kept_days(Keep::Auto, Room::Short, 100), Some(120));
-        assert_eq!(kept_days(Keep::Auto, Room::Exhausted, 100), Some(1));
-        assert_eq!(kept_days(Keep::For(5 * DAY_MS), Room::Low, 100), Some(5));
+        assert_eq!(kept_days(Keep::Auto, Room::Ample, last_days(100)), None);
+        assert_eq!(kept_days(Keep::Auto, Room::Low, last_days(7)), Some(30));
+        assert_eq!(kept_days(Keep::Auto, Room::Low, last_days(29)), Some(60));
+        assert_eq!(kept_days(Keep::Auto, Room::Short, UnpaidRounds::Unread), Some(120));
+        assert_eq!(kept_days(Keep::Auto, Room::Exhausted, last_days(7)), Some(9));
+        assert_eq!(kept_days(Keep::Auto, Room::Exhausted, UnpaidRounds::Unannounced), Some(30));
+        assert_eq!(kept_days(Keep::For(5 * DAY_MS), Room::Low, last_days(100)), Some(5));
+    }
+
+    #[test]
+    fn unpaid_rounds_are_given_up_only_after_a_day_of_shortage_and_for_real_room() {
+        let mut monitor = DiskMonitor::default();
+        let mut gives_up = |hours: u64, used_mib: u64, free_mib: u64| {
+            monitor.usage = Some(DiskUsage {
+                used_bytes: used_mib << 20,
+                file_bytes: used_mib << 20,
+                program_data_bytes: 0,
+                map_max_bytes: 1 << 40,
+                disk_bytes: 32 << 30,
+                disk_free_bytes: free_mib << 20,
+            });
+            monitor.must_give_up_unpaid_rounds(Monotonic(hours * DAY_MS / 24))
+        };
+
+        assert!(!gives_up(0, 9_000, 30) && !gives_up(23, 9_000, 30));
+        assert!(!gives_up(24, 1, 30), "another program has filled the disk");
+        assert!(gives_up(25, 9_000, 30));
+        assert!(!gives_up(26, 9_000, 5_000) && !gives_up(27, 9_000, 30), "a new shortage");
     }
 }

@@ -12,8 +12,9 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
 use serde::Deserialize;
 
-use crate::documents::payout_plan::NextPayoutDocument;
+use crate::documents::payout_plan::{NextPayoutDocument, is_reader};
 use crate::shell::disk::json_file;
+use crate::shell::engine::Engine;
 use crate::units::date::format_in_words;
 
 /// The timer runs every ten minutes.
@@ -87,6 +88,14 @@ pub(crate) fn find_overdue_payout(next: &NextPayoutDocument, known: &[Reason]) -
         format_in_words(next.due_at)
     );
     Some(Reason::new("payouts_overdue", text))
+}
+
+/// The network counts on a reader's ledger, and a reader without one cannot pay.
+pub(crate) fn find_missing_ledger(engine: &Engine) -> Option<Reason> {
+    let text = "this node is a reader, but reads no ledger, so it confirms no registrations and \
+                cannot pay; set `ledger` in its configuration, and restart it";
+    let is_missing = is_reader(engine.node().ok()?) && !engine.has_ledger();
+    is_missing.then(|| Reason::new("reader_without_ledger", text.to_owned()))
 }
 
 fn changed_at(file: &Path) -> Option<Timestamp> {

@@ -63,6 +63,7 @@ mod port;
 mod public_list;
 mod records;
 mod registration_change;
+mod registrations;
 mod request;
 mod restart;
 pub(crate) mod route;

@@ -6,6 +6,8 @@ mod holders;
 mod keepers;
 mod payer;
 mod payouts;
+mod reports;
+mod sellers;
 
 use std::collections::BTreeSet;
 

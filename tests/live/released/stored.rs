@@ -302,6 +302,8 @@ fn payouts_of_the_release_are_computed_alike_and_continued() {
         (PUBLIC_0_7_0, "9a6a20b5", [(0, 2), (3, 8)]),
     ] {
         let mut node = OldNode::of(release);
+        // A payout needs a block after its period, and the recorded ledger may end before that.
+        node.json("pow-ledger mine ledger.db");
         node.start();
         let pay = "rewards --config node --amount 700 --payout";
         for (from, to) in periods {

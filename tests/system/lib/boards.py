@@ -356,6 +356,11 @@ class Board:
             raise AssertionError(f"{self}: {words}: {done.stdout}{done.stderr}")
         return answer
 
+    def write_payout(self, *words):
+        """Runs `rewards` for a payout up to the newest seal, once the ledger has a block after that round."""
+        last = self.get("/v1/status")["seal"]["round"]
+        return wait("a payout", self.network.rounds(12), lambda: self.ask("rewards", *words, "--to", str(last)))
+
     def get(self, path):
         """The JSON with which the node's socket answers. This starts no process, so it suits many questions."""
         with contextlib.closing(Api(self.network, self.name)) as api:

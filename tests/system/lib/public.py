@@ -368,8 +368,8 @@ class Stage:
     def payout(self):
         """Writes the next payout file, holds it against the blocks, and returns the amount for each reward address."""
         server, first = self.honest_readers()[0], self.paid_until + 1
-        words = ["rewards", "--amount", str(PAYOUT), "--payout", self.network.directory / "payouts"]
-        answer = server.ask(*words, *(["--from", "0"] if first == 0 else []))
+        words = ["--amount", str(PAYOUT), "--payout", self.network.directory / "payouts"]
+        answer = server.write_payout(*words, *(["--from", "0"] if first == 0 else []))
         rows = csv.DictReader(Path(answer["file"]).read_text().splitlines())
         paid, self.paid_until = {it["reward_address"]: Decimal(it["amount"]) for it in rows}, answer["to"]
         shares = Counter()

@@ -1,8 +1,6 @@
 //! What the follower tells people: where one node's registration stands, and what became of all
 //! rows. Nothing here reads the ledger's file.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 
 use super::LedgerFollower;
@@ -36,12 +34,6 @@ pub struct LedgerExtract {
     address_texts: Vec<String>,
     /// The requested address with its balance in coins.
     balance: Option<(PowAddress, String)>,
-}
-
-/// The nodes that have lost their collateral, and are not registered again.
-pub fn nodes_without_collateral(extract: &LedgerExtract) -> impl Iterator<Item = Address> {
-    let registered = BTreeSet::from_iter(extract.registered.iter().map(|it| it.address));
-    extract.dropped.iter().map(|(_, it)| it.address).filter(move |it| !registered.contains(it))
 }
 
 impl LedgerExtract {
@@ -85,9 +77,21 @@ impl LedgerFollower {
         })
     }
 
+    /// The registrations that we remember, each with the height of the block that has ended it.
+    pub fn registrations(&self) -> impl Iterator<Item = (&Registered, Option<u64>)> {
+        let events = self.history.up_to(u64::MAX);
+        let ended = events.filter_map(|it| Some((it.ended.as_deref()?, Some(it.height))));
+        ended.chain(self.registry.by_owner().map(|it| (it, None)))
+    }
+
+    /// Whether [`Self::registrations`] lacks those that ended first.
+    pub fn has_forgotten_rows(&self) -> bool {
+        !self.history.is_complete()
+    }
+
     /// The end of the ledger. `None` until we have reached it, and while the file is unreadable.
     /// Locks and rollbacks last only a moment, and do not count.
-    pub(crate) fn readable_tip(&self) -> Option<LedgerTip> {
+    pub fn readable_tip(&self) -> Option<LedgerTip> {
         let is_readable = matches!(self.fault, None | Some(LedgerFault::Locked));
         if !(self.has_reached_end && is_readable && self.damaged_block.is_none()) {
             return None;
@@ -123,7 +127,7 @@ impl LedgerFollower {
         let facts = Facts {
             refusal: self.refusal_of(node, question.owner.or(last_entry.map(|it| it.owner))),
             other_node: owned.map(|it| it.address).filter(|it| it != node),
-            has_forgotten_rows: !self.history.is_complete(),
+            has_forgotten_rows: self.has_forgotten_rows(),
             is_ip_taken: question.ip.is_some_and(|ip| registry.is_ip_taken(ip)),
             address_texts: last_entry.map(|it| [it.owner, it.reward].map(text_of)),
             entry,

@@ -30,6 +30,11 @@ pub(super) const ROWS: &[ReasonKind] = &[
             "the node's ledger is unreadable or has stopped growing, or its readers' ledgers have",
         )
         .alerts(),
+    suggestion("reader_without_ledger", "This reader has no ledger")
+        .when("the node is one of the network's readers, and its configuration names no `ledger`")
+        .advice("Name the coin's ledger in the configuration, and restart the node.")
+        .alerts()
+        .local(),
     suggestion("ledger_large", "The coin's ledger takes much memory")
         .when("the balances in the node's ledger take [more memory than planned](limits.md#a-pow-ledger)")
         .advice("Make sure that this machine has memory to spare, or move the ledger to a larger one.")

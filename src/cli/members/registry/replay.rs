@@ -6,7 +6,7 @@ use std::time::Duration;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::internal::registry::ledger::PowBlockRef;
 use hypernode_core::rules::registration::Verdict;
-use hypernode_core::rules::registry::Registry;
+use hypernode_core::rules::registry::{Change, Registry};
 use hypernode_core::rules::registry_cutoff::RegistryCutoff;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Round;
@@ -18,6 +18,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::text::output::print_stderr;
 use crate::base::text::progress::Progress;
+use crate::documents::registrations::RegistrationSpan;
 use crate::shell::disk::ledger::LedgerFile;
 use crate::shell::host::clock::SystemClock;
 
@@ -70,13 +71,46 @@ pub(crate) fn replay(
     network: &Network,
     extent: ReplayExtent,
 ) -> Result<Replay, Failure> {
+    retry_from_start(path, |file| try_replay(file, network, extent))
+}
+
+/// All registrations that a ledger has ever had.
+pub(crate) fn replay_registrations(
+    path: &Path,
+    network: &Network,
+) -> Result<Vec<RegistrationSpan>, Failure> {
+    retry_from_start(path, |file| {
+        let (mut registry, mut spans, mut damage) = (Registry::of(network), Vec::new(), None);
+        let is_read = read_blocks_while(file, |block| {
+            for change in registry.apply(block).0.changes {
+                if let Change::Removed(entry) = change {
+                    spans.push(RegistrationSpan::new(&entry, Some(block.height)));
+                }
+            }
+            damage.clone_from(&block.damage);
+            damage.is_none()
+        })?;
+        if let Some(what) = damage {
+            return Err(failure(path, &LedgerFault::Damaged(what)));
+        }
+
+        spans.extend(registry.by_owner().map(|it| RegistrationSpan::new(it, None)));
+        Ok(is_read.then_some(spans))
+    })
+}
+
+/// Repeats `read` while it returns `None`, which says that the ledger has changed under it.
+fn retry_from_start<T>(
+    path: &Path,
+    read: impl Fn(&mut LedgerFile) -> Result<Option<T>, Failure>,
+) -> Result<T, Failure> {
     for _ in 0..REPLAY_ATTEMPTS_MAX {
         let mut file = LedgerFile::new(path);
         // The first pass may find that rows are out of order. `file` remembers that, so a second
         // pass can succeed.
         for _ in 0..2 {
-            if let Some(replay) = try_replay(&mut file, network, extent)? {
-                return Ok(replay);
+            if let Some(found) = read(&mut file)? {
+                return Ok(found);
             }
         }
     }

@@ -1,13 +1,17 @@
-//! `rewards --announce` and `--every`: write the records from which holders learn of a mined payout,
-//! and of the plan for the next ones.
+//! `rewards --announce`, `--withdraw` and `--repeat`: write the records from which holders learn of
+//! mined payouts.
+//!
+//! On a board, a record replaces all reports that overlap it. So one wrong report could take many
+//! payouts off every holder's list, and the command writes none that touches other rounds' reports.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::pow::coins;
 use hypernode_core::types::record::LONG_CONTENT_MAX;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::paid::FILE_BYTES_MAX;
 use super::{PeriodBound, Rewards, check_exact, format_rounds, parse_amount};
@@ -16,12 +20,17 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::input::file;
 use crate::base::text::output::{Output, escape_path};
-use crate::documents::payout::{PayoutReport, Withdrawal, find_last_rounded_up};
-use crate::documents::payout_plan::PayoutPlan;
-use crate::documents::{MasternodeDocument, PeriodDocument};
+use crate::documents::PeriodDocument;
+use crate::documents::payout::{
+    PaidShares, PayoutReport, Withdrawal, find_last_rounded_up, parse_payee,
+};
+use crate::documents::payout_announced::{AnnouncementsDocument, Obstacle, ReportedPeriod};
+use crate::units::number::format_count;
 
 /// The length of Bismuth's ids, which are the shortest.
 const ID_CHARS_MIN: usize = 56;
+/// An error names so many of the reports that are in the way.
+const NAMED_OVERLAPS_MAX: usize = 10;
 
 /// What a payout's `.json` file says about the whole of it.
 #[derive(Deserialize)]
@@ -39,10 +48,20 @@ struct Published {
 #[derive(Deserialize)]
 struct PublishedReward {
     address: String,
+    reward_address: Option<String>,
     amount: String,
+    paid_shares: Option<u64>,
 }
 
-pub(super) fn run(
+#[derive(Serialize)]
+struct Repeated {
+    /// How many records were written now.
+    written: usize,
+    /// How many reports are left for a later run.
+    reports_to_repeat: usize,
+}
+
+pub(super) fn report(
     options: &Rewards,
     path: &Path,
     api: &ApiClient,
@@ -54,24 +73,16 @@ pub(super) fn run(
         return Err(Failure::usage(format!("--transaction: {text:?} is no id of a transaction")));
     }
 
-    let text = file::read_any_encoding(path, FILE_BYTES_MAX, "the payout")?;
-    let published: Published = serde_json::from_str(&text).map_err(|_| not_a_payout(path))?;
+    let published = Published::read(path)?;
     let rounds = format_rounds(published.from, published.to);
-    require_reader(api)?;
+    let announced = fetch_with_all_reports(api)?;
+    let earlier = find_corrected(&announced.reports, published.from, published.to)?;
 
-    if options.withdraw {
-        let withdrawal = Withdrawal { withdrawn_from: published.from, withdrawn_to: published.to };
-        api.post("/v1/records", &withdrawal.to_record())?;
-        match is_json {
-            true => out.json("rewards.withdrawn", &withdrawal)?,
-            false => out.line(format_args!(
-                "Boards will forget the payout for {rounds} once this round is sealed."
-            ))?,
-        }
-        return Ok(Exit::Done);
-    }
+    let mut report = make_report(options, path, &published, api)?;
+    report.first_reported_at = earlier.and_then(|it| it.first_reported_at);
+    report.mined_at = options.mined_at.or(earlier.and_then(|it| it.mined_at));
+    fit_into_record(&mut report);
 
-    let report = make_report(options, path, published, api)?;
     api.post("/v1/records", &report.to_record())?;
     match is_json {
         true => out.json("rewards.announced", &report)?,
@@ -82,34 +93,162 @@ pub(super) fn run(
     Ok(Exit::Done)
 }
 
+pub(super) fn withdraw(
+    options: &Rewards,
+    api: &ApiClient,
+    is_json: bool,
+    out: &mut Output,
+) -> CommandResult {
+    let announced = fetch_with_all_reports(api)?;
+    let (from, to) = match (&options.announce, options.from, options.to) {
+        (Some(path), ..) => {
+            let Published { network_id, from, to, .. } = Published::read(path)?;
+            if network_id.is_some_and(|it| it != announced.network_id) {
+                return Err(not_a_payout(path));
+            }
+            (from, to)
+        }
+        (None, Some(PeriodBound::Round(from)), Some(PeriodBound::Round(to))) => {
+            (Round(from), Round(to))
+        }
+        (None, ..) => return Err(Failure::usage("with --withdraw, --from and --to take rounds")),
+    };
+    find_corrected(&announced.reports, from, to)?;
+
+    let withdrawal = Withdrawal { withdrawn_from: from, withdrawn_to: to };
+    api.post("/v1/records", &withdrawal.to_record())?;
+    match is_json {
+        true => out.json("rewards.withdrawn", &withdrawal)?,
+        false => out.line(format_args!(
+            "Boards will forget the payout for {} once this round is sealed.",
+            format_rounds(from, to)
+        ))?,
+    }
+    Ok(Exit::Done)
+}
+
+pub(super) fn repeat(api: &ApiClient, is_json: bool, out: &mut Output) -> CommandResult {
+    let mut announced = fetch_with_all_reports(api)?;
+    let written = announced.repeats.len();
+    if written > 0 {
+        api.post("/v1/records", &announced.repeats)?;
+        announced = fetch_announcements(api)?;
+    }
+
+    let left = announced.state.reports_to_repeat;
+    if is_json {
+        out.json("rewards.repeated", &Repeated { written, reports_to_repeat: left })?;
+        return Ok(Exit::Done);
+    }
+
+    out.line(format_args!("Wrote {} again.", format_count(written as u64, "report")))?;
+    if left > 0 {
+        let reports = format_count(left as u64, "report");
+        out.line(format_args!("Run this again after the next seal, for {reports} more."))?;
+    }
+    Ok(Exit::Done)
+}
+
+pub(super) fn fetch_announcements(api: &ApiClient) -> Result<AnnouncementsDocument, Failure> {
+    api.fetch_json("/v1/payouts/announcements")
+}
+
+/// Fails unless this node can write records that boards believe.
+pub(super) fn fetch_as_reader(api: &ApiClient) -> Result<AnnouncementsDocument, Failure> {
+    let announced = fetch_announcements(api)?;
+    let is_found = |it: &Obstacle| announced.obstacle_code.as_deref() == Some(it.code());
+    match [Obstacle::NoReader, Obstacle::NotRegistered].into_iter().find(is_found) {
+        Some(it) => Err(Failure::new(Exit::Failed, it.code(), it.message()).action(it.advice())),
+        None => Ok(announced),
+    }
+}
+
+fn fetch_with_all_reports(api: &ApiClient) -> Result<AnnouncementsDocument, Failure> {
+    let announced = fetch_as_reader(api)?;
+    if announced.is_fetching {
+        let message = "this node still fetches old records, so it does not know all reports";
+        return Err(Failure::new(Exit::Later, "fetching_records", message)
+            .action("try again when `hypernode status` no longer says so"));
+    }
+    Ok(announced)
+}
+
+/// The report about exactly these rounds. Fails if reports about other rounds overlap them.
+fn find_corrected(
+    reports: &[ReportedPeriod],
+    from: Round,
+    to: Round,
+) -> Result<Option<ReportedPeriod>, Failure> {
+    let overlapping = Vec::from_iter(reports.iter().filter(|it| it.from <= to && from <= it.to));
+    match overlapping[..] {
+        [] => return Ok(None),
+        [only] if (only.from, only.to) == (from, to) => return Ok(Some(*only)),
+        _ => {}
+    }
+
+    let named = overlapping.iter().take(NAMED_OVERLAPS_MAX).map(|it| format_rounds(it.from, it.to));
+    let mut names = Vec::from_iter(named);
+    if overlapping.len() > names.len() {
+        names.push(format!("and {} more", overlapping.len() - names.len()));
+    }
+    let message = format!(
+        "a record about {} would take these payouts off the holders' lists: {}",
+        format_rounds(from, to),
+        names.join(", ")
+    );
+    Err(Failure::new(Exit::Failed, "overlaps", message).action(
+        "a round can be in only one report; if one of those is wrong, first take it back with \
+         `hypernode rewards --withdraw --from FIRST --to LAST`",
+    ))
+}
+
+impl Published {
+    fn read(path: &Path) -> Result<Published, Failure> {
+        let text = file::read_any_encoding(path, FILE_BYTES_MAX, "the payout")?;
+        serde_json::from_str(&text).map_err(|_| not_a_payout(path))
+    }
+
+    /// The members that were paid for only some of their shares, or for none.
+    fn list_sellers(&self) -> Vec<PaidShares> {
+        // An older file has no `paid_shares`. It pays a seller either nothing, or all of its part.
+        let is_left_out = |member: &String| {
+            let is_unpaid = |it: &PublishedReward| parse_amount(&it.amount).is_err();
+            self.sold.contains(member)
+                && self.rewards.iter().filter(|it| it.address == *member).all(is_unpaid)
+        };
+        let describe = |row: &PublishedReward| {
+            let shares = row.paid_shares.or_else(|| is_left_out(&row.address).then_some(0))?;
+            Some(PaidShares {
+                member: row.address.clone(),
+                reward: row.reward_address.clone()?,
+                shares,
+            })
+        };
+        self.rewards.iter().filter_map(describe).collect()
+    }
+}
+
 fn make_report(
     options: &Rewards,
     path: &Path,
-    published: Published,
+    published: &Published,
     api: &ApiClient,
 ) -> Result<PayoutReport, Failure> {
-    let Published { network_id, from, to, amount, rewards, mut sold } = published;
-    let amount = parse_amount(&amount).map_err(|_| not_a_payout(path))?;
+    let Published { network_id, from, to, .. } = *published;
+    let amount = parse_amount(&published.amount).map_err(|_| not_a_payout(path))?;
 
-    let period: PeriodDocument =
+    let mut period: PeriodDocument =
         api.fetch_json(&format!("/v1/figures?from={from}&to={to}&left=1"))?;
     if network_id.is_some_and(|it| Some(it) != period.network_id) {
         return Err(not_a_payout(path));
     }
     check_exact(&period, api)?;
+
+    let coin_addresses = period.coin_addresses.take().unwrap_or_default();
+    let (except, paid_shares) =
+        list_exceptions(&options.except, published.list_sellers(), &coin_addresses);
     let payees = period.into_payees();
-
-    // A file of release 0.6.0 lists sellers under `sold` too, but pays them. Only a seller who has
-    // got nothing is added to the report's exceptions.
-    let is_paid = |it: &PublishedReward| parse_amount(&it.amount).is_ok();
-    sold.retain(|seller| !rewards.iter().any(|it| it.address == *seller && is_paid(it)));
-    let mut except = options.except.clone();
-    let left_out = payees.iter().filter(|it| sold.contains(&it.address));
-    except.extend(
-        left_out.filter_map(|it| it.reward.clone()).filter(|it| !options.except.contains(it)),
-    );
-
-    let mut report = PayoutReport {
+    Ok(PayoutReport {
         from,
         to,
         amount: coins(amount.into()),
@@ -118,16 +257,47 @@ fn make_report(
         transactions: options.transaction.clone(),
         except,
         last_rounded_up: find_last_rounded_up(amount, &payees),
-    };
+        paid_shares,
+        mined_at: None,
+        first_reported_at: None,
+    })
+}
 
-    if report.to_record().content.len() > LONG_CONTENT_MAX {
-        // The exceptions do not fit into one record, and without them boards would show wrong
-        // amounts. No board's figures match 0 shares, so each tells its holder to look into the
-        // wallet instead.
+/// A report's `except` and `paid_shares`. An address that the maintainer has `named` got some other
+/// amount, so a seller's paid shares do not explain it.
+fn list_exceptions(
+    named: &[String],
+    mut sellers: Vec<PaidShares>,
+    coin_addresses: &BTreeMap<String, String>,
+) -> (Vec<String>, Vec<PaidShares>) {
+    // Boards know a coin's address only by its hash.
+    let to_hash = |text: &String| {
+        coin_addresses.iter().find(|(_, it)| *it == text).map_or(text, |(hash, _)| hash).clone()
+    };
+    let mut except = Vec::from_iter(named.iter().map(to_hash));
+
+    let named = Vec::from_iter(except.iter().map(|it| parse_payee(it)));
+    sellers.retain(|it| !named.contains(&parse_payee(&it.reward)));
+    for seller in &sellers {
+        if !except.contains(&seller.reward) {
+            except.push(seller.reward.clone());
+        }
+    }
+    (except, sellers)
+}
+
+/// Leaves out what does not fit into one record. Boards then show amounts as unknown, never wrong.
+fn fit_into_record(report: &mut PayoutReport) {
+    // A repeat adds the date of the first report.
+    let fits = |it: &PayoutReport| it.to_record().content.len() + 64 <= LONG_CONTENT_MAX;
+    if !fits(report) {
+        report.paid_shares.clear();
+    }
+    if !fits(report) {
+        // No board's figures match 0 shares, so each tells its holder to look into the wallet.
         report.all_shares = 0;
         report.except.clear();
     }
-    Ok(report)
 }
 
 fn not_a_payout(path: &Path) -> Failure {
@@ -136,56 +306,50 @@ fn not_a_payout(path: &Path) -> Failure {
         .action("give the .json file that `rewards --payout` has written")
 }
 
-/// `rewards --every`: tells the boards to expect a payout every `rounds` rounds, or none if that is 0.
-pub(super) fn run_for_plan(
-    options: &Rewards,
-    rounds: u32,
-    api: &ApiClient,
-    is_json: bool,
-    out: &mut Output,
-) -> CommandResult {
-    let round_of = |bound: Option<PeriodBound>| match bound {
-        None => Ok(Round(0)),
-        Some(PeriodBound::Round(round)) => Ok(Round(round)),
-        Some(PeriodBound::Time(..)) => {
-            Err(Failure::usage("with --every, --from and --to take rounds"))
-        }
-    };
-    let plan = PayoutPlan {
-        first_round: round_of(options.from)?,
-        rounds: rounds.into(),
-        amount: options.amount.map(|it| coins(it.into())),
-        per_round: options.per_round.map(|it| coins(it.into())),
-        earliest_end: round_of(options.to)?,
-    };
-    if rounds > 0 && (options.from.is_none() || options.amount.or(options.per_round).is_none()) {
-        return Err(Failure::usage("--every needs --from, and --amount or --per-round"));
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn record_may_correct_the_report_of_its_own_rounds_and_touch_no_other() {
+        let reports = [(0, 9), (10, 19)].map(|(from, to)| ReportedPeriod {
+            from: Round(from),
+            to: Round(to),
+            first_reported_at: None,
+            mined_at: None,
+        });
+        let find = |from, to| find_corrected(&reports, Round(from), Round(to));
+
+        assert!(find(20, 29).unwrap().is_none());
+        assert_eq!(find(10, 19).unwrap().unwrap().from, Round(10));
+        assert!(find(10, 15).unwrap_err().has_code("overlaps"));
+        assert!(find(0, 19).unwrap_err().message().ends_with("rounds 0 to 9, rounds 10 to 19"));
     }
 
-    require_reader(api)?;
-    api.post("/v1/records", &plan.to_record())?;
-    match (is_json, rounds) {
-        (true, _) => out.json("rewards.plan", &plan)?,
-        (false, 0) => out.line("Boards will expect no payout once this round is sealed.")?,
-        (false, _) => out.line(format_args!(
-            "Boards will expect {} once this round is sealed.",
-            plan.describe("coins")
-        ))?,
-    }
-    Ok(Exit::Done)
-}
+    #[test]
+    fn sellers_are_read_from_files_with_and_without_paid_shares() {
+        let row = |member: &str, amount: &str, paid_shares: Option<u64>| json!({"address": member, "reward_address": "x", "amount": amount, "paid_shares": paid_shares});
+        let rewards =
+            [row("a", "2", Some(3)), row("b", "0", None), row("c", "5", None), row("d", "0", None)];
+        let file =
+            json!({"from": 0, "to": 9, "amount": "9", "rewards": rewards, "sold": ["a", "b", "c"]});
 
-/// Any member can write records, so boards believe only those of readers.
-fn require_reader(api: &ApiClient) -> Result<(), Failure> {
-    let holder: MasternodeDocument = api.fetch_json("/v1/masternode")?;
-    let own = api.status()?.public_key;
-    if holder.status.registry.readers.iter().any(|it| it.key == own) {
-        return Ok(());
+        let sellers = serde_json::from_value::<Published>(file).unwrap().list_sellers();
+        let sellers = Vec::from_iter(sellers.iter().map(|it| (it.member.as_str(), it.shares)));
+        assert_eq!(sellers, [("a", 3), ("b", 0)]);
     }
-    Err(Failure::new(
-        Exit::Failed,
-        "no_reader",
-        "this node is no reader, so boards would not believe it",
-    )
-    .action("run this on one of the nodes that `hypernode network trust` lists as readers"))
+
+    #[test]
+    fn seller_is_an_exception_that_its_paid_shares_explain_unless_the_maintainer_names_it() {
+        let hashes = ["1", "2"].map(|it| it.repeat(56));
+        let sellers =
+            hashes.clone().map(|reward| PaidShares { member: String::new(), reward, shares: 1 });
+        let coin_addresses = BTreeMap::from([(hashes[0].clone(), "ltc1x".to_owned())]);
+
+        let (except, paid_shares) =
+            list_exceptions(&["ltc1x".to_owned()], sellers.to_vec(), &coin_addresses);
+        assert_eq!((&except[..], &paid_shares[..]), (&hashes[..], &sellers[1..]));
+    }
 }

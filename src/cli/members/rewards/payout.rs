@@ -183,6 +183,8 @@ mod tests {
         let (address, reward_address) = ("node".to_owned(), Some("owner".to_owned()));
         let rewards = vec![Reward {
             digest: None,
+            coin_address: None,
+            paid_shares: None,
             name: None,
             address,
             reward_address,

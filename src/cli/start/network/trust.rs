@@ -165,8 +165,8 @@ impl Trust {
             report.warnings.push(text.to_owned());
         }
 
-        if is_checked_by_node && !self.force && !self.no_visit {
-            report.warnings.extend(new_readers::visit(&report.list, &network)?);
+        if is_checked_by_node {
+            report.warnings.extend(self.check_new_readers(&report.list, &network, global)?);
         }
 
         match report.missing_signatures {
@@ -215,6 +215,20 @@ impl Trust {
         ];
         let query = Vec::from_iter(options.iter().filter(|(_, is_set)| *is_set).map(|(it, _)| *it));
         if query.is_empty() { path.to_owned() } else { format!("{path}?{}", query.join("&")) }
+    }
+
+    /// Returns the warnings about the readers that a list adds.
+    fn check_new_readers(
+        &self,
+        list: &TrustList,
+        network: &Network,
+        global: &GlobalOptions,
+    ) -> Result<Vec<String>, Failure> {
+        let mut warnings = new_readers::list_unregistered(list, network, &global.client()?);
+        if !self.force && !self.no_visit {
+            warnings.extend(new_readers::visit(list, network)?);
+        }
+        Ok(warnings)
     }
 
     fn check_readers_stay(&self, list: &TrustList, network: &Network) -> Result<(), Failure> {

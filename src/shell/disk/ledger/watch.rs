@@ -45,6 +45,10 @@ impl Watch {
         }
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        self.file.path()
+    }
+
     /// Waits until the next poll is due.
     pub async fn wait(&self) {
         Timer::at(self.next_poll_at).await;

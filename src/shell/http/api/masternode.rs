@@ -140,8 +140,9 @@ fn read_cached_shares(request: &ApiRequest<'_>, engine: &Engine, node: &Node) ->
         }
     }
 
+    let announced = request.service.announced(engine);
     let read = request.service.read_with_departures(engine, |db, departures| {
-        SharesDocument::read(db, node, engine.network(), day, departures)
+        SharesDocument::read(db, node, &announced, day, departures)
     });
     let Ok(shares) = read else {
         *cache = None;
@@ -157,9 +158,9 @@ fn add_payouts(shares: &mut SharesDocument, service: &ApiState, engine: &Engine)
     shares.income = service.list_payouts(engine, None).map(|it| it.income);
 
     let Some(last) = &mut shares.last_payout else { return };
-    let payouts = service.payouts.borrow();
-    if let Some(units) = payouts.book().and_then(|book| book.find_received(&last.report)) {
-        last.set_received(units, engine.network());
+    let (book, network) = (&service.announced(engine).book, engine.network());
+    if let Some(units) = book.find_received(&last.report) {
+        last.set_received(units, network, book.unit(network));
     }
 }
 

@@ -1,4 +1,4 @@
-//! The route for the holder's list of payouts.
+//! The routes for the holder's list of payouts, and for what the readers have announced.
 
 use std::ops::Range;
 
@@ -8,15 +8,17 @@ use hypernode_core::types::network::Source;
 use super::ApiError;
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
+use crate::documents::payout_announced::AnnouncementsDocument;
+use crate::documents::payout_csv::TaxLayout;
+use crate::documents::payout_list::PayoutsDocument;
+use crate::documents::payout_plan::parse_ticker;
 use crate::shell::disk::payout_file;
+use crate::shell::engine::Engine;
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     engine.node()?;
-    if engine.network().source != Source::Ledger {
-        return Err(ApiError::not_found("this network has no coin, so nothing is paid")
-            .with_advice("`hypernode rewards` shares a sum among its members"));
-    }
+    require_coin(&engine)?;
 
     let [since, until] = ["since", "until"].map(|it| request.query.number(it));
     let to_time = |seconds: u64| Timestamp(seconds.saturating_mul(1000));
@@ -31,7 +33,38 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
         ApiError::storage_failed(message, "see `hypernode check`")
     })?;
     if request.query.number("csv").is_some_and(|it| it > 0) {
-        document.csv = Some(document.to_csv());
+        document.csv = Some(render_csv(request, &mut document)?);
     }
     ok("hypernode.payouts/1", document)
+}
+
+fn render_csv(request: &ApiRequest<'_>, list: &mut PayoutsDocument) -> Result<String, ApiError> {
+    if let Some(text) = request.query.text("ticker")? {
+        list.income.unit = parse_ticker(&text).map_err(ApiError::bad_query)?;
+    }
+    let Some(layout) = request.query.text("layout")? else { return Ok(list.to_csv()) };
+
+    list.to_tax_csv(layout.parse::<TaxLayout>().map_err(ApiError::bad_query)?).ok_or_else(|| {
+        let message = "the maintainers have not named the coin's ticker, which a tax tool needs";
+        ApiError::unprocessable("no_ticker", message, "give the ticker, such as LTC")
+    })
+}
+
+pub(crate) fn show_announcements(request: &ApiRequest<'_>) -> ApiResult {
+    let engine = request.engine();
+    let node = engine.node()?;
+    require_coin(&engine)?;
+
+    let (announced, has_ledger) = (request.service.announced(&engine), engine.has_ledger());
+    let document =
+        engine.read(|db| AnnouncementsDocument::read(db, node, &announced, has_ledger))?;
+    ok("hypernode.announcements/1", document)
+}
+
+pub(super) fn require_coin(engine: &Engine) -> Result<(), ApiError> {
+    if engine.network().source == Source::Ledger {
+        return Ok(());
+    }
+    Err(ApiError::not_found("this network has no coin, so nothing is paid")
+        .with_advice("`hypernode rewards` shares a sum among its members"))
 }

@@ -36,12 +36,13 @@ pub(crate) fn serve(request: &ApiRequest<'_>) -> ApiResult {
     let mut cache = request.service.public_list.borrow_mut();
     let list = match cache.take() {
         Some(list) if list.seal == node.newest_seal() => list,
-        earlier => request
-            .service
-            .read_with_departures(&engine, |db, departures| {
-                PublicList::read(db, node, engine.network(), departures, earlier)
-            })
-            .map_err(redact_storage_error)?,
+        earlier => {
+            let announced = request.service.announced(&engine);
+            let list = request.service.read_with_departures(&engine, |db, departures| {
+                PublicList::read(db, node, &announced, departures, earlier)
+            });
+            list.map_err(redact_storage_error)?
+        }
     };
 
     let next_payout = request.service.expected_payout(&engine);

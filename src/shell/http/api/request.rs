@@ -67,9 +67,9 @@ impl ApiRequest<'_> {
         self.service.login()?.check_password(self.client.visitor, password).await.map(drop)
     }
 
-    /// The holder's payouts so far. `None` on a network without a coin.
+    /// The holder's payouts so far, for a backup. `None` on a network without a coin.
     pub(crate) fn payout_book(&self) -> Option<PayoutBook> {
-        self.service.payouts.borrow().book().cloned()
+        self.service.payouts.borrow().book().cloned().map(PayoutBook::into_backup)
     }
 
     /// Whether an earlier password than the page's locks this backup.

@@ -18,8 +18,8 @@ use super::answer::{ApiResult, RawResult};
 use super::request::ApiRequest;
 use super::{
     ApiError, AppRoutes, HttpExchange, chain, cold_key, figures, invitations, masternode, members,
-    metrics, node_change, overview, payouts, public_list, records, registration_change, restart,
-    session, settings, spaces, stamps, stream, tokens, trust, updates,
+    metrics, node_change, overview, payouts, public_list, records, registration_change,
+    registrations, restart, session, settings, spaces, stamps, stream, tokens, trust, updates,
 };
 use crate::shell::http::page;
 use Handler::{Async, LongBody, PageFile, Raw, Stream, Sync, WriteRecords};
@@ -69,7 +69,13 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("Begin a change of the registration, or end its guidance"),
         get("/v1/payouts", Read, Sync(payouts::show))
             .summary("What this node's reward addresses have received, as the maintainers report")
-            .numeric_options(&["since", "until", "csv"]),
+            .numeric_options(&["since", "until", "csv"])
+            .text_options(&["layout", "ticker"]),
+        get("/v1/payouts/announcements", Read, Sync(payouts::show_announcements))
+            .summary("The plan and the reports of payouts that this node believes"),
+        get("/v1/ledger/registrations", Read, Sync(registrations::show))
+            .summary("When each node was registered, and which blocks count for some sealed rounds")
+            .numeric_options(&["from", "to"]),
         get("/v1/ledger", Read, Sync(masternode::serve_ledger))
             .summary("What this node has read in its PoW ledger")
             .numeric_options(&["round", "height"])

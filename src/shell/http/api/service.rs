@@ -21,9 +21,6 @@ use super::history::StatusHistory;
 use super::login::Login;
 use super::{ApiContext, AppRoutes, NodeHandle};
 use crate::documents::SharesDocument;
-use crate::documents::payout_plan::{
-    ExpectedPayout, ExpectedPeriod, NextPayoutDocument, PayoutSchedule, ScheduleCache, is_reader,
-};
 use crate::documents::public_list::PublicList;
 use crate::settings::value::HttpPortConfig;
 use crate::shell::disk::lmdb::StoreError;
@@ -63,7 +60,6 @@ pub(crate) struct ApiState {
     pub public_list: RefCell<Option<PublicList>>,
     pub payouts: RefCell<Payouts>,
     departures: RefCell<Departures>,
-    payout_schedule: RefCell<ScheduleCache>,
     pub change: NodeChange,
     pub long_body_permits: Semaphore,
     pub apps: Vec<AppRoutes>,
@@ -101,7 +97,6 @@ impl ApiState {
             blocks: RefCell::default(),
             sealed_answers: RefCell::default(),
             shares: RefCell::default(),
-            payout_schedule: RefCell::default(),
             public_list: RefCell::default(),
             payouts: RefCell::default(),
             departures: RefCell::default(),
@@ -203,42 +198,10 @@ impl ApiState {
             problems.extend_from_slice(machine.find_problems(&self.updater_dir, now));
         }
 
+        problems.extend(health::find_missing_ledger(&engine));
         problems.extend(self.find_overdue_payout(&engine, &problems));
         engine.board.problems = problems;
         self.health_checked_at.set(now.mono);
-    }
-
-    /// When the next payout is expected. `None` without a plan.
-    pub(super) fn next_payout(&self, engine: &Engine) -> Option<NextPayoutDocument> {
-        self.ask_schedule(engine, |it| it.next_payout(engine.network(), self.handle.now().wall))
-    }
-
-    /// Like [`Self::next_payout`], but also where the maintainers pay without a plan.
-    pub(super) fn expected_payout(&self, engine: &Engine) -> Option<ExpectedPayout> {
-        let clock = &engine.network().clock;
-        self.ask_schedule(engine, |it| it.expect_payout(clock, self.handle.now().wall))
-    }
-
-    pub(super) fn expected_period(&self, engine: &Engine) -> Option<ExpectedPeriod> {
-        self.ask_schedule(engine, |it| it.expect_period(&engine.network().clock))
-    }
-
-    fn ask_schedule<T>(
-        &self,
-        engine: &Engine,
-        question: impl FnOnce(&PayoutSchedule) -> Option<T>,
-    ) -> Option<T> {
-        let node = engine.node().ok()?;
-        let mut schedule = self.payout_schedule.borrow_mut();
-        engine.read(|db| question(schedule.read(db, node))).ok()?
-    }
-
-    /// Only the maintainers can do something about it, and they run the readers.
-    fn find_overdue_payout(&self, engine: &Engine, known: &[Reason]) -> Option<Reason> {
-        if !is_reader(engine.node().ok()?) {
-            return None;
-        }
-        health::find_overdue_payout(&self.next_payout(engine)?, known)
     }
 
     /// The reason about a damaged database, if a restart would offer its repair.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use hypernode::shell::disk::ledger::{DummyLedger, LedgerFile};
 use hypernode_core::contract::event::Event;
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{Slot, Timestamp};
 
 use crate::harness::mesh::{ANNA, EVE, FAY, Mesh, PATIENCE_ROUNDS};
 use crate::harness::process::{hypernode, text};
@@ -154,6 +154,13 @@ impl Coin {
     pub fn pass_seals(&mut self, count: u64) {
         let index = self.mesh.status(ANNA).seal.index + count;
         self.pass_until("seals", |mesh| mesh.status(ANNA).seal.index >= index);
+    }
+
+    /// Runs until the ledger has a block after the newest seal's round, which a payout needs.
+    pub fn pass_sealed_round(&mut self) {
+        let clock = self.mesh.network.clock;
+        let end = clock.start_of(self.mesh.status(ANNA).seal.round.next(), Slot(0));
+        self.pass_until("the next round", |mesh| mesh.now().wall >= end.plus(clock.slot_ms));
     }
 
     /// Runs until a seal makes a node a masternode, or no longer one.

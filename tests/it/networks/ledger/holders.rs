@@ -46,6 +46,7 @@ fn node_that_has_pruned_writes_the_exact_payout_or_none() {
     coin.pass_seals(6);
     coin.pow("pay", &["--from", &owner(DORA), "--to", "shop", "--amount", "200"]);
     coin.pass_seals(10);
+    coin.pass_sealed_round();
     let last = coin.mesh.status(BEN).seal.round.0;
     let is_refused = [0, 2, last - 1].map(|from| {
         let [whole, pruned] = [ANNA, BEN].map(|node| {

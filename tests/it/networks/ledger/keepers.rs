@@ -19,14 +19,14 @@ use crate::harness::released::json_in;
 /// A machine on which no node runs, until fay's is opened.
 const OFFLINE: usize = FAY;
 /// The options with which two keepers sign at once.
-const KEYS: &str = "--key ../1.pem --key ../2.pem";
+pub(super) const KEYS: &str = "--key ../1.pem --key ../2.pem";
 
 fn keeper(number: u8) -> SecretKey {
     SecretKey::from_seed([200 + number; 32])
 }
 
 /// Anna is the only reader, and ben has a ledger too. The keepers 1 to 3 have the restart keys.
-fn launch() -> Coin {
+pub(super) fn launch() -> Coin {
     let keys = [1, 2, 3].map(|it| keeper(it).public().to_string());
     let reader = key(ANNA).public();
     let lines = format!("readers = [\"{reader}@127.1.0.1\"]\nrestart_keys = {keys:?}\n[rules]\n");
@@ -42,7 +42,7 @@ fn launch() -> Coin {
 
 impl Coin {
     /// The JSON of a command, also if it fails.
-    fn says(&mut self, node: usize, command: &str) -> Value {
+    pub(super) fn says(&mut self, node: usize, command: &str) -> Value {
         let words = Vec::from_iter(command.split(' ').chain(["--json"]));
         let output = match self.mesh.running().contains(&node) {
             true => self.mesh.on(node, &words),
@@ -52,13 +52,13 @@ impl Coin {
     }
 
     #[track_caller]
-    fn refuses(&mut self, node: usize, command: &str, code: &str) {
+    pub(super) fn refuses(&mut self, node: usize, command: &str, code: &str) {
         let answer = self.says(node, command);
         assert_eq!(answer["error"]["code"], code, "{answer}");
     }
 
     #[track_caller]
-    fn signs(&mut self, node: usize, command: &str, missing: u64) -> Value {
+    pub(super) fn signs(&mut self, node: usize, command: &str, missing: u64) -> Value {
         let answer = self.says(node, command);
         assert_eq!(answer["missing_signatures"], missing, "{answer}");
         answer
@@ -80,7 +80,7 @@ impl Coin {
         serde_json::from_slice(&fs::read(self.mesh.folder.path().join(name)).unwrap()).unwrap()
     }
 
-    fn has_reason(&mut self, node: usize, code: &str) -> bool {
+    pub(super) fn has_reason(&mut self, node: usize, code: &str) -> bool {
         self.says(node, "status")["reasons"].as_array().unwrap().iter().any(|it| it["code"] == code)
     }
 }

@@ -27,14 +27,15 @@ impl Story {
     /// Pays and reports the next rounds, and returns the published file.
     fn pay(&mut self) -> String {
         self.coin.pass_seals(2);
+        self.coin.pass_sealed_round();
         let folder = self.coin.mesh.dir(ANNA).join("payouts").display().to_string();
         let mut words = vec!["rewards", "--amount", "1.00000003", "--payout", &folder];
         words.extend(["--from", "0"].into_iter().filter(|_| self.paid == 0));
         let payout = self.coin.mesh.ask(ANNA, &words);
 
         let rewards = payout["rewards"].as_array().unwrap();
-        let part = rewards.iter().find(|it| it["reward_address"] == owner(EVE)).unwrap();
-        self.paid += units_of_decimal(part["amount"].as_str().unwrap()).unwrap();
+        let part = rewards.iter().find(|it| it["reward_address"] == owner(EVE));
+        self.paid += part.map_or(0, |it| units_of_decimal(it["amount"].as_str().unwrap()).unwrap());
 
         let file = payout["file"].as_str().unwrap().replace(".csv", ".json");
         self.announce(&file, &["--transaction", &"7".repeat(64)]);
@@ -97,4 +98,20 @@ fn withdrawn_report_leaves_the_total_and_an_exception_makes_it_a_lower_bound() {
     story.announce(&file, &["--transaction", &"8".repeat(64), "--except", &owner(EVE)]);
     let screen = text(&story.coin.mesh.on(EVE, &["payouts"]));
     assert!(screen.contains(&format!("at least {} coins", coins(first))), "{screen}");
+}
+
+#[test]
+fn board_that_was_off_after_leaving_finds_its_last_payout_behind_many_others() {
+    let mut story = Story::launch();
+    story.pay();
+    story.coin.pow("pay", &["--from", &owner(EVE), "--to", "shop", "--amount", "200"]);
+    story.coin.pass_until_masternode(EVE, false);
+    story.coin.mesh.close(EVE);
+
+    for _ in 0..8 {
+        story.pay();
+    }
+    story.coin.mesh.open(EVE, Keep::All);
+    story.coin.pass_seals(2);
+    story.assert_total(2);
 }

@@ -1,11 +1,14 @@
-//! Visits the readers that a list adds, so that a mistyped host shows before anybody signs.
+//! Checks the readers that a list adds, so that a mistyped host or a missing registration shows
+//! before anybody signs.
 
 use hypernode_core::internal::trust::TrustList;
 use hypernode_core::types::network::Network;
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
+use crate::base::input::api::ApiClient;
 use crate::base::input::peer_client::{PeerClient, with_peer};
+use crate::documents::AccountDocument;
 
 /// Fails if another node answers at a reader's host. Silence gives only a warning, since a keeper
 /// behind the reader's own router may be unable to reach it.
@@ -26,4 +29,24 @@ pub(super) fn visit(list: &TrustList, network: &Network) -> Result<Vec<String>, 
         }
     }
     Ok(warnings)
+}
+
+/// A warning for each new reader that is no member. It can confirm registrations, but writes no records.
+pub(super) fn list_unregistered(
+    list: &TrustList,
+    network: &Network,
+    api: &ApiClient,
+) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for reader in list.readers.iter().filter(|it| !network.readers().contains(it)) {
+        let path = format!("/v1/addresses/{}", network.address_of(&reader.key));
+        if api.fetch_json::<AccountDocument>(&path).is_ok_and(|it| it.registered.is_none()) {
+            warnings.push(format!(
+                "the new reader at {} is not registered, so it cannot report payouts or tell holders \
+                 of outages; register it if it is to pay",
+                reader.host
+            ));
+        }
+    }
+    warnings
 }

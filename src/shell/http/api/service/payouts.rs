@@ -1,8 +1,10 @@
 //! Keeps the holder's book of payouts up to date and on the disk, and answers from it.
 
+use std::cell::Ref;
 use std::ops::Range;
 
 use hypernode_core::internal::report::facts::Facts;
+use hypernode_core::internal::report::health::Reason;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::Source;
@@ -13,10 +15,12 @@ use super::ApiState;
 use crate::documents::payout_book::PayoutBook;
 use crate::documents::payout_estimate::estimate_part;
 use crate::documents::payout_list::PayoutsDocument;
+use crate::documents::payout_plan::{ExpectedPayout, NextPayoutDocument, is_reader};
 use crate::documents::payout_tracker::{HolderView, PayoutTracker};
 use crate::documents::wallet::{read_wallet_text, wallet_text};
 use crate::shell::disk::payout_file;
 use crate::shell::engine::Engine;
+use crate::shell::health;
 
 /// The warnings which say that somebody else may have registered this board.
 const FOREIGN_REGISTRATION: [&str; 2] = ["owner_differs", "reward_differs"];
@@ -24,8 +28,10 @@ const FOREIGN_REGISTRATION: [&str; 2] = ["owner_differs", "reward_differs"];
 /// The book of a running node.
 #[derive(Default)]
 pub(crate) struct Payouts {
-    /// `None` until the file has been read. A file that cannot be read is never overwritten.
-    tracker: Option<PayoutTracker>,
+    tracker: PayoutTracker,
+    /// Whether the tracker has the book of the file. A file that cannot be read is never overwritten,
+    /// and the tracker then serves only to know the plan and the last reports.
+    is_open: bool,
     is_unsaved: bool,
     /// Whether the log has said that the file cannot be used.
     has_warned: bool,
@@ -36,21 +42,52 @@ pub(crate) struct Payouts {
 }
 
 impl ApiState {
-    /// The payouts that were reported in `times`, or all. `None` if the book cannot be read.
+    /// The payouts that were made in `times`, or all. `None` if the book cannot be read.
     pub(crate) fn list_payouts(
         &self,
         engine: &Engine,
         times: Option<Range<Timestamp>>,
     ) -> Option<PayoutsDocument> {
-        self.update_payouts(engine);
+        let next = self.expected_payout(engine);
         let mut payouts = self.payouts.borrow_mut();
-        let tracker = payouts.tracker.as_ref()?;
+        let is_catching_up = payouts.tracker.is_catching_up();
         let mut document =
-            PayoutsDocument::new(&tracker.book, engine.network(), times, tracker.is_catching_up());
+            PayoutsDocument::new(payouts.book()?, engine.network(), times, is_catching_up);
 
-        document.income.next = self.expected_payout(engine);
+        document.income.next = next;
         document.income.estimate = payouts.estimate(self, engine).map(|it| coins(it.into()));
         Some(document)
+    }
+
+    /// What the readers have announced, up to the newest seal.
+    pub(crate) fn announced(&self, engine: &Engine) -> Ref<'_, PayoutTracker> {
+        let is_behind = |node| self.payouts.borrow().tracker.has_work(node);
+        if engine.node().is_ok_and(is_behind) {
+            self.update_payouts(engine);
+        }
+        Ref::map(self.payouts.borrow(), |it| &it.tracker)
+    }
+
+    /// When the next payout is expected. `None` without a plan.
+    pub(crate) fn next_payout(&self, engine: &Engine) -> Option<NextPayoutDocument> {
+        let (announced, network) = (self.announced(engine), engine.network());
+        let unit = announced.book.unit(network);
+        announced.schedule.next_payout(&network.clock, unit, self.handle.now().wall)
+    }
+
+    /// Like [`Self::next_payout`], but also where the maintainers pay without a plan.
+    pub(crate) fn expected_payout(&self, engine: &Engine) -> Option<ExpectedPayout> {
+        self.announced(engine)
+            .schedule
+            .expect_payout(&engine.network().clock, self.handle.now().wall)
+    }
+
+    /// Only the maintainers can do something about it, and they run the readers.
+    pub(super) fn find_overdue_payout(&self, engine: &Engine, known: &[Reason]) -> Option<Reason> {
+        if !is_reader(engine.node().ok()?) {
+            return None;
+        }
+        health::find_overdue_payout(&self.next_payout(engine)?, known)
     }
 
     /// Does a step of the work that new seals have brought. It must run also while nobody looks, since
@@ -62,10 +99,9 @@ impl ApiState {
         }
 
         let mut payouts = self.payouts.borrow_mut();
-        let result = payouts.open(self, engine).and_then(|()| {
-            payouts.step(self, engine, node);
-            payouts.save(self)
-        });
+        let opened = payouts.open(self, engine);
+        payouts.step(self, engine, node);
+        let result = opened.and_then(|()| payouts.save(self));
         if let Some(error) = result.as_ref().err().filter(|_| !payouts.has_warned) {
             log::warn!("the list of payouts in {} cannot be kept: {error}", payout_file::FILE);
         }
@@ -75,22 +111,25 @@ impl ApiState {
 
 impl Payouts {
     pub(crate) fn book(&self) -> Option<&PayoutBook> {
-        self.tracker.as_ref().map(|it| &it.book)
+        self.is_open.then_some(&self.tracker.book)
     }
 
     fn open(&mut self, service: &ApiState, engine: &Engine) -> std::io::Result<()> {
-        if self.tracker.is_none() {
+        if !self.is_open {
             let book = match &service.handle.data_dir {
                 Some(dir) => payout_file::open(dir, engine.network().id())?,
                 None => PayoutBook::default(),
             };
-            self.tracker = Some(PayoutTracker::new(book));
+            (self.tracker, self.is_open) = (PayoutTracker::new(book), true);
         }
         Ok(())
     }
 
     fn step(&mut self, service: &ApiState, engine: &Engine, node: &Node) {
-        let Some(tracker) = self.tracker.as_mut().filter(|it| it.has_work(node)) else { return };
+        let tracker = &mut self.tracker;
+        if !tracker.has_work(node) {
+            return;
+        }
 
         // The step works on a copy, since its results are wrong if a read fails.
         let mut next = tracker.clone();
@@ -102,6 +141,9 @@ impl Payouts {
         if read.is_ok() {
             self.is_unsaved |= next.book != tracker.book;
             self.reward = reward;
+            if !next.lacks_records() {
+                engine.set_first_unpaid_round(next.schedule.first_unpaid_round());
+            }
             *tracker = next;
         }
     }
@@ -122,7 +164,7 @@ impl Payouts {
             return estimate;
         }
 
-        let period = service.expected_period(engine)?;
+        let period = self.tracker.schedule.expect_period(&engine.network().clock)?;
         let estimate = service.read_with_departures(engine, |db, departures| {
             let view = HolderView { db, node, network: engine.network(), reward: self.reward };
             estimate_part(&view, &period, departures)

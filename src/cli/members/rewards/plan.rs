@@ -1,0 +1,225 @@
+//! `rewards --every` and `--plan`: announce how the maintainers pay, and show what is announced.
+
+use hypernode_core::types::clock::Round;
+use hypernode_core::types::compact::CompactSort;
+use hypernode_core::types::pow::coins;
+
+use super::announce::{fetch_announcements, fetch_as_reader};
+use super::{PeriodBound, Rewards, parse_amount, parse_round};
+use crate::base::exit::Exit;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
+use crate::base::text::output::Output;
+use crate::documents::payout_announced::AnnouncementsDocument;
+use crate::documents::payout_plan::{PayoutPlan, PlanStep, STEPS_MAX};
+use crate::units::date::format_in_words;
+use crate::units::number::format_count;
+
+/// The value of one `--then`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LaterStep {
+    from: Round,
+    /// Coins, or a percentage if it `is_share`.
+    value: String,
+    is_share: bool,
+}
+
+/// Tells the boards to expect a payout every `rounds` rounds, or none if that is 0.
+pub(super) fn announce(
+    options: &Rewards,
+    rounds: u32,
+    api: &ApiClient,
+    is_json: bool,
+    out: &mut Output,
+) -> CommandResult {
+    let mut plan = make_plan(options, rounds)?;
+    let announced = fetch_as_reader(api)?;
+    plan.ticker = plan.ticker.or(announced.ticker.clone());
+
+    api.post("/v1/records", &plan.to_record())?;
+    match (is_json, rounds) {
+        (true, _) => out.json("rewards.plan", &plan)?,
+        (false, 0) => out.line("Boards will expect no payout once this round is sealed.")?,
+        (false, _) => {
+            let unit = plan.ticker.as_deref().unwrap_or(&announced.unit);
+            let text = plan.describe(unit);
+            out.line(format_args!("Boards will expect {text} once this round is sealed."))?;
+            print_dates(&plan, unit, &announced, out)?;
+        }
+    }
+    Ok(Exit::Done)
+}
+
+fn make_plan(options: &Rewards, rounds: u32) -> Result<PayoutPlan, Failure> {
+    let round_of = |bound: Option<PeriodBound>| match bound {
+        None => Ok(Round(0)),
+        Some(PeriodBound::Round(round)) => Ok(Round(round)),
+        Some(PeriodBound::Time(..)) => {
+            Err(Failure::usage("with --every, --from and --to take rounds"))
+        }
+    };
+    let plan = PayoutPlan {
+        first_round: round_of(options.from)?,
+        rounds: rounds.into(),
+        amount: options.amount.map(|it| coins(it.into())),
+        per_round: options.per_round.map(|it| coins(it.into())),
+        earliest_end: round_of(options.to)?,
+        block_share: options.block_share.clone(),
+        then: make_steps(&options.then, options.per_round.is_some())?,
+        ticker: options.ticker.clone(),
+    };
+
+    let values = [&plan.amount, &plan.per_round, &plan.block_share].into_iter().flatten().count();
+    if values > 1 || rounds > 0 && (options.from.is_none() || values == 0) {
+        let message = "--every needs --from, and one of --amount, --per-round and --block-share";
+        return Err(Failure::usage(message));
+    }
+    Ok(plan)
+}
+
+fn make_steps(given: &[LaterStep], is_per_round: bool) -> Result<Vec<PlanStep>, Failure> {
+    if given.len() > STEPS_MAX {
+        return Err(Failure::usage(format!("--then can be given at most {STEPS_MAX} times")));
+    }
+    if is_per_round && given.iter().any(|it| it.is_share) {
+        return Err(Failure::usage("with --per-round, --then takes coins and no percentage"));
+    }
+
+    let describe = |step: &LaterStep| {
+        let value_if = |is_so: bool| is_so.then(|| step.value.clone());
+        PlanStep {
+            from: step.from,
+            amount: value_if(!step.is_share && !is_per_round),
+            per_round: value_if(is_per_round),
+            block_share: value_if(step.is_share),
+        }
+    };
+    let mut steps = Vec::from_iter(given.iter().map(describe));
+    steps.compact_sort_by_key(|it| it.from);
+
+    match steps.windows(2).find(|it| it[0].from == it[1].from) {
+        Some(twice) => Err(Failure::usage(format!("--then names round {} twice", twice[0].from))),
+        None => Ok(steps),
+    }
+}
+
+pub(super) fn show(api: &ApiClient, is_json: bool, out: &mut Output) -> CommandResult {
+    let announced = fetch_announcements(api)?;
+    let state = &announced.state;
+    if is_json {
+        out.json("rewards.announced_plan", state)?;
+        return Ok(Exit::Done);
+    }
+
+    match &state.plan {
+        Some(plan) => {
+            out.line(format_args!("The maintainers plan {}.", plan.describe(&announced.unit)))?;
+            print_dates(plan, &announced.unit, &announced, out)?;
+        }
+        None if state.reader.is_some() => out.line("The plan for payouts has ended.")?,
+        None => out.line("No plan for payouts is announced.")?,
+    }
+    if let Some(reader) = &state.reader {
+        let writer = if state.is_own { "This node" } else { reader };
+        let doubt = if state.is_by_reader { "" } else { ", and is no longer a reader" };
+        out.line(format_args!("{writer} has announced that{doubt}."))?;
+    }
+
+    if let Some(round) = state.first_unpaid_round {
+        out.line(format_args!("The next payout begins with round {round}."))?;
+    }
+    if state.reports_to_repeat > 0 {
+        out.line(format_args!(
+            "New boards lack {} of a former reader. Run `hypernode rewards --repeat` on a reader.",
+            format_count(state.reports_to_repeat as u64, "report")
+        ))?;
+    }
+    if let Some(obstacle) = &state.obstacle {
+        out.line(format_args!("No payout can be made here: {obstacle}."))?;
+    }
+    Ok(Exit::Done)
+}
+
+/// A mistyped round shows by its date.
+fn print_dates(
+    plan: &PayoutPlan,
+    unit: &str,
+    announced: &AnnouncementsDocument,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    let date = |round| format!("round {round}, at {}", format_in_words(announced.start_of(round)));
+    out.line(format_args!("The first period begins with {}.", date(plan.first_round)))?;
+    for step in &plan.then {
+        out.line(format_args!("From {}: {}.", date(step.from), step.describe(unit)))?;
+    }
+    Ok(())
+}
+
+/// Parses a percentage, with or without its sign.
+pub(super) fn parse_percentage(text: &str) -> Result<String, String> {
+    // Amounts have eight decimals, of which a percentage may use two.
+    let is_valid = |units: &u64| *units <= 100 * 10_u64.pow(8) && units % 10_u64.pow(6) == 0;
+    let units = parse_amount(text.strip_suffix('%').unwrap_or(text)).ok().filter(is_valid);
+    units.map(|it| coins(it.into())).ok_or_else(|| {
+        format!("{text:?} is no percentage above 0 and up to 100, with at most 2 decimals")
+    })
+}
+
+pub(super) fn parse_step(text: &str) -> Result<LaterStep, String> {
+    let error = || format!("{text:?} is no step such as 8400=350 or 8400=90%");
+    let (round, value) = text.split_once('=').ok_or_else(error)?;
+
+    let is_share = value.ends_with('%');
+    let value =
+        if is_share { parse_percentage(value)? } else { coins(parse_amount(value)?.into()) };
+    Ok(LaterStep { from: parse_round(round)?, value, is_share })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn plan(words: &str) -> Result<PayoutPlan, String> {
+        let words = Vec::from_iter("--every 168 --from 0".split(' ').chain(words.split(' ')));
+        let options = <Rewards as argh::FromArgs>::from_args(&["rewards"], &words);
+        make_plan(&options.map_err(|it| it.output)?, 168).map_err(|it| it.line())
+    }
+
+    #[test]
+    fn plan_has_its_steps_in_order_and_no_amount_for_a_block_share() {
+        let plan = plan("--block-share 12.50 --then 900=90% --then 400=3.5 --ticker LTC").unwrap();
+        let expected = json!({
+            "first_round": 0, "rounds": 168, "earliest_end": 0, "ticker": "LTC",
+            "amount": null, "per_round": null, "block_share": "12.5",
+            "then": [
+                {"from": 400, "amount": "3.5", "per_round": null, "block_share": null},
+                {"from": 900, "amount": null, "per_round": null, "block_share": "90"},
+            ],
+        });
+        assert_eq!(json!(plan), expected);
+    }
+
+    #[test]
+    fn later_coins_are_for_each_round_if_the_first_are() {
+        let step = plan("--per-round 4 --then 400=2").unwrap().then.remove(0);
+        assert_eq!((step.amount, step.per_round.as_deref()), (None, Some("2")));
+    }
+
+    #[test]
+    fn unclear_plan_is_refused() {
+        for words in [
+            "--ticker LTC",
+            "--amount 1 --block-share 5",
+            "--block-share 100.01",
+            "--block-share 0.005",
+            "--per-round 1 --then 9=5%",
+            "--amount 1 --then 9=2 --then 9=3",
+            "--amount 1 --then 1799159711=2",
+            "--amount 1 --ticker =1+1",
+        ] {
+            assert!(plan(words).is_err(), "{words}");
+        }
+    }
+}

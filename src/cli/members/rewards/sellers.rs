@@ -1,0 +1,141 @@
+//! Asks the node's ledger which shares of a period are not paid, since their members had sold.
+//!
+//! A ledger that has stopped growing knows of no sale since. So a payout waits until the ledger has
+//! a block that is dated after its period. `documents/registrations.rs` has the rule for sellers.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use hypernode_core::types::clock::Round;
+use hypernode_core::types::network::Network;
+
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::api::ApiClient;
+use crate::cli::members::registry::replay::replay_registrations;
+use crate::documents::registrations::{
+    Earner, LedgerSource, LostRounds, RegistrationSpan, RegistrationsDocument,
+};
+use crate::documents::{MasternodeDocument, PeriodDocument};
+use crate::units::date::format_to_second;
+
+/// The shares that are not paid, by member and reward address.
+pub(super) type LostShares = BTreeMap<(String, Option<String>), u64>;
+
+/// Fails unless the ledger has passed the period, and returns the shares that sellers lose in it.
+///
+/// The time of Bitcoin's newest block is an hour behind, so a ledger has seldom passed the newest
+/// seal. If the period `may_end_earlier` and the ledger grows, it ends where the ledger has got to.
+pub(super) fn wait_for_ledger(
+    period: &mut PeriodDocument,
+    may_end_earlier: bool,
+    api: &ApiClient,
+) -> Result<LostShares, Failure> {
+    let (from, to) = (period.figures.from, period.figures.to);
+    let ledger = fetch_registrations(from, to, api)?;
+
+    match ledger.seals.last().map(|it| it.round) {
+        Some(passed) if passed == to => {}
+        Some(passed) if may_end_earlier && is_ledger_growing(api)? => {
+            *period = fetch_figures(from, passed, api)?;
+        }
+        Some(_) | None => {
+            let message = format!(
+                "this node's ledger has no block that is dated after round {to}, so it cannot say who \
+                 has sold, and no file is written. Its newest block is of {}",
+                format_to_second(ledger.newest_block_at)
+            );
+            return Err(Failure::new(Exit::Later, "ledger_behind", message).action(
+                "try again after the coin's next blocks; if that lasts, check the coin's node",
+            ));
+        }
+    }
+
+    count_shares(&find_lost_rounds(ledger, period)?, api)
+}
+
+/// Joins the node's answers, each of which covers only some of the seals.
+fn fetch_registrations(
+    from: Round,
+    to: Round,
+    api: &ApiClient,
+) -> Result<RegistrationsDocument, Failure> {
+    let (mut seals, mut next) = (Vec::new(), from);
+    loop {
+        let path = format!("/v1/ledger/registrations?from={next}&to={to}");
+        let mut answer: RegistrationsDocument = api.fetch_json(&path).map_err(blame_old_node)?;
+        let last = answer.seals.last().map(|it| it.round);
+        seals.append(&mut answer.seals);
+
+        match last.filter(|it| (next..to).contains(it)) {
+            Some(last) => next = last.next(),
+            None => return Ok(RegistrationsDocument { seals, ..answer }),
+        }
+    }
+}
+
+/// A node that has not been restarted since an update lacks the route. Its `not_found` would tell
+/// the timer that the figures are gone.
+fn blame_old_node(failure: Failure) -> Failure {
+    if !failure.has_code("not_found") {
+        return failure;
+    }
+    Failure::new(Exit::Later, "old_node", "the node is too old to say who has sold")
+        .action("update it, and start it again")
+}
+
+fn is_ledger_growing(api: &ApiClient) -> Result<bool, Failure> {
+    let holder: MasternodeDocument = api.fetch_json("/v1/masternode")?;
+    Ok(holder.status.ledger.fresh == Some(true))
+}
+
+fn fetch_figures(from: Round, to: Round, api: &ApiClient) -> Result<PeriodDocument, Failure> {
+    let period = api.fetch_json(&format!("/v1/figures?from={from}&to={to}&left=1"))?;
+    super::check_exact(&period, api)?;
+    Ok(period)
+}
+
+fn find_lost_rounds(
+    mut ledger: RegistrationsDocument,
+    period: &PeriodDocument,
+) -> Result<LostRounds, Failure> {
+    let (from, to) = (period.figures.from, period.figures.to);
+    let mut earners: BTreeMap<String, (Round, Round)> = BTreeMap::new();
+    for member in period.figures.members.iter().chain(&period.left) {
+        if member.shares > 0 && member.reward.is_some() {
+            let rounds = period.earning_rounds.get(&member.address).copied();
+            earners.insert(member.address.clone(), rounds.unwrap_or((from, to)));
+        }
+    }
+    let earners: Vec<Earner> = earners.into_iter().collect();
+
+    loop {
+        if let Some(lost) = ledger.find_lost_rounds(from, &earners) {
+            return Ok(lost);
+        }
+        let source = ledger.source.take().expect("only a forgotten registration leaves a doubt");
+        let read = read_whole_ledger(&source);
+        ledger.registrations = read.map_err(|it| it.after("the node has forgotten old sales"))?;
+    }
+}
+
+fn read_whole_ledger(source: &LedgerSource) -> Result<Vec<RegistrationSpan>, Failure> {
+    let network = Network::parse(&source.network).map_err(|error| {
+        Failure::new(Exit::Failed, "old_node", "its network is not understood")
+            .with_cause(&error)
+            .action("run the same release as the node")
+    })?;
+    replay_registrations(Path::new(&source.file), &network)
+}
+
+fn count_shares(lost_rounds: &LostRounds, api: &ApiClient) -> Result<LostShares, Failure> {
+    let mut lost = LostShares::new();
+    for ((from, to), sellers) in lost_rounds {
+        for payee in fetch_figures(*from, *to, api)?.into_payees() {
+            if payee.shares > 0 && sellers.contains(&payee.address) {
+                *lost.entry((payee.address, payee.reward)).or_default() += payee.shares;
+            }
+        }
+    }
+    Ok(lost)
+}
