@@ -20,6 +20,8 @@ use super::RecordDocument;
 use super::payout::{PayoutReport, Statement};
 use super::record_search::{PageRequest, RecordSearch};
 
+/// How many reports about the latest periods stay in memory, for the public list.
+pub(super) const LATEST_KEPT: usize = 8;
 /// The most readers that are remembered. Those who wrote last stay.
 const KNOWN_READERS_MAX: usize = 32;
 /// The most bytes that are read of one reader's records.
@@ -166,8 +168,8 @@ impl StandingReports {
         &self.0
     }
 
-    pub(super) fn keep_latest(&mut self, count: usize) {
-        self.0.drain(..self.0.len().saturating_sub(count));
+    pub(super) fn keep_latest(&mut self) {
+        self.0.drain(..self.0.len().saturating_sub(LATEST_KEPT));
     }
 }
 

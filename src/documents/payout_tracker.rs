@@ -23,7 +23,6 @@ use super::payout::{PayoutReport, Statement, TOPIC, parse_payee};
 use super::payout_book::{BoardShares, ENTRIES_MAX, OwnPart, PayoutBook, ShareReading};
 use super::payout_plan::{self, PayoutSchedule, PlanRecord};
 use super::payout_records::{StandingReports, list_readers, parse_statement};
-use super::public_payouts::PAYOUTS_KEPT;
 
 /// Each takes a pass over the seals of its period, and the node has only one thread.
 const PARTS_PER_STEP_MAX: usize = 8;
@@ -164,7 +163,7 @@ impl PayoutTracker {
                 Statement::Withdrawal(_) => has_withdrawal = true,
             }
         }
-        self.latest.keep_latest(PAYOUTS_KEPT);
+        self.latest.keep_latest();
 
         // A part that was missing may be found now, if the board has fetched old blocks.
         let is_unknown = |report: &PayoutReport| {

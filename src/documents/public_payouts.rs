@@ -17,12 +17,12 @@ use serde::Serialize;
 
 use super::payout::{PayoutReport, find_shared_transactions, format_mark, parse_units};
 use super::payout_estimate::round_roughly;
+use super::payout_records::LATEST_KEPT;
 
-pub(super) const PAYOUTS_KEPT: usize = 8;
-/// So many of them say what a node has earned lately.
+/// So many of the last payouts say what a node has earned lately.
 const RECENT_PAYOUTS: usize = 4;
 /// The memory of the amounts, for each member of the network.
-pub(super) const BYTES_PER_MEMBER: usize = PAYOUTS_KEPT * size_of::<(PayeeKey, u64)>();
+pub(super) const BYTES_PER_MEMBER: usize = LATEST_KEPT * size_of::<(PayeeKey, u64)>();
 
 /// Stands for a reward address, whose whole bytes would take more memory than the amounts.
 type PayeeKey = [u8; 8];
@@ -89,7 +89,7 @@ impl PublicPayouts {
     ) -> PublicPayouts {
         let network = node.network();
         let mut payouts = Vec::new();
-        for report in reports.iter().rev().take(PAYOUTS_KEPT).cloned() {
+        for report in reports.iter().rev().take(LATEST_KEPT).cloned() {
             if let Some(at) = earlier.0.iter().position(|it| it.report == report) {
                 payouts.push(earlier.0.swap_remove(at));
                 continue;

@@ -21,9 +21,9 @@
  *   forger: Hex32 | null, forger_address: string | null, forger_name: string | null, signature: string | null}} Header
  * @typedef {string} Hex32
  * @typedef {{from: number, to: number | null, reason: string, sealed_by: Array<string>}} Incident
- * @typedef {{unit: string, total: string, is_complete: boolean, count: number, since: number | null, missing: number, last: Payout | null,
- *   next: {due_at: number, is_overdue: boolean, is_planned: boolean, amount: string | null} | null, estimate: string | null,
- *   message: string}} Income
+ * @typedef {{unit: string, total: string, is_complete: boolean, count: number, since: number | null, known_since: number | null,
+ *   missing: number, last: Payout | null, next: {due_at: number, is_overdue: boolean, is_planned: boolean, amount: string | null} | null,
+ *   estimate: string | null, message: string}} Income
  * @typedef {{invitation: string, until: number, endpoints: Array<string>, is_private: boolean}} Invitation
  * @typedef {{name: string, public_key: Hex32, invited_by: string, until: number, voted: boolean}} JoinRequest
  * @typedef {{create_revision?: number, deleted?: boolean, key?: string, key_base64?: string, revision: number, value?: string,
@@ -50,14 +50,16 @@
  *   height: number | null, block: Hex32 | null}>, readers_needed: number, restart_keys: number}, given: {owner: string | null,
  *   reward: string | null, ip: string | null, configured: boolean}, shares: {today: Shares | null, week: Shares | null,
  *   last_payout: {from: number, to: number, amount: string, at_least: string, all_shares: number, transactions: Array<string>,
- *   except: Array<string>, last_rounded_up: {member: string, shares: number} | null, reported_at: number | null, received: string | null,
+ *   except: Array<string>, last_rounded_up: {member: string, shares: number} | null, paid_shares?: Array<{member: string, reward: string,
+ *   shares: number}>, mined_at?: number, first_reported_at?: number, reported_at: number | null, received: string | null,
  *   shares_since: number | null, message: string} | null, next_payout: {plan: {first_round: number, rounds: number, amount: string | null,
- *   per_round: string | null, earliest_end: number}, to: number, due_at: number, overdue_at: number, is_overdue: boolean,
- *   message: string} | null, income: Income | null}, wallet: {coin: string | null, unit: string, choices: Array<{weight: number,
- *   amount: string, payload: string, command: string}>, leave_command: string | null, network_file: string | null, release: {url: string,
- *   keys: Array<string>} | null} | null, large_payees: Array<string>, link: string | null, change: Change | null,
- *   old_boards: Array<{address: string, data: string, weight: number, reward: string | null, is_registered: boolean,
- *   is_running: boolean}>}} Masternode
+ *   per_round: string | null, earliest_end: number, block_share: string | null, then: Array<{from: number, amount: string | null,
+ *   per_round: string | null, block_share: string | null}>, ticker: string | null}, to: number, due_at: number, overdue_at: number,
+ *   is_overdue: boolean, message: string} | null, income: Income | null}, wallet: {coin: string | null, unit: string,
+ *   choices: Array<{weight: number, amount: string, payload: string, command: string}>, leave_command: string | null,
+ *   network_file: string | null, release: {url: string, keys: Array<string>} | null} | null, large_payees: Array<string>,
+ *   link: string | null, change: Change | null, old_boards: Array<{address: string, data: string, weight: number, reward: string | null,
+ *   is_registered: boolean, is_running: boolean}>}} Masternode
  * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, silent: boolean, since: number | null, votes: boolean,
  *   own: boolean, connected: boolean, round_trip_ms: number | null}} Member
  * @typedef {{members: Array<Listed>, public: boolean, total: number, matching: number, follow_missing: Array<string>,
@@ -94,17 +96,18 @@
  *   cause: "off" | "stopped" | "cut_off" | "unknown",
  *   verdict: "power_off" | "line_down" | "stopped" | "unreachable" | "moved" | "unknown" | null, is_ongoing: boolean, is_exact: boolean,
  *   confirmed: boolean}>, undecided: number, median_latency_ms: number | null}} Past
- * @typedef {{reported_at: number | null, from: number, to: number, begins_at: number, ends_at: number, amount: string | null,
- *   address: string | null, transactions: Array<string>, data: string | null}} Payout
+ * @typedef {{reported_at: number | null, mined_at: number | null, from: number, to: number, begins_at: number, ends_at: number,
+ *   amount: string | null, address: string | null, transactions: Array<string>, data: string | null}} Payout
  * @typedef {{from: number, up_seconds: number, down_seconds: number, time_ms: number | null}} Period
  * @typedef {{network: string, unit: string, round: number | null, sealed_at: number | null, total: number, active: number, locked: string,
  *   collateral: string, weight_max: number, earnings: {per_weight: string, period_ms: number} | null, weight: number,
  *   heard_weight: number, all_shares: number, shares_from: number | null, payouts: Array<{from: number, to: number, begins_at: number,
- *   ends_at: number, amount: string, per_weight: string | null, reported_at: number | null, transaction: string | null,
- *   data: string | null}>, is_overdue: boolean, matching: number, masternodes: Array<{name: string, address: string, owner: string | null,
- *   reward: string | null, reward_id: string | null, weight: number, standing: "active" | "away" | "new" | "leaving" | "void",
- *   votes: boolean, shares: number, paid: string | null}>, next_payout: {due_at: number, is_overdue: boolean, is_planned: boolean,
- *   amount: string | null} | null, payee: {id: string, amounts: Array<string | null>, total: string} | null}} PublicList
+ *   ends_at: number, amount: string, per_weight: string | null, reported_at: number | null, mined_at: number | null,
+ *   transaction: string | null, data: string | null}>, is_overdue: boolean, matching: number, masternodes: Array<{name: string,
+ *   address: string, owner: string | null, reward: string | null, reward_id: string | null, weight: number,
+ *   standing: "active" | "away" | "new" | "leaving" | "void", votes: boolean, shares: number, paid: string | null}>,
+ *   next_payout: {due_at: number, is_overdue: boolean, is_planned: boolean, amount: string | null} | null, payee: {id: string,
+ *   amounts: Array<string | null>, total: string} | null}} PublicList
  * @typedef {{code: string, health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed", text: string,
  *   title: string, advice: string | null, link: [string, string] | null,
  *   kind: "warning" | "task" | "tip" | "progress" | "cause" | "joining" | "rejected" | "silent"}} Reason

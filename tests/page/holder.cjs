@@ -3,7 +3,6 @@
 //   node tests/page/holder.cjs [--pictures DIRECTORY] PAGE OWNER [LINK]
 
 const assert = require("node:assert/strict");
-const { readFileSync } = require("node:fs");
 const { inBrowser, positionals } = require("./tab.cjs");
 
 const [address, owner, link] = positionals;
@@ -45,8 +44,9 @@ inBrowser(async (tab) => {
   await tab.sees("#payouts li", "coins");
   await tab.press("#tax-export summary");
   await tab.fill("#tax-export [name=ticker]", "BIS");
-  const [file] = await Promise.all([tab.page.waitForEvent("download"), tab.press("#tax-export button")]);
-  assert.match(readFileSync(await file.path(), "utf8"), /^Koinly Date,.*\n.* UTC,[\d.]+,BIS,reward,/);
+  const exported = tab.page.waitForResponse((it) => it.url().includes("layout="));
+  await tab.press("#tax-export button");
+  assert.match((await (await exported).json()).csv, /^Koinly Date,.*\n.* UTC,[\d.]+,BIS,reward,/);
   await tab.sees("footer a[href=masternodes]");
   await tab.look("my-node");
   await tab.press("nav a[href='#/settings']");

@@ -1,6 +1,7 @@
 """The launch kit, as `docs/start/launch.md` uses it: `network new`, `network check` and payout files."""
 
 import json
+import os
 import re
 import shlex
 import subprocess
@@ -31,7 +32,14 @@ class Launch:
 
     def run(self, *words):
         command = [self.network.program, *map(str, words)]
-        return subprocess.run(command, cwd=self.network.directory, capture_output=True, text=True)
+
+        def run_unless_ledger_is_behind():
+            done = subprocess.run(command, cwd=self.network.directory, capture_output=True, text=True)
+            if "--payout" in words and done.returncode == os.EX_TEMPFAIL:
+                return self.write_ledger("mine")
+            return done
+
+        return wait("a block after the payout's period", 60, run_unless_ledger_is_behind)
 
     def ask(self, *words):
         done = self.run(*words, "--json")

@@ -103,7 +103,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ledger.db");
 
-        let ledger = DummyLedger::create(&path, start).unwrap();
+        let mut ledger = DummyLedger::create(&path, start).unwrap();
         let mut blocks = Vec::new();
         for number in 1..60_u64 {
             let payment = Sent {
@@ -114,7 +114,9 @@ mod tests {
                 operation: String::new(),
                 data: String::new(),
             };
-            (0..number % 3).for_each(|_| drop(ledger.send(&payment).unwrap()));
+            for _ in 0..number % 3 {
+                ledger.send(&payment).unwrap();
+            }
             let at = start.plus(number * number * 10_000);
             ledger.mine("miner", at).unwrap();
             blocks.push((ledger.height().unwrap().unsigned_abs(), at));

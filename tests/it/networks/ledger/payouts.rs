@@ -113,5 +113,6 @@ fn board_that_was_off_after_leaving_finds_its_last_payout_behind_many_others() {
     }
     story.coin.mesh.open(EVE, Keep::All);
     story.coin.pass_seals(2);
+    assert_eq!(story.list()["is_complete"], false, "one step works out only eight parts");
     story.assert_total(2);
 }
