@@ -13,6 +13,7 @@ import json
 import os
 import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 from types import SimpleNamespace
@@ -81,7 +82,8 @@ def launch(coin, cleanup):
 
 def paid_amount(owner):
     """What the first payout would give this address now, if anything."""
-    words = ["--config", DIRECTORY / "server1", "--amount", "100", "--from", "0", "--payout", DIRECTORY / "payouts"]
+    folder = tempfile.mkdtemp(dir=DIRECTORY)
+    words = ["--config", DIRECTORY / "server1", "--amount", "100", "--from", "0", "--payout", folder]
     file = Path(ask("rewards", *words)["file"]).replace(DIRECTORY / "payout.csv")
     return dict(csv.reader(file.read_text().splitlines())).get(owner)
 
