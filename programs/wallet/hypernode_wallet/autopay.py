@@ -17,7 +17,6 @@ PATIENCE_SECONDS = 3600
 
 def autopay(options: TimerOptions) -> Json:
     """Pay each period that is over. The timer runs this; it is safe to repeat."""
-    options = options.with_default_fee_limit()
     options.directory.mkdir(parents=True, exist_ok=True)
     with open_payer(options.payer, may_write=True) as payer:
         timer = Timer(options, payer)

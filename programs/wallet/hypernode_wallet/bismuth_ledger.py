@@ -7,6 +7,7 @@ from decimal import Decimal
 from itertools import groupby
 
 from .chain_marks import BLOCK_TIME_SLACK_SECONDS, ROUND_MAX
+from .history import Block
 from .network import Network
 from .payout import Period
 from .registration import WEIGHT_MAX
@@ -45,10 +46,14 @@ class BismuthLedger:
     def height(self) -> int:
         return int(self.db.execute("SELECT max(block_height) FROM transactions").fetchone()[0] or 0)
 
-    def time_of_block(self, height: int) -> float | None:
-        query = "SELECT timestamp FROM transactions WHERE block_height = ? AND reward > 0"
+    def find_block(self, height: int) -> Block | None:
+        query = "SELECT block_hash, timestamp FROM transactions WHERE block_height = ? AND reward > 0"
         row = self.db.execute(query, [height]).fetchone()
-        return float(row[0]) if row else None
+        return Block(str(row[0]), int(float(row[1]))) if row else None
+
+    def list_payments(self, data: str) -> list[Row]:
+        query = f"SELECT {COLUMNS} FROM transactions WHERE openfield = ? AND +operation = ?"
+        return [Row.of(it) for it in self.db.execute(query, [data, OPERATION])]
 
     def list_rows_since(self, period: Period) -> list[Row]:
         """The payouts of anybody and all transactions of this wallet, since before the period began."""

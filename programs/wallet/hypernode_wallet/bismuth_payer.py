@@ -7,12 +7,15 @@ attempts could share: it refuses the same bytes a second time, and pays again wh
 2. No block may hold a transaction that is a day older than the block before it. A payment is signed anew only when a
    block that can no longer be taken back is that much younger than the last attempt.
 3. A new store cannot know what a lost one held. It waits as long, from the time at which it was made.
+4. Bismuth's node takes payments while it catches up, and its ledger may then lack those of another server. So nothing
+   is signed unless the newest block is recent.
 """
 
 import hashlib
 import json
 import sqlite3
 import time
+from collections.abc import Collection
 from decimal import Decimal
 
 from .bismuth_key import BismuthKey
@@ -20,10 +23,10 @@ from .bismuth_ledger import OPERATION, BismuthLedger, Row
 from .bismuth_node import BismuthNode, Transaction
 from .common import UNIT, Failure, log
 from .fees import Fees
-from .history import Amounts, History, Progress, Transfer, total_of
+from .history import Amounts, Block, History, Progress, Transfer, total_of
 from .network import Network
 from .owed import Account
-from .payer import MustWait, Sent
+from .payer import LacksCoins, MustWait, Sent, require_block_after
 from .payout import Mark, Period
 from .payout_store import Fact, PayoutStore
 from .rpc import RpcFailure, Unavailable
@@ -38,6 +41,8 @@ MEMPOOL_SECONDS = 7200
 UNMINED_MAX = 100
 # The node refuses a transaction that is dated after its own clock.
 BACKDATE_SECONDS = 2
+# Blocks come every minute, so a ledger without one for this long is behind.
+LEDGER_AGE_SECONDS_MAX = 3600
 
 
 class BismuthPayer:
@@ -58,20 +63,22 @@ class BismuthPayer:
         self.ledger = BismuthLedger(ledger, network, key.address)
         store.note_once(Fact.MADE_AT, f"{time.time():.2f}")
         # What the last call of `observe` has read.
-        self.expired_before, self.unmined_count = 0.0, 0
+        self.expired_before = self.known_until = self.unmined_count = 0
 
     def observe(self, start: Period) -> History:
         # The time is read before any payment is looked for, so that an expired attempt cannot be mined in between.
         height = self.ledger.height()
-        final_time = self.ledger.time_of_block(height - FINAL_DEPTH)
-        self.expired_before = final_time - EXPIRY_SECONDS if final_time else 0
+        newest, final = self.find_block(height), self.find_block(height - FINAL_DEPTH)
+        self.known_until = newest.time if newest else 0
+        self.expired_before = final.time - EXPIRY_SECONDS if final else 0
 
         # A transaction moves from the store to the mempool to the ledger, so in this order none is missed.
         waiting = self.read_mempool()
-        stored = {txid: json.loads(signed) for txid, _, signed in self.store.read(lambda it: is_from(it.period, start))}
+        signed = self.store.read(start.first)
+        stored = {txid: json.loads(text) for txid, mark, text in signed if mark.period.network == start.network}
         mined = self.ledger.list_rows_since(start)
         last_before = self.ledger.find_last_payment_before(start)
-        self.unmined_count = sum(it.sender == self.key.address or bool(self.store.find(it.txid)) for it in waiting)
+        self.unmined_count = sum(it.sender == self.key.address or self.store.has(it.txid) for it in waiting)
 
         transfers: dict[str, Transfer] = {}
         for txid, transaction in stored.items():
@@ -83,10 +90,25 @@ class BismuthPayer:
                 continue
             is_ours = row.sender == self.key.address or row.txid in stored
             transfers[row.txid] = transfer_of(row, progress_of(row, height), is_ours=is_ours)
-        return History(list(transfers.values()), height)
+        return History(list(transfers.values()), height, known_until=self.known_until)
 
-    def address_of(self, payee: str) -> str:
-        return payee
+    def read_final(self, period: Period) -> History:
+        height, transfers = self.ledger.height(), []
+        for row in self.ledger.list_payments(data_of(period)):
+            if progress_of(row, height) == Progress.FINAL:
+                is_ours = row.sender == self.key.address or self.store.has(row.txid)
+                transfers.append(transfer_of(row, Progress.FINAL, is_ours=is_ours))
+        return History(transfers, height)
+
+    def find_block(self, height: int) -> Block | None:
+        return self.ledger.find_block(height)
+
+    def find_addresses(self, payees: Collection[str]) -> dict[str, str]:
+        return {it: it for it in payees}
+
+    def count_income(self, period: Period, *, may_fetch: bool = True) -> Decimal:
+        """A share of the block rewards is refused on Bismuth."""
+        return Decimal(0)
 
     def balance(self) -> Decimal:
         return max(Decimal(0), self.node.balance(self.key.address) - self.ledger.collateral())
@@ -113,6 +135,8 @@ class BismuthPayer:
             refusals += self.send(transaction, sent)
 
         if new and room > len(again):
+            require_block_after(account)
+            self.require_recent_block()
             self.require_no_lost_store()
             self.require_funds(account, new)
             for payee, coins in list(new.items())[: room - len(again)]:
@@ -137,7 +161,7 @@ class BismuthPayer:
 
     def trust_new_store(self) -> None:
         """The word counts only if the ledger does not contradict it."""
-        if all(self.store.find(txid) for txid in self.ledger.list_own_payment_ids()):
+        if all(self.store.has(txid) for txid in self.ledger.list_own_payment_ids()):
             self.store.note_once(Fact.IS_FIRST, "yes")
 
     def sort_batches(self, account: Account) -> tuple[list[Transaction], Amounts, int]:
@@ -183,6 +207,11 @@ class BismuthPayer:
                 rows.append(row)
         return rows
 
+    def require_recent_block(self) -> None:
+        if self.known_until < time.time() - LEDGER_AGE_SECONDS_MAX:
+            problem = "the ledger has no block of the last hour, so it may lack what another server has paid"
+            raise Unavailable(f"{problem}; let Bismuth's node catch up, and check this machine's clock")
+
     def require_no_lost_store(self) -> None:
         made_at = float(self.store.read_fact(Fact.MADE_AT) or "inf")
         if self.store.read_fact(Fact.IS_FIRST) or made_at < self.expired_before:
@@ -204,14 +233,10 @@ class BismuthPayer:
         if balance < needed:
             collateral = self.ledger.collateral()
             beside = f" beside its collateral of {collateral:f}" if collateral else ""
-            raise Failure(
+            raise LacksCoins(
                 f"Insufficient funds: the wallet can spend {balance:f} BIS{beside}, and needs {needed:f}; add coins"
             )
         log(f"The fees are {fee:f} BIS, for {len(new)} new transactions.")
-
-
-def is_from(period: Period, start: Period) -> bool:
-    return period.network == start.network and period.last >= start.first
 
 
 def is_young(transaction: Transaction) -> bool:

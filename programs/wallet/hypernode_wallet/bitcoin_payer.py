@@ -11,39 +11,41 @@ Read `BitcoinPayer.send_some` first.
 """
 
 import sqlite3
+from collections.abc import Collection
 from dataclasses import replace
 from decimal import Decimal
 
-from .bitcoin_history import BitcoinHistory, require_whole_history
-from .chain_marks import ChainMarks
+from .bitcoin_history import BitcoinHistory, read_final, require_whole_history
+from .bitcoin_upkeep import Upkeep
+from .block_rewards import BlockRewards
+from .chain_marks import ChainMarks, by_payee
 from .coins import dust_of
 from .collateral import list_free_coins
-from .common import Failure, log
-from .fees import Fees, count_blocks_waited, give_up, raise_fee
-from .history import Amounts, History, Progress, Transfer, total_of
+from .common import Failure, Json, log
+from .fees import Fees, give_up
+from .history import Amounts, Block, History, Transfer, total_of
+from .merging import fund_merge
 from .network import Network
 from .owed import Account, Batch
-from .payer import Sent
-from .payout import Part, Payment, Period, split_payout
-from .payout_funding import explain_refusal, fund_part, require_funds, sign_part
-from .payout_history import CONFLICT_DEPTH, PayoutHistory
+from .payees import Payees
+from .payer import Sent, require_block_after
+from .payout import Part, Period, split_payout
+from .payout_funding import explain_refusal, fund_part, is_about_fee, is_about_mempool_chain, require_funds, sign_part
+from .payout_history import CONFLICT_DEPTH, Decoder, PayoutHistory
 from .payout_store import NO_MARK, PayoutStore
-from .registration import reward_address_of
 from .rpc import Rpc, RpcFailure, Unavailable
-from .wallet import CoinId, address_of, broadcast, has_keys, script_of
-
-# An unattended payout gets a higher fee when it has waited for this many blocks.
-RAISE_AFTER_BLOCKS = 6
+from .wallet import CoinId, broadcast, coins_spent_by, has_keys, sign
 
 
 class BitcoinPayer:
     """A wallet that pays, with the ledger and the store."""
 
     def __init__(self, network: Network, rpc: Rpc, ledger: sqlite3.Connection, store: PayoutStore, fees: Fees) -> None:
-        self.network, self.rpc, self.ledger, self.store, self.fees = network, rpc, ledger, store, fees
+        self.network, self.rpc, self.store, self.fees = network, rpc, store, fees
         require_whole_history(rpc)
         self.chain = ChainMarks(network, rpc, ledger)
-        self.addresses: dict[str, tuple[str, str] | None] = {}
+        self.payees, self.rewards, self.decode = Payees(rpc, ledger), BlockRewards(rpc, self.chain), Decoder(rpc)
+
         # What the last call of `observe` has read.
         self.free: dict[CoinId, Decimal] = {}
         self.wallet: PayoutHistory
@@ -56,13 +58,24 @@ class BitcoinPayer:
         # The coins are read first. If a command with another store pays meanwhile, then either the history shows its
         # transaction, or ours spends the same oldest coin.
         self.free = list_free_coins(self.network, self.rpc)
-        history = BitcoinHistory(self.rpc, self.store, self.chain, start)
+        history = BitcoinHistory(self.decode, self.store, self.chain, start)
         self.wallet = history.wallet
         return history.read()
 
-    def address_of(self, payee: str) -> str | None:
-        found = self.find_address_and_script(payee)
-        return found[0] if found else None
+    def read_final(self, period: Period) -> History:
+        return read_final(self.rpc, self.store, self.chain, period)
+
+    def find_block(self, height: int) -> Block | None:
+        if height > self.chain.height:
+            return None
+        header = self.rpc.call("getblockheader", self.rpc.call("getblockhash", height))
+        return Block(header["hash"], header["time"])
+
+    def find_addresses(self, payees: Collection[str]) -> dict[str, str]:
+        return self.payees.find_addresses(payees)
+
+    def count_income(self, period: Period, *, may_fetch: bool = True) -> Decimal:
+        return self.rewards.count(period, may_fetch=may_fetch)
 
     def balance(self) -> Decimal:
         return sum(list_free_coins(self.network, self.rpc).values(), Decimal(0))
@@ -79,67 +92,88 @@ class BitcoinPayer:
 
     def try_out(self, account: Account) -> Decimal:
         require_funds(self.free, total_of(account.round_up(account.owed)))
-        parts = self.split(account, account.owed)
-        fee = sum((fund_part(self.rpc, part, self.free, set(), self.fees)["fee"] for part in parts), Decimal(0))
-        self.fees.approve(self.network, account.fees_paid + fee, total_of(account.bill.parts))
+        upkeep = self.upkeep_for(account)
+
+        merges, fee = upkeep.choose_merges(self.free, set())
+        if not merges:
+            parts, options = self.split(account, account.owed), upkeep.funding_options
+            fee = sum((fund_part(self.rpc, it, self.free, set(), options)["fee"] for it in parts), Decimal(0))
+        upkeep.approve(fee)
         return fee
 
     def try_signing(self) -> None:
-        address = self.rpc.call("getrawchangeaddress")
-        part = Part(NO_MARK, [Payment(address, script_of(self.rpc, address, "--wallet"), self.dust)])
-        sign_part(self.rpc, part, fund_part(self.rpc, part, self.free, set(), self.fees))
+        largest = dict([max(self.free.items(), key=lambda it: it[1])])
+        options = self.fees.funding_options | {"changeAddress": self.payees.change_address}
+        sign(self.rpc, fund_merge(self.rpc, largest, NO_MARK.period, options)["hex"])
 
     def send_some(self, account: Account) -> Sent:
         """Gets one transaction into the node's mempool."""
-        batch = account.list_batches()[0]
-        for attempt in batch.repeatable:
-            if not has_changed_amounts(account, attempt) and self.send_again(attempt):
+        batch, upkeep = account.list_batches()[0], self.upkeep_for(account)
+        upkeep.require_merges_mined()
+
+        refusals: dict[str, RpcFailure] = {}
+        for attempt in (it for it in batch.repeatable if not has_changed_amounts(account, it)):
+            if not (refusal := self.send_again(attempt, upkeep)):
                 return Sent([attempt.txid], set(attempt.amounts))
+            refusals[attempt.txid] = refusal
 
-        shared = self.find_shared_coins(batch)
-        [part, *_] = self.split(account, batch.owed)
-        # A payout that cannot be finished is not begun.
-        require_funds(self.free, total_of(account.round_up(account.owed)))
-        funded = fund_part(self.rpc, part, self.free, shared, self.fees)
-        fee_of_the_rest = funded["fee"] * len(account.owed) / len(part.payments)
-        self.fees.approve(self.network, account.fees_paid + round(fee_of_the_rest, 8), total_of(account.bill.parts))
+        require_block_after(account)
+        part, funded = self.fund_next_part(account, batch, upkeep)
+        self.refuse_to_sign_again(part, funded, refusals)
+        upkeep.approve(round(funded["fee"] * len(account.owed) / len(part.payments), 8))
 
-        signed = sign_part(self.rpc, part, funded)
+        signed = sign_part(self.decode, part, funded)
         self.store.add(signed.txid, signed.mark, signed.signed)
         try:
             broadcast(self.rpc, signed.signed)
         except RpcFailure as failure:
             raise explain_refusal(failure) from None
-        return Sent([signed.txid], {reward_address_of(it.script) for it in part.payments}, funded["fee"])
+        return Sent([signed.txid], set(amounts_of(part)), funded["fee"])
 
     def raise_fees(self, account: Account, *, only_late: bool) -> list[str]:
-        children = []
-        for it in account.ours:
-            if it.progress != Progress.IN_MEMPOOL:
-                continue
-            if only_late and count_blocks_waited(self.rpc, it.txid) < RAISE_AFTER_BLOCKS:
-                continue
-
-            # The limit is for the whole payout. A child pays for all of its ancestors in the mempool.
-            mined_fees = sum((other.fee for other in account.ours if other.height), Decimal(0))
-            fees, free = replace(self.fees, spent=mined_fees), list_free_coins(self.network, self.rpc)
-            children.append(raise_fee(self.network, self.rpc, it.txid, free, fees, total_of(account.bill.parts)))
-        return children
+        return self.upkeep_for(account).raise_fees(only_late=only_late)
 
     def trust_new_store(self) -> None:
         """A new store needs no trust here, since the wallet's oldest coin is in any earlier attempt."""
 
-    def send_again(self, attempt: Transfer) -> bool:
-        """Returns whether the node has taken it."""
+    def upkeep_for(self, account: Account) -> Upkeep:
+        limit = account.bill.usual_fee_limit if self.fees.limit is None else self.fees.limit
+        return Upkeep(self.network, self.rpc, self.wallet, self.payees, account, replace(self.fees, limit=limit))
+
+    def send_again(self, attempt: Transfer, upkeep: Upkeep) -> RpcFailure | None:
+        """Returns why the node refuses it, if it does."""
+        stored = self.wallet.attempts[attempt.txid]
         try:
-            broadcast(self.rpc, self.wallet.attempts[attempt.txid].signed)
-        except Unavailable as failure:
-            raise explain_refusal(failure) from None
+            upkeep.send_again_before(stored)
+            broadcast(self.rpc, stored.signed)
         except RpcFailure as failure:
+            if isinstance(failure, Unavailable) or is_about_mempool_chain(failure):
+                raise explain_refusal(failure) from None
             log(f"The earlier transaction {attempt.txid} cannot be sent: {failure}")
-            return False
+            return failure
+
         log("An earlier command had signed this transaction, and it is now sent.")
-        return True
+        return None
+
+    def fund_next_part(self, account: Account, batch: Batch, upkeep: Upkeep) -> tuple[Part, Json]:
+        if upkeep.free_held_coins():
+            self.free = list_free_coins(self.network, self.rpc)
+        shared = self.find_shared_coins(batch)
+
+        # A payout that cannot be finished is not begun.
+        require_funds(self.free, total_of(account.round_up(account.owed)))
+        upkeep.merge_coins(self.free, shared)
+
+        [part, *_] = self.split(account, batch.owed)
+        return part, fund_part(self.rpc, part, self.free, shared, upkeep.funding_options)
+
+    def refuse_to_sign_again(self, part: Part, funded: Json, refusals: dict[str, RpcFailure]) -> None:
+        """The same payments from the same coins would be refused again, unless the fee was the reason."""
+        for txid, refusal in refusals.items():
+            refused = self.decode(self.wallet.attempts[txid].signed)
+            is_same = refused.inputs == coins_spent_by(funded) and amounts_of(part).items() <= refused.amounts.items()
+            if is_same and not is_about_fee(refusal):
+                raise explain_refusal(refusal)
 
     def find_shared_coins(self, batch: Batch) -> set[CoinId]:
         """Coins that a new transaction must spend, so that it and a rival cannot both be mined."""
@@ -172,16 +206,11 @@ class BitcoinPayer:
     def split(self, account: Account, owed: Amounts) -> list[Part]:
         """The marks describe just these payments. With the digest of the whole file, release 0.6.0 would take the
         number of a part for other payees."""
-        found = {payee: self.find_address_and_script(payee) for payee in owed}
-        payments = [Payment(*it, owed[payee]) for payee, it in found.items() if it]
-        return split_payout(account.period, payments, account.bill.least)
+        return split_payout(account.period, self.payees.list_payments(owed), account.bill.least)
 
-    def find_address_and_script(self, payee: str) -> tuple[str, str] | None:
-        if payee not in self.addresses:
-            row = self.ledger.execute("SELECT script FROM reward_scripts WHERE reward_address = ?", [payee]).fetchone()
-            address = address_of(self.rpc, row[0]) if row and reward_address_of(row[0]) == payee else None
-            self.addresses[payee] = (address, row[0]) if address else None
-        return self.addresses[payee]
+
+def amounts_of(part: Part) -> Amounts:
+    return by_payee({it.script: it.coins for it in part.payments})
 
 
 def has_changed_amounts(account: Account, attempt: Transfer) -> bool:

@@ -1,6 +1,6 @@
 """The command `books`, which says for each file of a directory where its payout stands."""
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import pairwise
 from pathlib import Path
 
@@ -8,12 +8,16 @@ from .common import Failure, Json
 from .entry import Entry, State, describe_account
 from .history import History
 from .notes import Notes
-from .owed import Bill, assess
+from .owed import Account, Bill, assess
 from .payer import Payer, make_bill
 from .payout import BY_HAND_EXTENSION, PayoutFile, Period
 from .payout_options import PayerOptions, open_payer
 from .plan import skip_closed
+from .receipts import read_checked_notes
 from .timer_files import STATUS_FILE
+
+# The wallet is not asked about a payout that more payments than these have followed.
+LATER_PAYMENTS_MAX = 15_000
 
 
 def books(options: PayerOptions, directory: Path, paid_by_hand: Path | None, *, as_json: bool) -> Json:
@@ -37,13 +41,8 @@ def read_books(options: PayerOptions, directory: Path, paid_by_hand: Path | None
 
         for network_id in dict.fromkeys(it.period.network for it in files):
             own_files = [it for it in files if it.period.network == network_id]
-            history = payer.observe(min((it.period for it in own_files), key=lambda it: it.first))
-            notes = payer.store.read_notes(network_id)
-
-            for file in own_files:
-                began_at = options.network.start_of(file.period.first)
-                bill = Bill(file.period, {}, options.at_least, is_by_hand=is_by_hand, began_at=began_at)
-                entries.append(describe_file(payer, file, bill, history, notes))
+            notes = read_checked_notes(payer, network_id)
+            entries += Bookkeeper(options, payer, notes, is_by_hand).describe_files(own_files)
             entries += describe_gaps([it.period for it in own_files], notes)
     return sorted(entries, key=lambda it: it.period.last)
 
@@ -77,22 +76,76 @@ def note_paid_by_hand(payer: Payer, files: list[PayoutFile], period: Period) -> 
     payer.store.write_notes(notes)
 
 
-def describe_file(payer: Payer, file: PayoutFile, bill: Bill, history: History, notes: Notes) -> Entry:
-    is_marked = file.period in history.own_periods(file.period.network, are_accepted=True)
-    if file.is_paid_by_hand or (is_covered(file.period, notes.paid_by_hand) and not is_marked):
-        return Entry(file.period, State.BY_HAND)
-    account = assess(make_bill(payer, replace(bill, parts=file.read(is_edited=True)))[0], history, notes)
-    txids = [it.txid for it in account.payments]
+@dataclass(frozen=True)
+class Bookkeeper:
+    """The wallet lists each payment that it has ever sent, which is too much after some years. So a payout is first
+    looked up in the ledger, one at a time, and the wallet is asked only about those that are not final there."""
 
-    if other := next((it.period for it in account.ours if it.period != file.period), None):
-        note = f"a payout of {other} has paid some or all of these rounds"
-        advice = "move this file away, and write one for any rounds that are left; the timer does that by itself"
+    options: PayerOptions
+    payer: Payer
+    notes: Notes
+    is_by_hand: bool
+
+    def describe_files(self, files: list[PayoutFile]) -> list[Entry]:
+        entries, open_files, later_payments = [], [], 0
+        for file in reversed(files):
+            final = self.payer.read_final(file.period)
+            if entry := self.describe_settled(file, final):
+                entries.append(entry)
+                later_payments += sum(len(it.amounts) for it in final.transfers)
+            elif later_payments > LATER_PAYMENTS_MAX:
+                entries.append(self.describe_old(file, final))
+            else:
+                open_files.append(file)
+
+        if open_files:
+            history = self.payer.observe(min((it.period for it in open_files), key=lambda it: it.first))
+            entries += [self.describe_open(it, history) for it in open_files]
+        return entries
+
+    def assess(self, file: PayoutFile, history: History) -> Account:
+        began_at, parts = self.options.network.start_of(file.period.first), file.read(is_edited=True)
+        earned = Bill(file.period, parts, self.options.at_least, is_by_hand=self.is_by_hand, began_at=began_at)
+        return assess(make_bill(self.payer, earned)[0], history, self.notes)
+
+    def describe_settled(self, file: PayoutFile, final: History) -> Entry | None:
+        if file.is_paid_by_hand:
+            return Entry(file.period, State.BY_HAND)
+        if not final.transfers:
+            return None
+
+        account = self.assess(file, final)
+        if account.is_settled or (account.ours and is_covered(file.period, self.notes.settled)):
+            return Entry(file.period, State.MINED, [it.txid for it in account.payments], is_final=True)
+        return None
+
+    def describe_open(self, file: PayoutFile, history: History) -> Entry:
+        is_marked = file.period in history.own_periods(file.period.network, are_accepted=True)
+        if is_covered(file.period, self.notes.paid_by_hand) and not is_marked:
+            return Entry(file.period, State.BY_HAND)
+        account = self.assess(file, history)
+        txids = [it.txid for it in account.payments]
+
+        if other := next((it.period for it in account.ours if it.period != file.period), None):
+            note = f"a payout of {other} has paid some or all of these rounds"
+            advice = "move this file away, and write one for any rounds that are left; the timer does that by itself"
+            return Entry(file.period, State.UNKNOWN, txids, note=note, advice=advice)
+        if is_covered(file.period, self.notes.settled):
+            return Entry(file.period, State.MINED, txids, is_final=True)
+
+        entry, advice = describe_account(account), "`sudo hypernode-wallet answer` says how to settle it"
+        return entry if self.is_by_hand else replace(entry, advice=advice)
+
+    def describe_old(self, file: PayoutFile, final: History) -> Entry:
+        txids = [it.txid for it in final.transfers]
+        if is_covered(file.period, self.notes.paid_by_hand):
+            return Entry(file.period, State.BY_HAND)
+        if is_covered(file.period, self.notes.settled):
+            return Entry(file.period, State.MINED, txids, is_final=True)
+
+        note = "the ledger has no whole payout for these rounds, and many payments have followed"
+        advice = "`pay` without --send looks into the wallet too"
         return Entry(file.period, State.UNKNOWN, txids, note=note, advice=advice)
-    if is_covered(file.period, notes.settled):
-        return Entry(file.period, State.MINED, txids, is_final=True)
-
-    entry = describe_account(account)
-    return entry if bill.is_by_hand else replace(entry, advice="`sudo hypernode-wallet answer` says how to settle it")
 
 
 def describe(entry: Entry) -> str:

@@ -16,8 +16,10 @@ from time import time as now
 
 from .blocks import fetch_block
 from .common import Failure, Json
+from .history import Amounts
 from .network import Network
 from .payout import Mark, Period, amounts_by_script
+from .registration import reward_address_of
 from .rpc import Rpc, Unavailable
 
 MARK_COLUMNS = "network TEXT, last_round INTEGER, block_height INTEGER, txid TEXT, mark BLOB, amounts TEXT"
@@ -55,13 +57,28 @@ def read_amounts(transaction: Json) -> dict[str, Decimal]:
     return {script: Decimal(coins) for script, coins in amounts_by_script(transaction).items() if coins}
 
 
+def by_payee(amounts_by_script: dict[str, Decimal]) -> Amounts:
+    return {reward_address_of(script): coins for script, coins in amounts_by_script.items()}
+
+
 @contextmanager
 def open_ledger(path: Path) -> Iterator[sqlite3.Connection]:
     """Opens a ledger file for reading only."""
     with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True, timeout=60)) as db:
         db.isolation_level = None
         db.execute("PRAGMA temp_store = MEMORY")
+        require_readable(db, path)
         yield db
+
+
+def require_readable(db: sqlite3.Connection, path: Path) -> None:
+    """A ledger in WAL mode needs two more files. Its owner deletes them when it stops, and the timer may make none."""
+    try:
+        db.execute("SELECT 1 FROM sqlite_master").fetchone()
+    except sqlite3.OperationalError as error:
+        if error.sqlite_errorname.startswith(("SQLITE_CANTOPEN", "SQLITE_READONLY")):
+            raise Unavailable(f"{path} can be read only while the program that writes it runs; start that") from None
+        raise
 
 
 class ChainMarks:
@@ -119,6 +136,11 @@ class ChainMarks:
         period, query = sighting.mark.period, "SELECT amounts FROM marks WHERE network = ? AND last_round = ?"
         row = self.db.execute(f"{query} AND txid = ?", [period.network, min(period.last, ROUND_MAX), sighting.txid])
         return {script: Decimal(coins) for script, coins in json.loads(row.fetchone()[0]).items()}
+
+    def time_of_block(self, height: int) -> int | None:
+        """Its median time. None if the ledger lacks it."""
+        row = self.db.execute("SELECT timestamp FROM transactions WHERE block_height = ?", [height]).fetchone()
+        return int(row[0]) if row else None
 
     def height_before(self, period: Period) -> int:
         """A block that was mined before the period began, or 0 if none is known."""

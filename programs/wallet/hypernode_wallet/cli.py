@@ -6,6 +6,7 @@ import json
 import sqlite3
 import sys
 from dataclasses import replace
+from datetime import date
 from decimal import Decimal
 from pathlib import Path
 from typing import NoReturn
@@ -29,7 +30,7 @@ from .own_node import OwnNode
 from .pay import Order, pay
 from .payout import PayoutFile
 from .payout_options import PayerOptions, TimerOptions
-from .plan import Plan
+from .plan import Basis, Change, Plan, Price
 from .questions import Reply, answer
 from .register import register
 from .rpc import Rpc
@@ -157,11 +158,26 @@ def read_order(given: argparse.Namespace, network: Network) -> Order:
 
 
 def read_timer(given: argparse.Namespace, network: Network, first_round: int, directory: Path) -> TimerOptions:
-    payer = read_payer(given, network, read_fees(given, may_raise=True))
-    rounds = given.rounds or count_rounds_in_week(network)
-    plan = Plan(first_round, rounds, given.amount or given.per_round, is_per_round=not given.amount)
+    payer = read_payer(given, network, replace(read_fees(given, may_raise=True), is_unattended=True))
     node = OwnNode(given.hypernode, given.network, given.api, given.config)
-    return TimerOptions(payer, plan, node, directory)
+    return TimerOptions(payer, read_plan(given, network, first_round), node, directory, given.ticker, given.take_over)
+
+
+def read_plan(given: argparse.Namespace, network: Network, first_round: int) -> Plan:
+    numbers = {Basis.PERIOD: given.amount, Basis.ROUND: given.per_round, Basis.BLOCK_SHARE: given.block_share}
+    [price] = (Price(number, basis) for basis, number in numbers.items() if number)
+    plan = Plan(first_round, given.rounds or count_rounds_in_week(network), price)
+
+    basis_of_coins = Basis.ROUND if given.per_round else Basis.PERIOD
+    for when, number, is_share in given.then:
+        start = network.first_round_on(when) if isinstance(when, date) else when
+        plan = plan.with_change(Change(start, Price(number, Basis.BLOCK_SHARE if is_share else basis_of_coins)))
+
+    if plan.has_block_share and given.key:
+        raise Failure("Bismuth's blocks pay no part to a wallet of your choice; give --amount in place of a share")
+    if plan.has_block_share and not network.round_seconds:
+        raise Failure("the times of the rounds are not known, so no block counts in any; give --network the join line")
+    return plan
 
 
 def read_autopay(given: argparse.Namespace, network: Network) -> TimerOptions:
@@ -173,6 +189,7 @@ def read_set_up(given: argparse.Namespace, network: Network) -> SetUp:
         read_timer(given, network, first_round=0, directory=PAYOUTS_DIRECTORY),
         given.first_round,
         given.user,
+        given.paid,
         is_not_paid_before=given.not_paid_before,
         needs_alert=not given.no_alert,
         is_dry_run=given.dry_run,

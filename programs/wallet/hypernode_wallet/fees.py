@@ -4,13 +4,13 @@ We never replace a transaction that waits in the mempool. Litecoin 0.21 crashes 
 and Dash has no replacements. So a second transaction spends its change, and pays for both.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from decimal import Decimal
 
 from .common import UNIT, Failure, Json, log
 from .network import Network
 from .rpc import Rpc
-from .wallet import CoinId, broadcast, sign
+from .wallet import CoinId, broadcast, outpoint_of, sign
 
 # A fee above both this part of the amount and this many coins is paid only if --max-fee allows it.
 USUAL_SHARE_MAX, SMALL_FEE = Decimal("0.2"), Decimal("0.001")
@@ -29,16 +29,29 @@ class Fees:
     may_raise: bool = False
     # What has been paid already, and counts towards the limit.
     spent: Decimal = Decimal(0)
+    # Whether nobody is there to name a higher rate. `rate` is then only the first offer.
+    is_unattended: bool = False
 
     @property
     def funding_options(self) -> Json:
         return {"feeRate": self.rate} if self.rate else {}
 
+    def limit_for(self, amount: Decimal) -> Decimal:
+        return max(USUAL_SHARE_MAX * amount, SMALL_FEE) if self.limit is None else self.limit
+
+    def above_mempool_minimum(self, rpc: Rpc) -> "Fees":
+        """The timer offers no rate that the node would refuse."""
+        if not self.is_unattended:
+            return self
+        mempool = rpc.call("getmempoolinfo")
+        is_too_low = mempool.get("mempoolminfee", 0) > (self.rate or mempool.get("minrelaytxfee", 0))
+        return replace(self, rate=estimate_rate(rpc)) if is_too_low else self
+
     def approve(self, network: Network, fee: Decimal, amount: Decimal) -> None:
         """Shows a fee before anything is sent, and refuses one that is too high."""
         fee += self.spent
         text = f"the fee would be {network.show(fee)}, which is {100 * fee / max(amount, UNIT):.1f} % of the amount"
-        if fee > (limit := max(USUAL_SHARE_MAX * amount, SMALL_FEE) if self.limit is None else self.limit):
+        if fee > (limit := self.limit_for(amount)):
             advice = f"give a higher --max-fee than {network.show(limit)}, or else wait until fees have fallen"
             raise Failure(f"{text}; to pay that, {advice}")
         log(f"The fee is {network.show(fee)}, for an amount of {network.show(amount)}.")
@@ -60,8 +73,19 @@ def give_up(rpc: Rpc, txid: str) -> None:
     rpc.call("abandontransaction", txid)
 
 
-def raise_fee(network: Network, rpc: Rpc, txid: str, free: dict[CoinId, Decimal], fees: Fees, amount: Decimal) -> str:
-    """Sends a child for a transaction in the mempool, and returns its id. It spends only coins from `free`."""
+def raise_fee(
+    network: Network,
+    rpc: Rpc,
+    txid: str,
+    free: dict[CoinId, Decimal],
+    fees: Fees,
+    amount: Decimal,
+    *,
+    address: str | None = None,
+    mark: bytes = b"",
+) -> str:
+    """Sends a child for a transaction in the mempool, and returns its id. It spends only coins from `free`, and pays
+    them to `address`, or to a new one."""
     family = {txid, *rpc.call("getmempooldescendants", txid)}
     by_size = sorted(free, key=lambda it: -free[it])
     change = next((it for it in by_size if it[0] in family), None)
@@ -71,12 +95,15 @@ def raise_fee(network: Network, rpc: Rpc, txid: str, free: dict[CoinId, Decimal]
     # The node's own sum includes what `prioritisetransaction` has pretended.
     chain = [entry, *rpc.call("getmempoolancestors", change[0], True).values()]
     paid = sum(Decimal(it["fees"]["base"] if "fees" in it else it["fee"]) for it in chain)
-    rate = fees.rate or max(2 * paid * 1000 / entry["ancestorsize"], estimate_rate(rpc))
-    address, others = rpc.call("getrawchangeaddress"), [it for it in by_size if it != change]
+    named_rate = None if fees.is_unattended else fees.rate
+    rate = named_rate or max(2 * paid * 1000 / entry["ancestorsize"], estimate_rate(rpc))
+
+    to, data = address or rpc.call("getrawchangeaddress"), {"data": mark.hex()} if mark else {}
+    others = [it for it in by_size if it != change]
 
     def make_child(coins: list[CoinId], fee: Decimal) -> str:
-        inputs = [{"txid": it[0], "vout": it[1]} for it in coins]
-        return sign(rpc, rpc.call("createrawtransaction", inputs, {address: sum(free[it] for it in coins) - fee}))
+        outputs = {to: sum(free[it] for it in coins) - fee} | data
+        return sign(rpc, rpc.call("createrawtransaction", list(map(outpoint_of, coins)), outputs))
 
     for coins in [change], [change, *others[:1]]:
         child = rpc.call("decoderawtransaction", make_child(coins, Decimal(0)))

@@ -3,6 +3,7 @@
 import argparse
 import re
 from collections.abc import Callable
+from datetime import date, datetime
 from decimal import Decimal
 from pathlib import Path
 
@@ -126,6 +127,7 @@ def add_timer_flags(command: argparse.ArgumentParser) -> None:
     add = command.add_argument
     add("--user", help="whom the timer runs as; by default the owner of the ledger file")
     add("--not-paid-before", action="store_true", help="no other tool or machine has paid any of these rounds")
+    add("--paid", type=parse_rounds, metavar="FROM-TO", help="these rounds were paid, or are not to be paid")
     add("--no-alert", action="store_true", help="go on although no message can reach you")
     add("--dry-run", action="store_true", help="try everything, and change nothing")
 
@@ -206,7 +208,12 @@ def add_plan_flags(command: argparse.ArgumentParser, *, has_defaults: bool) -> N
     amount = command.add_mutually_exclusive_group(required=True).add_argument
     amount("--amount", type=parse_amount, metavar="COINS", help="what each period pays")
     amount("--per-round", type=parse_amount, metavar="COINS", help="or what each round with blocks pays")
+    amount("--block-share", type=parse_percent, metavar="PERCENT", help="or this part of the wallet's block rewards")
+    meaning = "the amount from a day or a round on, as in 2028-03-01=350 or 9000=90%%; may be repeated"
+    add("--then", type=parse_change, action="append", default=[], metavar="WHEN=AMOUNT", help=meaning)
 
+    add("--ticker", type=parse_ticker, help="the coin's short name for the holders' tax lists, such as LTC")
+    add("--take-over", action="store_true", help="pay although another reader has announced a plan")
     add("--max-fee", type=parse_amount, metavar="COINS", help="the highest fee for a payout; by default 5 %% of it")
     add_rate_flag(command)
     add("--hypernode", default="hypernode", metavar="PROGRAM", help="the node's program, if it is not on the PATH")
@@ -251,6 +258,34 @@ def parse_amount(text: str) -> Decimal:
     if not (coins := parse_coins(text)):
         raise argparse.ArgumentTypeError("expected more than 0 coins")
     return coins
+
+
+def parse_percent(text: str) -> Decimal:
+    found = re.fullmatch(r"(\d{1,3}(?:\.\d{1,2})?) ?%?", text.strip(), re.ASCII)
+    if not found or not 0 < Decimal(found[1]) <= 100:
+        raise argparse.ArgumentTypeError(f"expected a percentage up to 100, such as 95, and not {text[:40]!r}")
+    return Decimal(found[1])
+
+
+def parse_change(text: str) -> tuple[int | date, Decimal, bool]:
+    """Returns the round or the day, the number, and whether that is a percentage."""
+    when, has_amount, amount = (it.strip() for it in text.partition("="))
+    try:
+        start = parse_round(when) if when.isdigit() else datetime.strptime(when, "%Y-%m-%d").date()
+    except ValueError:
+        has_amount = ""
+    if not has_amount:
+        expected = "a round or a day, and its amount, such as 9000=350 or 2028-03-01=350"
+        raise argparse.ArgumentTypeError(f"expected {expected}, and not {text[:40]!r}")
+
+    is_share = amount.endswith("%")
+    return start, parse_percent(amount) if is_share else parse_amount(amount), is_share
+
+
+def parse_ticker(text: str) -> str:
+    if not re.fullmatch(r"[A-Za-z0-9]{1,10}", text):
+        raise argparse.ArgumentTypeError(f"expected up to ten letters and digits, such as LTC, and not {text[:40]!r}")
+    return text
 
 
 def parse_rounds(text: str) -> tuple[int, int]:

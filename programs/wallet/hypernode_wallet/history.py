@@ -51,6 +51,13 @@ class Transfer:
 
 
 @dataclass(frozen=True)
+class Block:
+    hash: str
+    # In Unix seconds.
+    time: int
+
+
+@dataclass(frozen=True)
 class History:
     """The transfers that can matter for the rounds from some round on, and our last payout before that round."""
 
@@ -60,6 +67,10 @@ class History:
     height: int
     # Pruned blocks that may hold a payout, since neither the wallet nor the ledger has seen them.
     unseen_blocks: tuple[range, ...] = ()
+    # The date of the ledger's newest block, in Unix seconds. Whatever was mined later may be missing here.
+    known_until: float = 0
+    # Our accepted transactions that merge coins or raise a fee, each with the rounds of the payout that it serves.
+    upkeep: tuple[Transfer, ...] = ()
 
     def own_periods(self, network_id: str, *, are_accepted: bool) -> list[Period]:
         """The rounds that our marks name, each once."""

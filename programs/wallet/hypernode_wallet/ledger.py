@@ -4,6 +4,7 @@ import sqlite3
 from decimal import Decimal
 from pathlib import Path
 
+from .block_rewards import REWARDS_SCHEMA, add_rewards
 from .blocks import fetch_block
 from .chain_marks import MARKS_SCHEMA, add_marks
 from .coins import require_same_coin
@@ -38,7 +39,7 @@ class Ledger:
             self.db.executescript(SCHEMA)
         elif "reward_scripts" not in tables:
             raise Failure(f"{path} belongs to another program; name a new file")
-        self.db.executescript(MARKS_SCHEMA)
+        self.db.executescript(MARKS_SCHEMA + REWARDS_SCHEMA)
 
     def tip(self) -> tuple[int, str | None]:
         """The height and hash of the newest block."""
@@ -129,6 +130,7 @@ class Ledger:
                 self.add_registration(block, transaction, registration)
                 log(f"block {block['height']} has a registration of {registration.node}")
         self.add_row(block, "mine")
+        add_rewards(self.db, block)
         add_marks(self.db, "payout_marks", block)
         self.db.execute("UPDATE payout_marks_range SET last_height = ?", [block["height"]])
 

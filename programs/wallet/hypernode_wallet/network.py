@@ -2,8 +2,9 @@
 
 import hashlib
 import os
+import time
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from pathlib import Path
 
@@ -66,6 +67,22 @@ class Network:
     def start_of(self, round_number: int) -> int:
         """When a round begins, in Unix seconds. No payout for it can be older."""
         return self.origin + round_number * self.round_seconds
+
+    def first_round_on(self, day: date) -> int:
+        """The first round that begins on this day in UTC, or later."""
+        if not self.round_seconds:
+            raise Failure(f"the times of the rounds are not known; give a round in place of {day}")
+        midnight = int(datetime(day.year, day.month, day.day, tzinfo=UTC).timestamp())
+        if midnight <= self.origin:
+            raise Failure(f"{day} is not after the network's launch; check the year")
+        return -((self.origin - midnight) // self.round_seconds)
+
+    def show_round(self, round_number: int) -> str:
+        """A round with its start, so that a wrong number stands out."""
+        if not self.round_seconds:
+            return f"round {round_number}"
+        start = time.strftime("%Y-%m-%d %H:%M", time.gmtime(self.start_of(round_number)))
+        return f"round {round_number} ({start} UTC)"
 
     def show(self, coins: Decimal | int) -> str:
         """An amount with its unit, since wallets may count in thousandths."""

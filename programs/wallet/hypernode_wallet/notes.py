@@ -4,9 +4,13 @@ All of it may be lost with the server. The chain then still shows what is paid, 
 """
 
 from dataclasses import dataclass, field
+from decimal import Decimal
 
 from .common import Json
 from .payout import Period
+
+# So many of the newest payouts are watched for reorganisations.
+RECEIPTS_MAX = 50
 
 
 @dataclass(frozen=True)
@@ -50,6 +54,24 @@ class Report:
     transactions: list[str]
     at_least: str
     exceptions: list[str]
+    # The time of the block with its last payment, in Unix seconds.
+    mined_at: int | None = None
+
+
+@dataclass(frozen=True)
+class Receipt:
+    """Where a closed payout was mined. While the coin's chain has that block, it has all of the payments."""
+
+    period: Period
+    # The sum that was shared. None if that is not known.
+    amount: Decimal | None
+    # The block with its last payment.
+    height: int
+    block_hash: str
+    # In Unix seconds.
+    mined_at: int
+    # Whether the holders were told that it is undone.
+    is_withdrawn: bool = False
 
 
 @dataclass
@@ -72,6 +94,16 @@ class Notes:
     announced_plan: list[str] = field(default_factory=list)
     # What was wrong with the period that was settled last.
     warnings: list[str] = field(default_factory=list)
+    # Those of the newest settled periods. None until the timer has looked for payouts that were closed without one.
+    receipts: list[Receipt] | None = None
+    # The payouts that were closed, and that a reorganisation has taken out of the chain.
+    undone: list[Receipt] = field(default_factory=list)
+    # Where the timer's plan begins. None if no timer runs with this store.
+    first_round: int | None = None
+    # The coin's short name, if the maintainer has given one.
+    ticker: str | None = None
+    # The record of another reader's plan that this timer has taken over from.
+    replaced_plan: str | None = None
 
     @property
     def closed(self) -> list[Period]:
@@ -82,6 +114,20 @@ class Notes:
         joined = [period, *neighbours]
         first, last = min(it.first for it in joined), max(it.last for it in joined)
         self.settled = [*(it for it in self.settled if it not in neighbours), Period(period.network, first, last)]
+        self.undone = [it for it in self.undone if it.period.without_all(self.closed)]
+
+    def keep_receipt(self, receipt: Receipt) -> None:
+        self.receipts = [*(self.receipts or []), receipt][-RECEIPTS_MAX:]
+
+    def reopen(self, receipt: Receipt) -> None:
+        period = receipt.period
+        self.settled = [rest for it in self.settled for rest in it.without(period)]
+        self.receipts = [it for it in self.receipts or [] if it != receipt]
+        self.unannounced = [it for it in self.unannounced if it.period != period]
+        self.undone = [*(it for it in self.undone if it.period != period), receipt]
+
+    def find_undone(self, period: Period) -> Receipt | None:
+        return next((it for it in self.undone if it.period == period), None)
 
     def take_back(self, period: Period) -> bool:
         """Opens those of these rounds again that a person has called paid. Returns whether there were any."""
@@ -98,6 +144,9 @@ class Notes:
         def bounds(period: Period) -> list[int]:
             return [period.first, period.last]
 
+        def receipt(it: Receipt) -> Json:
+            return vars(it) | {"period": bounds(it.period), "amount": f"{it.amount:f}" if it.amount else None}
+
         return {
             "settled": [bounds(it) for it in self.settled],
             "paid_by_hand": [bounds(it) for it in self.paid_by_hand],
@@ -109,29 +158,41 @@ class Notes:
             "unannounced": [vars(it) | {"period": bounds(it.period)} for it in self.unannounced],
             "announced_plan": self.announced_plan,
             "warnings": self.warnings,
+            "receipts": None if self.receipts is None else [receipt(it) for it in self.receipts],
+            "undone": [receipt(it) for it in self.undone],
+            "first_round": self.first_round,
+            "ticker": self.ticker,
+            "replaced_plan": self.replaced_plan,
         }
 
     @staticmethod
     def from_json(network_id: str, stored: Json) -> "Notes":
-        """Raises KeyError, TypeError or ValueError if `stored` is damaged."""
+        """Raises ArithmeticError, KeyError, TypeError or ValueError if `stored` is damaged."""
 
         def period(bounds: list[int]) -> Period:
             first, last = bounds
             return Period(network_id, int(first), int(last))
 
-        def optional_round(number: int | None) -> int | None:
+        def optional_number(number: int | None) -> int | None:
             return None if number is None else int(number)
 
         def answer(it: Json) -> Answer:
-            return Answer(int(it["first_round"]), list(it["evidence"]), optional_round(it["last_round"]))
+            return Answer(int(it["first_round"]), list(it["evidence"]), optional_number(it["last_round"]))
 
         def question(it: Json) -> Question:
             return Question(period(it["period"]), str(it["reason"]), list(it["evidence"]))
 
         def report(it: Json) -> Report:
-            return Report(period(it["period"]), list(it["transactions"]), str(it["at_least"]), list(it["exceptions"]))
+            terms = list(it["transactions"]), str(it["at_least"]), list(it["exceptions"])
+            return Report(period(it["period"]), *terms, optional_number(it.get("mined_at")))
 
-        begun = stored["beginning"]
+        def receipt(it: Json) -> Receipt:
+            amount = Decimal(it["amount"]) if it["amount"] else None
+            block = int(it["height"]), str(it["block_hash"]), int(it["mined_at"])
+            return Receipt(period(it["period"]), amount, *block, bool(it["is_withdrawn"]))
+
+        # Notes of release 0.7.0 end with the warnings.
+        begun, receipts = stored["beginning"], stored.get("receipts")
         return Notes(
             network_id,
             settled=[period(it) for it in stored["settled"]],
@@ -140,8 +201,13 @@ class Notes:
             answers=[answer(it) for it in stored["answers"]],
             questions=[question(it) for it in stored["questions"]],
             beginning=Beginning(int(begun["first_new_round"]), int(begun["height"])) if begun else None,
-            sealed_round=optional_round(stored["sealed_round"]),
+            sealed_round=optional_number(stored["sealed_round"]),
             unannounced=[report(it) for it in stored["unannounced"]],
             announced_plan=list(stored["announced_plan"]),
             warnings=list(stored["warnings"]),
+            receipts=None if receipts is None else [receipt(it) for it in receipts],
+            undone=[receipt(it) for it in stored.get("undone", [])],
+            first_round=optional_number(stored.get("first_round")),
+            ticker=stored.get("ticker"),
+            replaced_plan=stored.get("replaced_plan"),
         )

@@ -31,6 +31,10 @@ class Bill:
     is_by_hand: bool = False
     # When the period began, in Unix seconds. 0 if that is not known.
     began_at: int = 0
+    # When it ended, likewise.
+    ended_at: int = 0
+    # The most that its fees may cost, unless the person has named a limit.
+    usual_fee_limit: Decimal | None = None
 
 
 @dataclass(frozen=True)
@@ -71,6 +75,10 @@ class Account:
     # The payees whose whole part others have sent, but not finally.
     waiting: list[str]
     doubts: list[Doubt]
+    # Our transactions that have merged coins or raised a fee for it.
+    upkeep: list[Transfer]
+    # Whether the ledger has no block yet that is dated after the period. It may then lack a payout that is mined.
+    is_early: bool
 
     @property
     def period(self) -> Period:
@@ -94,7 +102,7 @@ class Account:
 
     @property
     def fees_paid(self) -> Decimal:
-        return sum((it.fee for it in self.ours), Decimal(0))
+        return sum((it.fee for it in self.ours + self.upkeep), Decimal(0))
 
     def round_up(self, owed: Amounts) -> Amounts:
         return {payee: max(coins, self.bill.least) for payee, coins in owed.items()}
@@ -148,7 +156,8 @@ def assess(bill: Bill, history: History, notes: Notes) -> Account:
         else:
             owed[payee] = part - given_for_good[payee]
 
-    account = Account(bill, ours, attempts, gifts, owed, waiting, doubts=[])
+    upkeep = [it for it in history.upkeep if it.names_any_of(bill.period)]
+    account = Account(bill, ours, attempts, gifts, owed, waiting, [], upkeep, history.known_until < bill.ended_at)
     return replace(account, doubts=find_doubts(account, history, notes)) if owed else account
 
 
@@ -170,6 +179,7 @@ def find_doubts(account: Account, history: History, notes: Notes) -> list[Doubt]
         doubt_unseen_blocks(account, history),
         doubt_earlier_wallet(account, history),
         doubt_old_rounds(account, history, notes),
+        doubt_undone_payout(account, notes),
     ]
 
     def is_open(doubt: Doubt) -> bool:
@@ -237,12 +247,22 @@ def doubt_earlier_wallet(account: Account, history: History) -> Doubt | None:
 
 def doubt_old_rounds(account: Account, history: History, notes: Notes) -> Doubt | None:
     """A store that begins after later payouts cannot know why these rounds were left open."""
-    if account.bill.is_by_hand or not is_old(account.period, notes):
+    if account.bill.is_by_hand or not is_old(account.period, notes) or notes.find_undone(account.period):
         return None
     later = history.own_periods(account.period.network, are_accepted=True)
     gap_end = min((it.first for it in later if account.period.precedes(it)), default=None)
     reason = "they were left open before the timer first ran on this server"
     return Doubt(reason, ["the rounds before our payouts" if gap_end is None else f"the rounds before {gap_end}"])
+
+
+def doubt_undone_payout(account: Account, notes: Notes) -> Doubt | None:
+    """What can still be mined is sent again without a question. The rest may have been made up for in another way."""
+    undone = [it for it in notes.undone if it.period.overlaps(account.period)]
+    signed_for = {payee for it in account.attempts for payee in it.amounts}
+    if not undone or account.owed.keys() <= signed_for:
+        return None
+    reason = "they had a payout, until a reorganisation of the coin's chain undid it for good"
+    return Doubt(reason, [f"the payout of {it.period} in block {it.block_hash}" for it in undone])
 
 
 def is_old(period: Period, notes: Notes) -> bool:

@@ -5,22 +5,24 @@ import os
 import subprocess
 import tempfile
 import time
-from dataclasses import dataclass
+from collections import defaultdict
+from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import cached_property
 from pathlib import Path
 
+from .announced import Announced
 from .common import Failure, Json, read_text
 from .history import Amounts
 from .join_line import LINE_PREFIX
 from .notes import Report
 from .payout import PayoutFile, Period, read_payout
-from .plan import Plan
 from .rpc import Unavailable
 
 NODE_TIMEOUT_SECONDS, ADOPTION_SECONDS = 300, 10
 # The exit codes with which hypernode says that its node is down, unwell or busy.
 TEMPORARY_EXIT_CODES = (3, 69, 75)
+NOBODY_CODES = ("nobody", "sealed_together")
 
 
 class Refusal(Failure):
@@ -34,6 +36,15 @@ class Refusal(Failure):
 class NoFigures(Failure):
     """The node has pruned or skipped rounds that are sealed."""
 
+    def __init__(self, period: Period) -> None:
+        advice = "pay them by hand on a reader that has them"
+        super().__init__(f"this node lacks the figures of {period}; {advice}")
+        self.period = period
+
+
+class LedgerBehind(Unavailable):
+    """The node's ledger has no block yet that is dated after the rounds, so it cannot say who has sold."""
+
 
 @dataclass(frozen=True)
 class Shares:
@@ -43,7 +54,7 @@ class Shares:
     last_round: int
     amount: Decimal
     parts: Amounts
-    # The members who are left out, because they have sold their collateral.
+    # The members who lose rounds, because they had sold their collateral by then.
     sold: list[str]
     # The texts of the two files.
     csv: str
@@ -57,11 +68,16 @@ class OwnNode:
     network: str
     api: str | None = None
     config: str | None = None
+    # Whether rounds that the ledger has not passed yet are shared all the same. The result must not be paid.
+    may_estimate: bool = False
 
     @cached_property
     def network_id(self) -> str:
         """The start of the id, as marks have it."""
         return str(self.ask("join", "--check", self.network)["id"][:8])
+
+    def estimating(self) -> "OwnNode":
+        return replace(self, may_estimate=True)
 
     def join_line(self) -> str:
         if not os.path.exists(path := os.path.expanduser(self.network)):
@@ -71,12 +87,8 @@ class OwnNode:
             return "".join(text.split())
         return str(self.ask("network", "line", path)["line"])
 
-    def require_reader(self) -> None:
-        status = self.ask_node("status")
-        readers = (status.get("holder") or {}).get("registry", {}).get("readers", [])
-        if all(it["key"] != status["public_key"] for it in readers):
-            advice = "set the timer up on one of the readers that `hypernode network trust` lists"
-            raise Failure(f"this node is no reader, so the holders' boards would not believe its reports; {advice}")
+    def read_announced(self) -> Announced:
+        return Announced.of(self.ask_node("rewards", "--plan"))
 
     def sealed_round(self) -> int | None:
         """None before the first seal."""
@@ -101,7 +113,14 @@ class OwnNode:
         words = ["--announce", str(published), "--at-least", report.at_least]
         words += [word for it in report.transactions for word in ("--transaction", it)]
         words += [word for it in report.exceptions for word in ("--except", it)]
+        words += ["--mined-at", str(report.mined_at)] if report.mined_at else []
         self.ask_node("rewards", *words)
+
+    def withdraw(self, published: Path) -> None:
+        self.ask_node("rewards", "--announce", str(published), "--withdraw")
+
+    def repeat_reports(self) -> None:
+        self.ask_node("rewards", "--repeat")
 
     def announce_plan(self, words: list[str]) -> None:
         self.ask_node("rewards", *words)
@@ -112,11 +131,15 @@ class OwnNode:
             bounds = "--from", str(period.first), "--to", str(period.last)
             try:
                 answer = self.ask_node("rewards", *bounds, *amount, "--payout", directory)
+            except LedgerBehind:
+                if self.may_estimate:
+                    return self.estimate(*bounds, *amount)
+                raise
             except Refusal as refusal:
-                if refusal.code in ("nobody", "sealed_together"):
+                if refusal.code in NOBODY_CODES:
                     return None
                 if refusal.code in ("pruned", "not_found"):
-                    raise NoFigures(str(refusal)) from None
+                    raise NoFigures(period) from None
                 raise
 
             file = Path(answer["file"])
@@ -124,6 +147,20 @@ class OwnNode:
                 raise Failure("the node runs another network than --network names; check that option")
             texts = file.read_text(), file.with_suffix(".json").read_text()
             return Shares(answer["to"], Decimal(answer["amount"]), read_payout(file), answer.get("sold", []), *texts)
+
+    def estimate(self, *words: str) -> Shares | None:
+        """Sellers are not left out, and there are no files."""
+        try:
+            answer = self.ask_node("rewards", *words)
+        except Refusal as refusal:
+            if refusal.code in NOBODY_CODES:
+                return None
+            raise
+
+        parts: Amounts = defaultdict(Decimal)
+        for it in (it for it in answer["rewards"] if it["reward_address"]):
+            parts[it["reward_address"]] += Decimal(it["amount"])
+        return Shares(answer["to"], Decimal(answer["amount"]), dict(parts), [], csv="", published="")
 
     def ask_node(self, *words: str) -> Json:
         node = ["--api", self.api] if self.api else ["--config", self.config] if self.config else []
@@ -141,24 +178,7 @@ class OwnNode:
 
         if error := answer.get("error"):
             text = "; ".join(filter(None, [error["message"], error.get("action")]))
+            if error["code"] == "ledger_behind":
+                raise LedgerBehind(text)
             raise Unavailable(text) if done.returncode in TEMPORARY_EXIT_CODES else Refusal(text, error["code"])
         return answer
-
-
-def describe_plan(plan: Plan, next_end: int) -> list[str]:
-    """The options of `hypernode rewards` that announce a plan, whose next period ends with the round `next_end`."""
-    amount = "--per-round" if plan.is_per_round else "--amount"
-    return [
-        "--every",
-        str(plan.rounds),
-        "--from",
-        str(plan.first_round),
-        "--to",
-        str(next_end),
-        amount,
-        f"{plan.coins:f}",
-    ]
-
-
-# The options that tell the holders that there is no plan any more.
-NO_PLAN = ["--every", "0"]

@@ -1,5 +1,6 @@
 """The command `pay`, which sends the rewards of a payout file exactly once, on any coin."""
 
+import shlex
 import time
 from dataclasses import dataclass, replace
 
@@ -8,9 +9,10 @@ from .fees import RAISE_ADVICE
 from .history import History, Progress, Transfer, total_of
 from .notes import Answer, Notes
 from .owed import Account, Bill, assess
-from .payer import Payer, Sent, make_bill, send_owed
+from .payer import Payer, Sent, make_bill, require_block_after, send_owed
 from .payout import BY_HAND_EXTENSION, PayoutFile, Period
 from .payout_options import PayerOptions, open_payer
+from .receipts import read_checked_notes
 from .rpc import Unavailable
 
 # On Bismuth a large payout goes out as blocks make room for it.
@@ -42,14 +44,15 @@ def pay(order: Order) -> Json:
         log(f"warning: there is no {published}, so it cannot be checked that no payee is missing")
 
     with open_payer(order.payer, may_write=order.may_send) as payer:
-        bill, unpayable = make_bill(payer, Bill(file.period, parts, order.payer.at_least, is_by_hand=True))
+        earned = Bill(file.period, parts, order.payer.at_least, is_by_hand=True, ended_at=find_end(order))
+        bill, unpayable = make_bill(payer, earned)
         if unpayable and not order.may_skip_unpayable:
             raise Failure(
                 f"the ledger has no reward address {unpayable[0]}, or this coin has no address for it; use the ledger "
                 "of a reader that ran at the time, or pay the others with --skip-unpayable"
             )
 
-        history, notes = payer.observe(file.period), payer.store.read_notes(file.period.network)
+        history, notes = payer.observe(file.period), read_checked_notes(payer, file.period.network)
         if order.is_not_paid_before:
             take_word(payer, bill, history, notes)
         account = assess(bill, history, notes)
@@ -58,9 +61,20 @@ def pay(order: Order) -> Json:
             return handle_paid(order, payer, account)
         refuse_closed_and_doubtful(account, notes)
 
+        # The next part may wait behind an earlier one, or behind a merge.
+        if order.may_send and order.payer.fees.may_raise and (children := payer.raise_fees(account, only_late=False)):
+            log("The fee of what waits for a block is raised. To send the rest, run this again after the next block.")
+            return {"raised_by": " ".join(children)}
+
         warn_of_other_rounds(file, history, notes)
         warn_of_changes(order, account, unpayable)
         return send_payout(order, payer, account, notes) if order.may_send else preview(order, payer, account)
+
+
+def find_end(order: Order) -> int:
+    """When the period has ended. A file has only sealed rounds, so if they lie ahead, they are another network's."""
+    ended_at = order.payer.network.start_of(order.file.period.last + 1)
+    return ended_at if ended_at <= time.time() else 0
 
 
 def take_word(payer: Payer, bill: Bill, history: History, notes: Notes) -> None:
@@ -121,6 +135,7 @@ def preview(order: Order, payer: Payer, account: Account) -> Json:
     for attempt in account.attempts[:1]:
         log(f"Transaction {attempt.txid} for these rounds can still be mined, so do not pay them by hand.")
     try:
+        require_block_after(account)
         payer.try_out(account)
     except Unavailable:
         raise
@@ -128,7 +143,7 @@ def preview(order: Order, payer: Payer, account: Account) -> Json:
         log(f"warning: nothing is sent, and --send would fail: {failure}")
     else:
         log(f"Nothing is sent. To pay {show(total_of(payments))}, add --send.")
-    return {str(payer.address_of(payee)): f"{coins:.8f}" for payee, coins in payments.items()}
+    return {address: f"{payments[payee]:.8f}" for payee, address in payer.find_addresses(payments).items()}
 
 
 def send_payout(order: Order, payer: Payer, account: Account, notes: Notes) -> Json:
@@ -154,13 +169,21 @@ def send_payout(order: Order, payer: Payer, account: Account, notes: Notes) -> J
 
     if not sent.txids:
         return handle_paid(order, payer, account)
-    log("Sent. Once it is mined, tell the holders with `hypernode rewards --announce`, unless the timer runs here.")
+    log(f"Sent. {advise_on_report(order.file, sent.txids[0], notes)}")
     result: Json = {"transaction": sent.txids[0], "total": f"{total_of(payments):.8f}"}
     if sent.fee or order.payer.key:
         result["fee"] = f"{sent.fee:.8f}"
     if len(sent.txids) > 1 or order.payer.key:
         result["transactions"] = sent.txids
     return result
+
+
+def advise_on_report(file: PayoutFile, txid: str, notes: Notes) -> str:
+    """The timer reports only the rounds of its plan."""
+    if notes.first_round is not None and notes.first_round <= file.period.first:
+        return "Once it is final, the timer tells the holders."
+    command = shlex.join(["hypernode", "rewards", "--announce", str(file.beside(".json")), "--transaction", txid])
+    return f"Once it is mined, tell the holders: {command}"
 
 
 def warn_of_changes(order: Order, account: Account, unpayable: list[str]) -> None:

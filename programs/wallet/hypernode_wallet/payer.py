@@ -1,11 +1,12 @@
 """What `pay`, `books` and the timer need of a coin. A payer observes, signs and sends; `owed.py` decides."""
 
+from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from typing import Protocol
 
 from .common import Failure
-from .history import History
+from .history import Block, History
 from .notes import Notes
 from .owed import Account, Bill, assess
 from .payout import Period
@@ -14,6 +15,15 @@ from .payout_store import PayoutStore
 
 class MustWait(Failure):
     """Nothing may be signed yet. That ends by itself."""
+
+    def __init__(self, reason: str, advice: str = "") -> None:
+        """The advice is for a person who pays by hand."""
+        super().__init__("; ".join(filter(None, [reason, advice])))
+        self.reason = reason
+
+
+class LacksCoins(Failure):
+    """The wallet has less than a payout needs."""
 
 
 @dataclass
@@ -40,8 +50,17 @@ class Payer(Protocol):
     def observe(self, start: Period) -> History:
         """Reads all that can matter for the rounds of `start`, and for later ones."""
 
-    def address_of(self, payee: str) -> str | None:
-        """A reward address in the coin's own form. None if it cannot be paid."""
+    def read_final(self, period: Period) -> History:
+        """Only the final payments that the ledger has for just these rounds. That costs the same at any age."""
+
+    def find_block(self, height: int) -> Block | None:
+        """None if the coin's chain is not that long."""
+
+    def find_addresses(self, payees: Collection[str]) -> dict[str, str]:
+        """Reward addresses in the coin's own form. Those that cannot be paid are left out."""
+
+    def count_income(self, period: Period, *, may_fetch: bool = True) -> Decimal:
+        """The wallet's block rewards that count in these rounds. Without `may_fetch`, only those in the ledger."""
 
     def balance(self) -> Decimal:
         """What the wallet may spend."""
@@ -67,11 +86,19 @@ class Payer(Protocol):
 
 def make_bill(payer: Payer, earned: Bill) -> tuple[Bill, list[str]]:
     """Fits a bill to what the coin can send. Returns it with the payees who are left out."""
-    parts = {payee: coins for payee, coins in earned.parts.items() if coins and payer.address_of(payee)}
+    addresses = payer.find_addresses(earned.parts)
+    parts = {payee: coins for payee, coins in earned.parts.items() if coins and payee in addresses}
     unpayable = [payee for payee, coins in earned.parts.items() if coins and payee not in parts]
     if len(unpayable) > len(parts):
         raise Failure(f"the ledger has no reward address {unpayable[0]}; use that of a reader that ran at the time")
     return replace(earned, parts=parts, least=max(earned.least, payer.dust)), unpayable
+
+
+def require_block_after(account: Account) -> None:
+    """Each payer asks this before it signs. A server that was away must first see what others have paid meanwhile."""
+    if account.is_early:
+        wait = f"the ledger has no block yet that is dated after {account.period}, so it may lack their payout"
+        raise MustWait(wait, "try again when it has one")
 
 
 def send_owed(payer: Payer, account: Account, notes: Notes) -> tuple[Sent, Account]:
@@ -83,6 +110,8 @@ def send_owed(payer: Payer, account: Account, notes: Notes) -> tuple[Sent, Accou
             break
         sent.add(step)
 
-        # Another command may have paid meanwhile, so each step is decided anew.
-        account = assess(account.bill, payer.observe(account.period), notes).without(sent.payees)
+        # Another command may have paid meanwhile, so each further step is decided anew.
+        account = account.without(sent.payees)
+        if account.owed:
+            account = assess(account.bill, payer.observe(account.period), notes).without(sent.payees)
     return sent, account

@@ -11,11 +11,14 @@ from decimal import Decimal
 from pathlib import Path
 
 from .common import Failure, Json, read_text
+from .registration import output_script
 
 PAYOUT_NAME = re.compile(r"payout-([0-9a-f]{8})-(\d+)-(\d+)", re.IGNORECASE)
 # The prefix, and then the fields of `Mark` in their order. Older coins relay only 40 bytes.
 MARK_LAYOUT = struct.Struct(">4s4sQQ8sHH")
 MARK_PREFIX = b"HNPY"
+# The prefix on a transaction that pays nobody, and serves a payout: it merges coins, or raises a fee.
+UPKEEP_PREFIX = b"HNUP"
 # Nodes relay transactions of up to 100 kB. These outputs take at most 43 kB, which leaves room for the inputs.
 # Marks on the chain refer to parts of this size, so it must never change.
 OUTPUTS_PER_PART = 1000
@@ -61,6 +64,12 @@ class Period:
         after = Period(self.network, max(self.first, other.last + 1), self.last)
         return [it for it in (before, after) if it.first <= it.last]
 
+    def without_all(self, others: list["Period"]) -> list["Period"]:
+        left = [self]
+        for other in others:
+            left = [rest for it in left for rest in it.without(other)]
+        return left
+
     def overlaps(self, other: "Period") -> bool:
         return self.network == other.network and self.first <= other.last and other.first <= self.last
 
@@ -75,9 +84,9 @@ class Mark:
     part: int = 0
     part_count: int = 1
 
-    def encode(self) -> bytes:
+    def encode(self, prefix: bytes = MARK_PREFIX) -> bytes:
         period = bytes.fromhex(self.period.network), self.period.first, self.period.last
-        return MARK_LAYOUT.pack(MARK_PREFIX, *period, self.digest, self.part, self.part_count)
+        return MARK_LAYOUT.pack(prefix, *period, self.digest, self.part, self.part_count)
 
     @staticmethod
     def decode(data: bytes) -> "Mark":
@@ -85,12 +94,12 @@ class Mark:
         return Mark(Period(network.hex(), first, last), digest, part, part_count)
 
     @staticmethod
-    def find(transaction: Json) -> "Mark | None":
+    def find(transaction: Json, prefix: bytes = MARK_PREFIX) -> "Mark | None":
         """The mark of a decoded transaction, wherever the wallet has put it."""
-        start = bytes([0x6A, MARK_LAYOUT.size]) + MARK_PREFIX
-        for script in map(bytes.fromhex, amounts_by_script(transaction)):
-            if script.startswith(start) and len(script) == 2 + MARK_LAYOUT.size:
-                return Mark.decode(script[2:])
+        start = (bytes([0x6A, MARK_LAYOUT.size]) + prefix).hex()
+        for script in map(output_script, transaction["vout"]):
+            if script.startswith(start) and len(script) == 2 * (2 + MARK_LAYOUT.size):
+                return Mark.decode(bytes.fromhex(script)[2:])
         return None
 
 

@@ -3,45 +3,50 @@
 from decimal import Decimal
 
 from .common import Failure, Json
-from .fees import Fees
+from .payer import LacksCoins, MustWait
 from .payout import Part
-from .payout_history import Attempt
-from .rpc import Rpc, RpcFailure, Unavailable
-from .wallet import CoinId, coins_spent_by, fund, sign
+from .payout_history import Attempt, Decoder
+from .rpc import Rpc, RpcFailure
+from .wallet import CoinId, coins_spent_by, fund, outpoint_of, sign
+
+AFTER_NEXT_BLOCK = "run the same command again after the next block"
 
 
 def choose_coins(free: dict[CoinId, Decimal], required: set[CoinId], total: Decimal) -> set[CoinId]:
     """The required coins, the oldest one, and as many of the largest as it takes to exceed the total."""
     chosen = required | set(list(free)[:1])
-    for coin in sorted(free, key=lambda it: -free[it]):
-        if sum(free[it] for it in chosen) > total:
+    missing = total - sum(free[it] for it in chosen)
+    for coin in sorted((it for it in free if it not in chosen), key=lambda it: -free[it]):
+        if missing < 0:
             break
         chosen.add(coin)
+        missing -= free[coin]
     return chosen
 
 
 def require_funds(free: dict[CoinId, Decimal], total: Decimal) -> None:
     if (balance := sum(free.values(), Decimal(0))) <= total:
-        raise Failure(
+        raise LacksCoins(
             f"Insufficient funds: the wallet can spend {balance:f} coins, and needs {total:f} and a fee; add coins "
             "first. Collaterals do not count, nor do coins that are locked, only watched, or in Litecoin's MWEB"
         )
 
 
-def fund_part(rpc: Rpc, part: Part, free: dict[CoinId, Decimal], required: set[CoinId], fees: Fees) -> Json:
+def fund_part(rpc: Rpc, part: Part, free: dict[CoinId, Decimal], required: set[CoinId], options: Json) -> Json:
     """Makes an unsigned transaction that spends the required coins, and only free ones."""
     chosen = choose_coins(free, required, part.total)
-    if not all(rpc.call("gettxout", *coin) for coin in chosen):
+    if not all(rpc.call_each("gettxout", list(chosen))):
         raise Failure(
             "the wallet lists coins that are spent, so it may have missed a payout; try again, "
             "and if this stays, let the wallet rescan the chain"
         )
-    inputs = [{"txid": txid, "vout": vout} for txid, vout in sorted(chosen)]
+
     outputs = {it.address: it.coins for it in part.payments} | {"data": part.mark.encode().hex()}
     try:
-        transaction = fund(rpc, inputs, outputs, fees.funding_options)
+        transaction = fund(rpc, list(map(outpoint_of, sorted(chosen))), outputs, options)
     except RpcFailure as failure:
         raise explain_refusal(failure) from None
+
     # The wallet adds the change, and further coins if the fee needs them.
     if not coins_spent_by(transaction) <= free.keys():
         raise Failure("the wallet would pay the fee from a collateral or another reserved coin; add coins first")
@@ -50,9 +55,20 @@ def fund_part(rpc: Rpc, part: Part, free: dict[CoinId, Decimal], required: set[C
     return transaction
 
 
-def sign_part(rpc: Rpc, part: Part, transaction: Json) -> Attempt:
-    signed = sign(rpc, transaction["hex"])
-    return Attempt(rpc.call("decoderawtransaction", signed)["txid"], part.mark, signed)
+def sign_part(decode: Decoder, part: Part, transaction: Json) -> Attempt:
+    signed = sign(decode.rpc, transaction["hex"])
+    decoded = decode.rpc.call("decoderawtransaction", signed)
+    decode.keep(signed, decoded)
+    return Attempt(decoded["txid"], part.mark, signed)
+
+
+def is_about_fee(failure: RpcFailure) -> bool:
+    return "fee not met" in str(failure) or "insufficient fee" in str(failure)
+
+
+def is_about_mempool_chain(failure: RpcFailure) -> bool:
+    """A node holds only so many transactions that depend on each other."""
+    return any(it in str(failure) for it in ("mempool chain", "too-long-mempool-chain", "too-large-cluster"))
 
 
 def explain_refusal(failure: RpcFailure) -> Failure:
@@ -62,11 +78,13 @@ def explain_refusal(failure: RpcFailure) -> Failure:
         advice = "round small amounts up with --at-least, such as --at-least 0.01"
     elif "too large" in reason or "tx-size" in reason:
         return failure
-    elif any(it in reason for it in ("mempool chain", "too-long-mempool-chain", "too-large-cluster")):
-        return Unavailable(f"{reason}; run the same command again after the next block", failure.code)
+    elif is_about_mempool_chain(failure):
+        return MustWait(reason, AFTER_NEXT_BLOCK)
+    elif "Insufficient funds" in reason:
+        return LacksCoins(f"{reason}; the wallet has too little for the fee, so add coins")
     elif "maxtxfee" in reason:
         advice = "set a higher maxtxfee in the .conf of the coin's node, and restart it; or wait until fees have fallen"
-    elif "fee not met" in reason:
+    elif is_about_fee(failure):
         advice = "give a higher --fee-rate, and by hand also --raise-fee"
     else:
         advice = "it is safe to try again"

@@ -5,9 +5,10 @@ from dataclasses import dataclass
 from decimal import Decimal
 from functools import cached_property
 
-from .chain_marks import Sighting
+from .chain_marks import Sighting, by_payee, read_amounts
 from .common import Json
-from .payout import Mark, Period
+from .history import Amounts
+from .payout import UPKEEP_PREFIX, Mark, Period
 from .payout_store import PayoutStore
 from .rpc import Rpc
 from .wallet import CoinId, coins_spent_by, find_transaction, is_sent
@@ -26,6 +27,33 @@ class Attempt:
     is_abandoned: bool = False
 
 
+@dataclass(frozen=True)
+class Decoded:
+    """What matters of a transaction."""
+
+    inputs: set[CoinId]
+    amounts: Amounts
+    mark: Mark | None
+    upkeep_mark: Mark | None
+
+
+class Decoder:
+    """Has the node decode each transaction once. A payout is looked at anew before each of its parts."""
+
+    def __init__(self, rpc: Rpc) -> None:
+        self.rpc = rpc
+        self.known: dict[str, Decoded] = {}
+
+    def __call__(self, signed: str) -> Decoded:
+        if signed not in self.known:
+            self.keep(signed, self.rpc.call("decoderawtransaction", signed))
+        return self.known[signed]
+
+    def keep(self, signed: str, transaction: Json) -> None:
+        marks = Mark.find(transaction), Mark.find(transaction, UPKEEP_PREFIX)
+        self.known[signed] = Decoded(coins_spent_by(transaction), by_payee(read_amounts(transaction)), *marks)
+
+
 class PayoutHistory:
     """What the wallet and the store know at one moment.
 
@@ -33,9 +61,11 @@ class PayoutHistory:
     is then read only for the periods `after` one that is settled.
     """
 
-    def __init__(self, rpc: Rpc, store: PayoutStore, since: str | None = None, after: Period | None = None) -> None:
-        self.rpc = rpc
-        listed = rpc.call("listsinceblock", *([since] if since else []))
+    def __init__(
+        self, decode: Decoder, store: PayoutStore, since: str | None = None, after: Period | None = None
+    ) -> None:
+        self.rpc, self.decode = decode.rpc, decode
+        listed = self.rpc.call("listsinceblock", *([since] if since else []))
         entries = sorted(listed["transactions"], key=lambda entry: entry["time"])
         # A negative number counts the confirmations of a conflicting transaction.
         self.confirmations: dict[str, int] = {entry["txid"]: entry["confirmations"] for entry in entries}
@@ -43,9 +73,13 @@ class PayoutHistory:
         self.sent: dict[str, list[Json]] = defaultdict(list)
         for entry in filter(is_sent, entries):
             self.sent[entry["txid"]].append(entry)
-        stored = store.read(lambda mark: not after or after.last < mark.period.last)
+
+        stored = store.read(after.last + 1 if after else 0)
         self.attempts = {txid: Attempt(txid, mark, signed) for txid, mark, signed in stored}
-        self.attempts |= {txid: attempt for txid in self.sent if (attempt := self.read_attempt(txid))}
+        # The transactions that merge coins or raise a fee.
+        self.upkeep: dict[str, Attempt] = {}
+        for txid in self.sent:
+            self.read_marked(txid)
 
     def learn(self, sightings: list[Sighting]) -> None:
         """Takes note of the stored attempts that are mined, although this wallet does not know them."""
@@ -53,15 +87,19 @@ class PayoutHistory:
             if it.txid in self.attempts:
                 self.confirmations.setdefault(it.txid, it.confirmations)
 
-    def read_attempt(self, txid: str) -> Attempt | None:
+    def read_marked(self, txid: str) -> None:
         outputs = self.sent[txid]
         commented = Period.parse(outputs[0].get("comment", ""))
         # A mark is an output without coins, so ordinary payments need not be fetched.
         if not commented and all(output["amount"] for output in outputs):
-            return None
-        signed = self.rpc.call("gettransaction", txid)["hex"]
-        mark = Mark(commented) if commented else Mark.find(self.rpc.call("decoderawtransaction", signed))
-        return Attempt(txid, mark, signed, outputs[0].get("abandoned", False)) if mark else None
+            return
+
+        signed = self.attempts[txid].signed if txid in self.attempts else self.rpc.call("gettransaction", txid)["hex"]
+        decoded, is_abandoned = self.decode(signed), outputs[0].get("abandoned", False)
+        if mark := Mark(commented) if commented else decoded.mark:
+            self.attempts[txid] = Attempt(txid, mark, signed, is_abandoned)
+        elif decoded.upkeep_mark:
+            self.upkeep[txid] = Attempt(txid, decoded.upkeep_mark, signed, is_abandoned)
 
     @cached_property
     def mempool(self) -> set[str]:
@@ -74,11 +112,15 @@ class PayoutHistory:
         return {coin for txid in deep for coin in self.inputs_of(self.rpc.call("gettransaction", txid)["hex"])}
 
     def inputs_of(self, signed: str) -> set[CoinId]:
-        return coins_spent_by(self.rpc.call("decoderawtransaction", signed))
+        return self.decode(signed).inputs
 
     def is_accepted(self, attempt: Attempt) -> bool:
         """Whether the attempt is in a block, or waits for one in the node's mempool."""
         return self.confirmations.get(attempt.txid, 0) > 0 or attempt.txid in self.mempool
+
+    def is_open(self, attempt: Attempt) -> bool:
+        """Whether the attempt is not accepted, and can still be mined."""
+        return not self.is_accepted(attempt) and not self.has_failed(attempt)
 
     def has_failed(self, attempt: Attempt) -> bool:
         """Whether an attempt that is not accepted can never be mined. An evicted or abandoned one still can."""
@@ -115,7 +157,7 @@ class PayoutHistory:
         return not any(find_transaction(self.rpc, it) for it in parents)
 
     def is_spendable(self, attempt: Attempt) -> bool:
-        return all(self.rpc.call("gettxout", *coin) for coin in self.inputs_of(attempt.signed))
+        return all(self.rpc.call_each("gettxout", list(self.inputs_of(attempt.signed))))
 
     def fee_of(self, txid: str) -> Decimal:
         """0 if another wallet has sent it."""

@@ -3,7 +3,7 @@
 import sqlite3
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from decimal import Decimal
 from pathlib import Path
 
@@ -14,15 +14,12 @@ from .bitcoin_payer import BitcoinPayer
 from .chain_marks import open_ledger
 from .coins import NodeAccess, connect
 from .common import Failure
-from .fees import SMALL_FEE, Fees
+from .fees import Fees
 from .network import Network
 from .own_node import OwnNode
 from .payer import Payer
 from .payout_store import StoreChoice, default_store_path, open_chosen_store, store_path_for
 from .plan import Plan
-
-# Without --max-fee, the timer spends at most this part of a period's sum on fees.
-UNATTENDED_FEE_SHARE = Decimal("0.05")
 
 
 @dataclass(frozen=True)
@@ -46,15 +43,10 @@ class TimerOptions:
     node: OwnNode
     # Where the payout files go.
     directory: Path
-
-    def with_default_fee_limit(self) -> "TimerOptions":
-        # Bismuth's fee is fixed, so it needs no limit.
-        if self.payer.fees.limit is not None or self.payer.key:
-            return self
-
-        limit = max(SMALL_FEE, round(UNATTENDED_FEE_SHARE * self.plan.coins_per_period, 8))
-        fees = replace(self.payer.fees, limit=limit)
-        return replace(self, payer=replace(self.payer, fees=fees))
+    # The coin's short name, for the holders' lists.
+    ticker: str | None = None
+    # Whether to pay although another reader has announced a plan.
+    may_take_over: bool = False
 
 
 @contextmanager

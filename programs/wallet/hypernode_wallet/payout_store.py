@@ -8,7 +8,7 @@ transactions cannot go there: they must be lost with the transactions, and 0.6.0
 import json
 import os
 import sqlite3
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from enum import StrEnum
@@ -46,14 +46,20 @@ class PayoutStore:
         with explaining_failures(self.path):
             self.db.execute("INSERT OR IGNORE INTO signed_payouts VALUES (?, ?, ?)", [txid, mark.encode(), signed])
 
-    def read(self, is_wanted: Callable[[Mark], bool] = lambda _: True) -> list[tuple[str, Mark, str]]:
-        """The id, mark and text of each wanted transaction, oldest first."""
-        return [(txid, mark, self.find(txid) or "") for txid, mark in self.list_marks().items() if is_wanted(mark)]
+    def read(self, first_round: int = 0) -> list[tuple[str, Mark, str]]:
+        """The id, mark and text of each transaction for this round or a later one, oldest first."""
+        wanted = [(txid, mark) for txid, mark in self.each_mark() if mark.period.last >= first_round]
+        return [(txid, mark, self.find(txid) or "") for txid, mark in wanted]
 
-    def list_marks(self) -> dict[str, Mark]:
+    def each_mark(self) -> Iterator[tuple[str, Mark]]:
         query = "SELECT txid, mark FROM signed_payouts WHERE mark != ? ORDER BY rowid"
         with explaining_failures(self.path):
-            return {txid: Mark.decode(mark) for txid, mark in self.db.execute(query, [NO_MARK.encode()])}
+            for txid, mark in self.db.execute(query, [NO_MARK.encode()]):
+                yield txid, Mark.decode(mark)
+
+    def has(self, txid: str) -> bool:
+        with explaining_failures(self.path):
+            return bool(self.db.execute("SELECT 1 FROM signed_payouts WHERE txid = ?", [txid]).fetchone())
 
     def find(self, txid: str) -> str | None:
         """The text of a signed transaction."""
@@ -83,9 +89,8 @@ class PayoutStore:
 
     def take_in(self, other: "PayoutStore", network_id: str | None = None) -> None:
         """Copies the transactions of another store, or those for one network, and what a person has said to it."""
-        known = self.list_marks()
-        for txid, mark in other.list_marks().items():
-            if txid not in known and network_id in (None, mark.period.network):
+        for txid, mark in other.each_mark():
+            if not self.has(txid) and network_id in (None, mark.period.network):
                 self.add(txid, mark, other.find(txid) or "")
 
         for theirs in other.read_all_notes():
@@ -153,7 +158,7 @@ def open_chosen_store(choice: StoreChoice) -> Iterator[PayoutStore]:
 
 @contextmanager
 def open_store(path: Path, *, create: bool) -> Iterator[PayoutStore]:
-    """Opens the store, and makes other commands wait. Without `create`, changes are made only to a copy in memory."""
+    """Opens the store, and makes other commands wait. Without `create`, changes are made only to a temporary copy."""
     try:
         if create:
             path.parent.mkdir(parents=True, exist_ok=True)
@@ -161,7 +166,8 @@ def open_store(path: Path, *, create: bool) -> Iterator[PayoutStore]:
         raise Failure(f"cannot store payouts in {path} ({error.strerror}); name another file with --store") from None
 
     with explaining_failures(path):
-        db = sqlite3.connect(path if create else ":memory:", timeout=STORE_WAIT_SECONDS, isolation_level=None)
+        # Without a name, SQLite keeps only its cache in memory. A store grows with each payout.
+        db = sqlite3.connect(path if create else "", timeout=STORE_WAIT_SECONDS, isolation_level=None)
     with closing(db):
         with explaining_failures(path):
             if not create and os.path.exists(path):

@@ -4,6 +4,7 @@ import base64
 import http.client
 import json
 import re
+from collections.abc import Sequence
 from decimal import Decimal
 from http import HTTPStatus
 from pathlib import Path
@@ -13,6 +14,7 @@ from urllib.parse import quote, urlsplit
 from .coin_conf import read_login
 from .common import Failure
 
+TIMEOUT_SECONDS = 120
 # Error codes, from Bitcoin's src/rpc/protocol.h.
 RPC_METHOD_NOT_FOUND, RPC_DESERIALIZATION_ERROR, RPC_IN_WARMUP, RPC_INVALID_ADDRESS_OR_KEY = -32601, -22, -28, -5
 RPC_WALLET_ERROR, RPC_KEYPOOL_RAN_OUT, RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED = -4, -12, -18, -19
@@ -62,7 +64,7 @@ class Rpc:
     def read_login(self) -> str:
         return read_login(self.cookie, self.url.port)
 
-    def call(self, method: str, *params: object, timeout: float | None = 120) -> Any:
+    def call(self, method: str, *params: object, timeout: float | None = TIMEOUT_SECONDS) -> Any:
         request = json.dumps({"id": 0, "method": method, "params": params}, default=lambda coins: f"{coins:.8f}")
         status, body = self.post(request, timeout)
         try:
@@ -82,6 +84,20 @@ class Rpc:
             raise Unavailable("the coin's node is still downloading older blocks", code)
         advice = next((f"; {advice}" for part, advice in RPC_ADVICE.items() if part in message.lower()), "")
         raise RpcFailure(f"the coin's node refuses {method}: {message.rstrip('.')}{advice}", code)
+
+    def call_each(self, method: str, calls: Sequence[Sequence[str | int]]) -> list[Any]:
+        """Makes many calls in one request. `calls` has the parameters of each."""
+        if not calls:
+            return []
+        request = json.dumps([{"id": number, "method": method, "params": it} for number, it in enumerate(calls)])
+        status, body = self.post(request, TIMEOUT_SECONDS)
+        try:
+            results = {it["id"]: it["result"] for it in json.loads(body, parse_float=Decimal) if not it.get("error")}
+        except (AttributeError, KeyError, TypeError, ValueError):
+            raise explain_http_failure(status, body) from None
+
+        # A call that has failed is made again by itself, which explains the failure.
+        return [results[number] if number in results else self.call(method, *it) for number, it in enumerate(calls)]
 
     def call_optional(self, method: str, *params: object) -> Any:
         """Returns None if this coin has no such call."""

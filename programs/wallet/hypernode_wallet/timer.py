@@ -5,20 +5,24 @@ A period that is in doubt becomes a question for a person, and holds up no later
 `owed.py` what is owed, both anew in each run. So whatever has changed since the last run, there is nothing to repair.
 """
 
+from contextlib import suppress
 from dataclasses import replace
+from decimal import Decimal
 
+from .announcer import Announcer
 from .common import Failure, Json, log
 from .entry import Entry, State, describe_account
-from .history import History, Progress
-from .notes import Beginning, Question, Report
-from .owed import find_exceptions, is_old, is_paid_again, paid_in_all
-from .own_node import NoFigures, describe_plan
-from .payer import MustWait, Payer, send_owed
+from .history import History, Progress, total_of
+from .notes import Beginning, Question, Receipt, Report
+from .owed import Account, find_exceptions, is_old, is_paid_again, paid_in_all
+from .own_node import NoFigures
+from .payer import LacksCoins, MustWait, Payer, send_owed
 from .payout import Period
 from .payout_options import TimerOptions
-from .plan import choose_stretch, skip_closed
+from .plan import Basis, choose_stretch, list_closed, skip_closed
 from .questions import NO_FIGURES, Unanswered, add_question, describe_question
-from .reckoner import Payout, Reckoner
+from .receipts import adopt_closed_payouts, make_receipt, read_checked_notes
+from .reckoner import Delay, Payout, Reckoner, Span, usual_fee_limit
 from .timer_files import TimerFiles
 
 # The owner is warned when the wallet has less than this many payouts.
@@ -32,55 +36,60 @@ class Timer:
         self.options, self.plan, self.node, self.payer = options, options.plan, options.node, payer
         self.network_id = self.node.network_id
         self.files = TimerFiles(options.directory, self.network_id)
-        self.notes = payer.store.read_notes(self.network_id)
+        self.notes = read_checked_notes(payer, self.network_id)
         self.sealed_round = self.node.sealed_round()
         self.reckoner = Reckoner(options, payer, self.notes, self.sealed_round)
+        self.announcer = Announcer(options, self.notes, self.files)
 
         self.warnings: list[str] = []
         self.questions: list[Question] = []
-        # The round after which the holders can expect their next payout.
-        self.next_end: int | None = None
+        # The rounds for which the holders can expect their next payout.
+        self.expected: Period | None = None
 
     @property
     def closed(self) -> list[Period]:
-        return self.notes.closed + self.files.list_paid_by_hand()
+        return list_closed(self.plan, self.notes) + self.files.list_paid_by_hand()
 
     def run(self) -> Json:
         """Takes the next step. Raises `Unanswered` if the present payouts wait for a person."""
         self.payer.require_ready()
+        self.announcer.require_no_other_payer()
+        adopt_closed_payouts(self.payer, self.notes, self.files)
+
         try:
             result = self.advance()
         finally:
             self.notes.questions, self.notes.sealed_round = self.questions, self.sealed_round
-            self.tell_holders()
+            self.notes.first_round = self.plan.first_round
+            self.announcer.tell_holders(self.expected)
             self.payer.store.write_notes(self.notes)
 
-        present = [it for it in self.questions if not is_old(it.period, self.notes)]
+        present = [it for it in self.questions if not self.is_old(it.period)]
         if present:
             raise Unanswered(describe_question(present[0]))
+        self.warnings += self.announcer.warnings
         self.warnings += [describe_question(it) for it in self.questions[:1]] + self.notes.warnings
         self.check_balance()
         return result
 
     def advance(self) -> Json:
-        start = skip_closed(self.plan.first_round, self.closed)
+        start = skip_closed(0, self.closed)
         history = self.payer.observe(Period(self.network_id, start, start))
         self.note_beginning(history)
 
         while True:
-            stretch = choose_stretch(self.network_id, start, self.plan, history, self.closed)
+            stretch = choose_stretch(start, self.plan, history, self.notes, self.closed)
             try:
-                span = self.reckoner.find_span(stretch)
+                span = self.reckoner.find_span(stretch, history)
             except NoFigures:
-                self.expect_payout_after(self.plan.end_of_period_with(stretch.period.first))
+                self.expect_payout(stretch.period, self.plan.end_of_period_with(stretch.period.first))
                 self.go_on_without_figures(stretch.period, history)
                 start = stretch.period.last + 1
                 continue
 
-            self.expect_payout_after(span.due_round)
+            self.expect_payout(span.period, span.due_round)
             if span.rounds_with_blocks is None:
-                if span.period.last > stretch.period.last:
-                    log(f"{stretch.period}: few of them have blocks, so they are paid after round {span.period.last}")
+                self.explain_delay(stretch.period, span)
                 return {"next_round": span.period.first}
 
             entry = self.take_step(self.reckoner.by_plan(span.period, history, span.rounds_with_blocks), history)
@@ -88,6 +97,9 @@ class Timer:
             if not entry.is_final and entry.state != State.UNKNOWN:
                 return entry.to_json()
             start = entry.period.last + 1
+
+    def is_old(self, period: Period) -> bool:
+        return is_old(period, self.notes) and not any(it.period.overlaps(period) for it in self.notes.undone)
 
     def note_beginning(self, history: History) -> None:
         """Rounds before the plan's first one, and before the newest payout of any wallet, are old."""
@@ -101,15 +113,25 @@ class Timer:
         self.notes.beginning = Beginning(newest, history.height)
         self.payer.store.write_notes(self.notes)
 
-    def expect_payout_after(self, round_number: int) -> None:
+    def expect_payout(self, period: Period, due_round: int) -> None:
         """The holders wait for the first period that is open, except for old ones."""
-        if all(is_old(it.period, self.notes) for it in self.questions):
-            self.next_end = round_number
+        if all(self.is_old(it.period) for it in self.questions):
+            self.expected = replace(period, last=due_round)
+
+    def explain_delay(self, planned: Period, span: Span) -> None:
+        if span.delay:
+            log(f"{planned}: {span.delay}")
+        # The next payout moves on with each such period, so it never becomes overdue.
+        if span.delay == Delay.NO_INCOME:
+            advice = "see whether the coin's blocks still pay to this wallet"
+            self.warnings.append(f"the wallet has got no block rewards since round {planned.first}; {advice}")
 
     def go_on_without_figures(self, period: Period, history: History) -> None:
-        """What is owed cannot be computed. Our payout of an old period counts as whole, since a later one followed."""
-        ours = [it for it in history.transfers if it.is_ours and it.period == period and it.is_accepted]
-        if is_old(period, self.notes) and ours and all(it.progress == Progress.FINAL for it in ours):
+        """What is owed cannot be computed. Our payout counts as whole if a later one followed, or if it was closed."""
+        marked = [it for it in history.transfers if it.is_ours and it.period == period]
+        ours = [it for it in marked if it.is_accepted]
+        is_whole = is_old(period, self.notes) or (self.notes.find_undone(period) and ours == marked)
+        if is_whole and ours and all(it.progress == Progress.FINAL for it in ours):
             self.notes.note_settled(period)
         else:
             self.ask(period, NO_FIGURES, evidence=[])
@@ -130,29 +152,50 @@ class Timer:
             self.ask(account.period, account.doubts[0].reason, account.doubts[0].evidence)
             return describe_account(account)
 
+        # Whatever is sent now would wait behind what is late.
+        if self.payer.raise_fees(account, only_late=True):
+            return replace(describe_account(account), note="its fee is raised")
+        return self.send(account, history)
+
+    def send(self, account: Account, history: History) -> Entry:
         try:
             sent, _ = send_owed(self.payer, account, self.notes)
         except MustWait as wait:
-            return replace(describe_account(account), note=str(wait))
+            return replace(describe_account(account), note=wait.reason)
+        except LacksCoins as failure:
+            raise self.explain_whole_debt(failure, account, history) from None
+
         if sent.txids:
             return Entry(account.period, State.SENT, [it.txid for it in account.ours] + sent.txids)
-
-        self.payer.raise_fees(account, only_late=True)
         return describe_account(account)
+
+    def explain_whole_debt(self, failure: LacksCoins, account: Account, history: History) -> Failure:
+        """Whoever adds only what one period needs would be alerted again for the next."""
+        with suppress(Failure):
+            spans = self.reckoner.list_spans(history, [*self.closed, replace(account.period, first=0)])[:-1]
+            later = [self.reckoner.by_plan(it.period, history, it.rounds_with_blocks).account for it in spans]
+            if later := [it for it in later if it.owed]:
+                debt = sum((total_of(it.round_up(it.owed)) for it in [account, *later]), Decimal(0))
+                rounds = replace(account.period, last=later[-1].period.last)
+                return LacksCoins(f"{debt:f} coins are owed for {rounds}. For the first payout alone: {failure}")
+        return failure
 
     def ask(self, period: Period, reason: str, evidence: list[str]) -> None:
         self.questions = add_question(self.questions, Question(period, reason, evidence))
 
     def close(self, payout: Payout, history: History) -> None:
-        period = payout.account.period
-        if payout.shares and payout.account.payments:
-            self.prepare_report(self.find_paid_amount(payout, history))
+        account = payout.account
+        paid = self.find_paid_amount(payout, history) if payout.shares and account.payments else payout
+        amount = paid.shares.amount if paid.shares else None
+        if receipt := make_receipt(self.payer, account.period, amount, account.payments):
+            self.notes.keep_receipt(receipt)
+            self.prepare_report(paid, receipt)
 
-        if not is_old(period, self.notes):
-            self.notes.warnings = list_left_out(payout)
-            if is_paid_again(payout.account):
-                self.notes.warnings.insert(0, f"{period} were paid twice; see whether another server pays too")
-        self.notes.note_settled(period)
+        if not is_old(account.period, self.notes):
+            self.notes.warnings = list_left_out(payout) + self.check_coins_for_fees(account)
+            if is_paid_again(account):
+                self.notes.warnings.insert(0, f"{account.period} were paid twice; see whether another server pays too")
+        self.notes.note_settled(account.period)
         self.payer.store.write_notes(self.notes)
 
     def find_paid_amount(self, payout: Payout, history: History) -> Payout:
@@ -164,43 +207,47 @@ class Timer:
                 best = min(best, other, key=lambda it: len(find_exceptions(it.account)))
         return best
 
-    def prepare_report(self, payout: Payout) -> None:
+    def prepare_report(self, payout: Payout, receipt: Receipt) -> None:
+        """After a reorganisation a payout has other transactions or another time, so it is reported again."""
         account = payout.account
-        if self.files.is_announced(account.period) or not payout.shares:
+        is_undone = self.notes.find_undone(account.period)
+        if not payout.shares or (self.files.is_announced(account.period) and not is_undone):
             return
         self.files.write(account.period, payout.shares)
 
         # Whoever has gone on to pay a later period has told the holders of this one.
         begun_at = self.notes.beginning.height if self.notes.beginning else 0
-        if is_old(account.period, self.notes) and all((it.height or 0) <= begun_at for it in account.payments):
+        if self.is_old(account.period) and receipt.height <= begun_at:
             return
 
         transactions = [it.txid for it in account.payments[:ANNOUNCED_MAX]]
         exceptions = find_exceptions(account) + payout.unpayable
-        self.notes.unannounced.append(Report(account.period, transactions, f"{account.bill.least:f}", exceptions))
+        report = Report(account.period, transactions, f"{account.bill.least:f}", exceptions, receipt.mined_at)
+        self.notes.unannounced.append(report)
 
-    def tell_holders(self) -> None:
-        """No guard for money rests on announcements, so a failure does not stop the payouts."""
-        try:
-            while self.notes.unannounced:
-                report = self.notes.unannounced[0]
-                published = self.files.path_of(report.period, ".json")
-                if published.exists():
-                    self.node.announce(published, report)
-                    self.files.note_announced(report.period)
-                del self.notes.unannounced[0]
-
-            words = describe_plan(self.plan, self.next_end) if self.next_end is not None else self.notes.announced_plan
-            if words != self.notes.announced_plan:
-                self.node.announce_plan(words)
-                self.notes.announced_plan = words
-        except Failure as failure:
-            self.warnings.append(f"the holders have not been told of them yet: {failure}")
+    def check_coins_for_fees(self, account: Account) -> list[str]:
+        """A share of the block rewards is always there, and its fees may not be."""
+        is_share = self.plan.price_at(account.period.last).basis == Basis.BLOCK_SHARE
+        if is_share and (balance := self.payer.balance()) < RESERVE_PERIODS * account.fees_paid:
+            return [f"the wallet has {balance:f} coins left for fees; add coins, or share less of the block rewards"]
+        return []
 
     def check_balance(self) -> None:
-        needed = RESERVE_PERIODS * (self.plan.coins_per_period + (self.options.payer.fees.limit or 0))
-        if (balance := self.payer.balance()) < needed:
+        """Block rewards count as if they came as in the last period."""
+        first = self.expected.first if self.expected else self.plan.first_round
+        last_period = Period(self.network_id, first - self.plan.rounds, first - 1)
+        amounts = [self.plan.fixed_amount_at(first + it * self.plan.rounds) for it in range(RESERVE_PERIODS)]
+
+        needed, balance = sum(it + self.limit_of_fees(it) for it in amounts if it), self.payer.balance()
+        if balance >= needed:
+            return
+        if balance + RESERVE_PERIODS * self.payer.count_income(last_period, may_fetch=False) < needed:
             self.warnings.insert(0, f"the wallet has {balance:f} coins, and the next two payouts may need {needed:f}")
+
+    def limit_of_fees(self, amount: Decimal) -> Decimal:
+        """Bismuth's fee is fixed, and has no limit unless one is named."""
+        payer = self.options.payer
+        return payer.fees.limit or (Decimal(0) if payer.key else usual_fee_limit(amount))
 
 
 def list_left_out(payout: Payout) -> list[str]:
@@ -209,5 +256,5 @@ def list_left_out(payout: Payout) -> list[str]:
     if payout.unpayable:
         warnings.append(f"{period} leave out {', '.join(payout.unpayable[:3])}, which cannot be paid")
     if sold:
-        warnings.append(f"{period} leave out {', '.join(sold[:3])}, whose collateral is spent")
+        warnings.append(f"{period} leave out {', '.join(sold[:3])} from when their collateral was spent")
     return warnings

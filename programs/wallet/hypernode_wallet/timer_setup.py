@@ -5,39 +5,29 @@ The first payout may be a week away. So everything that it will need is tried no
 
 import os
 import re
-import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
-from importlib import import_module
 from pathlib import Path
 
+from .announced import NO_PLAN, list_price_words
 from .autopay import read_status
+from .bismuth_node import BismuthNode
+from .coins import connect
 from .common import Failure, Json, ask, log, write_text
 from .fees import SATOSHI_PER_BYTE
 from .network import Network
-from .own_node import NO_PLAN, OwnNode
+from .notes import Notes
+from .own_node import OwnNode
 from .payout_options import PayerOptions, TimerOptions, open_payer
 from .payout_store import TIMER_DIRECTORY, open_store, timer_store_path
 from .timer_files import STATUS_FILE
+from .timer_service import User, allow_host, find_user, give_to, require_package, run_systemctl, running_as, stop_timers
 from .timer_trial import Trial
 
 OPTIONS_FILE = Path("/etc/hypernode-pay.env")
 PAYOUTS_DIRECTORY = TIMER_DIRECTORY / "payouts"
-ENABLED_TIMERS = Path("/etc/systemd/system/timers.target.wants")
-# Its members may ask the node.
-NODE_GROUP = "hypernode"
 WEEK_SECONDS = 7 * 86_400
-
-
-@dataclass(frozen=True)
-class User:
-    name: str
-    uid: int
-    gid: int
-    groups: list[int]
-    home: str
 
 
 @dataclass(frozen=True)
@@ -48,6 +38,8 @@ class SetUp:
     timer: TimerOptions
     first_round: int | None
     user_name: str | None
+    # The first and the last of rounds that are to be closed without a payout.
+    paid: tuple[int, int] | None
     is_not_paid_before: bool
     needs_alert: bool
     is_dry_run: bool
@@ -59,12 +51,11 @@ def timer(set_up: SetUp, *, as_json: bool) -> Json:
     options = adapt_to_service(set_up.timer)
     words = join_words(list_autopay_words(options))
     user = find_user(set_up.user_name, options.payer.ledger)
-    # The default limit is not among the words, so it follows the amount if somebody edits them.
-    options = options.with_default_fee_limit()
 
     with running_as(user), open_payer(options.payer, may_write=False) as payer:
-        trial = Trial(options, payer)
-        proposed = trial.propose_first_round(read_first_round())
+        trial = Trial(options, payer, read_first_round(), set_up.paid)
+        host = find_coins_host(options.payer)
+        proposed = trial.propose_first_round()
         first_round = proposed if set_up.first_round is None else set_up.first_round
         trial.try_payout(first_round, is_not_paid_before=set_up.is_not_paid_before)
     if set_up.needs_alert:
@@ -78,8 +69,11 @@ def timer(set_up: SetUp, *, as_json: bool) -> Json:
     if set_up.first_round is None or (trial.is_unusually_large and sys.stdin.isatty()):
         confirm(first_round)
 
+    # No run may find the new options beside the old notes.
+    stop_timers()
     write_text(OPTIONS_FILE, f"OPTIONS={words} --first-round {first_round}\n")
-    take_over(options.payer, user, trial, is_not_paid_before=set_up.is_not_paid_before)
+    hand_over_store(options, user, trial, is_not_paid_before=set_up.is_not_paid_before)
+    allow_host(host)
     start_timer(user)
     log(f"The timer runs as the user {user.name}.")
     log(f"Keep a copy of this command, with --first-round {first_round}, and a backup of the wallet.")
@@ -87,28 +81,34 @@ def timer(set_up: SetUp, *, as_json: bool) -> Json:
 
 
 def timer_off() -> Json:
-    """Turn the timer off, and tell the holders that no payout is planned. Run it with sudo."""
+    """Turn the timer off. If the plan is this server's, tell the holders that it has ended. Run it with sudo."""
     require_package()
-    disable_timers()
+    stop_timers()
     OPTIONS_FILE.unlink(missing_ok=True)
     (PAYOUTS_DIRECTORY / STATUS_FILE).unlink(missing_ok=True)
+    allow_host(None)
 
+    all_notes = []
     if timer_store_path().exists():
         with open_store(timer_store_path(), create=True) as store:
-            for notes in store.read_all_notes():
-                store.write_notes(replace(notes, announced_plan=[]))
+            all_notes = store.read_all_notes()
+            for notes in all_notes:
+                store.write_notes(replace(notes, announced_plan=[], first_round=None))
     try:
-        OwnNode("hypernode", network="").announce_plan(NO_PLAN)
+        end_own_plan(OwnNode("hypernode", network=""), all_notes)
     except Failure as failure:
-        raise Failure(f"the timer is off, but the holders still expect its payouts: {failure}") from None
+        raise Failure(f"the timer is off, but the holders may still expect its payouts: {failure}") from None
     return {"timer": "off"}
 
 
-def require_package() -> None:
-    if sys.platform != "linux" or not Path("/run/systemd/system").exists():
-        raise Failure("the timer needs systemd and the package; elsewhere, run `autopay` every ten minutes")
-    if os.geteuid() != 0:
-        raise Failure("only root can change the timer; add sudo")
+def end_own_plan(node: OwnNode, all_notes: list[Notes]) -> None:
+    announced = node.read_announced()
+    # Our own record may still wait for its seal.
+    has_taken_over = any(it.announced_plan and it.replaced_plan == announced.record for it in all_notes)
+    if announced.is_foreign and not has_taken_over:
+        log(f"The plan of the reader {announced.reader} goes on.")
+    else:
+        node.announce_plan(NO_PLAN)
 
 
 def count_rounds_in_week(network: Network) -> int:
@@ -136,7 +136,10 @@ def make_absolute(path: Path) -> Path:
 
 
 def list_autopay_words(options: TimerOptions) -> list[str]:
-    """The command line that gives `autopay` these options, except for its directory and the first round."""
+    """The command line that gives `autopay` these options, except for its directory and the first round.
+
+    The ticker goes into the notes. Release 0.7.0 stops at an option that it lacks, which is right only for an amount.
+    """
     payer, plan = options.payer, options.plan
     values = {
         "--network": options.node.network,
@@ -146,12 +149,12 @@ def list_autopay_words(options: TimerOptions) -> list[str]:
         "--ledger": payer.ledger,
         "--key": payer.key,
         "--rounds": plan.rounds,
-        "--per-round" if plan.is_per_round else "--amount": plan.coins,
         "--at-least": payer.at_least or None,
         "--max-fee": payer.fees.limit,
         "--fee-rate": payer.fees.rate and payer.fees.rate / SATOSHI_PER_BYTE,
     }
-    return [word for flag, value in values.items() if value is not None for word in (flag, show_value(value))]
+    words = [word for flag, value in values.items() if value is not None for word in (flag, show_value(value))]
+    return words + list_price_words(plan)
 
 
 def show_value(value: object) -> str:
@@ -165,42 +168,6 @@ def join_words(words: list[str]) -> str:
     return " ".join(f'"{it}"' if " " in it or not it else it for it in words)
 
 
-def find_user(name: str | None, ledger: Path) -> User:
-    """By default it is the owner of the ledger, whom the coin's node runs as."""
-    # Windows has neither module, and holders run this tool there.
-    pwd, grp = import_module("pwd"), import_module("grp")
-    try:
-        entry = pwd.getpwnam(name) if name else pwd.getpwuid(ledger.stat().st_uid)
-        node_group = grp.getgrnam(NODE_GROUP).gr_gid
-    except KeyError as missing:
-        raise Failure(f"{missing.args[0]}; install the package, and give --user the user of the coin's node") from None
-    groups = [*os.getgrouplist(entry.pw_name, entry.pw_gid), node_group]
-    return User(entry.pw_name, entry.pw_uid, entry.pw_gid, groups, entry.pw_dir)
-
-
-@contextmanager
-def running_as(user: User) -> Iterator[None]:
-    groups, environment = os.getgroups(), dict(os.environ)
-    os.environ["HOME"] = user.home
-    for name in "XDG_STATE_HOME", "TMPDIR":
-        os.environ.pop(name, None)
-    os.chdir("/")
-    os.umask(0o022)
-    os.setgroups(user.groups)
-    os.setresgid(user.gid, user.gid, 0)
-    os.setresuid(user.uid, user.uid, 0)
-    try:
-        yield
-    except PermissionError as error:
-        problem = f"the timer runs as {user.name}, who may not read {error.filename}"
-        raise Failure(f"{problem}; move it to that user's home and give it to that user, or change --user") from None
-    finally:
-        os.setresuid(0, 0, 0)
-        os.setresgid(0, 0, 0)
-        os.setgroups(groups)
-        os.environ.update(environment)
-
-
 def read_first_round() -> int | None:
     """That of the timer that is set up here already."""
     try:
@@ -208,6 +175,12 @@ def read_first_round() -> int | None:
     except (OSError, ValueError):
         return None
     return int(found[-1]) if found else None
+
+
+def find_coins_host(options: PayerOptions) -> str:
+    if options.key:
+        return BismuthNode(options.access.url).address[0]
+    return connect(options.access, options.network).url.hostname or ""
 
 
 def try_alert(node: OwnNode) -> None:
@@ -228,17 +201,14 @@ def confirm(first_round: int) -> None:
         raise Failure("nothing is changed; name the first round that is not paid with --first-round")
 
 
-def take_over(options: PayerOptions, user: User, trial: Trial, *, is_not_paid_before: bool) -> None:
+def hand_over_store(options: TimerOptions, user: User, trial: Trial, *, is_not_paid_before: bool) -> None:
     """Makes the timer's store, with what was signed by hand so far, and what the person has answered."""
-    TIMER_DIRECTORY.mkdir(exist_ok=True)
-    TIMER_DIRECTORY.chmod(0o755)
-    for path in [TIMER_DIRECTORY, *TIMER_DIRECTORY.glob("signed.db*")]:
-        os.chown(path, user.uid, user.gid, follow_symlinks=False)
+    give_to(user, TIMER_DIRECTORY)
 
     with ExitStack() as opened:
         earlier_stores = [opened.enter_context(open_store(it, create=False)) for it in list_stores_in_homes()]
         opened.enter_context(running_as(user))
-        payer = opened.enter_context(open_payer(replace(options, store=timer_store_path()), may_write=True))
+        payer = opened.enter_context(open_payer(replace(options.payer, store=timer_store_path()), may_write=True))
 
         for earlier in earlier_stores:
             payer.store.take_in(earlier, trial.network_id)
@@ -247,8 +217,10 @@ def take_over(options: PayerOptions, user: User, trial: Trial, *, is_not_paid_be
 
         notes = payer.store.read_notes(trial.network_id)
         notes.answers += trial.answers
+        notes.paid_by_hand += trial.paid
+        notes.ticker = options.ticker or notes.ticker
         # The first run tells every node when to expect a payout.
-        notes.announced_plan = []
+        notes.announced_plan, notes.replaced_plan = [], trial.announced.record
         payer.store.write_notes(notes)
 
 
@@ -260,7 +232,6 @@ def list_stores_in_homes() -> list[Path]:
 
 def start_timer(user: User) -> None:
     """Its first run is in the service's sandbox, which the trial was not."""
-    disable_timers()
     run_systemctl("enable", "--now", f"hypernode-pay@{user.name}.timer")
     log("The timer takes its first step.")
     try:
@@ -270,14 +241,3 @@ def start_timer(user: User) -> None:
         raise Failure(f"the timer is on, but its first run has failed: {cause}") from None
     if warning := read_status(PAYOUTS_DIRECTORY).get("warning"):
         log(f"warning: {warning}")
-
-
-def disable_timers() -> None:
-    for link in ENABLED_TIMERS.glob("hypernode-pay@*.timer"):
-        run_systemctl("disable", "--now", link.name)
-
-
-def run_systemctl(*words: str) -> None:
-    done = subprocess.run(["systemctl", "--quiet", *words], capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise Failure(f"`systemctl {' '.join(words)}` has failed: {done.stderr.strip()}")

@@ -1,12 +1,11 @@
 """Tries what the timer's first payout will need, and tells a person what it finds. Nothing is stored or sent."""
 
-from collections.abc import Iterator
-from contextlib import contextmanager, redirect_stderr
+from contextlib import redirect_stderr
 from dataclasses import replace
-from datetime import UTC, datetime
 from decimal import Decimal
 from io import StringIO
 
+from .block_rewards import LAG_BLOCKS
 from .common import Failure, log
 from .history import History, Transfer, total_of
 from .notes import Answer
@@ -15,7 +14,9 @@ from .own_node import NoFigures
 from .payer import MustWait, Payer
 from .payout import Period
 from .payout_options import TimerOptions
-from .plan import choose_stretch, skip_closed
+from .plan import list_closed, skip_closed
+from .plan_text import describe_differences, describe_prices
+from .receipts import read_checked_notes
 from .reckoner import Reckoner, Span
 
 # How many of the newest payouts on the chain are shown.
@@ -23,14 +24,22 @@ SHOWN_MAX = 10
 
 
 class Trial:
-    def __init__(self, options: TimerOptions, payer: Payer) -> None:
-        self.options, self.node, self.payer, self.plan = options, options.node, payer, options.plan
-        self.show = options.payer.network.show
-        self.network_id = self.node.network_id
-        self.notes = payer.store.read_notes(self.network_id)
+    def __init__(
+        self, options: TimerOptions, payer: Payer, present: int | None = None, paid: tuple[int, int] | None = None
+    ) -> None:
+        """`present` is the first round of a timer that is set up already, and `paid` the value of --paid."""
+        self.options = options = replace(options, node=options.node.estimating())
+        self.node, self.payer, self.plan, self.network = options.node, payer, options.plan, options.payer.network
+        self.show, self.network_id, self.present = self.network.show, self.node.network_id, present
+
+        self.paid = [Period(self.network_id, *paid)] if paid else []
+        self.notes = read_checked_notes(payer, self.network_id)
+        self.notes.paid_by_hand += self.paid
 
         payer.require_ready()
-        self.node.require_reader()
+        self.announced = self.node.read_announced()
+        self.require_only_payer()
+
         sealed_round = self.node.sealed_round()
         if sealed_round is None:
             raise Failure("the network has no seal yet, so there are no figures to try; run this after its launch")
@@ -41,10 +50,25 @@ class Trial:
         self.answers: list[Answer] = []
         # What it has found to be owed for periods that are over, and for the running one.
         self.owed_now = self.owed_next = Decimal(0)
+        # What a whole period costs at present, and the first round that no payout on the chain has.
+        self.usual_amount, self.first_open_round = Decimal(0), 0
 
-    def propose_first_round(self, present: int | None) -> int:
-        """Shows the payouts on the chain. `present` is the first round of a timer that is set up already."""
-        history = self.payer.observe(Period(self.network_id, 0, 0))
+    def require_only_payer(self) -> None:
+        announced = self.announced
+        if announced.obstacle:
+            raise Failure(announced.obstacle)
+
+        is_settled = self.options.may_take_over or announced.record == self.notes.replaced_plan
+        if announced.is_foreign and announced.is_by_reader and not is_settled:
+            raise Failure(
+                f"the reader {announced.reader} pays already, and two servers must never pay. Run `sudo "
+                "hypernode-wallet timer-off` there if you can, and add --take-over here"
+            )
+
+    def propose_first_round(self) -> int:
+        """Shows the payouts on the chain."""
+        start = 0 if self.present is None else min(skip_closed(self.present, self.notes.closed), self.sealed_round)
+        history = self.payer.observe(Period(self.network_id, start, start))
         payouts = self.list_payouts(history)
         if not payouts:
             log("paid before  nothing that the coin's chain shows")
@@ -53,9 +77,10 @@ class Trial:
             whose = "this wallet" if any(it.is_ours for it in transfers) else "another wallet"
             log(f"paid before  {period}: {self.show(coins)} from {whose}, as in {transfers[0].txid}")
 
-        if present is not None:
-            return present
-        return self.find_first_open_round(history)
+        if self.present is not None:
+            return self.present
+        self.first_open_round = self.find_first_open_round(history)
+        return max(self.first_open_round, self.announced.plan.first_round if self.announced.plan else 0)
 
     def list_payouts(self, history: History) -> dict[Period, list[Transfer]]:
         """The accepted transactions with a mark, by period, the oldest period first."""
@@ -67,7 +92,7 @@ class Trial:
 
     def total_to_members(self, transfer: Transfer) -> Decimal:
         """Without the change."""
-        return total_of({payee: coins for payee, coins in transfer.amounts.items() if self.payer.address_of(payee)})
+        return total_of({it: transfer.amounts[it] for it in self.payer.find_addresses(transfer.amounts)})
 
     def find_first_open_round(self, history: History) -> int:
         """The round after the newest payout. If that is ours and not final, the timer has to finish it."""
@@ -86,51 +111,64 @@ class Trial:
     def try_payout(self, first_round: int, *, is_not_paid_before: bool) -> None:
         self.plan = replace(self.plan, first_round=first_round)
         self.reckoner = replace(self.reckoner, options=replace(self.options, plan=self.plan))
-        if first_round > self.sealed_round + 2 * self.plan.rounds:
-            raise Failure(f"the network is only at round {self.sealed_round}; check --first-round")
-        start = skip_closed(first_round, self.notes.closed)
-        history = self.payer.observe(Period(self.network_id, min(start, self.sealed_round), start))
+        self.check_first_round()
         if is_not_paid_before:
             self.payer.trust_new_store()
 
-        spans = self.list_spans(start, history)
-        accounts = [self.assess_sealed_part(it, history) for it in spans if it.period.first <= self.sealed_round]
+        closed = list_closed(self.plan, self.notes)
+        start = skip_closed(0, closed)
+        history = self.payer.observe(Period(self.network_id, min(start, self.sealed_round), start))
+        try:
+            spans = self.reckoner.list_spans(history, closed)
+            accounts = [self.assess_sealed_part(it, history) for it in spans if it.period.first <= self.sealed_round]
+        except NoFigures as failure:
+            raise Failure(f"{failure}, and add --paid {failure.period.first}-{failure.period.last}") from None
+
         self.settle_doubts(accounts, is_not_paid_before=is_not_paid_before)
         self.try_wallet(accounts, history)
         self.show_plan(accounts[: len(spans) - 1], spans[-1])
 
-    def list_spans(self, start: int, history: History) -> list[Span]:
-        """The open periods. All but the last are over."""
-        spans: list[Span] = []
-        while not spans or spans[-1].rounds_with_blocks is not None:
-            stretch = choose_stretch(self.network_id, start, self.plan, history, self.notes.closed)
-            with explaining_missing_figures(stretch.period):
-                spans.append(self.reckoner.find_span(stretch))
-            start = spans[-1].period.last + 1
-        return spans
+    def check_first_round(self) -> None:
+        """No change of the plan may drop a round that the holders expect to be paid for."""
+        first_round, now = self.plan.first_round, self.network.show_round(self.sealed_round)
+        if first_round > self.sealed_round + 2 * self.plan.rounds:
+            raise Failure(f"the network is only at {now}; check --first-round, or give a later amount with --then")
+        if any(it.last > max(self.sealed_round, first_round - 1) for it in self.paid):
+            raise Failure(f"the network is only at {now}, so later rounds cannot be paid; check --paid")
+
+        promised = self.present
+        if promised is None and self.announced.plan:
+            promised = max(self.first_open_round, self.announced.first_unpaid_round or 0)
+        if promised is None or (first := skip_closed(promised, self.notes.closed)) >= first_round:
+            return
+        raise Failure(
+            f"--first-round {first_round} would leave rounds {first} to {first_round - 1} unpaid. For a new amount "
+            f"from a round on, give --first-round {promised}, the present amount, and --then {first_round}=COINS. "
+            f"If those rounds were paid, or are not to be paid, add --paid {first}-{first_round - 1}"
+        )
 
     def assess_sealed_part(self, span: Span, history: History) -> Account:
         period = replace(span.period, last=min(span.period.last, self.sealed_round))
-        with explaining_missing_figures(period):
-            return self.reckoner.by_plan(period, history, span.rounds_with_blocks).account
+        return self.reckoner.by_plan(period, history, span.rounds_with_blocks).account
 
     def settle_doubts(self, accounts: list[Account], *, is_not_paid_before: bool) -> None:
         for account in (it for it in accounts if it.doubts):
             if not is_not_paid_before:
-                advice = "If so, give a later --first-round. If not, add --not-paid-before"
+                advice = f"If so, {self.way_to_leave_out}. If not, add --not-paid-before"
                 raise Failure(f"{account.period} may be paid: {account.doubts[0].reason}. {advice}")
             evidence = [it for doubt in account.doubts for it in doubt.evidence]
             self.answers.append(Answer(account.period.first, evidence))
 
     def try_wallet(self, accounts: list[Account], history: History) -> None:
         """Tries a payout of a whole period to the newest members."""
-        recent = Period(self.network_id, max(0, self.sealed_round - self.plan.rounds + 1), self.sealed_round)
-        recent = next((it.period for it in reversed(accounts) if it.bill.parts), recent)
-        nothing_paid = History([], history.height)
-        account = self.reckoner.with_amount(recent, nothing_paid, self.plan.coins_per_period).account
+        last_rounds = Period(self.network_id, max(0, self.sealed_round - self.plan.rounds + 1), self.sealed_round)
+        recent = next((it.period for it in reversed(accounts) if it.bill.parts), last_rounds)
+        amount, nothing_paid = self.choose_amount_to_try(last_rounds), History([], history.height)
+
+        account = self.reckoner.with_amount(recent, nothing_paid, amount).account
         if not account.owed:
             raise Failure(f"nobody has earned anything in {recent}; run this again when members are active")
-        if total_of(account.round_up(account.owed)) > 2 * self.plan.coins_per_period:
+        if total_of(account.round_up(account.owed)) > 2 * self.usual_amount:
             raise Failure(f"rounding up to {account.bill.least:f} would more than double the payout; check --at-least")
         log(f"payees       {len(account.owed)} in {recent}")
 
@@ -145,34 +183,47 @@ class Trial:
         except MustWait as wait:
             log(f"signature    works, but {wait}")
 
+    def choose_amount_to_try(self, last_rounds: Period) -> Decimal:
+        """A wallet that blocks fill may have little just now, and enough when the period is over."""
+        now = max(self.plan.first_round, self.sealed_round)
+        fixed = self.plan.fixed_amount_at(now)
+        income = self.payer.count_income(last_rounds, may_fetch=not fixed)
+        if income or self.plan.has_block_share:
+            log(f"income       {self.show(income)} of block rewards in {last_rounds}")
+        if not fixed and not income:
+            problem = f"this wallet has got no block rewards that count in {last_rounds}"
+            raise Failure(f"{problem}; check --wallet. A reward counts {LAG_BLOCKS} blocks after its own")
+
+        self.usual_amount = fixed or round(self.plan.price_at(now).number * income / 100, 8)
+        half_of_balance = round(self.payer.balance() / 2, 8)
+        return min(self.usual_amount, half_of_balance) if income and half_of_balance else self.usual_amount
+
     def show_plan(self, over: list[Account], running: Span) -> None:
         """Fails if the wallet cannot pay what is owed already, which a wrong first round would explain."""
-        plan, network = self.plan, self.options.payer.network
-        amount = self.show(plan.coins) + (" for each round with blocks," if plan.is_per_round else "")
-        log(f"plan         {amount} every {plan.rounds} rounds, from round {plan.first_round} on")
+        first_open = over[0].period.first if over else running.period.first
+        for line in describe_prices(self.plan, self.network):
+            log(f"plan         {line}")
+        for line in describe_differences(self.announced.plan, self.plan, first_open, self.network):
+            log(f"differs      {line}")
 
         due = [it for it in over if it.owed]
         self.owed_now = sum((total_of(it.round_up(it.owed)) for it in due), Decimal(0))
         if due:
             log(f"owed now     {self.show(self.owed_now)} for rounds {due[0].period.first} to {due[-1].period.last}")
 
-        self.owed_next = plan.amount_for(running.period, running.period.length)
-        end = datetime.fromtimestamp(network.start_of(running.period.last + 1), UTC)
-        when = f", after {end:%Y-%m-%d %H:%M} UTC" if network.origin else ""
-        log(f"next         up to {self.show(self.owed_next)} for {running.period}{when}")
+        period = running.period
+        self.owed_next = self.plan.amount_for(period, period.length, lambda _: Decimal(0))
+        amount = "a payout" if self.plan.has_block_share else f"up to {self.show(self.owed_next)}"
+        log(f"next         {amount} for {period}, in {self.network.show_round(period.last + 1)} at the earliest")
 
         if self.owed_now > self.payer.balance():
-            raise Failure("the wallet has less than is owed now; add coins, or give a later --first-round")
+            raise Failure(f"the wallet has less than is owed now; add coins, or {self.way_to_leave_out}")
+
+    @property
+    def way_to_leave_out(self) -> str:
+        is_promised = self.present is not None or self.announced.plan
+        return "name the rounds that were paid with --paid FROM-TO" if is_promised else "give a later --first-round"
 
     @property
     def is_unusually_large(self) -> bool:
-        return self.owed_now + self.owed_next > 3 * self.plan.coins_per_period
-
-
-@contextmanager
-def explaining_missing_figures(period: Period) -> Iterator[None]:
-    try:
-        yield
-    except NoFigures:
-        advice = "pay them by hand on a reader that has them, and give a later --first-round"
-        raise Failure(f"this node lacks the figures of {period}; {advice}") from None
+        return self.owed_now + self.owed_next > 3 * self.usual_amount

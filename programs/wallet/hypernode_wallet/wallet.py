@@ -41,8 +41,15 @@ def is_sent(entry: Json) -> bool:
 
 
 def address_of(rpc: Rpc, script: str) -> str | None:
-    decoded = rpc.call("decodescript", script)
-    return decoded.get("address") or next(iter(decoded.get("addresses", [])), None)
+    return address_in(rpc.call("decodescript", script))
+
+
+def list_addresses(rpc: Rpc, scripts: list[str]) -> list[str | None]:
+    return [address_in(it) for it in rpc.call_each("decodescript", [[it] for it in scripts])]
+
+
+def address_in(decoded_script: Json) -> str | None:
+    return decoded_script.get("address") or next(iter(decoded_script.get("addresses", [])), None)
 
 
 def script_of(rpc: Rpc, address: str, option: str) -> str:

@@ -35,6 +35,7 @@ class FakeNode(Rpc):
         self.methods = {
             "getblockchaininfo": lambda: {"blocks": len(self.blocks) - 1},
             "getblockhash": lambda height: self.blocks[height]["hash"],
+            "getblockheader": lambda name: {"hash": name, "time": 7},
             "getblock": lambda name, _: next(it for it in self.blocks if it["hash"] == name),
         }
 
@@ -48,6 +49,9 @@ class FakeNode(Rpc):
         call = json.loads(request)
         if self.troubles:
             return self.troubles.pop(0)
+        if isinstance(call, list):
+            answers = [json.loads(self.post(json.dumps(it), timeout)[1]) | {"id": it["id"]} for it in call]
+            return 200, json.dumps(answers).encode()
         if call["method"] not in self.methods:
             return refusal(RPC_METHOD_NOT_FOUND, "Method not found")
         result = self.methods[call["method"]](*call["params"])

@@ -61,6 +61,16 @@ strangers_dust period strangers_gift final_blocks kill_after_sending pay_with_0_
 period kill_after_sending pay_with_0_6_0 length_changed
 period all_paid standstill two_rounds timer blocks_without_seals
 two_rounds early_payout eviction period timer late_miner
+period all_paid fees_soar period timer timer timer timer
+wallet_emptied small_coins period timer eviction timer final_blocks kill_while_sending small_coins timer late_miner
+wallet_emptied small_coins fees_rise period timer server_lost final_blocks timer
+fees_rise period timer final_blocks timer eviction block timer late_miner
+period timer mempool_full timer late_miner
+period all_paid deep_reorganisation amount_raised timer
+period all_paid period all_paid deep_reorganisation_with_conflict amount_lowered length_changed
+wallet_emptied small_coins period all_paid deep_reorganisation server_lost
+two_rounds halving_entered period period all_paid server_lost
+share_of_blocks wallet_emptied period period period all_paid server_lost halving_entered period
 """
 
 # Most troubles matter only between the runs of the timer, and once there is something to pay.

@@ -5,13 +5,16 @@ import textwrap
 import unittest
 from dataclasses import replace
 from decimal import Decimal
+from io import StringIO
 from pathlib import Path
 from unittest.mock import patch
 
 from hypernode_wallet.cli import parse_command_line, read_autopay, read_set_up
 from hypernode_wallet.coins import locate_node, require_same_coin
 from hypernode_wallet.common import Failure
+from hypernode_wallet.fees import Fees
 from hypernode_wallet.network import Network
+from hypernode_wallet.plan import Basis, Change, Plan, Price
 from hypernode_wallet.timer_setup import PAYOUTS_DIRECTORY, adapt_to_service, list_autopay_words
 from samples import NEW_FORM, FakeNode
 
@@ -69,7 +72,7 @@ class TimerFlags(unittest.TestCase):
     def test_service_gets_the_options_that_were_tried(self):
         on_bitcoin = "--amount 700 --rpc host:1 --cookie ~/cookie --wallet a --fee-rate 12.5 --max-fee 0.00000001"
         on_bismuth = "--per-round 0.5 --rounds 24 --key wallet.der --at-least 1"
-        for flags in on_bitcoin, on_bismuth:
+        for flags in on_bitcoin, on_bismuth + " --then 9=0.25", "--block-share 99.5 --then 2028-01-01=10 --then 9=5%":
             tried = self.read_timer(flags)
             words = ["autopay", *list_autopay_words(tried), "--first-round", "0", "--payouts", str(PAYOUTS_DIRECTORY)]
             self.assertEqual(read_autopay(parse_command_line(words), Network.read(LINE)), tried)
@@ -83,7 +86,30 @@ class TimerFlags(unittest.TestCase):
         for flag in "--store", "--config", "--api", "--hypernode":
             self.assertRaisesRegex(Failure, f"leave out .*{flag}", self.read_timer, f"--amount 700 {flag} /other")
 
-    def test_default_is_a_week_with_fees_of_five_percent_at_most(self):
-        options = self.read_timer("--amount 700 --fee-rate 12.5").with_default_fee_limit()
-        self.assertEqual((options.plan.rounds, options.payer.fees.limit), (168, 35))
-        self.assertEqual(options.payer.fees.rate, Decimal("0.000125"))
+    def test_default_is_a_week_and_a_rate_is_only_the_first_offer(self):
+        options = self.read_timer("--amount 700 --fee-rate 12.5")
+        self.assertEqual(options.plan, Plan(0, 168, Price(Decimal(700))))
+        self.assertEqual(options.payer.fees, Fees(Decimal("0.000125"), may_raise=True, is_unattended=True))
+
+    def test_day_is_the_first_round_that_begins_on_it(self):
+        plan = self.read_timer("--block-share 95% --then 2027-01-04=350 --then 7=12.5%").plan
+        changes = Change(7, Price(Decimal("12.5"), Basis.BLOCK_SHARE)), Change(18, Price(Decimal(350)))
+        self.assertEqual(plan, Plan(0, 168, Price(Decimal(95), Basis.BLOCK_SHARE), changes))
+        self.assertEqual(Network.read(LINE).show_round(18), "round 18 (2027-01-04 00:25 UTC)")
+
+    def test_plan_that_cannot_work_is_refused_with_the_cause(self):
+        many = " ".join(f"--then {it}=1" for it in range(1, 42))
+        for flags, cause in [
+            ("--amount 7 --then 9=1 --then 9=2", "round 9 twice"),
+            ("--amount 7 --then 2026-01-04=1", "check the year"),
+            ("--per-round 7 --then 9=50%", "cannot follow --per-round"),
+            ("--amount 7 --then 9=50% --key wallet.der", "Bismuth"),
+            (f"--amount 7 {many}", "at most 40"),
+        ]:
+            self.assertRaisesRegex(Failure, cause, self.read_timer, flags)
+
+    def test_mistyped_value_is_refused_with_an_example(self):
+        for flags in "--then 9", "--then 1.3.2028=5", "--then 9=0,5", "--then 9=101%", "--then 9=0", "--ticker =A1":
+            with patch("sys.stderr", StringIO()) as stderr, self.assertRaises(SystemExit):
+                self.read_timer(f"--amount 7 {flags}")
+            self.assertRegex(stderr.getvalue(), "error: .* expected")

@@ -9,11 +9,10 @@ from unittest.mock import patch
 
 from hypernode_wallet.bitcoin_history import require_whole_history
 from hypernode_wallet.common import Failure, Json
-from hypernode_wallet.fees import Fees
 from hypernode_wallet.notes import Answer, Beginning, Notes
 from hypernode_wallet.payout import Mark, Part, Payment, Period, read_payout, split_payout
 from hypernode_wallet.payout_funding import choose_coins, fund_part
-from hypernode_wallet.payout_history import PayoutHistory
+from hypernode_wallet.payout_history import Decoder, PayoutHistory
 from hypernode_wallet.payout_store import StoreChoice, notes_path_of, open_chosen_store, open_store, timer_store_path
 from hypernode_wallet.rpc import Rpc
 
@@ -31,6 +30,9 @@ class FixedAnswers(Rpc):
 
     def call(self, method: str, *params: object, timeout: float | None = None) -> Any:
         return self.answers[method]
+
+    def call_each(self, method, calls):
+        return [self.call(method) for _ in calls]
 
 
 class Marks(unittest.TestCase):
@@ -100,7 +102,8 @@ class Files(WithFile):
             store.add("by the timer", MARK, "01")
 
         with open_chosen_store(choice) as store:
-            self.assertEqual((store.path, list(store.list_marks())), (timer_store_path(), ["by the timer", "by hand"]))
+            self.assertEqual(store.path, timer_store_path())
+            self.assertEqual(list(dict(store.each_mark())), ["by the timer", "by hand"])
         with patch("os.access", return_value=False), self.assertRaisesRegex(Failure, "add sudo"):
             self.enterContext(open_chosen_store(choice))
 
@@ -121,7 +124,7 @@ class History(WithFile):
             gettxout=None,
         )
         with open_store(self.path, create=False) as store:
-            return PayoutHistory(rpc, store)
+            return PayoutHistory(Decoder(rpc), store)
 
     def test_mark_counts_only_if_the_wallet_has_spent_coins(self) -> None:
         for category, counts in [("send", True), ("coinjoin", True), ("receive", False), ("generate", False)]:
@@ -151,7 +154,7 @@ class Funding(unittest.TestCase):
 
     def test_wallet_that_has_missed_a_spending_signs_nothing(self) -> None:
         with self.assertRaisesRegex(Failure, "rescan"):
-            fund_part(FixedAnswers(gettxout=None), Part(MARK, []), {("parent", 0): Decimal(1)}, set(), Fees())
+            fund_part(FixedAnswers(gettxout=None), Part(MARK, []), {("parent", 0): Decimal(1)}, set(), {})
 
     def test_transaction_that_has_lost_its_mark_is_not_signed(self) -> None:
         rpc = FixedAnswers(
@@ -161,4 +164,4 @@ class Funding(unittest.TestCase):
             decoderawtransaction=MARKED | {"vout": []},
         )
         with self.assertRaisesRegex(Failure, "has changed"):
-            fund_part(rpc, Part(MARK, []), {("parent", 0): Decimal(1)}, set(), Fees())
+            fund_part(rpc, Part(MARK, []), {("parent", 0): Decimal(1)}, set(), {})

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+from hypernode_wallet.announced import Announced
 from hypernode_wallet.autopay import PATIENCE_SECONDS, note_failure
 from hypernode_wallet.cli import parse_command_line, run_command
 from hypernode_wallet.common import Failure, Json
@@ -24,7 +25,7 @@ from hypernode_wallet.network import Network
 from hypernode_wallet.own_node import OwnNode
 from hypernode_wallet.payout import Mark
 from hypernode_wallet.payout_store import Fact, open_store
-from hypernode_wallet.plan import Plan
+from hypernode_wallet.plan import Plan, Price
 from hypernode_wallet.registration import Node, encode_payload, output_script, reward_address_of
 from hypernode_wallet.rpc import Unavailable
 from samples import FakeNode
@@ -188,6 +189,8 @@ class TimerOf060(unittest.TestCase):
             return {"id": json.loads(next(self.payouts.glob("*.json")).read_text())["network_id"]}
         if words == ("status",):
             return {"seal": {"index": 4, "adopted": 4, "round": 3}}
+        if words[1] == "--plan":
+            return vars(Announced())
         if words[1] == "--announce":
             self.announcements.append(words[2:])
         if "--payout" not in words:
@@ -195,7 +198,7 @@ class TimerOf060(unittest.TestCase):
 
         # Both rounds of each period have blocks, so the timer asks for the recorded amount, after 1 for each round.
         [published] = RELEASED.glob(f"{self.release}/timer/payouts/*-{words[2]}-{words[4]}.json")
-        self.assertIn(words[5:7], [("--per-round", "1"), ("--amount", "4")])
+        self.assertIn(words[5:7], [("--per-round", "1"), ("--amount", "4.00000000")])
         for extension in ".json", ".csv":
             file = shutil.copy(published.with_suffix(extension), words[-1])
         return {"file": file, "to": int(words[4]), "amount": "4" if words[5] == "--amount" else "2"}
@@ -222,7 +225,7 @@ class TimerOf060(unittest.TestCase):
 
         self.assertRaisesRegex(Failure, "Insufficient funds", self.run_timer)
         [(file, *words)] = self.announcements
-        self.assertEqual((file, words[-2:]), (str(note.with_suffix(".json")), ["--transaction", self.payout["txid"]]))
+        self.assertEqual((file, words[2:4]), (str(note.with_suffix(".json")), ["--transaction", self.payout["txid"]]))
 
     def test_patience_counts_from_the_failure_that_the_release_has_noted(self) -> None:
         an_hour_later = self.read_status()["failing_since"] + PATIENCE_SECONDS
@@ -265,6 +268,7 @@ class TimerOf070(TimerOf060):
 
             with open_store(self.directory / "signed.db", create=False) as store:
                 [notes] = store.read_all_notes()
+            released["unannounced"] = [it | {"mined_at": None} for it in released["unannounced"]]
             self.assertEqual({key: notes.to_json()[key] for key in released}, released)
 
     def test_question_that_the_answers_have_left_is_still_open(self) -> None:
@@ -278,7 +282,7 @@ class TimerOf070(TimerOf060):
             run_command(parse_command_line(["autopay", "--payouts", str(self.payouts), *words]))
 
         [options] = autopay.call_args.args
-        self.assertEqual(options.plan, Plan(first_round=10, rounds=2, coins=Decimal(4)))
+        self.assertEqual(options.plan, Plan(first_round=10, rounds=2, price=Price(Decimal(4))))
         self.assertEqual((options.payer.at_least, options.payer.fees.limit), (Decimal("0.001"), Decimal("0.01")))
 
 

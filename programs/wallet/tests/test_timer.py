@@ -14,6 +14,7 @@ from hypernode_wallet.common import Failure
 from hypernode_wallet.fees import Fees
 from hypernode_wallet.payout import Period
 from hypernode_wallet.payout_options import TimerOptions, open_payer
+from hypernode_wallet.plan import Basis, Price
 from hypernode_wallet.timer_trial import Trial
 from model import events
 from model.bismuth import Bismuth
@@ -25,7 +26,7 @@ TOOL = Path(__file__).resolve().parents[3] / "examples/bitcoin_ledger.py"
 
 
 class OnBitcoin(unittest.TestCase):
-    family, low_fee_limit = Bitcoin, Decimal("0.0012")
+    family, low_fee_limit = Bitcoin, Decimal("0.0005")
 
     def setUp(self):
         self.world = self.enterContext(World(self.family))
@@ -50,7 +51,7 @@ class OnBitcoin(unittest.TestCase):
         self.assertEqual(self.list_reports(), [(0, 5, 60, []), (6, 7, 20, [])])
 
     def test_amount_for_each_round_leaves_out_rounds_without_blocks(self):
-        self.world.plan = replace(self.world.plan, coins=Decimal(3), is_per_round=True)
+        self.world.plan = replace(self.world.plan, price=Price(Decimal(3), Basis.ROUND))
         self.world.pass_rounds(7, has_blocks=False, has_seals=False)
         self.world.pass_rounds(1)
         pay_all(self.world)
@@ -171,7 +172,7 @@ class SetUp(unittest.TestCase):
         events.new_wallet(self.world)
         events.strangers_dust(self.world)
 
-        self.assertEqual(self.begin_trial().propose_first_round(None), 8)
+        self.assertEqual(self.begin_trial().propose_first_round(), 8)
 
     def test_payment_without_a_mark_needs_a_persons_word(self):
         self.world.pass_rounds(4)
@@ -183,7 +184,7 @@ class SetUp(unittest.TestCase):
         self.assertEqual([it.first_round for it in trial.answers], [3])
 
     def test_plan_that_owes_more_than_the_wallet_has_is_refused(self):
-        self.world.plan = replace(self.world.plan, coins=Decimal(60_000))
+        self.world.plan = replace(self.world.plan, price=Price(Decimal(60_000)))
         self.world.pass_rounds(9)
         trial = self.begin_trial()
 

@@ -17,7 +17,9 @@ def rpc_proxy(node_port, on_step, answers=None):
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self):
             request = self.rfile.read(int(self.headers["Content-Length"]))
-            method = json.loads(request)["method"]
+            # The calls of a batch all have one method.
+            calls = json.loads(request)
+            method = (calls[0] if isinstance(calls, list) else calls)["method"]
             if on_step(f"before {method}"):
                 return
             status, body = (200, json.dumps(answers[method]).encode()) if method in answers else self.ask(request)

@@ -131,7 +131,7 @@ class Bismuth:
             self.waiting = [it for it in self.waiting if it not in taken and self.is_young(it)]
 
             rows += [[height, *sent[:5], "", str(FEE), 0, *sent[6:]] for sent in map(Transaction.as_sent, taken)]
-            rows.append([height, self.world.now, "miner", "miner", 0, "", "", 0, 1, "0", ""])
+            rows.append([height, self.world.now, "miner", "miner", 0, "", f"block {next(self.numbers)}", 0, 1, "0", ""])
         self.db.execute("BEGIN")
         self.db.executemany(f"INSERT INTO transactions VALUES ({', '.join('?' * 11)})", rows)
         self.db.execute("COMMIT")
@@ -159,6 +159,33 @@ class Bismuth:
         self.db.execute("DELETE FROM transactions WHERE block_height = ?", [len(self.blocks)])
         self.evict()
         self.mine(2, first=[])
+
+    def height_of(self, it):
+        return next(height for height, block in enumerate(self.blocks) if it in block)
+
+    def undo_own_since(self, height, *, has_conflict):
+        """A longer chain has all but the wallet's own transactions. In place of a conflict, they expire."""
+        length, orphans = len(self.blocks), [it for block in self.blocks[height:] for it in block]
+        del self.blocks[height:]
+        self.db.execute("DELETE FROM transactions WHERE block_height >= ?", [height])
+        self.elsewhere += [it for it in orphans if it.signer]
+        self.evict()
+
+        self.mine(first=[it for it in orphans if not it.signer])
+        self.world.now += 27 * 3600 * has_conflict
+        self.mine(max(self.final_depth + 1, length + 1 - len(self.blocks)), first=[])
+
+    def mine_rewards(self, count=1, coins=None):
+        """Bismuth has balances, so small coins cannot pile up."""
+
+    def change_fees(self, factor):
+        """The fee is fixed."""
+
+    def fill_mempool(self, factor):
+        self.evict()
+
+    def list_hidden_coins(self):
+        return []
 
     def add_coins(self, coins):
         self.mine(first=[self.make(None, self.address, coins)])

@@ -1,4 +1,8 @@
-"""A relative of Bitcoin in memory: a chain, a mempool, and wallets that answer as Bitcoin Core's do."""
+"""A relative of Bitcoin in memory: a chain, a mempool and miners. `bitcoin_node.py` has the node and its wallets.
+
+It has the limits that the tool meets on a real coin, only smaller: the size of a transaction, the size of those that
+depend on each other in the mempool, the miners' least fee, and how far a backup looks for addresses.
+"""
 
 import itertools
 import sqlite3
@@ -10,10 +14,14 @@ from hypernode_wallet.ledger import Ledger
 from hypernode_wallet.payout import Mark
 from hypernode_wallet.registration import Node as Member
 from hypernode_wallet.registration import encode_payload, reward_address_of
-from hypernode_wallet.rpc import RPC_INVALID_ADDRESS_OR_KEY, Rpc, RpcFailure
 
-FEE = Decimal("0.001")
+from .bitcoin_node import Node
+
+# In coins for 1,000 bytes.
+USUAL_RATE = Decimal("0.001")
+MATURITY, KEY_POOL = 2, 2
 MEMBER = Member(0x7F, bytes(20), bytes([203, 0, 113, 1, 27, 57]))
+MINER = "0014" + "dd" * 20
 SCRIPTS = ["0014" + f"{number:02x}" * 20 for number in range(1, 6)]
 
 
@@ -29,10 +37,13 @@ class Transaction:
     signer: str | None = None
     fee: Decimal = Decimal(0)
     time: float = 0
+    is_coinbase: bool = False
 
     def __post_init__(self):
+        self.size = 100 * len(self.inputs) + 50 * len(self.outputs)
         self.decoded = {
             "txid": self.txid,
+            "size": self.size,
             "vin": [{"txid": txid, "vout": vout} for txid, vout in self.inputs],
             "vout": [{"value": coins, "scriptPubKey": {"hex": script}} for script, coins in self.outputs],
         }
@@ -51,11 +62,24 @@ class Wallet:
     abandoned: set = field(default_factory=set)
     # It forgets them when it stops.
     locks: set = field(default_factory=set)
+    # How many further addresses it has drawn, and the labels of those that have one.
+    drawn: int = 0
+    labels: dict = field(default_factory=dict)
+
+    def script_at(self, number):
+        return f"{self.script[:-4]}{number:04x}"
+
+    def draw(self):
+        self.drawn += 1
+        return self.script_at(self.drawn)
+
+    def has(self, script):
+        return script[:-4] == self.script[:-4]
 
 
 class Bitcoin:
     payees = [reward_address_of(it) for it in SCRIPTS]
-    final_depth, key_file = 6, None
+    final_depth, key_file, maturity = 6, None, MATURITY
 
     def __init__(self, world):
         self.world, self.numbers = world, itertools.count(1)
@@ -63,6 +87,10 @@ class Bitcoin:
         # Transactions that our node has dropped, and that some miner still has.
         self.elsewhere, self.too_cheap, self.pruned_below = [], set(), 0
         self.heights, self.spent_by = {}, {}
+        # What the wallet offers, and the least that miners and our node's mempool take.
+        self.wallet_rate, self.miners_rate, self.mempool_rate = USUAL_RATE, 0, 0
+        # What the first block of each round pays to the wallet, and a reason for which the node refuses all payouts.
+        self.reward, self.refusal = 0, None
 
         self.wallet = self.make_wallet()
         # The wallet's oldest coin is a collateral, so a payout would take that first.
@@ -117,10 +145,36 @@ class Bitcoin:
             chosen += [it] if self.can_spend(it, chosen) else []
         return chosen
 
+    def list_ancestors(self, it):
+        """Those in the mempool."""
+        parents = [other for other in self.mempool if any(txid == other.txid for txid, _ in it.inputs)]
+        return {other.txid: other for parent in parents for other in [*self.list_ancestors(parent).values(), parent]}
+
+    def select_worthwhile(self):
+        """A miner takes a transaction with its ancestors, if together they pay enough."""
+        chosen = set()
+        for it in self.mempool:
+            package = [other for other in [*self.list_ancestors(it).values(), it] if other.txid not in chosen]
+            if not it.signer or 1000 * sum(x.fee for x in package) >= self.miners_rate * sum(x.size for x in package):
+                chosen |= {other.txid for other in package}
+        return [it for it in self.mempool if it.txid in chosen]
+
+    def mine_rewards(self, count=1, coins=None):
+        for _ in range(count if coins or self.reward else 0):
+            coinbase = self.make([], [(self.wallet.script, coins or self.reward), (MINER, Decimal(50))])
+            coinbase.is_coinbase = True
+            self.mine(first=[coinbase])
+
+    def count_rewards(self, start, end, lag):
+        """What the blocks have paid to the wallet for which the one `lag` above is dated within these times."""
+        heights = [it["height"] - lag for it in self.blocks[1:] if start <= it["mediantime"] < end]
+        paid = [it for it in self.list_mined() if it.is_coinbase and self.heights[it.txid] in heights]
+        return sum(coins for it in paid for script, coins in it.outputs if self.wallet.has(script))
+
     def mine(self, blocks=1, first=None):
         """Each block takes the mempool. With `first`, one block takes only those."""
         for _ in range(blocks):
-            taken, height = self.select_valid(self.mempool if first is None else first), len(self.blocks)
+            taken, height = self.select_valid(self.select_worthwhile() if first is None else first), len(self.blocks)
             header = {"hash": f"block {next(self.numbers)}", "previousblockhash": self.blocks[-1]["hash"]}
             self.blocks.append(
                 header | {"height": height, "mediantime": self.world.now, "tx": [it.decoded for it in taken]}
@@ -141,6 +195,9 @@ class Bitcoin:
     def depth(self, txid):
         return len(self.blocks) - self.heights[txid] if txid in self.heights else 0
 
+    def is_mature(self, it):
+        return not it.is_coinbase or self.depth(it.txid) > MATURITY
+
     def conflict_depth(self, it):
         rivals = [self.depth(self.spent_by[c]) for c in it.inputs if self.spent_by.get(c, it.txid) != it.txid]
         parents = [self.conflict_depth(self.known[txid]) for txid, _ in it.inputs if txid not in self.heights]
@@ -157,21 +214,60 @@ class Bitcoin:
     def mine_dropped(self):
         self.mine(first=self.elsewhere)
 
-    def reorganise(self):
-        """Two empty blocks replace the newest one, whose transactions our node forgets."""
-        orphans = [self.known[it["txid"]] for it in self.blocks.pop()["tx"]]
+    def take_back(self, height):
+        """Removes the blocks from this one on, and returns their transactions."""
+        orphans = [self.known[it["txid"]] for block in self.blocks[height:] for it in block["tx"]]
+        del self.blocks[height:]
         for it in orphans:
             del self.heights[it.txid]
             for coin in it.inputs:
                 del self.spent_by[coin]
-        self.elsewhere = orphans + self.elsewhere
         self.wallet.seen |= {it.txid for it in orphans}
+        return orphans
+
+    def reorganise(self):
+        """Two empty blocks replace the newest one, whose transactions our node forgets."""
+        self.elsewhere = [it for it in self.take_back(len(self.blocks) - 1) if not it.is_coinbase] + self.elsewhere
         self.evict()
         self.mine(2, first=[])
 
+    def height_of(self, it):
+        return self.heights[it.txid]
+
+    def undo_own_since(self, height, *, has_conflict):
+        """A longer chain has all but the wallet's own transactions. With a conflict, the first of these is void."""
+        length, orphans = len(self.blocks), self.take_back(height)
+        own = [it for it in orphans if it.signer]
+        self.elsewhere = own + self.elsewhere
+        self.evict()
+
+        for it in orphans:
+            self.mine(first=[it] * (not it.signer))
+        if has_conflict:
+            coins = sum(self.known[txid].outputs[vout][1] for txid, vout in own[0].inputs)
+            self.mine(first=[self.make(own[0].inputs, [(MINER, 1), (self.wallet.script, coins - 1)], own[0].signer)])
+        self.mine(max(self.final_depth, length + 1 - len(self.blocks)), first=[])
+
+    def change_fees(self, factor):
+        """The wallet's estimate lags behind what the miners want."""
+        self.miners_rate = USUAL_RATE * factor
+
+    def fill_mempool(self, factor):
+        self.mempool_rate = self.miners_rate = USUAL_RATE * factor
+        self.evict()
+
     def make_wallet(self):
         number = next(self.numbers)
-        return Wallet(f"wallet {number}", f"0014ff{number:038x}")
+        return Wallet(f"wallet {number}", script := f"0014ff{number:034x}0000", labels={script: ""})
+
+    def list_hidden_coins(self):
+        """Those that a backup of the first day would not find, since too many addresses before them are unused."""
+        used = {int(script[-4:], 16) for it in self.list_mined() for script in it.scripts if self.wallet.has(script)}
+        last_found = 0
+        while later := [it for it in used if last_found < it <= last_found + KEY_POOL]:
+            last_found = max(later)
+        scripts = {coin: self.known[coin[0]].outputs[coin[1]][0] for coin in self.list_confirmed_coins()}
+        return [coin for coin, script in scripts.items() if int(script[-4:], 16) > last_found]
 
     def add_coins(self, coins):
         for _ in range(2):
@@ -183,12 +279,12 @@ class Bitcoin:
         return {
             (t, n): coins
             for t, n, (script, coins) in outputs
-            if script == self.wallet.script and (t, n) not in self.spent_by and (t, n) != self.collateral
+            if self.wallet.has(script) and (t, n) not in self.spent_by and (t, n) != self.collateral
         }
 
     def spend_all(self, outputs, change_to):
         """The maintainer sends a transaction without the tool. It is mined at once."""
-        coins = self.list_confirmed_coins()
+        coins = {coin: it for coin, it in self.list_confirmed_coins().items() if self.is_mature(self.known[coin[0]])}
         change = sum(coins.values()) - sum(it for _, it in outputs)
         if change < 0:
             return None
@@ -218,7 +314,8 @@ class Bitcoin:
         self.wallet.locks.clear()
 
     def restore_wallet(self):
-        self.wallet = Wallet(self.wallet.name, self.wallet.script)
+        """It has no labels, and knows which addresses are used."""
+        self.wallet = Wallet(self.wallet.name, self.wallet.script, drawn=self.wallet.drawn)
 
     def lose_marks(self, *, is_pruned):
         """The ledger is one that release 0.5.0 has written."""
@@ -227,146 +324,3 @@ class Bitcoin:
             db.execute("DELETE FROM payout_marks")
             db.execute("DELETE FROM payout_marks_range")
         self.pruned_below = len(self.blocks) - 1 if is_pruned else self.pruned_below
-
-
-class Node(Rpc):
-    """The coin's node with one wallet. Each method answers the call of its name."""
-
-    def __init__(self, coin, wallet):
-        self.coin, self.wallet, self.failure = coin, wallet, RpcFailure
-
-    def call(self, method, *params, timeout=None):
-        return getattr(self, method)(*params)
-
-    def getblockchaininfo(self):
-        height = len(self.coin.blocks) - 1
-        return {"blocks": height, "headers": height, "pruneheight": self.coin.pruned_below}
-
-    def getblockcount(self):
-        return len(self.coin.blocks) - 1
-
-    def getblockhash(self, height):
-        return self.coin.blocks[height]["hash"]
-
-    def getblock(self, name, _verbosity):
-        block = next(it for it in reversed(self.coin.blocks) if it["hash"] == name)
-        assert block["height"] >= self.coin.pruned_below
-        return block | {"tx": [{"txid": "coinbase", "vin": [], "vout": []}, *block["tx"]]}
-
-    def getrawmempool(self):
-        return [it.txid for it in self.coin.mempool]
-
-    def getmempooldescendants(self, _txid):
-        return []
-
-    def getmempoolentry(self, _txid):
-        """No fee is ever raised here. `test_autopay.py` tries that."""
-        return {"height": self.getblockcount()}
-
-    def gettxout(self, txid, vout):
-        mempool = self.coin.mempool
-        exists = txid in self.coin.heights or any(it.txid == txid for it in mempool)
-        is_spent = (txid, vout) in self.coin.spent_by or any((txid, vout) in it.inputs for it in mempool)
-        return {"value": 1} if exists and not is_spent else None
-
-    def decoderawtransaction(self, txid):
-        return self.coin.known[txid].decoded
-
-    def decodescript(self, script):
-        return {"address": script}
-
-    def createrawtransaction(self, inputs, outputs):
-        scripts = [("6a24" + it, Decimal(0)) if to == "data" else (to, it) for to, it in outputs.items()]
-        return [(it["txid"], it["vout"]) for it in inputs], scripts
-
-    def sendrawtransaction(self, txid):
-        coin, it = self.coin, self.coin.known[txid]
-        if txid in coin.too_cheap:
-            raise self.failure("mempool min fee not met", -26)
-        if it not in coin.mempool:
-            if not coin.can_spend(it, coin.mempool):
-                raise self.failure("bad-txns-inputs-missingorspent", -25)
-            coin.world.send(lambda: self.accept(it), lambda: coin.elsewhere.append(it))
-        return txid
-
-    def accept(self, it):
-        self.coin.mempool.append(it)
-        self.wallet.seen.add(it.txid)
-        self.wallet.abandoned.discard(it.txid)
-
-    # The wallet
-
-    def is_own(self, it):
-        return it.signer == self.wallet.name or self.wallet.script in it.scripts
-
-    def count_confirmations(self, it):
-        return self.coin.depth(it.txid) or -self.coin.conflict_depth(it)
-
-    def list_known(self):
-        self.wallet.seen.update(self.getrawmempool())
-        return self.coin.heights.keys() | self.wallet.seen
-
-    def list_own(self):
-        """Its transactions, each with its confirmations."""
-        known = (self.coin.known[txid] for txid in sorted(self.list_known()))
-        return [(it, self.count_confirmations(it)) for it in known if self.is_own(it)]
-
-    def list_entries(self, it, depth):
-        entry = {"txid": it.txid, "confirmations": depth, "time": it.time}
-        if it.signer != self.wallet.name:
-            return [entry | {"category": "receive", "amount": 1}]
-        entry |= {"category": "send", "fee": -it.fee, "abandoned": it.txid in self.wallet.abandoned and not depth}
-        return [entry | {"amount": -coins} for script, coins in it.outputs if script != self.wallet.script]
-
-    def getwalletinfo(self):
-        return {}
-
-    def listlockunspent(self):
-        return [{"txid": txid, "vout": vout} for txid, vout in self.wallet.locks]
-
-    def lockunspent(self, _unlock, outpoints, is_persistent=False):
-        if is_persistent:
-            raise self.failure("lockunspent unlock ( [...] )", -1)
-        self.wallet.locks |= {(it["txid"], it["vout"]) for it in outpoints}
-
-    def listsinceblock(self, name=None):
-        since = next(it["height"] for it in self.coin.blocks if it["hash"] == name) if name else 0
-        own = [(it, depth) for it, depth in self.list_own() if depth <= 0 or self.coin.heights[it.txid] > since]
-        return {"transactions": [entry for it, depth in own for entry in self.list_entries(it, depth)]}
-
-    def gettransaction(self, txid, _watched=False):
-        if txid not in self.list_known() or not self.is_own(it := self.coin.known[txid]):
-            raise self.failure("Invalid or non-wallet transaction id", RPC_INVALID_ADDRESS_OR_KEY)
-        return {"hex": txid, "details": self.list_entries(it, self.count_confirmations(it))}
-
-    def listunspent(self, *_):
-        own = self.list_own()
-        holding = [it for it, depth in own if depth > 0 or (depth == 0 and it.txid not in self.wallet.abandoned)]
-        hidden = {coin for it in holding for coin in it.inputs} | self.wallet.locks | {self.coin.locked}
-        return [
-            {"txid": it.txid, "vout": vout, "amount": coins, "confirmations": depth}
-            for it, depth in own
-            if depth > 0 or (it in self.coin.mempool and it.signer == self.wallet.name)
-            for vout, (script, coins) in enumerate(it.outputs)
-            if script == self.wallet.script and (it.txid, vout) not in hidden
-        ]
-
-    def abandontransaction(self, txid):
-        assert txid not in self.getrawmempool()
-        self.wallet.abandoned.add(txid)
-        for child in [it for it, depth in self.list_own() if not depth and any(c[0] == txid for c in it.inputs)]:
-            self.abandontransaction(child.txid)
-
-    def fundrawtransaction(self, draft, _options):
-        inputs, outputs = draft
-        free = {(it["txid"], it["vout"]): it["amount"] for it in self.listunspent()}
-        change = sum(free[it] for it in inputs) - sum(coins for _, coins in outputs) - FEE
-        if change < 0:
-            raise self.failure("Insufficient funds", -4)
-        funded = self.coin.make(inputs, [*outputs, (self.wallet.script, change)], self.wallet.name, FEE)
-        return {"hex": funded.txid, "fee": FEE}
-
-    def signrawtransactionwithwallet(self, txid):
-        assert self.coin.collateral not in self.coin.known[txid].inputs, "a payout spends the collateral"
-        self.coin.world.note_signed(self.coin.known[txid])
-        return {"complete": True, "hex": txid}

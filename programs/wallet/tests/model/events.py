@@ -5,6 +5,8 @@ from contextlib import suppress
 from dataclasses import replace
 from decimal import Decimal
 
+from hypernode_wallet.plan import Basis, Change, Price
+
 from . import released
 from .judge import follow_advice, pay_all
 from .world import NETWORK_ID, Killed, Payment, Period
@@ -88,6 +90,51 @@ def reorganisation(world):
     world.pass_minutes(1)
     world.run_timer()
     world.coin.reorganise()
+
+
+def undo_last_payout(world, *, has_conflict):
+    """Nobody could tell what is paid if it undid a payment without a mark, or one that only a lost wallet knows."""
+    mined = world.list_mined()
+    if not mined or world.has_new_wallet or world.gifts or not all(it.transaction.period for it in mined):
+        return
+    height = min(world.coin.height_of(it.transaction) for it in mined if it.period == mined[-1].period)
+    undone = [it for it in mined if world.coin.height_of(it.transaction) >= height]
+
+    reported = {report.period: amount / report.period.length for report, amount in world.node.reports}
+    world.old_rates |= {it.period: reported.get(it.period, it.rate) for it in undone}
+    world.paid_below = min(world.paid_below, *(it.period.first for it in undone))
+    world.coin.undo_own_since(height, has_conflict=has_conflict)
+
+
+@event
+def deep_reorganisation(world):
+    undo_last_payout(world, has_conflict=False)
+
+
+@event
+def deep_reorganisation_with_conflict(world):
+    undo_last_payout(world, has_conflict=True)
+
+
+@event
+def small_coins(world):
+    world.coin.mine_rewards(14, Decimal(4))
+
+
+@event
+def fees_rise(world):
+    world.coin.change_fees(3)
+
+
+@event
+def fees_soar(world):
+    """The wallet offers more than the limit allows."""
+    world.coin.wallet_rate = Decimal(10)
+
+
+@event
+def mempool_full(world):
+    world.coin.fill_mempool(2)
 
 
 @event
@@ -205,12 +252,31 @@ def pay_with_0_6_0(world):
 
 @event
 def amount_raised(world):
-    world.plan = replace(world.plan, coins=min(world.plan.coins * 3, Decimal(1000)))
+    world.plan = replace(world.plan, price=Price(min(world.plan.price.number * 3, Decimal(1000))))
 
 
 @event
 def amount_lowered(world):
-    world.plan = replace(world.plan, coins=max(world.plan.coins / 10, Decimal(1)))
+    world.plan = replace(world.plan, price=Price(max(world.plan.price.number / 10, Decimal(1))))
+
+
+def change_price_soon(world, price):
+    """The date is seldom the start of a period."""
+    if all(it.first_round < world.round + 3 for it in world.plan.changes):
+        world.plan = world.plan.with_change(Change(world.round + 3, price))
+
+
+@event
+def halving_entered(world):
+    change_price_soon(world, Price(world.plan.price.number / 2))
+
+
+@event
+def share_of_blocks(world):
+    """From now on the wallet gets a part of the block rewards, and the plan will share that."""
+    if not world.coin.key_file:
+        world.coin.reward = Decimal(11)
+        change_price_soon(world, Price(Decimal(90), Basis.BLOCK_SHARE))
 
 
 @event

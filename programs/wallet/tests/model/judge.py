@@ -14,6 +14,7 @@ STEPS_MAX = 60
 
 def check_never(world):
     assert not world.faults, world.faults[0]
+    assert not world.coin.list_hidden_coins(), "the wallet's first backup would miss coins"
 
     mined = sorted(world.list_mined(), key=lambda it: it.transaction.txid)
     for number, payment in enumerate(mined):
@@ -27,12 +28,14 @@ def check_never(world):
             # Another wallet may only add what is missing at its own rate.
             given = sum(share_in(it.transaction.amounts[payee], it.period, payment.period) for it in others)
             given += sum(share_in(to.get(payee, Decimal(0)), rounds, payment.period) for rounds, to in payment.gifts)
-            part = part_of(world, payee, payment)
+            part = max(list_parts(world, payee, payment))
             assert coins + given <= part + SLACK, f"{payee[-6:]} gets {coins + given} for {payment.period}, not {part}"
 
 
-def part_of(world, payee, payment):
-    return payment.rate * payment.period.length * WEIGHTS[world.coin.payees.index(payee)] / sum(WEIGHTS)
+def list_parts(world, payee, payment):
+    """What the payment may have been meant to give."""
+    share = Decimal(WEIGHTS[world.coin.payees.index(payee)]) / sum(WEIGHTS)
+    return [rate * payment.period.length * share for rate in (payment.rate, payment.old_rate) if rate is not None]
 
 
 def share_in(coins, named, period):
@@ -45,6 +48,8 @@ def follow_advice(world, outcome):
     text = str(outcome) if isinstance(outcome, Failure | Killed) else outcome.get("warning", "")
     if "add coins" in text or "the wallet has" in text:
         world.coin.add_coins(Decimal(100_000))
+    if "wait until fees have fallen" in text:
+        world.coin.wallet_rate = world.coin.mempool_rate = world.coin.miners_rate = Decimal("0.001")
     if "hypernode-wallet answer" not in text:
         return
 
@@ -100,7 +105,8 @@ def check_way_out(world):
         for it in payments:
             others = [(other.period, other.transaction.amounts[payee]) for other in payments if other is not it]
             given = sum(share_in(coins, rounds, it.period) for rounds, coins in others + gifts)
-            assert it.transaction.amounts[payee] + given >= part_of(world, payee, it) - SLACK, f"{payee[-6:]} is short"
+            part = min(list_parts(world, payee, it))
+            assert it.transaction.amounts[payee] + given >= part - SLACK, f"{payee[-6:]} is short"
 
 
 def is_excused(world, payee, number):

@@ -48,6 +48,8 @@ def pay(world, file):
     options = parser.parse_args(list(map(str, words)), Namespace(json=True))
 
     with ExitStack() as patches, suppress(load("common").Failure):
+        # That release draws an address for its change, also if it then sends nothing.
+        patches.enter_context(patch.object(world.coin.wallet, "draw", return_value=world.coin.wallet.script))
         patches.enter_context(patch.object(maintainer, "connect", return_value=node))
         patches.enter_context(patch.object(load("payout"), "OUTPUTS_PER_PART", SMALL_LIMITS["payout.OUTPUTS_PER_PART"]))
         maintainer.pay(options, world.network)

@@ -12,6 +12,7 @@ from types import SimpleNamespace
 from unittest.mock import patch
 
 from hypernode_wallet import questions
+from hypernode_wallet.announced import Announced
 from hypernode_wallet.autopay import autopay
 from hypernode_wallet.coins import NodeAccess
 from hypernode_wallet.common import UNIT, Failure
@@ -22,7 +23,7 @@ from hypernode_wallet.pay import Order, pay
 from hypernode_wallet.payout import PayoutFile, Period
 from hypernode_wallet.payout_options import PayerOptions, TimerOptions
 from hypernode_wallet.payout_store import open_store
-from hypernode_wallet.plan import Plan
+from hypernode_wallet.plan import Basis, Plan, Price
 
 NETWORK_ID, HOUR = "0123abcd", 3600
 # The tool reads only the last days, so a period must be longer than that.
@@ -30,6 +31,7 @@ ORIGIN, ROUND_SECONDS = 1_800_000_000, 18 * HOUR
 WEIGHTS = [1, 1, 2, 3, 3]
 # With five payees, a payout then takes several transactions on Bitcoin, and several runs on Bismuth.
 SMALL_LIMITS = {"payout.OUTPUTS_PER_PART": 3, "bismuth_payer.UNMINED_MAX": 3, "bismuth_payer.FINAL_DEPTH": 6}
+INPUTS_MAX, LAG_BLOCKS = 4, 2
 
 
 class Killed(BaseException):
@@ -46,6 +48,8 @@ class Payment:
     rate: Decimal
     # The gifts of strangers that were final by then.
     gifts: tuple = ()
+    # The rate of an earlier payout for these rounds that a reorganisation has undone. It holds if that was closed.
+    old_rate: Decimal | None = None
 
 
 class Hypernode(OwnNode):
@@ -53,11 +57,16 @@ class Hypernode(OwnNode):
 
     network_id = NETWORK_ID
 
+    def estimating(self):
+        return self
+
     def __init__(self, world):
         vars(self).update(world=world, seals=[], with_blocks=set(), reports=[], plans=[], skipped=set())
+        # What `rewards --plan` answers, and what else the node was asked to do.
+        vars(self).update(announced=[Announced()], withdrawn=[], repeats=[])
 
-    def require_reader(self):
-        """It is one."""
+    def read_announced(self):
+        return self.announced[-1]
 
     def sealed_round(self):
         return self.seals[-1] if self.seals else None
@@ -66,7 +75,7 @@ class Hypernode(OwnNode):
         first = next(it for it in self.seals if it >= period.first - 1) + 1 if period.first else 0
         last = next(it for it in self.seals if it >= period.last)
         if self.skipped.intersection(range(first, last + 1)):
-            raise NoFigures("pruned")
+            raise NoFigures(period)
         rounds = len(self.with_blocks.intersection(range(first, last + 1)))
         if not rounds:
             return None
@@ -79,6 +88,12 @@ class Hypernode(OwnNode):
 
     def announce(self, published, report):
         self.reports.append((report, Decimal(json.loads(published.read_text())["amount"])))
+
+    def withdraw(self, published):
+        self.withdrawn.append(Period.parse(published.name))
+
+    def repeat_reports(self):
+        self.repeats.append(self.world.now)
 
     def announce_plan(self, words):
         self.plans.append(words)
@@ -95,9 +110,11 @@ class World(ExitStack):
         )
 
         self.now, self.round = ORIGIN, 0
-        self.plan = Plan(first_round=0, rounds=4, coins=Decimal(40))
+        self.plan = Plan(first_round=0, rounds=4, price=Price(Decimal(40)))
         self.payments, self.faults, self.gifts, self.final_gifts = {}, [], [], []
-        self.rate, self.kill_at = None, None
+        # The rate of a payout by hand, while that runs, and those of the payouts that were undone.
+        self.rate, self.old_rates, self.kill_at = None, {}, None
+        self.fees = Fees(limit=Decimal(1), may_raise=True, is_unattended=True)
         # The maintainer has seen all rounds before this one paid.
         self.paid_below = 0
         self.has_new_wallet = self.has_lost_server = self.has_unlocked = False
@@ -108,17 +125,23 @@ class World(ExitStack):
         self.coin.add_coins(Decimal(100_000))
 
     def connect_tool(self):
+        def now():
+            return self.now
+
         stand_ins = SMALL_LIMITS | {
+            "merging.INPUTS_MAX": INPUTS_MAX,
+            "bitcoin_upkeep.INPUTS_MAX": INPUTS_MAX,
+            "block_rewards.LAG_BLOCKS": LAG_BLOCKS,
             "payout_store.TIMER_DIRECTORY": self.state,
             "payout_store.store_path_for": lambda _: self.folder / "home/store.db",
             "payout_options.store_path_for": lambda _: self.folder / "home/store.db",
             "payout_options.connect": getattr(self.coin, "connect", None),
             "payout_options.BismuthNode": lambda _: self.coin,
             "payout_options.BismuthKey": SimpleNamespace(read=lambda _: self.coin),
-            "chain_marks.now": lambda: self.now,
-            "bismuth_payer.time": SimpleNamespace(time=lambda: self.now),
-            "bismuth_ledger.time": SimpleNamespace(time=lambda: self.now),
-            "pay.time": SimpleNamespace(monotonic=lambda: self.now, sleep=lambda _: self.pass_minutes(1)),
+            "chain_marks.now": now,
+            "bismuth_payer.time": SimpleNamespace(time=now),
+            "bismuth_ledger.time": SimpleNamespace(time=now),
+            "pay.time": SimpleNamespace(time=now, monotonic=now, sleep=lambda _: self.pass_minutes(1)),
         }
         for name, value in stand_ins.items():
             self.enter_context(patch(f"hypernode_wallet.{name}", value))
@@ -131,7 +154,22 @@ class World(ExitStack):
         return dict(zip(self.coin.payees, parts, strict=True))
 
     def note_signed(self, transaction):
-        self.payments[transaction.txid] = Payment(transaction, transaction.period, self.rate, tuple(self.final_gifts))
+        period = transaction.period
+        if period:
+            rate, old_rate = self.rate or self.work_out_rate(period), self.old_rates.get(period)
+            self.payments[transaction.txid] = Payment(transaction, period, rate, tuple(self.final_gifts), old_rate)
+
+    def work_out_rate(self, period):
+        """What the plan gives for each round of a period on average, summed round by round."""
+        total = Decimal(0)
+        for number in range(period.first, period.last + 1):
+            price = [self.plan.price, *(it.price for it in self.plan.changes if it.first_round <= number)][-1]
+            if price.basis == Basis.BLOCK_SHARE:
+                times = self.network.start_of(number), self.network.start_of(number + 1)
+                total += price.number * self.coin.count_rewards(*times, LAG_BLOCKS) / 100
+            else:
+                total += price.number / (1 if price.basis == Basis.ROUND else self.plan.rounds)
+        return total / period.length
 
     def send(self, accept, leak):
         """A kill may come before a transaction has left the machine, after only a miner has got it, or after all."""
@@ -160,19 +198,24 @@ class World(ExitStack):
             self.round += 1
             self.now = max(self.now + HOUR, self.network.start_of(self.round))
             self.coin.mine()
+            self.coin.mine_rewards()
 
     # The tool
 
     def payer_options(self, **changes):
         return PayerOptions(self.network, NodeAccess(), self.ledger_file, self.coin.key_file, **changes)
 
-    def run_timer(self):
+    def timer_options(self, **changes):
+        payer = self.payer_options(store=self.state / "signed.db", fees=self.fees)
+        return TimerOptions(payer, self.plan, self.node, self.state / "payouts", **changes)
+
+    def run_timer(self, *, is_ledger_followed=True, **changes):
         """Returns its result, or its failure."""
-        self.coin.follow()
-        self.rate = self.plan.coins / self.plan.rounds
-        payer = self.payer_options(store=self.state / "signed.db", fees=Fees(limit=Decimal(1), may_raise=True))
+        if is_ledger_followed:
+            self.coin.follow()
+        self.rate = None
         try:
-            return autopay(TimerOptions(payer, self.plan, self.node, self.state / "payouts"))
+            return autopay(self.timer_options(**changes))
         except (Failure, Killed) as failure:
             return failure
 
@@ -229,7 +272,7 @@ class World(ExitStack):
         unmined = {it.transaction.txid for it in self.list_unmined()}
         for path in self.state / "signed.db", self.folder / "home/store.db":
             with open_store(path, create=False) as store:
-                unmined -= store.list_marks().keys()
+                unmined -= dict(store.each_mark()).keys()
         return bool(unmined)
 
     def list_paid_rounds(self):

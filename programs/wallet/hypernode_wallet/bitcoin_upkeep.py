@@ -1,0 +1,138 @@
+"""Keeps a wallet on a relative of Bitcoin able to pay: it merges coins, raises late fees, and frees held coins.
+
+These transactions pay only the wallet. Their marks name the payout that they serve, so that their fees count towards
+its limit, also on another server.
+"""
+
+from dataclasses import dataclass, replace
+from decimal import Decimal
+
+from .collateral import list_free_coins
+from .common import Json, log
+from .fees import Fees, count_blocks_waited, give_up, raise_fee
+from .history import Progress, total_of
+from .merging import CHILD, INPUTS_MAX, MERGE, MERGES_PER_RUN_MAX, Purse, fund_merge
+from .network import Network
+from .owed import Account
+from .payees import Payees
+from .payer import MustWait
+from .payout import UPKEEP_PREFIX, Mark
+from .payout_funding import AFTER_NEXT_BLOCK, explain_refusal
+from .payout_history import Attempt, PayoutHistory
+from .rpc import Rpc, RpcFailure
+from .wallet import CoinId, broadcast, sign
+
+# An unattended transaction gets a higher fee when it has waited for this many blocks.
+RAISE_AFTER_BLOCKS = 6
+
+
+@dataclass(frozen=True)
+class Upkeep:
+    """What a wallet needs for one payout, at one moment."""
+
+    network: Network
+    rpc: Rpc
+    wallet: PayoutHistory
+    payees: Payees
+    account: Account
+    fees: Fees
+
+    @property
+    def funding_options(self) -> Json:
+        change = {"changeAddress": self.payees.change_address}
+        return self.fees.above_mempool_minimum(self.rpc).funding_options | change
+
+    def approve(self, further_fee: Decimal) -> None:
+        """The limit is for the whole payout."""
+        self.fees.approve(self.network, self.account.fees_paid + further_fee, total_of(self.account.bill.parts))
+
+    def choose_merges(self, free: dict[CoinId, Decimal], shared: set[CoinId]) -> tuple[list[list[CoinId]], Decimal]:
+        """The coins of each merge that should come before the payout, and about what those and the payout cost."""
+        if len(free) <= INPUTS_MAX:
+            return [], Decimal(0)
+
+        # The wallet knows the rate and the size of its inputs, so a merge that is never signed shows what one costs.
+        largest = dict(sorted(free.items(), key=lambda it: -it[1])[:INPUTS_MAX])
+        input_fee = fund_merge(self.rpc, largest, self.account.period, self.funding_options)["fee"] / INPUTS_MAX
+        signed_for = {coin for it in self.list_open_attempts() for coin in self.wallet.inputs_of(it.signed)}
+        purse = Purse(free, shared | signed_for | {it for it in free if it[0] in self.wallet.mempool}, input_fee)
+
+        # Merges that could wait leave half of the limit to the payout, whose fee may have to be raised.
+        payout_fee = purse.estimate_payout_fee(len(self.account.owed), len(purse.list_groups()))
+        spare_fee = self.fees.limit_for(total_of(self.account.bill.parts)) / 2 - self.account.fees_paid - payout_fee
+        groups = purse.choose_merges(total_of(self.account.round_up(self.account.owed)), spare_fee)
+        return groups, round(purse.fee_of(groups) + payout_fee, 8)
+
+    def merge_coins(self, free: dict[CoinId, Decimal], shared: set[CoinId]) -> None:
+        """Raises `MustWait` if it has sent any merge. The payout itself must spend the `shared` coins."""
+        groups, fee = self.choose_merges(free, shared)
+        if not groups:
+            return
+        self.approve(fee)
+
+        groups, options = groups[:MERGES_PER_RUN_MAX], self.funding_options
+        for group in groups:
+            funded = fund_merge(self.rpc, {it: free[it] for it in group}, self.account.period, options)
+            try:
+                broadcast(self.rpc, sign(self.rpc, funded["hex"]))
+            except RpcFailure as failure:
+                raise explain_refusal(failure) from None
+        log(f"The wallet merges {sum(map(len, groups))} small coins into {len(groups)}.")
+        raise waiting_for_merges()
+
+    def require_merges_mined(self) -> None:
+        """A node would not hold both a payout and the merges whose coins it spends."""
+        if self.list_waiting_merges():
+            raise waiting_for_merges()
+
+    def list_waiting_merges(self) -> list[str]:
+        merges = (txid for txid, it in self.wallet.upkeep.items() if it.mark.digest == MERGE)
+        return [it for it in merges if it in self.wallet.mempool]
+
+    def list_open_attempts(self) -> list[Attempt]:
+        return [it for it in self.wallet.attempts.values() if self.wallet.is_open(it)]
+
+    def free_held_coins(self) -> bool:
+        """Gives up the upkeep that has left the mempool, unless a payout needs it. Returns whether there was any."""
+        held = [it for it in self.wallet.upkeep if self.wallet.holds_coins_for(it)]
+        if held:
+            needed = {txid for it in self.list_open_attempts() for txid in self.wallet.list_lineage(it)}
+            held = [it for it in held if it not in needed]
+
+        for txid in held:
+            give_up(self.rpc, txid)
+        return bool(held)
+
+    def send_again_before(self, attempt: Attempt) -> None:
+        """Sends the upkeep whose coins a payout spends, if that has left the mempool too."""
+        for txid, _ in sorted(self.wallet.inputs_of(attempt.signed)):
+            if txid in self.wallet.upkeep and self.wallet.is_dropped(txid):
+                self.send_again_before(self.wallet.upkeep[txid])
+                broadcast(self.rpc, self.wallet.upkeep[txid].signed)
+
+    def raise_fees(self, *, only_late: bool) -> list[str]:
+        waiting = [it.txid for it in self.account.ours if it.progress == Progress.IN_MEMPOOL]
+        paid = {it.txid: it.fee for it in self.account.ours + self.account.upkeep}
+
+        children: list[str] = []
+        for txid in waiting + self.list_waiting_merges():
+            family = {txid, *self.rpc.call("getmempooldescendants", txid)}
+            is_early = only_late and count_blocks_waited(self.rpc, txid) < RAISE_AFTER_BLOCKS
+            if is_early or not family.isdisjoint(children):
+                continue
+
+            # A child counts what its own ancestors in the mempool have paid.
+            family |= set(self.rpc.call("getmempoolancestors", txid))
+            children.append(self.send_child(txid, sum((paid[it] for it in paid.keys() - family), Decimal(0))))
+            paid[children[-1]] = -self.rpc.call("gettransaction", children[-1])["fee"]
+        return children
+
+    def send_child(self, txid: str, spent: Decimal) -> str:
+        free, fees = list_free_coins(self.network, self.rpc), replace(self.fees, spent=spent)
+        amount, mark = total_of(self.account.bill.parts), Mark(self.account.period, CHILD).encode(UPKEEP_PREFIX)
+        address = self.payees.change_address
+        return raise_fee(self.network, self.rpc, txid, free, fees, amount, address=address, mark=mark)
+
+
+def waiting_for_merges() -> MustWait:
+    return MustWait("the wallet's small coins are being merged", AFTER_NEXT_BLOCK)
