@@ -3,10 +3,11 @@
 from .chain_marks import ChainMarks, Sighting, by_payee
 from .history import History, Progress, Transfer
 from .payout import Period
-from .payout_history import CONFLICT_DEPTH, Attempt, Decoder, PayoutHistory
+from .payout_history import CONFLICT_DEPTH, Attempt, PayoutHistory
 from .payout_store import PayoutStore
 from .rpc import Rpc, Unavailable
 from .wallet import find_transaction, is_sent
+from .wallet_reader import WalletReader
 
 
 def require_whole_history(rpc: Rpc) -> None:
@@ -42,16 +43,16 @@ def read_final(rpc: Rpc, store: PayoutStore, chain: ChainMarks, period: Period) 
 class BitcoinHistory:
     """The payouts of one network from the period `start` on."""
 
-    def __init__(self, decode: Decoder, store: PayoutStore, chain: ChainMarks, start: Period) -> None:
-        rpc = decode.rpc
-        self.rpc, self.decode, self.chain, self.start = rpc, decode, chain, start
+    def __init__(self, reader: WalletReader, store: PayoutStore, chain: ChainMarks, start: Period) -> None:
+        rpc = reader.rpc
+        self.rpc, self.decode, self.chain, self.start = rpc, reader.decode, chain, start
 
         # Nothing can matter that is older than both our last payout before `start`, and `start` itself.
         settled = find_own_final(rpc, chain.newest_first(start.network, last_round=start.first - 1))
         height = min(chain.height - settled.confirmations, chain.height_before(start)) if settled else 0
         since = rpc.call("getblockhash", height) if height else None
 
-        self.wallet = PayoutHistory(decode, store, since, settled.mark.period if settled and since else None)
+        self.wallet = PayoutHistory(reader, store, since, settled.mark.period if settled and since else None)
         self.wallet.learn(chain.newest_first(start.network))
 
     def read(self) -> History:

@@ -30,11 +30,12 @@ from .owed import Account, Batch
 from .payees import Payees
 from .payer import Sent, require_block_after
 from .payout import Part, Period, split_payout
-from .payout_funding import explain_refusal, fund_part, is_about_fee, is_about_mempool_chain, require_funds, sign_part
-from .payout_history import CONFLICT_DEPTH, Decoder, PayoutHistory
+from .payout_funding import explain_refusal, fund_part, is_about_fee, is_about_mempool_chain, require_funds
+from .payout_history import CONFLICT_DEPTH, PayoutHistory
 from .payout_store import NO_MARK, PayoutStore
 from .rpc import Rpc, RpcFailure, Unavailable
 from .wallet import CoinId, broadcast, coins_spent_by, has_keys, sign
+from .wallet_reader import WalletReader
 
 
 class BitcoinPayer:
@@ -44,7 +45,7 @@ class BitcoinPayer:
         self.network, self.rpc, self.store, self.fees = network, rpc, store, fees
         require_whole_history(rpc)
         self.chain = ChainMarks(network, rpc, ledger)
-        self.payees, self.rewards, self.decode = Payees(rpc, ledger), BlockRewards(rpc, self.chain), Decoder(rpc)
+        self.payees, self.rewards, self.reader = Payees(rpc, ledger), BlockRewards(rpc, self.chain), WalletReader(rpc)
 
         # What the last call of `observe` has read.
         self.free: dict[CoinId, Decimal] = {}
@@ -58,7 +59,7 @@ class BitcoinPayer:
         # The coins are read first. If a command with another store pays meanwhile, then either the history shows its
         # transaction, or ours spends the same oldest coin.
         self.free = list_free_coins(self.network, self.rpc)
-        history = BitcoinHistory(self.decode, self.store, self.chain, start)
+        history = BitcoinHistory(self.reader, self.store, self.chain, start)
         self.wallet = history.wallet
         return history.read()
 
@@ -122,13 +123,14 @@ class BitcoinPayer:
         self.refuse_to_sign_again(part, funded, refusals)
         upkeep.approve(round(funded["fee"] * len(account.owed) / len(part.payments), 8))
 
-        signed = sign_part(self.decode, part, funded)
-        self.store.add(signed.txid, signed.mark, signed.signed)
+        signed = sign(self.rpc, funded["hex"])
+        txid = self.reader.decode(signed).txid
+        self.store.add(txid, part.mark, signed)
         try:
-            broadcast(self.rpc, signed.signed)
+            broadcast(self.rpc, signed)
         except RpcFailure as failure:
             raise explain_refusal(failure) from None
-        return Sent([signed.txid], set(amounts_of(part)), funded["fee"])
+        return Sent([txid], set(amounts_of(part)), funded["fee"])
 
     def raise_fees(self, account: Account, *, only_late: bool) -> list[str]:
         return self.upkeep_for(account).raise_fees(only_late=only_late)
@@ -170,7 +172,7 @@ class BitcoinPayer:
     def refuse_to_sign_again(self, part: Part, funded: Json, refusals: dict[str, RpcFailure]) -> None:
         """The same payments from the same coins would be refused again, unless the fee was the reason."""
         for txid, refusal in refusals.items():
-            refused = self.decode(self.wallet.attempts[txid].signed)
+            refused = self.reader.decode(self.wallet.attempts[txid].signed)
             is_same = refused.inputs == coins_spent_by(funded) and amounts_of(part).items() <= refused.amounts.items()
             if is_same and not is_about_fee(refusal):
                 raise explain_refusal(refusal)

@@ -15,13 +15,14 @@ from .collateral import find_collaterals, list_free_coins, lock_coins
 from .common import Failure, Json
 from .network import Network
 from .payout import Payment, Period, split_payout
-from .payout_funding import fund_part, sign_part
-from .payout_history import Decoder, PayoutHistory
+from .payout_funding import fund_part
+from .payout_history import PayoutHistory
 from .payout_store import default_store_path, open_store
 from .registration import PAYLOAD_BYTES_MAX, SHORT_PAYLOAD_BYTES, find_registration
 from .rpc import RPC_DESERIALIZATION_ERROR, RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED, Rpc, RpcFailure, Unavailable
 from .start_lock import StartLock
 from .wallet import address_of, fund, has_address, has_keys, make_psbt, script_of, sign
+from .wallet_reader import WalletReader
 
 # Stands in before a network is made, since `network new` needs the coin that `check` prints.
 PLANNED_NETWORK = Network("check", prefix=0x7F, collateral=10**11, start_height=2**63, has_rules=True)
@@ -115,13 +116,13 @@ class Trials:
         require_whole_history(self.rpc)
         self.rpc.call("getrawmempool")
         with open_store(default_store_path(self.rpc), create=False) as store:
-            PayoutHistory(Decoder(self.rpc), store)
+            PayoutHistory(WalletReader(self.rpc), store)
         script = script_of(self.rpc, self.address, "--to")
         if address_of(self.rpc, script) != self.address:
             raise Failure("the coin's node does not turn a reward script back into its address")
         [part] = split_payout(Period("00000000", 0, 0), [Payment(self.address, script, self.amount)], Decimal(0))
         funded = fund_part(self.rpc, part, list_free_coins(self.network, self.rpc), set(), {})
-        return self.try_sending(sign_part(Decoder(self.rpc), part, funded).signed)
+        return self.try_sending(sign(self.rpc, funded["hex"]))
 
     def psbt(self) -> str:
         make_psbt(self.rpc, self.fund_registration())

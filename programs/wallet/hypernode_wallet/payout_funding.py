@@ -1,13 +1,12 @@
-"""Chooses the coins for a part of a payout, and has the wallet sign its transaction."""
+"""Chooses the coins for a part of a payout, and explains why a wallet or a node refuses one."""
 
 from decimal import Decimal
 
 from .common import Failure, Json
 from .payer import LacksCoins, MustWait
 from .payout import Part
-from .payout_history import Attempt, Decoder
 from .rpc import Rpc, RpcFailure
-from .wallet import CoinId, coins_spent_by, fund, outpoint_of, sign
+from .wallet import CoinId, coins_spent_by, fund, outpoint_of
 
 AFTER_NEXT_BLOCK = "run the same command again after the next block"
 
@@ -53,13 +52,6 @@ def fund_part(rpc: Rpc, part: Part, free: dict[CoinId, Decimal], required: set[C
     if not chosen <= coins_spent_by(transaction) or not part.is_paid_by(transaction):
         raise Failure("the wallet has changed the payout's coins or payments, so it is not sent; use another wallet")
     return transaction
-
-
-def sign_part(decode: Decoder, part: Part, transaction: Json) -> Attempt:
-    signed = sign(decode.rpc, transaction["hex"])
-    decoded = decode.rpc.call("decoderawtransaction", signed)
-    decode.keep(signed, decoded)
-    return Attempt(decoded["txid"], part.mark, signed)
 
 
 def is_about_fee(failure: RpcFailure) -> bool:

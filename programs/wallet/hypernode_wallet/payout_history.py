@@ -5,13 +5,12 @@ from dataclasses import dataclass
 from decimal import Decimal
 from functools import cached_property
 
-from .chain_marks import Sighting, by_payee, read_amounts
+from .chain_marks import Sighting
 from .common import Json
-from .history import Amounts
-from .payout import UPKEEP_PREFIX, Mark, Period
+from .payout import Mark, Period
 from .payout_store import PayoutStore
-from .rpc import Rpc
-from .wallet import CoinId, coins_spent_by, find_transaction, is_sent
+from .wallet import CoinId, find_transaction, is_sent
+from .wallet_reader import WalletReader
 
 # An attempt has failed for good once a transaction that conflicts with it has this many confirmations.
 CONFLICT_DEPTH = 6
@@ -27,33 +26,6 @@ class Attempt:
     is_abandoned: bool = False
 
 
-@dataclass(frozen=True)
-class Decoded:
-    """What matters of a transaction."""
-
-    inputs: set[CoinId]
-    amounts: Amounts
-    mark: Mark | None
-    upkeep_mark: Mark | None
-
-
-class Decoder:
-    """Has the node decode each transaction once. A payout is looked at anew before each of its parts."""
-
-    def __init__(self, rpc: Rpc) -> None:
-        self.rpc = rpc
-        self.known: dict[str, Decoded] = {}
-
-    def __call__(self, signed: str) -> Decoded:
-        if signed not in self.known:
-            self.keep(signed, self.rpc.call("decoderawtransaction", signed))
-        return self.known[signed]
-
-    def keep(self, signed: str, transaction: Json) -> None:
-        marks = Mark.find(transaction), Mark.find(transaction, UPKEEP_PREFIX)
-        self.known[signed] = Decoded(coins_spent_by(transaction), by_payee(read_amounts(transaction)), *marks)
-
-
 class PayoutHistory:
     """What the wallet and the store know at one moment.
 
@@ -62,11 +34,10 @@ class PayoutHistory:
     """
 
     def __init__(
-        self, decode: Decoder, store: PayoutStore, since: str | None = None, after: Period | None = None
+        self, reader: WalletReader, store: PayoutStore, since: str | None = None, after: Period | None = None
     ) -> None:
-        self.rpc, self.decode = decode.rpc, decode
-        listed = self.rpc.call("listsinceblock", *([since] if since else []))
-        entries = sorted(listed["transactions"], key=lambda entry: entry["time"])
+        self.rpc, self.decode = reader.rpc, reader.decode
+        entries = sorted(reader.list_entries(since), key=lambda entry: entry["time"])
         # A negative number counts the confirmations of a conflicting transaction.
         self.confirmations: dict[str, int] = {entry["txid"]: entry["confirmations"] for entry in entries}
         # The outputs of each transaction that spends this wallet's coins. Anybody can write a mark into the others.

@@ -88,11 +88,6 @@ def live_through(family, names):
 class OnBitcoin(unittest.TestCase):
     family = Bitcoin
 
-    def test_short_stories(self):
-        for story in STORIES.strip().splitlines():
-            with self.subTest(story):
-                live_through(self.family, story.split())
-
     def test_stories_that_are_drawn(self):
         @seed(int(os.environ.get("TEST_SEED", 1)))
         @settings(max_examples=DRAWN_STORIES, deadline=None, database=None, suppress_health_check=list(HealthCheck))
@@ -106,3 +101,8 @@ class OnBitcoin(unittest.TestCase):
 
 class OnBismuth(OnBitcoin):
     family = Bismuth
+
+
+# Each story is a test of its own, so that a mutant meets only those that reach it.
+for story in map(str.split, STORIES.strip().splitlines()):
+    setattr(OnBitcoin, f"test_{'__'.join(story)}", lambda self, story=story: live_through(self.family, story))

@@ -12,13 +12,15 @@ from hypernode_wallet.common import Failure, Json
 from hypernode_wallet.notes import Answer, Beginning, Notes
 from hypernode_wallet.payout import Mark, Part, Payment, Period, read_payout, split_payout
 from hypernode_wallet.payout_funding import choose_coins, fund_part
-from hypernode_wallet.payout_history import Decoder, PayoutHistory
+from hypernode_wallet.payout_history import PayoutHistory
 from hypernode_wallet.payout_store import StoreChoice, notes_path_of, open_chosen_store, open_store, timer_store_path
 from hypernode_wallet.rpc import Rpc
+from hypernode_wallet.wallet_reader import WalletReader
 
 PERIOD = Period("0123abcd", 10, 19)
 MARK = Mark(PERIOD, bytes(8), 0, 2)
 MARKED = {
+    "txid": "payout",
     "vin": [{"txid": "parent", "vout": 0}],
     "vout": [{"ismweb": True}, {"scriptPubKey": {"hex": f"6a24{MARK.encode().hex()}"}, "value": 0}],
 }
@@ -124,7 +126,7 @@ class History(WithFile):
             gettxout=None,
         )
         with open_store(self.path, create=False) as store:
-            return PayoutHistory(Decoder(rpc), store)
+            return PayoutHistory(WalletReader(rpc), store)
 
     def test_mark_counts_only_if_the_wallet_has_spent_coins(self) -> None:
         for category, counts in [("send", True), ("coinjoin", True), ("receive", False), ("generate", False)]:

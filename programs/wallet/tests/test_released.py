@@ -175,6 +175,10 @@ class TimerOf060(unittest.TestCase):
         self.directory = copy_recording(self, f"{self.release}/timer")
         self.payouts = self.directory / "payouts"
         self.announcements: list[tuple[str | Path, ...]] = []
+        # The timer waits for a block that is dated after the period.
+        with closing(sqlite3.connect(self.directory / "ledger.db")) as db, db:
+            [height] = db.execute("SELECT max(block_height) FROM transactions").fetchone()
+            db.execute("UPDATE transactions SET timestamp = timestamp + 3600 WHERE block_height = ?", [height])
 
         chain = json.loads((self.directory / "chain.json").read_text())
         self.payout = chain["payout"]

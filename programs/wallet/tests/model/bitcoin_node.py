@@ -164,7 +164,8 @@ class Node(Rpc):
     def listsinceblock(self, name=None):
         since = next(it["height"] for it in self.coin.blocks if it["hash"] == name) if name else 0
         own = [(it, depth) for it, depth in self.list_own() if depth <= 0 or self.coin.heights[it.txid] > since]
-        return {"transactions": [entry for it, depth in own for entry in self.list_entries(it, depth)]}
+        entries = [entry for it, depth in own for entry in self.list_entries(it, depth)]
+        return {"transactions": entries, "lastblock": self.coin.blocks[-1]["hash"]}
 
     def gettransaction(self, txid, _watched=False):
         if txid not in self.list_known() or not self.is_own(it := self.coin.known[txid]):
