@@ -24,7 +24,7 @@ from .collateral import list_free_coins
 from .common import Failure, Json, log
 from .fees import Fees, give_up
 from .history import Amounts, Block, History, Transfer, total_of
-from .merging import fund_merge
+from .merging import Merger
 from .network import Network
 from .owed import Account, Batch
 from .payees import Payees
@@ -95,8 +95,9 @@ class BitcoinPayer:
         require_funds(self.free, total_of(account.round_up(account.owed)))
         upkeep = self.upkeep_for(account)
 
-        merges, fee = upkeep.choose_merges(self.free, set())
-        if not merges:
+        if merges := upkeep.plan_merges(self.free, set()):
+            fee = merges.whole_fee
+        else:
             parts, options = self.split(account, account.owed), upkeep.funding_options
             fee = sum((fund_part(self.rpc, it, self.free, set(), options)["fee"] for it in parts), Decimal(0))
         upkeep.approve(fee)
@@ -105,7 +106,7 @@ class BitcoinPayer:
     def try_signing(self) -> None:
         largest = dict([max(self.free.items(), key=lambda it: it[1])])
         options = self.fees.funding_options | {"changeAddress": self.payees.change_address}
-        sign(self.rpc, fund_merge(self.rpc, largest, NO_MARK.period, options)["hex"])
+        sign(self.rpc, Merger(self.rpc, NO_MARK.period, options).fund_sample(largest)["hex"])
 
     def send_some(self, account: Account) -> Sent:
         """Gets one transaction into the node's mempool."""

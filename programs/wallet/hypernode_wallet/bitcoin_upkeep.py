@@ -11,19 +11,30 @@ from .collateral import list_free_coins
 from .common import Json, log
 from .fees import Fees, count_blocks_waited, give_up, raise_fee
 from .history import Progress, total_of
-from .merging import CHILD, INPUTS_MAX, MERGE, MERGES_PER_RUN_MAX, Purse, fund_merge
+from .merging import CHILD, INPUTS_MAX, MERGE, MERGES_PER_RUN_MAX, Merger, Purse
 from .network import Network
 from .owed import Account
 from .payees import Payees
 from .payer import MustWait
 from .payout import UPKEEP_PREFIX, Mark
-from .payout_funding import AFTER_NEXT_BLOCK, explain_refusal
+from .payout_funding import AFTER_NEXT_BLOCK
 from .payout_history import Attempt, PayoutHistory
-from .rpc import Rpc, RpcFailure
-from .wallet import CoinId, broadcast, sign
+from .rpc import Rpc
+from .wallet import CoinId, broadcast
 
 # An unattended transaction gets a higher fee when it has waited for this many blocks.
 RAISE_AFTER_BLOCKS = 6
+
+
+@dataclass(frozen=True)
+class Merges:
+    """What should come before a payout."""
+
+    merger: Merger
+    sample: Json
+    groups: list[list[CoinId]]
+    # About what they and the payout will cost.
+    whole_fee: Decimal
 
 
 @dataclass(frozen=True)
@@ -46,38 +57,32 @@ class Upkeep:
         """The limit is for the whole payout."""
         self.fees.approve(self.network, self.account.fees_paid + further_fee, total_of(self.account.bill.parts))
 
-    def choose_merges(self, free: dict[CoinId, Decimal], shared: set[CoinId]) -> tuple[list[list[CoinId]], Decimal]:
-        """The coins of each merge that should come before the payout, and about what those and the payout cost."""
+    def plan_merges(self, free: dict[CoinId, Decimal], shared: set[CoinId]) -> Merges | None:
+        """None if the payout needs none. It must itself spend the `shared` coins."""
         if len(free) <= INPUTS_MAX:
-            return [], Decimal(0)
+            return None
+        merger = Merger(self.rpc, self.account.period, self.funding_options)
+        sample = merger.fund_sample(dict(sorted(free.items(), key=lambda it: -it[1])[:INPUTS_MAX]))
 
-        # The wallet knows the rate and the size of its inputs, so a merge that is never signed shows what one costs.
-        largest = dict(sorted(free.items(), key=lambda it: -it[1])[:INPUTS_MAX])
-        input_fee = fund_merge(self.rpc, largest, self.account.period, self.funding_options)["fee"] / INPUTS_MAX
         signed_for = {coin for it in self.list_open_attempts() for coin in self.wallet.inputs_of(it.signed)}
-        purse = Purse(free, shared | signed_for | {it for it in free if it[0] in self.wallet.mempool}, input_fee)
+        unmined = {it for it in free if it[0] in self.wallet.mempool}
+        purse = Purse(free, shared | signed_for | unmined, sample["fee"] / INPUTS_MAX)
 
         # Merges that could wait leave half of the limit to the payout, whose fee may have to be raised.
         payout_fee = purse.estimate_payout_fee(len(self.account.owed), len(purse.list_groups()))
         spare_fee = self.fees.limit_for(total_of(self.account.bill.parts)) / 2 - self.account.fees_paid - payout_fee
         groups = purse.choose_merges(total_of(self.account.round_up(self.account.owed)), spare_fee)
-        return groups, round(purse.fee_of(groups) + payout_fee, 8)
+        return Merges(merger, sample, groups, round(purse.fee_of(groups) + payout_fee, 8)) if groups else None
 
     def merge_coins(self, free: dict[CoinId, Decimal], shared: set[CoinId]) -> None:
-        """Raises `MustWait` if it has sent any merge. The payout itself must spend the `shared` coins."""
-        groups, fee = self.choose_merges(free, shared)
-        if not groups:
+        """Raises `MustWait` if it has sent any merge."""
+        if not (merges := self.plan_merges(free, shared)):
             return
-        self.approve(fee)
+        self.approve(merges.whole_fee)
 
-        groups, options = groups[:MERGES_PER_RUN_MAX], self.funding_options
-        for group in groups:
-            funded = fund_merge(self.rpc, {it: free[it] for it in group}, self.account.period, options)
-            try:
-                broadcast(self.rpc, sign(self.rpc, funded["hex"]))
-            except RpcFailure as failure:
-                raise explain_refusal(failure) from None
+        groups = [{it: free[it] for it in group} for group in merges.groups[:MERGES_PER_RUN_MAX]]
         log(f"The wallet merges {sum(map(len, groups))} small coins into {len(groups)}.")
+        merges.merger.send(groups, merges.sample)
         raise waiting_for_merges()
 
     def require_merges_mined(self) -> None:

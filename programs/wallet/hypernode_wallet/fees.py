@@ -10,7 +10,7 @@ from decimal import Decimal
 from .common import UNIT, Failure, Json, log
 from .network import Network
 from .rpc import Rpc
-from .wallet import CoinId, broadcast, outpoint_of, sign
+from .wallet import CoinId, broadcast, outpoint_of, sign, size_of
 
 # A fee above both this part of the amount and this many coins is paid only if --max-fee allows it.
 USUAL_SHARE_MAX, SMALL_FEE = Decimal("0.2"), Decimal("0.001")
@@ -106,9 +106,9 @@ def raise_fee(
         return sign(rpc, rpc.call("createrawtransaction", list(map(outpoint_of, coins)), outputs))
 
     for coins in [change], [change, *others[:1]]:
-        child = rpc.call("decoderawtransaction", make_child(coins, Decimal(0)))
-        fee = (rate * (entry["ancestorsize"] + child.get("vsize", child["size"]) + 2) / 1000 - paid).quantize(UNIT)
-        if fee < child.get("vsize", child["size"]) * UNIT:
+        size = size_of(rpc.call("decoderawtransaction", make_child(coins, Decimal(0))))
+        fee = (rate * (entry["ancestorsize"] + size + 2) / 1000 - paid).quantize(UNIT)
+        if fee < size * UNIT:
             raise Failure(f"transaction {txid} pays that much already; give a higher --fee-rate")
         # What is left must be worth more than it costs to spend.
         if sum(free[it] for it in coins) > fee + rate / 2:

@@ -7,11 +7,11 @@ pays only the wallet itself, so it is not stored: if it is lost or made twice, n
 from dataclasses import dataclass
 from decimal import Decimal
 
-from .common import Failure, Json
-from .payout import UPKEEP_PREFIX, Mark, Period, amounts_by_script
+from .common import Json
+from .payout import UPKEEP_PREFIX, Mark, Period
 from .payout_funding import choose_coins, explain_refusal
 from .rpc import Rpc, RpcFailure
-from .wallet import CoinId, coins_spent_by, fund, outpoint_of, script_of
+from .wallet import CoinId, broadcast, fund, outpoint_of, sign, size_of
 
 # So many inputs take at most 30 kB, which leaves room for the outputs of a payout's part.
 INPUTS_MAX = 200
@@ -66,16 +66,37 @@ class Purse:
         return self.input_fee * (payee_count // 2 + merge_count + 2)
 
 
-def fund_merge(rpc: Rpc, coins: dict[CoinId, Decimal], period: Period, options: Json) -> Json:
-    """Makes an unsigned transaction that pays these coins to the change address of `options`, less the fee."""
-    address, mark = options["changeAddress"], Mark(period, MERGE).encode(UPKEEP_PREFIX)
-    outputs = {address: sum(coins.values()), "data": mark.hex()}
-    try:
-        transaction = fund(rpc, list(map(outpoint_of, coins)), outputs, options | {"subtractFeeFromOutputs": [0]})
-    except RpcFailure as failure:
-        raise explain_refusal(failure) from None
+@dataclass(frozen=True)
+class Merger:
+    """Makes the merges for one payout."""
 
-    paid_scripts = {script for script, amount in amounts_by_script(transaction).items() if amount}
-    if coins_spent_by(transaction) != coins.keys() or paid_scripts != {script_of(rpc, address, "--wallet")}:
-        raise Failure("the wallet has changed a merge of its coins, so that is not sent; use another wallet")
-    return transaction
+    rpc: Rpc
+    period: Period
+    # The options of `fundrawtransaction`, with the wallet's address for change.
+    options: Json
+
+    def draft(self, coins: dict[CoinId, Decimal], fee: Decimal = Decimal(0)) -> tuple[list[Json], Json]:
+        mark = Mark(self.period, MERGE).encode(UPKEEP_PREFIX).hex()
+        return list(map(outpoint_of, coins)), {self.options["changeAddress"]: sum(coins.values()) - fee, "data": mark}
+
+    def fund_sample(self, coins: dict[CoinId, Decimal]) -> Json:
+        """A merge that is never sent. Its `fee` shows the wallet's rate, and what an input costs."""
+        try:
+            return fund(self.rpc, *self.draft(coins), self.options | {"subtractFeeFromOutputs": [0]})
+        except RpcFailure as failure:
+            raise explain_refusal(failure) from None
+
+    def send(self, groups: list[dict[CoinId, Decimal]], sample: Json) -> None:
+        """The wallet does not fund each merge, since it would go through all of its coins each time."""
+        rate = sample["fee"] / self.measure(sample["hex"])
+        for coins in groups:
+            # A signature's size varies by a byte.
+            size = self.measure(self.rpc.call("createrawtransaction", *self.draft(coins))) + 2
+            unsigned = self.rpc.call("createrawtransaction", *self.draft(coins, round(rate * size, 8)))
+            try:
+                broadcast(self.rpc, sign(self.rpc, unsigned))
+            except RpcFailure as failure:
+                raise explain_refusal(failure) from None
+
+    def measure(self, unsigned: str) -> int:
+        return size_of(self.rpc.call("decoderawtransaction", sign(self.rpc, unsigned)))

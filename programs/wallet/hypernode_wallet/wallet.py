@@ -20,6 +20,11 @@ def coins_spent_by(transaction: Json) -> set[CoinId]:
     return {(spent["txid"], spent["vout"]) for spent in transaction["vin"] if "txid" in spent}
 
 
+def size_of(transaction: Json) -> int:
+    """The bytes that its fee is for."""
+    return int(transaction.get("vsize") or transaction["size"])
+
+
 def outpoint_of(coin: CoinId) -> Json:
     return {"txid": coin[0], "vout": coin[1]}
 

@@ -95,7 +95,7 @@ class Bitcoin:
         self.wallet = self.make_wallet()
         # The wallet's oldest coin is a collateral, so a payout would take that first.
         payload = encode_payload(world.network, MEMBER, 1, "")
-        outputs = [(self.wallet.script, Decimal(world.network.collateral)), (f"6a1e{payload.hex()}", Decimal(0))]
+        outputs = [(self.wallet.draw(), Decimal(world.network.collateral)), (f"6a1e{payload.hex()}", Decimal(0))]
         self.mine(first=[registration := self.make([], outputs)])
         self.collateral = (registration.txid, 0)
         # The next one is locked by its owner, also after each start.
@@ -301,6 +301,10 @@ class Bitcoin:
         mark = "6a24" + Mark(period, bytes(8)).encode().hex()
         outputs = [(SCRIPTS[self.payees.index(to)], coins) for to, coins in amounts.items()]
         self.mine(first=[self.make([], [*outputs, (mark, Decimal(0))])])
+
+    def keep_one_coin(self):
+        """Each part of a payout then spends the change of the one before."""
+        self.spend_all([], self.wallet.script)
 
     def empty_wallet(self):
         self.spend_all([], "0014" + "ee" * 20)

@@ -1,0 +1,370 @@
+"""The timer on a wallet with the limits of a real one: many small coins, fees that change, and a backup of day one."""
+
+import unittest
+from dataclasses import replace
+from decimal import Decimal
+from unittest.mock import patch
+
+from hypernode_wallet.common import Failure
+from hypernode_wallet.fees import Fees
+from hypernode_wallet.merging import Purse
+from hypernode_wallet.payout_store import open_store
+from hypernode_wallet.plan import Basis, Change, Price
+from hypernode_wallet.registration import reward_address_of
+from model import events
+from model.bitcoin import USUAL_RATE, Bitcoin
+from model.bitcoin_node import Node
+from model.judge import check_never, pay_all
+from model.world import World
+
+UNATTENDED = Fees(may_raise=True, is_unattended=True)
+
+
+class WithWallet(unittest.TestCase):
+    def setUp(self):
+        self.world = self.enterContext(World(Bitcoin))
+        self.coin = self.world.coin
+        self.addCleanup(check_never, self.world)
+
+    def list_upkeep(self):
+        """What the wallet has sent to itself, and is mined or waits for a block."""
+        sent = [it for it in self.coin.list_mined() + self.coin.mempool if it.signer and not it.period]
+        return [it for it in sent if any(script.startswith("6a24484e5550") for script in it.scripts)]
+
+    def sum_fees(self):
+        return sum(it.fee for it in self.coin.list_mined() + self.coin.mempool)
+
+    def wait_blocks(self, count):
+        self.world.pass_minutes(10, count)
+
+
+class Merges(WithWallet):
+    def setUp(self):
+        super().setUp()
+        events.wallet_emptied(self.world)
+        self.coin.mine_rewards(14, Decimal(4))
+        self.world.pass_rounds(4)
+        self.coin.follow()
+        self.oldest = next(it["txid"] for it in self.coin.connect().listunspent() if it["amount"] == 4), 0
+
+    def test_small_coins_are_merged_first_and_the_oldest_is_left_for_the_payout(self):
+        self.assertIn("being merged", self.world.run_timer()["note"])
+        self.assertEqual([len(it.inputs) for it in self.coin.mempool], [4, 4, 4])
+        self.assertNotIn(self.oldest, [coin for it in self.coin.mempool for coin in it.inputs])
+
+        self.assertIn("being merged", self.world.run_timer()["note"])
+        self.assertEqual((len(self.coin.mempool), self.world.payments), (3, {}))
+
+        self.assertEqual(pay_all(self.world), 4)
+        self.assertIn(self.oldest, self.world.list_mined()[0].transaction.inputs)
+
+    def test_no_merge_is_sent_if_the_payout_would_then_exceed_the_limit(self):
+        self.world.fees = replace(UNATTENDED, limit=Decimal("0.002"))
+        self.assertIn("the fee would be 0.002375 coins", str(self.world.run_timer()))
+        self.assertEqual(self.coin.mempool, [])
+
+    def test_merges_count_towards_the_limit_also_on_a_new_server(self):
+        self.world.run_timer()
+        self.wait_blocks(1)
+        self.world.lose_server()
+
+        self.coin.wallet_rate *= 2
+        self.world.fees = replace(UNATTENDED, limit=Decimal("0.0025"))
+        self.assertIn("--max-fee", str(self.world.run_timer()))
+        self.assertEqual(self.world.payments, {})
+
+    def test_coins_that_are_not_needed_are_merged_within_half_of_the_limit(self):
+        self.coin.add_coins(Decimal(1000))
+        self.world.fees = replace(UNATTENDED, limit=Decimal("0.0042"))
+        self.world.run_timer()
+        self.assertEqual(len(self.coin.mempool), 2)
+
+        self.wait_blocks(1)
+        self.assertEqual((self.world.run_timer()["state"], len(self.list_upkeep())), ("sent", 2))
+
+    def test_merges_that_have_left_the_mempool_free_their_coins(self):
+        self.world.run_timer()
+        self.coin.evict(is_too_cheap=True)
+        self.assertIn("being merged", self.world.run_timer()["note"])
+        self.assertEqual(len(self.coin.mempool), 3)
+
+    def test_each_late_merge_gets_a_higher_fee_within_one_limit(self):
+        self.coin.change_fees(2)
+        self.world.run_timer()
+        self.wait_blocks(6)
+
+        self.world.fees = replace(UNATTENDED, limit=Decimal("0.0034"))
+        self.assertIn("--max-fee", str(self.world.run_timer()))
+        self.assertEqual(len(self.coin.mempool), 5)
+        self.assertLessEqual(self.sum_fees(), Decimal("0.0034"))
+
+    def test_undone_payout_is_sent_again_with_the_merges_whose_coins_it_spends(self):
+        height = len(self.coin.blocks)
+        pay_all(self.world)
+        paid = self.world.list_mined()
+
+        self.coin.undo_own_since(height, has_conflict=False)
+        pay_all(self.world)
+        self.assertEqual(self.world.list_mined(), paid)
+
+    def test_each_merge_pays_the_wallets_rate(self):
+        self.coin.wallet_rate *= 3
+        self.world.run_timer()
+        self.assertEqual({1000 * it.fee / (it.size + 2) for it in self.coin.mempool}, {3 * USUAL_RATE})
+
+    def test_merge_that_the_node_refuses_gives_advice(self):
+        with patch.object(Node, "find_objection", return_value="min relay fee not met"):
+            self.assertIn("give a higher --fee-rate", str(self.world.run_timer()))
+
+    def test_one_run_sends_only_so_many_merges(self):
+        with patch("hypernode_wallet.bitcoin_upkeep.MERGES_PER_RUN_MAX", 2):
+            self.world.run_timer()
+        self.assertEqual(len(self.coin.mempool), 2)
+
+
+class Purses(unittest.TestCase):
+    def setUp(self):
+        self.enterContext(patch("hypernode_wallet.merging.INPUTS_MAX", 3))
+
+    def make(self, *amounts, reserved=()):
+        """Each coin has its number for a name, and the fee for one is 1."""
+        return Purse(dict(enumerate(map(Decimal, amounts))), set(reserved), Decimal(1))
+
+    def test_oldest_reserved_and_worthless_coins_stay(self):
+        purse = self.make(9, 3, 2, 8, 7, 6, 5, 4, reserved=[4])
+        self.assertEqual(purse.list_groups(), [[3, 5, 6], [7, 1]])
+
+    def test_few_coins_and_a_single_one_are_not_merged(self):
+        self.assertEqual(self.make(9, 9, 9).list_groups(), [])
+        self.assertEqual(self.make(9, 9, 9, 9).list_groups(), [[1, 2, 3]])
+        self.assertEqual(self.make(9, 9, 9, 9, 9).list_groups(), [[1, 2, 3]])
+
+    def test_needed_groups_are_merged_at_any_cost_and_others_if_they_are_cheap(self):
+        purse = self.make(*[10] * 10)
+        for total, spare_fee, count in [(29, 0, 0), (30, 0, 1), (40, 0, 2), (29, 5, 1), (29, 6, 2), (29, 99, 3)]:
+            self.assertEqual(len(purse.choose_merges(Decimal(total), Decimal(spare_fee))), count, (total, spare_fee))
+
+
+class LateFees(WithWallet):
+    def setUp(self):
+        super().setUp()
+        self.coin.keep_one_coin()
+        self.world.pass_rounds(4)
+
+    def test_fee_is_doubled_after_six_blocks_by_one_child_for_all_parts(self):
+        self.coin.change_fees(3)
+        self.world.run_timer()
+        self.wait_blocks(5)
+        self.assertEqual((self.world.run_timer()["note"], len(self.coin.mempool)), (None, 2))
+
+        self.wait_blocks(1)
+        self.assertEqual(self.world.run_timer()["note"], "its fee is raised")
+        self.assertEqual(self.sum_fees(), 2 * USUAL_RATE * (sum(it.size for it in self.coin.mempool) + 2) / 1000)
+
+        self.wait_blocks(5)
+        self.world.run_timer()
+        self.assertEqual(len(self.coin.mempool), 3)
+
+    def test_named_rate_is_only_the_first_offer(self):
+        self.world.fees = replace(UNATTENDED, rate=USUAL_RATE * 2)
+        self.coin.change_fees(3)
+        self.world.run_timer()
+        self.assertEqual({1000 * it.fee / it.size for it in self.coin.mempool}, {USUAL_RATE * 2})
+
+        self.wait_blocks(6)
+        self.world.run_timer()
+        self.wait_blocks(1)
+        self.assertEqual(len(self.world.list_mined()), 2)
+
+    def test_no_fee_is_raised_beyond_the_limit(self):
+        self.world.fees = replace(UNATTENDED, limit=Decimal("0.004"))
+        self.coin.change_fees(100)
+        for _ in range(4):
+            outcome = self.world.run_timer()
+            self.wait_blocks(6)
+        self.assertIn("--max-fee", str(outcome))
+        self.assertEqual(len(self.list_upkeep()), 1)
+
+    def test_late_part_gets_its_fee_although_the_next_cannot_be_sent(self):
+        self.enterContext(patch("model.bitcoin_node.CHAIN_BYTES_MAX", 500))
+        self.coin.change_fees(2)
+        for _ in range(2):
+            self.assertIn("too-long-mempool-chain", self.world.run_timer()["note"])
+        self.assertEqual(len(self.world.payments), 2)
+
+        self.wait_blocks(6)
+        self.world.run_timer()
+        self.wait_blocks(1)
+        self.assertEqual(len(self.world.list_mined()), 1)
+
+    def test_offer_is_never_below_what_a_full_mempool_takes(self):
+        for rate, expected in (None, 3), (USUAL_RATE, 3), (USUAL_RATE * 4, 4):
+            self.coin.mempool_rate = 3 * USUAL_RATE
+            self.world.fees = replace(UNATTENDED, rate=rate)
+            self.world.run_timer()
+            self.assertEqual({1000 * it.fee / it.size for it in self.coin.mempool}, {USUAL_RATE * expected})
+            pay_all(self.world)
+            self.world.pass_rounds(4)
+
+    def test_usual_limit_is_five_percent_of_a_whole_period(self):
+        self.world.fees, self.coin.wallet_rate = UNATTENDED, Decimal(10)
+        self.assertIn("higher --max-fee than 2 coins", str(self.world.run_timer()))
+
+        self.coin.wallet_rate = USUAL_RATE
+        self.world.pay_with_tool(self.world.find_unpaid_sealed_rounds(3), Decimal(7))
+        self.world.make_final()
+        self.coin.wallet_rate = Decimal(10)
+        self.assertIn("higher --max-fee than 2 coins", str(self.world.run_timer()))
+
+    def test_child_that_has_left_the_mempool_frees_the_change(self):
+        self.coin.change_fees(3)
+        self.world.run_timer()
+        self.wait_blocks(6)
+        self.world.run_timer()
+        self.coin.mine(first=self.coin.mempool[:2])
+        self.coin.evict(is_too_cheap=True)
+
+        self.coin.change_fees(1)
+        self.world.plan = replace(self.world.plan, changes=(Change(4, Price(Decimal(60_000))),))
+        self.world.make_final()
+        self.world.pass_rounds(4)
+        self.assertEqual(self.world.run_timer()["state"], "sent")
+
+
+class Signing(WithWallet):
+    def setUp(self):
+        super().setUp()
+        self.world.pass_rounds(4)
+
+    def test_transaction_is_stored_before_it_is_sent(self):
+        events.kill_while_sending(self.world)
+        with open_store(self.world.state / "signed.db", create=False) as store:
+            self.assertEqual([it for it, _ in store.each_mark()], [it.txid for it in self.coin.elsewhere])
+
+    def test_collateral_is_not_free_although_the_wallet_ignores_locks(self):
+        events.wallet_emptied(self.world)
+        with patch.object(Node, "lockunspent"):
+            self.assertIn("the wallet can spend 0 coins", str(self.world.run_timer()))
+
+    def test_refusal_that_will_last_is_not_signed_again(self):
+        self.coin.refusal = "dust"
+        for _ in range(3):
+            self.assertIn("--at-least", str(self.world.run_timer()))
+        self.assertEqual(len(self.world.payments), 1)
+
+        events.amount_raised(self.world)
+        self.world.run_timer()
+        self.assertEqual(len(self.world.payments), 2)
+
+    def test_payout_that_is_too_cheap_is_signed_again(self):
+        self.world.run_timer()
+        self.coin.evict(is_too_cheap=True)
+        self.assertEqual((self.world.run_timer()["state"], len(self.world.payments)), ("sent", 4))
+
+    def test_dry_wallet_is_told_all_that_is_owed(self):
+        events.wallet_emptied(self.world)
+        self.assertRegex(str(self.world.run_timer()), "^Insufficient funds.* needs 40.00000000 and")
+        self.world.pass_rounds(9)
+        self.assertRegex(str(self.world.run_timer()), "^120.00000000 coins are owed for rounds 0 to 11.* needs 40")
+
+
+class ChangeAddress(WithWallet):
+    def pay_period(self):
+        """Returns where the change of the last part has gone."""
+        self.world.pass_rounds(4)
+        pay_all(self.world)
+        return self.world.list_mined()[-1].transaction.outputs[-1][0]
+
+    def register_as_payee(self, script):
+        with self.coin.ledger.db as db:
+            db.execute("INSERT INTO reward_scripts VALUES (?, ?)", [reward_address_of(script), script])
+
+    def test_no_run_uses_up_an_address(self):
+        events.fees_soar(self.world)
+        self.world.pass_rounds(4)
+        for _ in range(3):
+            self.assertIsInstance(self.world.run_timer(), Failure)
+        self.coin.change_fees(3)
+        self.assertEqual((self.pay_period(), self.coin.wallet.drawn), (self.coin.wallet.script, 1))
+
+    def test_change_of_a_restored_wallet_goes_to_the_address_of_a_coin(self):
+        self.world.lose_server()
+        self.assertEqual((self.pay_period(), self.coin.wallet.drawn), (self.coin.wallet.script, 1))
+
+    def test_coins_beyond_the_backup_come_back_to_an_address_that_was_handed_out(self):
+        self.coin.spend_all([], self.coin.wallet.script_at(50))
+        self.coin.locked, self.coin.wallet.locks = None, {self.coin.collateral}
+        self.assertEqual(self.pay_period(), self.coin.wallet.script)
+
+    def test_change_never_goes_to_a_payee(self):
+        self.register_as_payee(self.coin.wallet.script)
+        events.fees_soar(self.world)
+        self.world.pass_rounds(4)
+        self.world.run_timer()
+        self.assertEqual([self.pay_period(), self.pay_period()], [self.coin.wallet.script_at(2)] * 2)
+
+
+class BlockRewards(WithWallet):
+    def setUp(self):
+        super().setUp()
+        self.enterContext(patch("hypernode_wallet.bitcoin_upkeep.INPUTS_MAX", 200))
+        self.coin.reward = Decimal(10)
+        self.world.plan = replace(self.world.plan, price=Price(Decimal(90), Basis.BLOCK_SHARE))
+
+    def pay_periods(self, count):
+        """Returns the sums that are reported, and the last warning."""
+        for _ in range(count):
+            self.world.pass_rounds(4)
+            pay_all(self.world)
+        return [amount for _, amount in self.world.node.reports], self.world.run_timer().get("warning")
+
+    def test_each_reward_is_shared_once_and_a_halving_needs_nobody(self):
+        events.wallet_emptied(self.world)
+        self.pay_periods(2)
+        self.coin.reward /= 2
+        self.assertEqual(self.pay_periods(2), ([18, 36, 27, 18], None))
+
+    def test_ledger_without_rewards_gives_the_same_sum(self):
+        for damage in "UPDATE block_rewards SET hash = 'other', amounts = '{}'", "DROP TABLE block_rewards":
+            self.world.pass_rounds(4)
+            self.coin.follow()
+            with self.coin.ledger.db as db:
+                db.execute(damage)
+            self.world.run_timer(is_ledger_followed=False)
+            self.assertTrue(self.coin.mempool)
+            if "UPDATE" in damage:
+                pay_all(self.world)
+        self.assertEqual(sum(sum(it.transaction.amounts.values()) for it in self.world.payments.values()), 18 + 36)
+
+    def test_pruned_node_needs_only_the_ledger(self):
+        self.world.pass_rounds(4)
+        self.coin.follow()
+        self.coin.pruned_below = len(self.coin.blocks) - 1
+        self.assertEqual(self.world.run_timer()["state"], "sent")
+
+    def test_period_without_rewards_joins_the_next_and_the_maintainer_is_told(self):
+        self.coin.reward = 0
+        self.assertIn("no block rewards since round 0", self.pay_periods(1)[1])
+        self.coin.reward = Decimal(10)
+        self.assertEqual(self.pay_periods(1), ([18], None))
+        self.assertEqual(self.world.node.reports[0][0].period.length, 8)
+
+    def test_maintainer_is_told_when_little_is_left_for_fees(self):
+        events.wallet_emptied(self.world)
+        self.world.pass_rounds(4)
+        self.world.run_timer()
+        self.wait_blocks(1)
+        self.world.run_timer()
+        self.wait_blocks(1)
+        events.wallet_emptied(self.world)
+        self.world.make_final()
+        self.assertIn("0 coins left for fees", self.world.run_timer()["warning"])
+
+    def test_fixed_plan_that_rewards_cover_gives_no_warning(self):
+        self.world.plan = replace(self.world.plan, price=Price(Decimal(39)))
+        self.pay_periods(2)
+        events.wallet_emptied(self.world)
+        self.assertEqual(self.world.run_timer(), {"next_round": 8})
+
+        self.world.plan = replace(self.world.plan, changes=(Change(12, Price(Decimal(100))),))
+        self.assertIn("the next two payouts may need 141", self.world.run_timer()["warning"])
