@@ -5,6 +5,7 @@ import unittest
 from collections.abc import Callable
 from dataclasses import replace
 from decimal import Decimal
+from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
@@ -69,7 +70,13 @@ class Registering(HolderTest):
     def test_older_form_needs_an_ip_address_to_register_but_not_to_leave(self) -> None:
         self.pc.network = replace(NETWORK, has_rules=False)
         self.assert_refused("older form", self.pc.register)
-        self.pc.register(FIRST.replace("0.0.0.0:0", "203.0.113.1:6969"))
+        first, second = (it.replace("0.0.0.0:0", "203.0.113.1:6969") for it in (FIRST, SECOND))
+        self.assert_refused("leave out --reward", self.pc.register, first, reward=STRANGER)
+        sent = self.pc.register(first)
+        self.assertEqual(sent["rewards_to"], sent["address"])
+
+        self.assert_refused(f"registered {first} already; to change that, use `leave`", self.pc.register, second)
+        self.assert_refused("run `leave`, and then `register`", self.pc.change, first)
         self.pc.leave()
         self.assert_locked()
 
@@ -117,6 +124,15 @@ class Registering(HolderTest):
 
     def test_mistyped_address_is_refused_with_its_option(self) -> None:
         self.assert_refused("--reward: 'typo' is mistyped", self.pc.register, reward="typo")
+
+    def test_wallet_that_has_too_little_is_told_what_it_can_spend(self) -> None:
+        self.pc.register(weight=3)
+        self.pc.pay(1 - 2 * FEE)
+        self.assert_refused("can spend 25.000, and needs 25 and a fee; add coins", self.pc.register, SECOND)
+
+        unsafe, hidden = {"vout": 0, "amount": 9, "safe": False}, {"amount": Decimal(7)}
+        with patch.object(CoinNode, "listunspent", return_value=[unsafe, hidden]):
+            self.assert_refused("can spend 0, .* 7 more are in MWEB", self.pc.register, SECOND)
 
     def test_change_that_equals_the_collateral_is_refused(self) -> None:
         self.empty_wallet()
@@ -205,6 +221,21 @@ class Changing(HolderTest):
     def test_second_run_costs_no_fee(self) -> None:
         self.assert_refused("like that already", self.pc.change, weight=2)
 
+    def test_new_node_takes_the_old_ones_collateral_weight_and_reward_address(self) -> None:
+        self.pc.leave(SECOND)
+        self.pc.mine()
+        self.assert_refused("no collateral for .*`holdings` lists.*`register` makes", self.pc.change, SECOND)
+
+        self.assertEqual(self.pc.change(SECOND, old_node=FIRST)["weight"], 2)
+        [new] = self.pc.list_registered()
+        self.assertEqual((str(new.node), new.amount, new.reward_script), (SECOND, 50, self.reward))
+
+    def test_collateral_can_move_to_another_address_but_not_to_that_of_the_change(self) -> None:
+        present, to = self.pc.list_registered()[0].script, self.pc.connect().getrawchangeaddress()
+        self.assert_refused("like that already", self.pc.change, to=present)
+        self.assert_refused("share an address", self.pc.change, to=to, change=to)
+        self.assertEqual(self.pc.change(to=to)["address"], to)
+
     def test_node_that_is_registered_cannot_replace_another(self) -> None:
         self.assert_refused("has registered .* already", self.pc.change, old_node=SECOND)
 
@@ -237,6 +268,26 @@ class Changing(HolderTest):
 
         self.pc.holdings()
         self.assertEqual(self.pc.wallets["holder"].labels[self.pc.list_registered()[0].script], "coin collateral")
+
+
+class WatchingWallet(HolderTest):
+    def test_each_command_needs_a_psbt_that_the_keys_complete_elsewhere(self) -> None:
+        wallet, node = self.pc.wallets["holder"], self.pc.connect()
+        for number, (command, weight) in enumerate([(self.pc.register, 1), (self.pc.change, 2), (self.pc.leave, 0)]):
+            wallet.has_keys = False
+            self.assert_refused("only watches", command, weight=weight)
+            result = command(weight=weight, psbt=(file := self.pc.folder / f"{number}.psbt"))
+            self.assertEqual((result["psbt"], Path(result["psbt_binary"]).name), (str(file), f"{number}-binary.psbt"))
+
+            wallet.has_keys, txid = True, Path(result["psbt_binary"]).read_text()
+            node.sendrawtransaction(node.signrawtransactionwithwallet(txid)["hex"])
+            self.pc.mine()
+            self.assertEqual([it.amount for it in self.pc.list_registered()], [25 * weight] * bool(weight))
+
+    def test_wallet_without_addresses_is_told_the_option_that_names_one(self) -> None:
+        for code, cause in (-4, "name an address with --to"), (-12, "name an address with --to"), (-1, "^none$"):
+            with patch.object(CoinNode, "getnewaddress", side_effect=RpcFailure("none", code)):
+                self.assert_refused(cause, self.pc.register)
 
 
 class FromTheVault(HolderTest):

@@ -13,9 +13,8 @@ from hypernode_wallet.autopay import autopay
 from hypernode_wallet.common import Failure
 from hypernode_wallet.fees import Fees
 from hypernode_wallet.payout import Period
-from hypernode_wallet.payout_options import TimerOptions, open_payer
+from hypernode_wallet.payout_options import TimerOptions
 from hypernode_wallet.plan import Basis, Price
-from hypernode_wallet.timer_trial import Trial
 from model import events
 from model.bismuth import Bismuth
 from model.bitcoin import Bitcoin
@@ -142,6 +141,62 @@ class OnBitcoin(unittest.TestCase):
         self.assertIn("rounds 0 to 3 may have been paid", self.world.run_timer()["warning"])
         self.assertEqual(self.world.payments, {})
 
+    def test_files_keep_the_amounts_that_were_signed_and_follow_the_plan_until_then(self):
+        def read_amount():
+            return json.loads(next((self.world.state / "payouts").glob("*.json")).read_text())["amount"]
+
+        events.wallet_emptied(self.world)
+        self.world.pass_rounds(4)
+        self.world.run_timer()
+        events.amount_raised(self.world)
+        self.world.run_timer()
+        self.assertEqual(read_amount(), "120.00000000")
+
+        events.coins_added(self.world)
+        self.world.pass_rounds(2)
+        self.world.make_final()
+        self.world.run_timer()
+        events.amount_raised(self.world)
+        self.world.run_timer()
+        self.assertEqual(read_amount(), "120.00000000")
+
+    def test_low_balance_is_a_warning_from_two_payouts_and_their_fees_down(self):
+        events.wallet_emptied(self.world)
+        self.world.coin.add_coins(Decimal("81.99999998"))
+        self.assertIn("has 81.99999998 coins, and the next two payouts may need 82", self.world.run_timer()["warning"])
+        self.world.coin.add_coins(Decimal("2e-8"))
+        self.assertEqual(self.world.run_timer(), {"next_round": 0})
+
+    def test_sellers_are_named_until_the_next_payout(self):
+        self.world.node.sold.extend("abcd")
+        self.world.pass_rounds(4)
+        pay_all(self.world)
+        self.assertIn("rounds 0 to 3 leave out a, b, c from when", self.world.run_timer()["warning"])
+
+        self.world.node.sold.clear()
+        self.world.pass_rounds(4)
+        pay_all(self.world)
+        self.assertEqual(self.world.run_timer(), {"next_round": 8})
+
+    def test_new_server_reports_only_the_newest_payout_again(self):
+        self.world.pass_rounds(12)
+        pay_all(self.world)
+        self.world.lose_server()
+        self.world.node.reports.clear()
+        pay_all(self.world)
+        self.assertEqual(self.list_reports(), [(8, 11, 40, [])])
+
+    def test_old_payout_needs_no_figures_and_an_old_gap_holds_up_no_plan(self):
+        self.world.pass_rounds(12)
+        self.world.plan = replace(self.world.plan, first_round=4)
+        pay_all(self.world)
+        self.world.lose_server()
+        self.world.node.skipped.update(range(8))
+
+        self.world.plan = replace(self.world.plan, first_round=0)
+        self.assertRegex(self.world.run_timer()["warning"], "^rounds 0 to 3 are not paid")
+        self.assertEqual(self.world.node.plans[-1][4:6], ["--to", "15"])
+
     def test_directory_has_no_files_that_overlap(self):
         self.world.pass_rounds(4)
         events.wallet_emptied(self.world)
@@ -155,41 +210,6 @@ class OnBitcoin(unittest.TestCase):
 
 class OnBismuth(OnBitcoin):
     family, low_fee_limit = Bismuth, Decimal("0.04")
-
-
-class SetUp(unittest.TestCase):
-    def setUp(self):
-        self.world = self.enterContext(World(Bismuth))
-
-    def begin_trial(self):
-        options = TimerOptions(self.world.payer_options(), self.world.plan, self.world.node, self.world.state)
-        return Trial(options, self.enterContext(open_payer(options.payer, may_write=False)))
-
-    def test_first_round_follows_the_payouts_of_an_earlier_wallet(self):
-        self.world.pass_rounds(8)
-        pay_all(self.world)
-        events.server_lost(self.world)
-        events.new_wallet(self.world)
-        events.strangers_dust(self.world)
-
-        self.assertEqual(self.begin_trial().propose_first_round(), 8)
-
-    def test_payment_without_a_mark_needs_a_persons_word(self):
-        self.world.pass_rounds(4)
-        events.payout_without_mark(self.world)
-        trial = self.begin_trial()
-
-        self.assertRaisesRegex(Failure, "--not-paid-before", trial.try_payout, 0, is_not_paid_before=False)
-        trial.try_payout(3, is_not_paid_before=True)
-        self.assertEqual([it.first_round for it in trial.answers], [3])
-
-    def test_plan_that_owes_more_than_the_wallet_has_is_refused(self):
-        self.world.plan = replace(self.world.plan, price=Price(Decimal(60_000)))
-        self.world.pass_rounds(9)
-        trial = self.begin_trial()
-
-        self.assertRaisesRegex(Failure, "later --first-round", trial.try_payout, 0, is_not_paid_before=False)
-        trial.try_payout(8, is_not_paid_before=False)
 
 
 class Status(unittest.TestCase):

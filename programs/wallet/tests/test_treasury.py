@@ -11,6 +11,7 @@ from hypernode_wallet.merging import Purse
 from hypernode_wallet.payout_store import open_store
 from hypernode_wallet.plan import Basis, Change, Price
 from hypernode_wallet.registration import reward_address_of
+from hypernode_wallet.rpc import RpcFailure
 from model import events
 from model.bitcoin import USUAL_RATE, Bitcoin
 from model.bitcoin_node import Node
@@ -115,6 +116,10 @@ class Merges(WithWallet):
     def test_merge_that_the_node_refuses_gives_advice(self):
         with patch.object(Node, "find_objection", return_value="min relay fee not met"):
             self.assertIn("give a higher --fee-rate", str(self.world.run_timer()))
+
+    def test_wallet_that_cannot_price_a_merge_gives_advice(self):
+        with patch.object(Node, "fundrawtransaction", side_effect=RpcFailure("Fee exceeds maxtxfee")):
+            self.assertIn("set a higher maxtxfee", str(self.world.run_timer()))
 
     def test_one_run_sends_only_so_many_merges(self):
         with patch("hypernode_wallet.bitcoin_upkeep.MERGES_PER_RUN_MAX", 2):

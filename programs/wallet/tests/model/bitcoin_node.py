@@ -156,7 +156,8 @@ class Node(Rpc):
     def listlockunspent(self):
         return [{"txid": txid, "vout": vout} for txid, vout in self.wallet.locks]
 
-    def lockunspent(self, _unlock, outpoints, is_persistent=False):
+    def lockunspent(self, unlock, outpoints, is_persistent=False):
+        assert unlock is False
         if is_persistent:
             raise self.failure("lockunspent unlock ( [...] )", -1)
         self.wallet.locks |= {(it["txid"], it["vout"]) for it in outpoints}
@@ -172,7 +173,8 @@ class Node(Rpc):
             raise self.failure("Invalid or non-wallet transaction id", RPC_INVALID_ADDRESS_OR_KEY)
         return {"hex": txid, "fee": -it.fee, "details": self.list_entries(it, self.count_confirmations(it))}
 
-    def listunspent(self, *_):
+    def listunspent(self, least=0, most=10**7, addresses=(), with_unsafe=True):
+        assert least == 0 and most >= 10**7 and len(addresses) == 0
         own = self.list_own()
         holding = [it for it, depth in own if depth > 0 or (depth == 0 and it.txid not in self.wallet.abandoned)]
         hidden = {coin for it in holding for coin in it.inputs} | self.wallet.locks | {self.coin.locked}
@@ -180,7 +182,8 @@ class Node(Rpc):
             {"txid": it.txid, "vout": vout, "amount": coins, "confirmations": depth, "address": script}
             | ({"label": self.wallet.labels[script]} if script in self.wallet.labels else {})
             for it, depth in own
-            if (depth > 0 and self.coin.is_mature(it)) or (it in self.coin.mempool and it.signer == self.wallet.name)
+            if self.coin.is_mature(it)
+            if depth > 0 or (it in self.coin.mempool and (with_unsafe or it.signer == self.wallet.name))
             for vout, (script, coins) in enumerate(it.outputs)
             if self.wallet.has(script) and (it.txid, vout) not in hidden
         ]

@@ -282,7 +282,8 @@ class CoinNode(Rpc):
     def setlabel(self, address: str, label: str) -> None:
         self.wallet.labels[address] = label
 
-    def listreceivedbyaddress(self, *_: object) -> list[Json]:
+    def listreceivedbyaddress(self, confirmations: int, with_empty: bool, with_watched: bool) -> list[Json]:
+        assert confirmations == 0 and with_empty and with_watched
         outputs = [(txid, script) for txid in self.computer.sent for script, _ in self.computer.made[txid].outputs]
         return [
             {"address": address, "label": label, "txids": [txid for txid, script in outputs if script == address]}
@@ -295,7 +296,8 @@ class CoinNode(Rpc):
     def listlockunspent(self) -> list[Json]:
         return [outpoint_of(it) for it in self.wallet.locks]
 
-    def lockunspent(self, _unlock: bool, outpoints: list[Json], is_persistent: bool = False) -> None:
+    def lockunspent(self, unlock: bool, outpoints: list[Json], is_persistent: bool = False) -> None:
+        assert unlock is False
         if is_persistent and not self.computer.stores_locks:
             raise RpcFailure("lockunspent unlock ( [...] )", -1)
         if not self.computer.ignores_locks:
@@ -334,7 +336,7 @@ class CoinNode(Rpc):
     def fundrawtransaction(self, txid: str, options: Json) -> Json:
         made = self.computer.made
         inputs, outputs = made[txid].inputs.copy(), made[txid].outputs.copy()
-        if not all(map(self.owns, inputs)):
+        if not all(map(self.owns, inputs)) or not (self.wallet.has_keys or options.get("includeWatching")):
             raise RpcFailure("Insufficient funds", -4)
         if options.get("subtractFeeFromOutputs"):
             outputs[0] = outputs[0][0], outputs[0][1] - FEE

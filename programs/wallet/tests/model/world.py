@@ -63,7 +63,7 @@ class Hypernode(OwnNode):
     def __init__(self, world):
         vars(self).update(world=world, seals=[], with_blocks=set(), reports=[], plans=[], skipped=set())
         # What `rewards --plan` answers, and what else the node was asked to do.
-        vars(self).update(announced=[Announced()], withdrawn=[], repeats=[])
+        vars(self).update(announced=[Announced()], withdrawn=[], repeats=[], sold=[])
 
     def read_announced(self):
         return self.announced[-1]
@@ -84,7 +84,8 @@ class Hypernode(OwnNode):
         parts = self.world.split(amount)
         csv = "".join(f"{payee},{coins:.8f}\n" for payee, coins in parts.items())
         rewards = [{"reward_address": payee, "amount": f"{coins:.8f}"} for payee, coins in parts.items()]
-        return Shares(last, amount, parts, [], csv, json.dumps({"amount": f"{amount:.8f}", "rewards": rewards}))
+        published = json.dumps({"amount": f"{amount:.8f}", "rewards": rewards})
+        return Shares(last, amount, parts, list(self.sold), csv, published)
 
     def announce(self, published, report):
         self.reports.append((report, Decimal(json.loads(published.read_text())["amount"])))
