@@ -66,11 +66,11 @@ class PayoutHistory:
             return
 
         signed = self.attempts[txid].signed if txid in self.attempts else self.rpc.call("gettransaction", txid)["hex"]
-        decoded, is_abandoned = self.decode(signed), outputs[0].get("abandoned", False)
+        decoded = self.decode(signed)
         if mark := Mark(commented) if commented else decoded.mark:
-            self.attempts[txid] = Attempt(txid, mark, signed, is_abandoned)
+            self.attempts[txid] = Attempt(txid, mark, signed, outputs[0].get("abandoned", False))
         elif decoded.upkeep_mark:
-            self.upkeep[txid] = Attempt(txid, decoded.upkeep_mark, signed, is_abandoned)
+            self.upkeep[txid] = Attempt(txid, decoded.upkeep_mark, signed)
 
     @cached_property
     def mempool(self) -> set[str]:

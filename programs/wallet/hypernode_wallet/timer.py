@@ -215,9 +215,11 @@ class Timer:
             return
         self.files.write(account.period, payout.shares)
 
-        # Whoever has gone on to pay a later period has told the holders of this one.
+        # An earlier server has told the holders of its payouts, unless it was lost before the last reports were sealed.
         begun_at = self.notes.beginning.height if self.notes.beginning else 0
-        if self.is_old(account.period) and receipt.height <= begun_at:
+        first_unpaid = self.announcer.announced.first_unpaid_round
+        is_reported = first_unpaid is None or account.period.last < first_unpaid
+        if self.is_old(account.period) and receipt.height <= begun_at and is_reported:
             return
 
         transactions = [it.txid for it in account.payments[:ANNOUNCED_MAX]]

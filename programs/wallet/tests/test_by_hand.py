@@ -9,7 +9,9 @@ from unittest.mock import patch
 from hypernode_wallet.books import books, read_books
 from hypernode_wallet.common import Failure
 from hypernode_wallet.fees import Fees
+from hypernode_wallet.history import Progress, Transfer
 from hypernode_wallet.pay import Order, pay
+from hypernode_wallet.payer import Sent
 from hypernode_wallet.payout import PayoutFile, Period
 from model import events
 from model.bismuth import Bismuth
@@ -92,6 +94,11 @@ class PayOnBothCoins(WithFiles):
         self.pay(self.write(3, 5), may_send=False)
         self.assertIn("has sent no payout for rounds 2 to 2", self.said)
 
+    def test_file_that_differs_from_the_published_one_is_paid_only_when_asked(self):
+        (file := self.write(0, 3)).beside(".json").write_text('{"rewards": []}')
+        self.assertRaisesRegex(Failure, "differs from .*--edited", self.pay, file)
+        self.assertEqual(len(self.pay(file, may_send=False, is_edited=True)), 5)
+
     def test_file_that_is_marked_as_paid_is_refused(self):
         (file := self.write(0, 3)).beside(".paid-by-hand").touch()
         self.assertRaisesRegex(Failure, "paid already, by hand; if not, delete .*0-3.paid-by-hand", self.pay, file)
@@ -127,6 +134,10 @@ class PayOnBismuth(PayOnBothCoins):
         self.world.lose_server()
         self.assertRaisesRegex(Failure, "are void$", self.pay, self.write(2, 3), is_not_paid_before=True)
 
+    def test_progress_is_shown_while_blocks_make_room(self):
+        self.pay(self.write(0, 3), is_not_paid_before=True)
+        self.assertIn("3 of 5 payments are sent", self.said)
+
     def test_command_ends_if_no_block_makes_room(self):
         began = self.world.now
         with patch.object(Bismuth, "mine"):
@@ -157,6 +168,15 @@ class PayOnBitcoin(WithFiles):
         self.enterContext(patch("model.bitcoin_node.CHAIN_BYTES_MAX", 500))
         self.assertRaisesRegex(Failure, "again after the next block", self.pay, file := self.write(0, 3))
         self.assertEqual(self.pay(file, fees=Fees(may_raise=True)), {"raised_by": self.coin.mempool[-1].txid})
+
+    def test_payout_that_another_wallet_finishes_meanwhile_is_paid_already(self):
+        file = self.write(0, 3)
+
+        def finish(_payer, account, _notes):
+            return Sent(), replace(account, owed={}, gifts=[Transfer("theirs", file.period, {}, Progress.FINAL, False)])
+
+        with patch("hypernode_wallet.pay.send_owed", finish):
+            self.assertRaisesRegex(Failure, "paid already, in transaction theirs$", self.pay, file)
 
     def test_small_coins_are_merged_first(self):
         events.wallet_emptied(self.world)

@@ -9,7 +9,7 @@ from hypernode_wallet.collateral import find_collaterals, lock_collaterals
 from hypernode_wallet.common import Failure
 from hypernode_wallet.registration import Node, encode_payload
 from hypernode_wallet.rpc import Unavailable
-from hypernode_wallet.wallet import outpoint_of, script_of
+from hypernode_wallet.wallet import has_address, outpoint_of, script_of
 from samples import NEW_FORM, NODE, SCRIPT, TXID, FakeNode, refusal, transaction
 
 COLLATERAL = {"txid": TXID, "vout": 0}
@@ -37,6 +37,10 @@ class Families(unittest.TestCase):
     def test_dash_platform_address_is_refused(self):
         self.node.methods["validateaddress"] = lambda _: {"isplatform": True, "scriptPubKey": f"76a914{'aa' * 20}88ac"}
         self.assertRaisesRegex(Failure, "no ordinary address", script_of, self.node, "dash1", "--reward")
+
+    def test_old_wallet_says_which_address_is_its_own_when_it_validates_it(self):
+        self.node.methods["validateaddress"] = lambda address: {"ismine": address == "own"}
+        self.assertEqual([has_address(self.node, it) for it in ("own", "other")], [True, False])
 
     def test_lock_on_an_unknown_transaction_is_skipped(self):
         self.locked.append({"txid": "00" * 32, "vout": 0})

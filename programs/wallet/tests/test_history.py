@@ -84,6 +84,11 @@ class OnBothCoins(WithPayer):
             self.world.make_final()
             self.world.lose_server()
 
+    def test_newest_block_is_found_and_no_later_one(self):
+        with self.open() as payer:
+            newest, later = (payer.find_block(len(self.coin.blocks) - it) for it in (1, 0))
+        self.assertEqual((newest.time, later), (self.world.now, None))
+
     def test_payment_without_a_mark_has_its_time_and_no_fee_of_a_payout(self):
         [sent, *_] = self.coin.pay_unmarked({self.coin.payees[0]: Decimal(3)})
         [found] = self.observe().transfers

@@ -90,8 +90,8 @@ class OnBitcoin(WithTrial):
 
     def test_new_server_keeps_the_announced_rounds_and_shows_what_it_reprices(self):
         self.world.lose_server()
-        halving = Change(20, Price(Decimal(20)))
-        self.world.node.announced.append(replace(self.announced, plan=self.world.plan.with_change(halving), is_own=True))
+        plan = self.world.plan.with_change(Change(20, Price(Decimal(20))))
+        self.world.node.announced.append(replace(self.announced, plan=plan, is_own=True))
         self.assertRaisesRegex(Failure, "rounds 4 to 5 unpaid", self.try_plan, 6)
 
         self.try_plan()

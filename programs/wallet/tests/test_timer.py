@@ -9,6 +9,7 @@ from dataclasses import replace
 from decimal import Decimal
 from pathlib import Path
 
+from hypernode_wallet.announced import Announced
 from hypernode_wallet.autopay import autopay
 from hypernode_wallet.common import Failure
 from hypernode_wallet.fees import Fees
@@ -167,6 +168,10 @@ class OnBitcoin(unittest.TestCase):
         self.world.coin.add_coins(Decimal("2e-8"))
         self.assertEqual(self.world.run_timer(), {"next_round": 0})
 
+        events.wallet_emptied(self.world)
+        self.world.fees = Fees()
+        self.assertRegex(self.world.run_timer()["warning"], "need 80$" if self.world.coin.key_file else "need 84")
+
     def test_sellers_are_named_until_the_next_payout(self):
         self.world.node.sold.extend("abcd")
         self.world.pass_rounds(4)
@@ -178,13 +183,15 @@ class OnBitcoin(unittest.TestCase):
         pay_all(self.world)
         self.assertEqual(self.world.run_timer(), {"next_round": 8})
 
-    def test_new_server_reports_only_the_newest_payout_again(self):
+    def test_new_server_reports_the_newest_payout_again_and_those_whose_reports_were_never_sealed(self):
         self.world.pass_rounds(12)
         pay_all(self.world)
-        self.world.lose_server()
-        self.world.node.reports.clear()
-        pay_all(self.world)
-        self.assertEqual(self.list_reports(), [(8, 11, 40, [])])
+        for first_unpaid, firsts in (None, [8]), (8, [8]), (7, [4, 8]):
+            self.world.lose_server()
+            self.world.node.reports.clear()
+            self.world.node.announced.append(Announced(first_unpaid_round=first_unpaid))
+            pay_all(self.world)
+            self.assertEqual(self.list_reports(), [(it, it + 3, 40, []) for it in firsts])
 
     def test_old_payout_needs_no_figures_and_an_old_gap_holds_up_no_plan(self):
         self.world.pass_rounds(12)
