@@ -8,9 +8,10 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 
 @contextmanager
-def rpc_proxy(node_port, on_step, answers=None):
+def rpc_proxy(node_port, on_step, answers=None, requests=None):
     """Yields its HOST:PORT. It calls `on_step("before METHOD")` and `on_step("after METHOD")`, and drops the call if
-    that returns True. The methods in `answers` get that answer, and do not reach the node."""
+    that returns True. The methods in `answers` get that answer, and do not reach the node. Each request is
+    added to the list `requests` before its first step."""
 
     answers = answers or {}
 
@@ -18,6 +19,8 @@ def rpc_proxy(node_port, on_step, answers=None):
         def do_POST(self):
             request = self.rfile.read(int(self.headers["Content-Length"]))
             method = json.loads(request)["method"]
+            if requests is not None:
+                requests.append(json.loads(request))
             if on_step(f"before {method}"):
                 return
             status, body = (200, json.dumps(answers[method]).encode()) if method in answers else self.ask(request)
