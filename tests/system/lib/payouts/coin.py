@@ -4,6 +4,7 @@ So `chain` is all of the node's best chain, and the judge reads it there. Each `
 """
 
 import base64
+import compileall
 import http.client
 import json
 import os
@@ -13,6 +14,7 @@ from contextlib import closing
 from decimal import Decimal
 from pathlib import Path
 
+from ..commands import REPOSITORY
 from ..litecoin import RPC_PORT, Litecoin
 from ..waiting import wait
 from .blocks import UNITS, Block, Transaction, build_block, hash_twice, scrypt, subsidy_at
@@ -33,6 +35,7 @@ class TreasuryCoin(Litecoin):
     def __init__(self, network):
         self.network, self.directory, self.file = network, network.directory / "coin", None
         network.mount_tmpfs(self.directory, 4096)
+        self.tool = copy_tool(self.directory / "tool")
         self.start_node()
         genesis = self.call("getblockheader", self.call("getblockhash", 0))
         self.chain = [Block(genesis["hash"], genesis["time"], genesis["time"], [])]
@@ -187,6 +190,14 @@ class TreasuryBitcoin(TreasuryCoin):
     def __init__(self, network):
         self.daemon = Path(os.environ["BITCOIN_PROGRAMS"]) / "bitcoind"
         super().__init__(network)
+
+
+def copy_tool(folder):
+    """Returns the script of a compiled copy. In the checkout it keeps no cache, and each start would compile it."""
+    shutil.copytree(REPOSITORY / "programs/wallet/hypernode_wallet", folder / "programs/wallet/hypernode_wallet")
+    assert compileall.compile_dir(folder, quiet=1)
+    (folder / "examples").mkdir()
+    return Path(shutil.copy(Litecoin.tool, folder / "examples"))
 
 
 def list_coins_to_try():
