@@ -22,7 +22,7 @@ from .blocks import UNITS, Block, Transaction, build_block, hash_twice, scrypt, 
 FINAL_DEPTH = 6
 # A backup knows only this many addresses beyond those that were used.
 KEY_POOL = 3
-BLOCK_VBYTES_MAX = 900_000
+BLOCK_VBYTES_MAX, INPUT_FEE = 900_000, Decimal("0.00005")
 
 
 class TreasuryCoin(Litecoin):
@@ -97,8 +97,8 @@ class TreasuryCoin(Litecoin):
     def script_of(self, address):
         return self.call("validateaddress", address)["scriptPubKey"]
 
-    def sign(self, wallet, raw):
-        signed = self.call("signrawtransactionwithwallet", raw, wallet=wallet)
+    def sign(self, wallet, raw, spent=None):
+        signed = self.call("signrawtransactionwithwallet", raw, spent, wallet=wallet)
         assert signed["complete"], signed["errors"]
         return signed["hex"]
 
@@ -109,9 +109,11 @@ class TreasuryCoin(Litecoin):
         return self.call("sendrawtransaction", self.sign(wallet, funded["hex"]))
 
     def sign_sweep(self, wallet, coins, to):
-        """A transaction that moves these coins, which are given with their amounts, to one address."""
-        inputs, fee = [{"txid": txid, "vout": vout} for txid, vout in coins], Decimal("0.00005") * len(coins)
-        return self.decode(self.sign(wallet, self.call("createrawtransaction", inputs, {to: sum(coins.values()) - fee})))
+        """A transaction that moves these coins to one address. They may be spent already."""
+        outputs = self.list_outputs()
+        inputs = [{"txid": it[0], "vout": it[1], "scriptPubKey": outputs[it][0], "amount": outputs[it][1]} for it in coins]
+        rest = sum(it["amount"] - INPUT_FEE for it in inputs)
+        return self.decode(self.sign(wallet, self.call("createrawtransaction", inputs, {to: rest}), inputs))
 
     def list_coins(self, wallet):
         return {(it["txid"], it["vout"]): it["amount"] for it in self.call("listunspent", 0, wallet=wallet)}
@@ -136,9 +138,9 @@ class TreasuryCoin(Litecoin):
         """All transactions but the coinbases, each with its height."""
         return [(height, it) for height, block in enumerate(self.chain) for it in block.transactions[1:]]
 
-    def find_output(self, coin):
-        txid, vout = coin
-        return next(it.outputs[vout] for block in self.chain for it in block.transactions if it.txid == txid)
+    def list_outputs(self):
+        transactions = [it for block in self.chain for it in block.transactions] + self.list_waiting()
+        return {(it.txid, vout): output for it in transactions for vout, output in enumerate(it.outputs)}
 
     # Mining
 

@@ -139,8 +139,7 @@ def undo_closed_payouts(world, *, has_conflict):
     conflict = None
     if has_conflict:
         # The wallet's own payment to itself takes a coin of the first payout, or of a merge before it.
-        spent = undone[0].inputs[0]
-        conflict = coin.sign_sweep(world.server.wallet, {spent: coin.find_output(spent)[1]}, coin.treasury_address)
+        conflict = coin.sign_sweep(world.server.wallet, undone[0].inputs[:1], coin.treasury_address)
         world.unmarked[conflict.txid] = range(0)
     coin.reorganise(depth, {it.txid for it in undone}, conflict)
     return payouts

@@ -196,7 +196,9 @@ def check_withdrawn(world, void):
 def check_lists(world):
     for node in world.members:
         book = wait(f"a true list on {node}", 120, lambda node=node: check_list(world, node), pause=2)
-        world.log(f"{node} lists {'' if book['is_complete'] else 'at least '}{book['total']} in {book['count']} payouts")
+        unknown = [f"{it['from']}-{it['to']}" for it in book["payouts"] if it["amount"] is None]
+        total = book["total"] if book["is_complete"] else f"at least {book['total']}"
+        world.log(f"{node} lists {total} in {book['count']} payouts; it cannot tell for {unknown}")
 
 
 def check_list(world, node):

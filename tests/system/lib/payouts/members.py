@@ -100,7 +100,7 @@ class Members:
         for node, weight in zip(self, WEIGHTS.values(), strict=True):
             sent = coin.ask("register", data[node.name], "--weight", weight, wallet=wallet)
             txid, vout = sent["output"].split(":")
-            node.collateral, node.address = {(txid, int(vout)): weight * COLLATERAL}, sent["rewards_to"]
+            node.collateral, node.address = [(txid, int(vout))], sent["rewards_to"]
             node.script = coin.script_of(node.address)
             node.reward = hashlib.sha224(bytes.fromhex(node.script)).hexdigest()
         coin.make_final()
