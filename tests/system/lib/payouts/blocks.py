@@ -64,8 +64,8 @@ def build_coinbase(height, rewards, others):
     outputs = [*rewards, ("6a24aa21a9ed" + hash_twice(witness_root + bytes(32)).hex(), Decimal(0))]
 
     # It begins with the height. The random bytes make it differ from the one that a reorganisation replaces.
-    script = bytes([0x50 + height]) if height <= 16 else prefixed(height.to_bytes(height.bit_length() // 8 + 1, "little"))
-    script += prefixed(os.urandom(8))
+    number = height.to_bytes(height.bit_length() // 8 + 1, "little")
+    script = (bytes([0x50 + height]) if height <= 16 else prefixed(number)) + prefixed(os.urandom(8))
 
     body = b"\x01" + bytes(32) + b"\xff" * 4 + prefixed(script) + b"\xff" * 4 + encode_count(len(outputs))
     body += b"".join(struct.pack("<q", int(coins * UNITS)) + prefixed(bytes.fromhex(to)) for to, coins in outputs)

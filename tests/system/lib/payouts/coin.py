@@ -69,10 +69,11 @@ class TreasuryCoin(Litecoin):
     def call(self, method, *params, wallet=None, **named):
         """A story makes thousands of calls, so they start no process."""
         request = json.dumps({"id": 0, "method": method, "params": named or params}, default="{:.8f}".format)
+        path = f"/wallet/{wallet}" if wallet else "/"
         try:
             login = base64.b64encode((self.directory / "regtest/.cookie").read_bytes()).decode()
             with closing(http.client.HTTPConnection("127.0.0.1", RPC_PORT, timeout=600)) as node:
-                node.request("POST", f"/wallet/{wallet}" if wallet else "/", request, {"Authorization": f"Basic {login}"})
+                node.request("POST", path, request, {"Authorization": f"Basic {login}"})
                 answer = json.loads(node.getresponse().read(), parse_float=Decimal)
         except (OSError, ValueError) as error:
             raise AssertionError(f"{method}: {error}") from None
@@ -111,7 +112,7 @@ class TreasuryCoin(Litecoin):
     def sign_sweep(self, wallet, coins, to):
         """A transaction that moves these coins to one address. They may be spent already."""
         outputs = self.list_outputs()
-        inputs = [{"txid": it[0], "vout": it[1], "scriptPubKey": outputs[it][0], "amount": outputs[it][1]} for it in coins]
+        inputs = [dict(zip(("txid", "vout", "scriptPubKey", "amount"), it + outputs[it], strict=True)) for it in coins]
         rest = sum(it["amount"] - INPUT_FEE for it in inputs)
         return self.decode(self.sign(wallet, self.call("createrawtransaction", inputs, {to: rest}), inputs))
 
@@ -154,7 +155,7 @@ class TreasuryCoin(Litecoin):
         return [(self.miner_script, subsidy_at(height) - tenth), (self.treasury_script, tenth)]
 
     def mine(self, blocks=1, *, transactions=None, at=None):
-        """The first block takes the mempool, or else `transactions`. All are dated now or `at`, if the rules allow it."""
+        """The first block takes the mempool, or else `transactions`. None is dated before `at`, by default now."""
         transactions = self.list_waiting() if transactions is None else transactions
         for number in range(blocks):
             wanted = int(time.time()) if at is None else at

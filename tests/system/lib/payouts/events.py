@@ -459,7 +459,7 @@ def reader_replaced(world):
 
 @node_event
 def server_returns(world):
-    """Nobody has turned the timer of the replaced server off. Its store and its wallet know nothing of later payouts."""
+    """Nobody has turned the timer of the replaced server off. Its store knows nothing of later payouts."""
     reader_replaced(world)
     members, old = world.members, world.old_server
     pay_all(world)

@@ -1,8 +1,10 @@
 """The maintainer waits, lets the timer run, follows its advice, and answers its questions truly."""
 
+from dataclasses import replace
+
 from .marks import show
 
-STEPS_MAX = 30
+STEPS_MAX, BACKLOG_PERIODS_MAX = 30, 3
 ADDED_COINS = 100
 
 
@@ -77,6 +79,17 @@ def send_next_payout(world, kill_at=None):
 
 def pay_all(world):
     """Lets the timer run until it has nothing to do. The coin's time nearly stands still, so that this has an end."""
+    plan, last = world.server.plan, world.find_newest_payable_round()
+    # On a busy machine a payout can take longer than a period, and the run would fall ever further behind.
+    if last - world.find_next_round() >= BACKLOG_PERIODS_MAX * plan.rounds:
+        world.log(f"    the maintainer makes the period longer for once, so that it ends with round {last}")
+        world.server.plan = replace(plan, rounds=last - plan.first_round + 1)
+
+    run_until_idle(world)
+    world.server.plan = plan
+
+
+def run_until_idle(world):
     stops = 0
     for _ in range(10 * STEPS_MAX):
         world.coin.make_final()

@@ -1,7 +1,7 @@
 """The smallest network of a coin in which a reader can be replaced: three servers and a board, all of them founders.
 
-`payer` and `witness` are the readers, and `spare` can take the payer's place. Each of the four is a holder too. They run
-in the test's own namespace, and the others can seal without any one server.
+`payer` and `witness` are the readers, and `spare` can take the payer's place. Each of the four is a holder too. They
+run in the test's own namespace, and the others can seal without any one server.
 """
 
 import hashlib
@@ -71,7 +71,8 @@ class Members:
         def ask(*words):
             return json.loads(run(self.network.program, *words, "--json"))
 
-        options = [*short_rounds(1, SLOTS, START_SECONDS), "--collateral", str(COLLATERAL), "--coin", self.coin.prefixes]
+        options = short_rounds(1, SLOTS, START_SECONDS)
+        options += ["--collateral", str(COLLATERAL), "--coin", self.coin.prefixes]
         options += ["--depth", str(LEDGER_DEPTH), "--step", "1", "--first-height", str(self.coin.height)]
         options += ["--reader", self.payer.name, "--reader", self.witness.name]
         options += ["--ledger", self.ledger, "--dir", self.payer.directory]

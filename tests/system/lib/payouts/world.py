@@ -10,6 +10,7 @@ from pathlib import Path
 
 from ..litecoin import RPC_PORT
 from ..rpc_proxy import rpc_proxy
+from ..waiting import wait
 from .marks import find_marked_rounds, show
 from .members import Members
 from .plan import REWARD_LAG, Plan
@@ -155,6 +156,10 @@ class World:
 
     def is_over_on_chain(self, number):
         return self.coin.chain[-1].median_time >= self.members.start_of(number + 1)
+
+    def find_newest_payable_round(self):
+        sealed = wait("the newest seal", 120, lambda: [self.members.sealed_round(self.server.node)], pause=0.2)[0]
+        return next(it for it in range(sealed, -2, -1) if self.is_over_on_chain(it))
 
     def list_payouts(self):
         """The maintainer's payouts on the chain, each with its rounds, in the order of the blocks."""
