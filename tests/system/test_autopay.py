@@ -37,7 +37,7 @@ def draw_story(seed):
     names = deal(WALLET_EVENTS, WALLET_EVENTS_IN_A_RUN, seed) + deal(NODE_EVENTS, NODE_EVENTS_IN_A_RUN, seed)
     random.Random(seed).shuffle(names)
 
-    # The board that the keepers leave out is too heavy to get its vote back, and then no server can be spared.
+    # Those whom the keepers leave out are too few to get their votes back, and then no server can be spared.
     places = [place for place, name in enumerate(names) if name in NODE_EVENTS]
     in_order = sorted((names[it] for it in places), key=lambda name: name == "keepers_restart")
     for place, name in zip(places, in_order, strict=True):

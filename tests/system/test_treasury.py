@@ -4,9 +4,11 @@ The coin's node and the tool are real. The rounds, the weeks and the 4,032 coins
 things are scaled down:
 
 - A block comes each hour and pays 24 coins to the treasury, in place of 24 blocks that pay one each.
-- The timer runs each hour while it has work, and otherwise once in the middle of the week.
-- --size is the number of weeks, and 52 makes a year. The halving comes in the middle.
+- The timer runs once before the first payout, and then only while a payout is due.
+- --size is the number of weeks, from 3 on, and 52 makes a year. The halving comes within the middle one.
 - `lib/payouts/stand_in.py` answers for the network.
+
+If BITCOIN_PROGRAMS names a folder with `bitcoind`, the test also runs on Bitcoin Core or Knots.
 """
 
 import hashlib
@@ -17,15 +19,16 @@ from collections import Counter
 from decimal import Decimal
 from fractions import Fraction
 
+import pytest
 from lib.commands import REPOSITORY, attempt
 from lib.litecoin import COLLATERAL
 from lib.payouts import stand_in
 from lib.payouts.blocks import build_passing_on, subsidy_at
-from lib.payouts.coin import TreasuryCoin
+from lib.payouts.coin import TreasuryCoin, list_coins_to_try
 from lib.payouts.marks import find_marked_rounds
 from lib.payouts.plan import REWARD_LAG, Plan, sum_income
 
-HOUR, WEEK_ROUNDS, COINS_IN_A_BLOCK, WEEKS = 3600, 168, 24, 4
+HOUR, WEEK_ROUNDS, COINS_IN_A_BLOCK, WEEKS = 3600, 168, 24, 3
 FIRST_REWARD, WEIGHTS = Decimal("0.01"), [1, 2, 3]
 # The miner's coins are mature before this block, which is the first that pays the treasury.
 FIRST_HEIGHT = 160
@@ -35,13 +38,13 @@ MEDIAN_LAG = 5
 HOURS_TO_PAY_MAX = 24
 
 
-class HourlyCoin(TreasuryCoin):
+class HourlyBlocks(TreasuryCoin):
     """Regtest's own reward is gone after some hundred blocks. So each block has a transaction whose fee replaces it."""
 
     def __init__(self, network, weeks):
         super().__init__(network)
         self.origin = int(time.time()) - (weeks + 1) * WEEK_ROUNDS * HOUR
-        self.halving_height = FIRST_HEIGHT + weeks * WEEK_ROUNDS // 2 + WEEK_ROUNDS // 3
+        self.halving_height = FIRST_HEIGHT + weeks // 2 * WEEK_ROUNDS + WEEK_ROUNDS // 3
         # The output that pays those fees, and its coins.
         self.fund = None
 
@@ -105,9 +108,6 @@ def run_timer(coin, plan, weights):
 
 def live_through_week(coin, plan, weights, week):
     end = (week + 1) * WEEK_ROUNDS
-    coin.pass_hours(end - WEEK_ROUNDS // 2 - coin.present_round)
-    assert run_timer(coin, plan, weights) == {"next_round": end - WEEK_ROUNDS}
-
     coin.pass_hours(end + MEDIAN_LAG - coin.present_round)
     while (result := run_timer(coin, plan, weights)) != {"next_round": end}:
         assert coin.present_round < end + HOURS_TO_PAY_MAX, f"week {week} is not paid in time"
@@ -131,9 +131,12 @@ def check_payouts(coin, plan, weights, weeks):
     return [it.total() for it in paid.values()]
 
 
-def test_weekly_share_of_block_rewards_needs_no_person_across_a_halving(network, size):
+@pytest.mark.parametrize("family", list_coins_to_try())
+def test_weekly_share_of_block_rewards_needs_no_person_across_a_halving(network, family, size):
     weeks, plan = size or WEEKS, Plan(first_round=0, rounds=WEEK_ROUNDS, value="90%")
-    weights = launch(coin := HourlyCoin(network, weeks))
+    weights = launch(coin := type("Coin", (HourlyBlocks, list_coins_to_try()[family]), {})(network, weeks))
+    coin.pass_hours(1 - coin.present_round)
+    assert run_timer(coin, plan, weights) == {"next_round": 0}
     for week in range(weeks):
         live_through_week(coin, plan, weights, week)
 

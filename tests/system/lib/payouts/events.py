@@ -475,19 +475,22 @@ def server_returns(world):
 
 
 def lose_quorum(world):
-    """Returns the node that is stopped, once blocks have stopped too."""
+    """Returns the two nodes that are stopped, once blocks have stopped too."""
     members = world.members
-    members.board.kill()
-    last = members.present_round() + 4
-    members.wait("the standstill", lambda: members.present_round() > last)
+    stopped = [it for it in members if it not in (world.server.node, members.witness)]
+    for it in stopped:
+        it.kill()
+    members.wait("the standstill", lambda: members.present_round() > members.sealed_round() + 5)
+
     world.coin.make_final()
     world.run_timer()
-    return members.board
+    return stopped
 
 
 @node_event
 def standstill(world):
-    world.members.start(lose_quorum(world))
+    for it in lose_quorum(world):
+        world.members.start(it)
 
 
 @node_event
@@ -496,4 +499,5 @@ def keepers_restart(world):
     words = ["network", "restart", "--key", members.restart_key, "--out", world.network.directory / "restarted.toml"]
     members.wait("the restart", lambda: run(*members.witness.command(*words)))
     members.wait_for_seal(members.present_round())
-    members.start(stopped)
+    for it in stopped:
+        members.start(it)

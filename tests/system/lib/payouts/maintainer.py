@@ -32,7 +32,7 @@ def add_coins(world):
 
 def follow_advice(world, outcome):
     """Returns whether there was any."""
-    needs_coins = "add coins" in outcome.text or "the wallet has" in outcome.text
+    needs_coins = "add coins" in outcome.text or "payouts may need" in outcome.text
     if needs_coins:
         add_coins(world)
 
