@@ -42,11 +42,18 @@ class HourlyBlocks(TreasuryCoin):
     """Regtest's own reward is gone after some hundred blocks. So each block has a transaction whose fee replaces it."""
 
     def __init__(self, network, weeks):
-        super().__init__(network)
         self.origin = int(time.time()) - (weeks + 1) * WEEK_ROUNDS * HOUR
+        super().__init__(network)
         self.halving_height = FIRST_HEIGHT + weeks // 2 * WEEK_ROUNDS + WEEK_ROUNDS // 3
         # The output that pays those fees, and its coins.
         self.fund = None
+
+    def wallet(self, name):
+        """A wallet skips the blocks that are dated before it was made."""
+        self.call("setmocktime", self.origin - (FIRST_HEIGHT + REWARD_LAG) * HOUR)
+        super().wallet(name)
+        self.call("setmocktime", 0)
+        return name
 
     def share_reward(self, height):
         if height < FIRST_HEIGHT:
