@@ -13,10 +13,10 @@ from ..commands import attempt, run
 from ..waiting import wait
 from . import judge
 from .coin import FINAL_DEPTH, KEY_POOL
-from .maintainer import follow_advice, pay_all, send_next_payout, wait_for_period, wait_until_payable
+from .maintainer import STEPS_MAX, follow_advice, pay_all, send_next_payout, wait_for_period, wait_until_payable
 from .marks import encode_mark, show
 from .plan import Plan
-from .world import STATE, Gift, Server, Signing
+from .world import MAX_FEE, STATE, Gift, Server, Signing
 
 WALLET_EVENTS, NODE_EVENTS = {}, {}
 REORGANISATION_MAX = 100
@@ -55,22 +55,15 @@ def eviction_for_good(world):
     world.coin.call("prioritisetransaction", payout.txid, 0, -(10**8))
     world.coin.call("settxfee", 0.0005, wallet=world.server.wallet)
     assert world.run_timer().payouts, "the timer does not sign its evicted payout anew"
+    world.coin.call("settxfee", 0, wallet=world.server.wallet)
 
 
 @wallet_event
 def late_miner(world):
-    """A miner still had a payout that the timer has given up. It takes all that it can, and is followed by others."""
+    """A miner still had a payout that the timer has given up."""
     world.draw.choice([eviction_for_good, kill_while_sending])(world)
     world.run_timer()
-    mine_dropped(world)
-
-
-def mine_dropped(world):
-    coin = world.coin
-    for it in world.dropped:
-        if all(coin.call("gettxout", *spent, False) for spent in it.inputs):
-            coin.mine(transactions=[it], at=0)
-    world.dropped = []
+    world.mine_dropped()
 
 
 @wallet_event
@@ -91,11 +84,11 @@ def fees_above_the_limit(world):
         wait_until_payable(world, world.members.present_round())
         outcome = world.run_timer()
         assert outcome.sent == []
-        return not follow_advice(world, outcome) and outcome.code == 1 and "--max-fee" in outcome.text
+        return not follow_advice(world, outcome) and outcome.code == 1 and "fees have fallen" in outcome.text
 
     wait_for_period(world)
     assert any(is_refused() for _ in range(20)), "the timer does not say that the fee is too high"
-    wait("the node to name the stop", 120, lambda: "--max-fee" in judge.read_stop(world))
+    wait("the node to name the stop", 120, lambda: "fee" in judge.read_stop(world))
     for _ in range(KEY_POOL + 1):
         assert world.run_timer().sent == []
     world.coin.call("settxfee", 0, wallet=world.server.wallet)
@@ -121,7 +114,7 @@ def reorganisation(world):
 
 
 def undo_closed_payouts(world, *, has_conflict):
-    """Returns the payouts that are undone. Payments without a mark stay, since no tool would send them again."""
+    """Returns the transactions that are undone. Payments without a mark stay, since no tool would send them again."""
     send_next_payout(world)
     pay_all(world)
     coin, spends = world.coin, judge.list_spends(world)
@@ -142,12 +135,14 @@ def undo_closed_payouts(world, *, has_conflict):
         conflict = coin.sign_sweep(world.server.wallet, undone[0].inputs[:1], coin.treasury_address)
         world.unmarked[conflict.txid] = range(0)
     coin.reorganise(depth, {it.txid for it in undone}, conflict)
-    return payouts
+    world.dropped += undone
+    world.members.wait_for_ledger(world.server.node)
+    return undone
 
 
 @wallet_event
 def deep_reorganisation(world):
-    payouts = undo_closed_payouts(world, has_conflict=False)
+    payouts = list(filter(world.rounds_of, undo_closed_payouts(world, has_conflict=False)))
     world.coin.evict_all()
     pay_all(world)
 
@@ -159,14 +154,17 @@ def deep_reorganisation(world):
 @wallet_event
 def deep_reorganisation_with_conflict(world):
     """The plan changes meanwhile, and the undone payouts must keep their amounts."""
-    payouts = undo_closed_payouts(world, has_conflict=True)
-    world.coin.make_final()
-    mined = [it for _, it in world.list_payouts()]
-    void = [it for it in payouts if it not in mined]
-    amount_raised(world)
+    first, *later = undo_closed_payouts(world, has_conflict=True)
+    void = {first.txid: first}
+    for it in later:
+        if any(txid in void for txid, _ in it.inputs):
+            void[it.txid] = it
 
+    # The others are back in the mempool.
+    world.coin.make_final()
+    amount_raised(world)
     outcome = world.run_timer()
-    if void:
+    if void := list(filter(world.rounds_of, void.values())):
         assert "hypernode-wallet answer" in outcome.text, "the timer does not ask about a payout that has a conflict"
         judge.check_withdrawn(world, void)
     pay_all(world)
@@ -276,21 +274,30 @@ def write_payout(world, rounds, coins):
 
 def pay_with_tool(world, rounds, coins):
     file, rounds = write_payout(world, rounds, coins)
-    words = ["pay", "--ledger", world.members.ledger, "--send", file]
-    return world.run_tool(words, world.server.wallet, Plan(rounds[0], len(rounds), coins))
+    words = ["pay", "--ledger", world.members.ledger, "--max-fee", MAX_FEE, "--send", file]
+
+    for _ in range(STEPS_MAX):
+        outcome = world.run_tool(words, world.server.wallet, Plan(rounds[0], len(rounds), coins))
+        if outcome.payouts or not ("add coins" in outcome.text or "again after the next block" in outcome.text):
+            return outcome
+        follow_advice(world, outcome)
+        world.coin.mine(at=0)
+    raise AssertionError(f"`pay` gets nowhere: {outcome.text}")
 
 
 def wait_for_unpaid_rounds(world):
     """Returns sealed rounds that follow all payouts, and in which somebody has earned."""
     first = world.find_next_round()
     last = wait_until_payable(world, max(first, world.members.present_round() - 1))
+    # The judge reads their figures there.
+    world.members.wait_for_seal(last, world.members.witness)
     return range(first, last + 1)
 
 
 @wallet_event
 def early_payout(world):
     pay_all(world)
-    follow_advice(world, pay_with_tool(world, wait_for_unpaid_rounds(world), "7"))
+    pay_with_tool(world, wait_for_unpaid_rounds(world), "7")
 
 
 @wallet_event
@@ -298,7 +305,7 @@ def payout_out_of_order(world):
     """It leaves a gap before it."""
     pay_all(world)
     gap = wait_for_unpaid_rounds(world)
-    follow_advice(world, pay_with_tool(world, range(gap.stop, wait_until_payable(world, gap.stop) + 1), "7"))
+    pay_with_tool(world, range(gap.stop, wait_until_payable(world, gap.stop) + 1), "7")
 
 
 @wallet_event

@@ -34,8 +34,11 @@ def check_way_out(world):
         check_never(world)
 
     pay_all(world)
+    world.members.wait_for_seal(world.find_next_round() - 1, world.members.witness)
     assert world.answer() == []
 
+    # Whatever was ever signed must be harmless by now.
+    world.mine_dropped()
     check_never(world)
     check_no_round_is_left(world)
     check_amounts(world)

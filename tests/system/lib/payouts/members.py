@@ -147,7 +147,9 @@ class Members:
         """Returns the newest sealed round, which is this one or a later one."""
         return self.wait(f"a seal of round {number}", lambda: (last := self.sealed_round(node)) >= number and last)
 
-    def wait_for_ledger(self):
+    def wait_for_ledger(self, node=None):
+        """Waits until the payer's ledger has the coin's newest block, and until this node has read it."""
+
         def read_tip():
             try:
                 with closing(sqlite3.connect(f"file:{self.ledger}?mode=ro", uri=True, timeout=60)) as db:
@@ -156,6 +158,8 @@ class Members:
                 raise AssertionError(error) from None
 
         wait("the payer's ledger", 120, lambda: read_tip() == (self.coin.chain[-1].hash,), pause=0.1)
+        if node:
+            wait(f"{node} to read it", 120, lambda: node.request("/v1/status")["ledger"]["height"] == self.coin.height)
 
     # Figures
 

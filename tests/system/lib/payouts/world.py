@@ -149,6 +149,12 @@ class World:
             self.log(f"    the maintainer answers {' '.join(map(str, words))}")
         return json.loads(text.splitlines()[-1])["questions"]
 
+    def mine_dropped(self):
+        """A late miner takes each dropped transaction that is still valid."""
+        for it in self.dropped:
+            if all(self.coin.call("gettxout", *spent, False) for spent in it.inputs):
+                self.coin.mine(transactions=[it], at=0)
+
     # The truth
 
     def rounds_of(self, transaction):
