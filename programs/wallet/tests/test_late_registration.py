@@ -43,7 +43,9 @@ class Repeating(unittest.TestCase):
     def test_dropped_transaction_is_sent_again_as_it_is(self):
         for command, options, txid, _ in self.each_command():
             self.pc.evict()
-            self.assertEqual((command(**options)["transaction"], self.pc.evicted), (txid, set()))
+            result = command(**options)
+            self.assertEqual((result["transaction"], self.pc.evicted), (txid, set()))
+            self.assertEqual("lock" in result, command != self.pc.leave)
 
     def test_dry_run_and_psbt_say_where_the_earlier_transaction_stands(self):
         txid = self.pc.register()["transaction"]
@@ -72,6 +74,11 @@ class Repeating(unittest.TestCase):
         self.pc.mine()
         first = self.pc.leave()["transaction"]
         self.assertRaisesRegex(Failure, f"{first} ends the registration .* waits", self.pc.leave)
+
+        # The freed coins come from the other wallet, and pay for the child.
+        with patch("hypernode_wallet.attempts.raise_fee") as send_child:
+            self.pc.leave(fees=RAISE)
+        self.assertIn((first, 0), send_child.call_args.args[3])
 
         self.pc.evict()
         self.assertNotEqual(self.pc.leave()["transaction"], first)

@@ -76,6 +76,7 @@ class OnBitcoin(WithTrial):
         self.announced = Announced(self.world.plan, "other", "record", is_by_reader=True, first_unpaid_round=4)
 
     def test_trial_signs_no_payout_and_uses_up_no_address(self):
+        self.world.coin.add_coins(Decimal("0.0001"))
         before = dict(self.world.payments), self.world.coin.wallet.drawn
         self.try_plan(present=0)
         self.assertEqual((self.world.payments, self.world.coin.wallet.drawn), before)

@@ -213,6 +213,8 @@ class Node(Rpc):
                 raise self.failure("Insufficient funds", -4)
             inputs = [*inputs, others.pop()]
 
+        if is_subtracted and outputs[0][1] <= fee:
+            raise self.failure("The transaction amount is too small to pay the fee", -4)
         if is_subtracted:
             outputs = [(outputs[0][0], outputs[0][1] - fee), *outputs[1:]]
         else:

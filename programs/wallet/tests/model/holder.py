@@ -303,13 +303,18 @@ class CoinNode(Rpc):
         if not self.computer.ignores_locks:
             self.wallet.locks |= {(it["txid"], it["vout"]) for it in outpoints}
 
-    def listunspent(self, *_: object) -> list[Json]:
+    def is_unsafe(self, txid: str) -> bool:
+        """Whether a transaction is not mined, and spends coins of another wallet."""
+        return not self.computer.sent[txid] and not all(map(self.owns, self.computer.made[txid].inputs))
+
+    def listunspent(self, _least: int = 0, _most: int = 0, _only: object = (), with_unsafe: bool = True) -> list[Json]:
         """A transaction that has left the mempool still holds its inputs, until it is given up."""
         computer, wallet = self.computer, self.wallet
         return [
             outpoint_of(coin) | {"amount": coins, "confirmations": 1, "label": wallet.labels.get(script, "")}
             for coin, (script, coins) in computer.list_unspent(wallet.abandoned).items()
             if self.owns(coin) and coin not in wallet.locks and coin[0] not in computer.evicted
+            if with_unsafe or not self.is_unsafe(coin[0])
         ]
 
     def list_entries(self, it: Transaction) -> Iterator[Json]:
