@@ -20,6 +20,11 @@ def coins_spent_by(transaction: Json) -> set[CoinId]:
     return {(spent["txid"], spent["vout"]) for spent in transaction["vin"] if "txid" in spent}
 
 
+def size_of(transaction: Json) -> int:
+    """The bytes that its fee is for."""
+    return int(transaction.get("vsize") or transaction["size"])
+
+
 def outpoint_of(coin: CoinId) -> Json:
     return {"txid": coin[0], "vout": coin[1]}
 
@@ -41,8 +46,15 @@ def is_sent(entry: Json) -> bool:
 
 
 def address_of(rpc: Rpc, script: str) -> str | None:
-    decoded = rpc.call("decodescript", script)
-    return decoded.get("address") or next(iter(decoded.get("addresses", [])), None)
+    return address_in(rpc.call("decodescript", script))
+
+
+def list_addresses(rpc: Rpc, scripts: list[str]) -> list[str | None]:
+    return [address_in(it) for it in rpc.call_each("decodescript", [[it] for it in scripts])]
+
+
+def address_in(decoded_script: Json) -> str | None:
+    return decoded_script.get("address") or next(iter(decoded_script.get("addresses", [])), None)
 
 
 def script_of(rpc: Rpc, address: str, option: str) -> str:

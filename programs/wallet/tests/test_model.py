@@ -61,6 +61,16 @@ strangers_dust period strangers_gift final_blocks kill_after_sending pay_with_0_
 period kill_after_sending pay_with_0_6_0 length_changed
 period all_paid standstill two_rounds timer blocks_without_seals
 two_rounds early_payout eviction period timer late_miner
+period all_paid fees_soar period timer timer timer timer
+wallet_emptied small_coins period timer eviction timer final_blocks kill_while_sending small_coins timer late_miner
+wallet_emptied small_coins fees_rise period timer server_lost final_blocks timer
+fees_rise period timer final_blocks timer eviction block timer late_miner
+period timer mempool_full timer late_miner
+period all_paid deep_reorganisation amount_raised timer
+period all_paid period all_paid deep_reorganisation_with_conflict amount_lowered length_changed
+wallet_emptied small_coins period all_paid deep_reorganisation server_lost
+two_rounds halving_entered period period all_paid server_lost
+share_of_blocks wallet_emptied period period period all_paid server_lost halving_entered period
 """
 
 # Most troubles matter only between the runs of the timer, and once there is something to pay.
@@ -78,11 +88,6 @@ def live_through(family, names):
 class OnBitcoin(unittest.TestCase):
     family = Bitcoin
 
-    def test_short_stories(self):
-        for story in STORIES.strip().splitlines():
-            with self.subTest(story):
-                live_through(self.family, story.split())
-
     def test_stories_that_are_drawn(self):
         @seed(int(os.environ.get("TEST_SEED", 1)))
         @settings(max_examples=DRAWN_STORIES, deadline=None, database=None, suppress_health_check=list(HealthCheck))
@@ -96,3 +101,8 @@ class OnBitcoin(unittest.TestCase):
 
 class OnBismuth(OnBitcoin):
     family = Bismuth
+
+
+# Each story is a test of its own, so that a mutant meets only those that reach it.
+for story in map(str.split, STORIES.strip().splitlines()):
+    setattr(OnBitcoin, f"test_{'__'.join(story)}", lambda self, story=story: live_through(self.family, story))

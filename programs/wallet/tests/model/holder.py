@@ -282,7 +282,8 @@ class CoinNode(Rpc):
     def setlabel(self, address: str, label: str) -> None:
         self.wallet.labels[address] = label
 
-    def listreceivedbyaddress(self, *_: object) -> list[Json]:
+    def listreceivedbyaddress(self, confirmations: int, with_empty: bool, with_watched: bool) -> list[Json]:
+        assert confirmations == 0 and with_empty and with_watched
         outputs = [(txid, script) for txid in self.computer.sent for script, _ in self.computer.made[txid].outputs]
         return [
             {"address": address, "label": label, "txids": [txid for txid, script in outputs if script == address]}
@@ -295,19 +296,25 @@ class CoinNode(Rpc):
     def listlockunspent(self) -> list[Json]:
         return [outpoint_of(it) for it in self.wallet.locks]
 
-    def lockunspent(self, _unlock: bool, outpoints: list[Json], is_persistent: bool = False) -> None:
+    def lockunspent(self, unlock: bool, outpoints: list[Json], is_persistent: bool = False) -> None:
+        assert unlock is False
         if is_persistent and not self.computer.stores_locks:
             raise RpcFailure("lockunspent unlock ( [...] )", -1)
         if not self.computer.ignores_locks:
             self.wallet.locks |= {(it["txid"], it["vout"]) for it in outpoints}
 
-    def listunspent(self, *_: object) -> list[Json]:
+    def is_unsafe(self, txid: str) -> bool:
+        """Whether a transaction is not mined, and spends coins of another wallet."""
+        return not self.computer.sent[txid] and not all(map(self.owns, self.computer.made[txid].inputs))
+
+    def listunspent(self, _least: int = 0, _most: int = 0, _only: object = (), with_unsafe: bool = True) -> list[Json]:
         """A transaction that has left the mempool still holds its inputs, until it is given up."""
         computer, wallet = self.computer, self.wallet
         return [
             outpoint_of(coin) | {"amount": coins, "confirmations": 1, "label": wallet.labels.get(script, "")}
             for coin, (script, coins) in computer.list_unspent(wallet.abandoned).items()
             if self.owns(coin) and coin not in wallet.locks and coin[0] not in computer.evicted
+            if with_unsafe or not self.is_unsafe(coin[0])
         ]
 
     def list_entries(self, it: Transaction) -> Iterator[Json]:
@@ -334,7 +341,7 @@ class CoinNode(Rpc):
     def fundrawtransaction(self, txid: str, options: Json) -> Json:
         made = self.computer.made
         inputs, outputs = made[txid].inputs.copy(), made[txid].outputs.copy()
-        if not all(map(self.owns, inputs)):
+        if not all(map(self.owns, inputs)) or not (self.wallet.has_keys or options.get("includeWatching")):
             raise RpcFailure("Insufficient funds", -4)
         if options.get("subtractFeeFromOutputs"):
             outputs[0] = outputs[0][0], outputs[0][1] - FEE
