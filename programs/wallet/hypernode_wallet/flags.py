@@ -22,6 +22,9 @@ from .register import register
 from .registration import WEIGHT_MAX
 from .timer_setup import timer, timer_off
 
+# The node takes no round from this number on.
+UNIX_TIME_MIN = 1_500_000_000
+
 
 def add_commands(parser: argparse.ArgumentParser) -> None:
     commands = parser.add_subparsers(required=True)
@@ -245,6 +248,8 @@ def parse_coins(text: str) -> Decimal:
 def parse_round(text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= 10 and int(text) < 2**32):
         raise argparse.ArgumentTypeError("expected the number of a round, such as 0")
+    if int(text) >= UNIX_TIME_MIN:
+        raise argparse.ArgumentTypeError(f"expected the number of a round, and {text} looks like a Unix time")
     return int(text)
 
 
