@@ -1,4 +1,4 @@
-"""The wallet tool of release 0.6.0, taken from the history, for stories with a rollback."""
+"""The wallet tool of earlier releases, taken from the history, for stories with a rollback."""
 
 import atexit
 import shutil
@@ -15,24 +15,25 @@ from unittest.mock import patch
 from .world import SMALL_LIMITS
 
 REPOSITORY = Path(__file__).resolve().parents[4]
-PACKAGE = "wallet_of_0_6_0"
 
 
 @cache
-def unpack():
-    commit = (REPOSITORY / "tests/released/0.6.0/commit").read_text().strip()
+def unpack(release):
+    """Returns the name of its package."""
+    commit = (REPOSITORY / "tests/released" / release / "commit").read_text().strip()
+    package = f"wallet_of_{release.replace('.', '_')}"
     folder = Path(tempfile.mkdtemp())
     atexit.register(shutil.rmtree, folder)
 
     source = f"{commit}:programs/wallet/hypernode_wallet"
-    archive = subprocess.check_output(["git", "-C", REPOSITORY, "archive", f"--prefix={PACKAGE}/", source])
+    archive = subprocess.check_output(["git", "-C", REPOSITORY, "archive", f"--prefix={package}/", source])
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
     sys.path.append(str(folder))
+    return package
 
 
-def load(module):
-    unpack()
-    return import_module(f"{PACKAGE}.{module}")
+def load(module, release="0.6.0"):
+    return import_module(f"{unpack(release)}.{module}")
 
 
 def pay(world, file):
