@@ -229,7 +229,7 @@ impl IncomeDocument {
         let day = format_day(last.date());
         match &last.amount {
             Some(amount) => format!("{sum} The last was {amount} {unit}, on {day}."),
-            None => format!("{sum} For the last, on {day}, look into your wallet."),
+            None => format!("{sum} Only your wallet can tell what the last one paid, on {day}."),
         }
     }
 

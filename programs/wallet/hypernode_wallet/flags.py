@@ -267,8 +267,8 @@ def parse_amount(text: str) -> Decimal:
 
 def parse_percent(text: str) -> Decimal:
     found = re.fullmatch(r"(\d{1,3}(?:\.\d{1,2})?) ?%?", text.strip(), re.ASCII)
-    if not found or not 0 < Decimal(found[1]) <= 100:
-        raise argparse.ArgumentTypeError(f"expected a percentage up to 100, such as 95, and not {text[:40]!r}")
+    if not found or not 1 <= Decimal(found[1]) <= 100:
+        raise argparse.ArgumentTypeError(f"expected a percentage from 1 to 100, such as 95, and not {text[:40]!r}")
     return Decimal(found[1])
 
 

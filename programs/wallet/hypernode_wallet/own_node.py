@@ -22,6 +22,7 @@ from .rpc import Unavailable
 NODE_TIMEOUT_SECONDS, ADOPTION_SECONDS = 300, 10
 # The exit codes with which hypernode says that its node is down, unwell or busy.
 TEMPORARY_EXIT_CODES = (3, 69, 75)
+BLOCK_AHEAD_SECONDS_MAX = 7200
 NOBODY_CODES = ("nobody", "sealed_together")
 
 
@@ -113,7 +114,9 @@ class OwnNode:
         words = ["--announce", str(published), "--at-least", report.at_least]
         words += [word for it in report.transactions for word in ("--transaction", it)]
         words += [word for it in report.exceptions for word in ("--except", it)]
-        words += ["--mined-at", str(report.mined_at)] if report.mined_at else []
+        # The node refuses a time that is far ahead, as blocks may have in a rehearsal.
+        if report.mined_at and report.mined_at < time.time() + BLOCK_AHEAD_SECONDS_MAX:
+            words += ["--mined-at", str(report.mined_at)]
         self.ask_node("rewards", *words)
 
     def withdraw(self, published: Path) -> None:

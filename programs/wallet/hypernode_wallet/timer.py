@@ -76,6 +76,7 @@ class Timer:
         start = skip_closed(0, self.closed)
         history = self.payer.observe(Period(self.network_id, start, start))
         self.note_beginning(history)
+        self.close_payouts_in_skipped_rounds()
 
         while True:
             stretch = choose_stretch(start, self.plan, history, self.notes, self.closed)
@@ -112,6 +113,22 @@ class Timer:
 
         self.notes.beginning = Beginning(newest, history.height)
         self.payer.store.write_notes(self.notes)
+
+    def close_payouts_in_skipped_rounds(self) -> None:
+        """A person may have the timer skip rounds whose payout still waits for blocks. It is reported all the same."""
+        closed = self.closed
+        for period in self.files.list_unannounced():
+            is_skipped = period.without_all(self.notes.settled) and not period.without_all(closed)
+            if is_skipped and (amount := self.files.read_amount(period)):
+                with suppress(NoFigures):
+                    self.close_if_final(period, amount)
+
+    def close_if_final(self, period: Period, amount: Decimal) -> None:
+        final = self.payer.read_final(period)
+        if any(it.is_ours for it in final.transfers):
+            payout = self.reckoner.with_amount(period, final, amount)
+            if payout.account.is_settled:
+                self.close(payout, final)
 
     def expect_payout(self, period: Period, due_round: int) -> None:
         """The holders wait for the first period that is open, except for old ones."""

@@ -54,5 +54,9 @@ class TimerFiles:
     def is_announced(self, period: Period) -> bool:
         return self.path_of(period, ANNOUNCED_EXTENSION).exists()
 
+    def list_unannounced(self) -> list[Period]:
+        periods = (it.period for it in PayoutFile.find_in(self.directory) if it.period.network == self.network_id)
+        return sorted((it for it in periods if not self.is_announced(it)), key=lambda it: it.first)
+
     def note_announced(self, period: Period) -> None:
         self.path_of(period, ANNOUNCED_EXTENSION).touch()

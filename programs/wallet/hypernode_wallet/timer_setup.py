@@ -20,8 +20,8 @@ from .network import Network
 from .notes import Notes
 from .own_node import OwnNode
 from .payout_options import PayerOptions, TimerOptions, open_payer
-from .payout_store import TIMER_DIRECTORY, open_store, timer_store_path
-from .timer_files import STATUS_FILE
+from .payout_store import TIMER_DIRECTORY, PayoutStore, open_store, timer_store_path
+from .timer_files import STATUS_FILE, TimerFiles
 from .timer_service import User, allow_host, find_user, give_to, require_package, run_systemctl, running_as, stop_timers
 from .timer_trial import Trial
 
@@ -94,11 +94,23 @@ def timer_off() -> Json:
             all_notes = store.read_all_notes()
             for notes in all_notes:
                 store.write_notes(replace(notes, announced_plan=[], first_round=None))
+                warn_of_open_payouts(store, notes, TimerFiles(PAYOUTS_DIRECTORY, notes.network_id))
     try:
         end_own_plan(OwnNode("hypernode", network=""), all_notes)
     except Failure as failure:
         raise Failure(f"the timer is off, but the holders may still expect its payouts: {failure}") from None
     return {"timer": "off"}
+
+
+def warn_of_open_payouts(store: PayoutStore, notes: Notes, files: TimerFiles) -> None:
+    """The timer has signed them, and will neither finish nor report them now."""
+    unreported = [it.period for it in notes.unannounced]
+    last_signed = {mark.period: txid for txid, mark in store.each_mark()}
+    for period in files.list_unannounced():
+        if period in last_signed and (period in unreported or period.without_all(notes.settled)):
+            published = files.path_of(period, ".json")
+            report = f"hypernode rewards --announce {published} --transaction {last_signed[period]}"
+            log(f"warning: the payout for {period} is not reported. Once `books` shows it as mined, run: {report}")
 
 
 def end_own_plan(node: OwnNode, all_notes: list[Notes]) -> None:

@@ -167,7 +167,7 @@ class Trial:
 
         account = self.reckoner.with_amount(recent, nothing_paid, amount).account
         if not account.owed:
-            raise Failure(f"nobody has earned anything in {recent}; run this again when members are active")
+            raise Failure(f"no registered member has earned in {recent}; run this again when one has")
         if total_of(account.round_up(account.owed)) > 2 * self.usual_amount:
             raise Failure(f"rounding up to {account.bill.least:f} would more than double the payout; check --at-least")
         log(f"payees       {len(account.owed)} in {recent}")
@@ -190,12 +190,14 @@ class Trial:
         income = self.payer.count_income(last_rounds, may_fetch=not fixed)
         if income or self.plan.has_block_share:
             log(f"income       {self.show(income)} of block rewards in {last_rounds}")
-        if not fixed and not income:
-            problem = f"this wallet has got no block rewards that count in {last_rounds}"
-            raise Failure(f"{problem}; check --wallet. A reward counts {LAG_BLOCKS} blocks after its own")
 
-        self.usual_amount = fixed or round(self.plan.price_at(now).number * income / 100, 8)
         half_of_balance = round(self.payer.balance() / 2, 8)
+        if not fixed and not income:
+            log(f"warning: no reward counts yet. One does {LAG_BLOCKS} blocks after its own, if it goes to this wallet")
+            if not half_of_balance:
+                raise Failure("the wallet has no coins to try a payout with; check --wallet, or wait for its rewards")
+
+        self.usual_amount = fixed or round(self.plan.price_at(now).number * income / 100, 8) or half_of_balance
         return min(self.usual_amount, half_of_balance) if income and half_of_balance else self.usual_amount
 
     def show_plan(self, over: list[Account], running: Span) -> None:
@@ -203,6 +205,8 @@ class Trial:
         first_open = over[0].period.first if over else running.period.first
         for line in describe_prices(self.plan, self.network):
             log(f"plan         {line}")
+        if ticker := self.options.ticker or self.notes.ticker:
+            log(f"ticker       {ticker}")
         for line in describe_differences(self.announced.plan, self.plan, first_open, self.network):
             log(f"differs      {line}")
 

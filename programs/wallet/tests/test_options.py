@@ -125,7 +125,7 @@ class TimerFlags(unittest.TestCase):
             self.assertRaisesRegex(Failure, cause, self.read_timer, flags)
 
     def test_mistyped_value_is_refused_with_an_example(self):
-        changes = "9", "1.3.2028=5", "9=0,5", "9=101%", "9=0", "1799159711=5"
+        changes = "9", "1.3.2028=5", "9=0,5", "9=101%", "9=0.95%", "9=0", "1799159711=5"
         for flags in "--ticker =A1", *(f"--then {it}" for it in changes):
             with patch("sys.stderr", StringIO()) as stderr, self.assertRaises(SystemExit):
                 self.read_timer(f"--amount 7 {flags}")

@@ -3,6 +3,7 @@
 import unittest
 from dataclasses import replace
 from decimal import Decimal
+from io import StringIO
 from unittest.mock import patch
 
 from hypernode_wallet.announced import NO_PLAN, Announced
@@ -10,9 +11,11 @@ from hypernode_wallet.common import Failure
 from hypernode_wallet.notes import Notes
 from hypernode_wallet.own_node import LedgerBehind, Refusal
 from hypernode_wallet.payout import Period
+from hypernode_wallet.payout_store import open_store
 from hypernode_wallet.plan import Change, Plan, Price
 from hypernode_wallet.rpc import Unavailable
-from hypernode_wallet.timer_setup import end_own_plan
+from hypernode_wallet.timer_files import TimerFiles
+from hypernode_wallet.timer_setup import end_own_plan, warn_of_open_payouts
 from model.bismuth import Bismuth
 from model.bitcoin import Bitcoin
 from model.judge import pay_all
@@ -86,6 +89,34 @@ class Reports(WithWorld):
         [(report, _)] = self.node.reports
         self.assertEqual((report.mined_at, report.transactions), (mined_at, list(self.world.payments)))
         self.assertEqual(report.at_least, "0.0001")
+
+    def test_payout_is_reported_once_although_its_rounds_are_skipped_before_it_is_final(self):
+        for skip in self.call_paid, self.move_plan:
+            self.world.pass_rounds(4)
+            first = self.world.run_timer()["from"]
+            skip(first)
+            self.world.run_timer()
+            self.world.make_final()
+            for _ in range(2):
+                self.world.run_timer()
+        self.assertEqual([(it.period.first, amount) for it, amount in self.node.reports], [(0, 40), (4, 40)])
+
+    def call_paid(self, first):
+        self.world.answer(paid=(first, first + 3))
+
+    def move_plan(self, first):
+        self.world.plan = replace(self.world.plan, first_round=first + 4)
+
+    def test_timer_off_names_the_payout_that_it_leaves_unreported(self):
+        self.world.pass_rounds(4)
+        pay_all(self.world)
+        self.world.pass_rounds(4)
+        txid = self.world.run_timer()["transactions"][-1]
+
+        files = TimerFiles(self.world.state / "payouts", NETWORK_ID)
+        with open_store(self.world.state / "signed.db", create=False) as store, patch("sys.stderr", StringIO()) as said:
+            warn_of_open_payouts(store, self.world.read_notes(), files)
+        self.assertRegex(said.getvalue(), f"^warning: the payout for rounds 4 to 7 .*-4-7.json --transaction {txid}\n$")
 
     def test_reports_of_a_replaced_reader_are_repeated(self):
         self.world.run_timer()

@@ -110,11 +110,13 @@ class OnBitcoin(WithTrial):
         self.world.node.announced.append(Announced(obstacle="this reader is not registered"))
         self.assertRaisesRegex(Failure, "not registered", self.try_plan)
 
-    def test_share_needs_a_wallet_that_gets_block_rewards_and_no_other_coins(self):
+    def test_share_is_tried_with_other_coins_until_rewards_count_and_then_needs_none(self):
         self.world.plan = Plan(0, 4, Price(Decimal(90), Basis.BLOCK_SHARE))
-        self.assertRaisesRegex(Failure, "no block rewards .* check --wallet", self.try_plan, present=0)
+        self.try_plan(present=0)
+        self.assertIn("warning: no reward counts yet", self.said)
 
         events.wallet_emptied(self.world)
+        self.assertRaisesRegex(Failure, "no coins .* check --wallet", self.try_plan, present=0)
         self.world.coin.reward = Decimal(10)
         self.world.pass_rounds(4)
         self.try_plan(present=0)

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::pow::coins;
 use hypernode_core::types::record::LONG_CONTENT_MAX;
@@ -25,10 +25,14 @@ use crate::documents::payout::{
     PaidShares, PayoutReport, Withdrawal, find_last_rounded_up, parse_payee,
 };
 use crate::documents::payout_announced::{AnnouncementsDocument, Obstacle, ReportedPeriod};
+use crate::shell::host::clock::SystemClock;
+use crate::units::date::format_day;
 use crate::units::number::format_count;
 
-/// The length of Bismuth's ids, which are the shortest.
-const ID_CHARS_MIN: usize = 56;
+/// The lengths of Bismuth's ids, and of Bitcoin's.
+const ID_CHARS: [usize; 2] = [56, 64];
+/// Miners date their blocks by their own clocks.
+const BLOCK_TIME_SLACK_MS: u64 = 86_400_000;
 /// An error names so many of the reports that are in the way.
 const NAMED_OVERLAPS_MAX: usize = 10;
 
@@ -68,15 +72,17 @@ pub(super) fn report(
     is_json: bool,
     out: &mut Output,
 ) -> CommandResult {
-    let is_id = |it: &&String| it.len() >= ID_CHARS_MIN && PayoutReport::is_transaction_id(it);
+    let is_id = |it: &&String| ID_CHARS.contains(&it.len()) && PayoutReport::is_transaction_id(it);
     if let Some(text) = options.transaction.iter().find(|it| !is_id(it)) {
-        return Err(Failure::usage(format!("--transaction: {text:?} is no id of a transaction")));
+        return Err(Failure::usage(format!("--transaction: {text:?} is no id of a transaction"))
+            .action("copy the whole id, which has 64 characters, or 56 on Bismuth"));
     }
 
     let published = Published::read(path)?;
     let rounds = format_rounds(published.from, published.to);
     let announced = fetch_with_all_reports(api)?;
     let earlier = find_corrected(&announced.reports, published.from, published.to)?;
+    check_mined_at(options.mined_at, published.to, &announced)?;
 
     let mut report = make_report(options, path, &published, api)?;
     report.first_reported_at = earlier.and_then(|it| it.first_reported_at);
@@ -91,6 +97,22 @@ pub(super) fn report(
         ))?,
     }
     Ok(Exit::Done)
+}
+
+/// A wrong time would move the payout into another year of the holders' tax lists.
+fn check_mined_at(
+    mined_at: Option<Timestamp>,
+    last_round: Round,
+    announced: &AnnouncementsDocument,
+) -> Result<(), Failure> {
+    let earliest = Timestamp(announced.origin.0.saturating_sub(BLOCK_TIME_SLACK_MS));
+    let now = SystemClock::start().now().wall.max(announced.start_of(last_round));
+    let possible = earliest..=now.plus(BLOCK_TIME_SLACK_MS);
+    let Some(wrong) = mined_at.filter(|it| !possible.contains(it)) else { return Ok(()) };
+
+    let day = format_day(wrong);
+    Err(Failure::usage(format!("--mined-at is on {day}, when this payout cannot have been mined"))
+        .action("give the time of its block in Unix seconds, as the coin's node shows it"))
 }
 
 pub(super) fn withdraw(

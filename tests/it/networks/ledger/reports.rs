@@ -35,21 +35,27 @@ fn record_that_overlaps_other_reports_is_refused_also_before_their_seal() {
     coin.pass_seals(2);
     let [first, bonus] = [(0, 1), (0, 2)].map(|(from, to)| coin.write_payout(from, to));
 
-    coin.says(ANNA, &format!("{} --mined-at 1000", announce(&first)));
+    let mined_at = coin.mesh.now().wall.0 / 1000;
+    for wrong in [2027, mined_at * 2] {
+        coin.refuses(ANNA, &format!("{} --mined-at {wrong}", announce(&first)), "usage");
+    }
+    coin.refuses(ANNA, announce(&first).strip_suffix('7').unwrap(), "usage");
+
+    coin.says(ANNA, &format!("{} --mined-at {mined_at}", announce(&first)));
     coin.refuses(ANNA, &announce(&bonus), "overlaps");
     coin.pass_seals(2);
     coin.refuses(ANNA, &format!("rewards --announce {bonus} --withdraw"), "overlaps");
     let rows = coin.list_rows(EVE);
-    assert_eq!(rows[0][3], 1_000_000);
+    assert_eq!(rows[0][3], mined_at * 1000);
 
     coin.says(ANNA, &format!("{} --at-least 0.5", announce(&first)));
     coin.pass_seals(2);
     assert_eq!(coin.list_rows(EVE), rows, "a correction keeps the dates");
 
     coin.says(ANNA, "rewards --withdraw --from 0 --to 1");
-    coin.says(ANNA, &format!("{} --mined-at 2000", announce(&first)));
+    coin.says(ANNA, &format!("{} --mined-at {}", announce(&first), mined_at + 1));
     coin.pass_seals(2);
-    assert_eq!(coin.list_rows(EVE)[0][3], 2_000_000);
+    assert_eq!(coin.list_rows(EVE)[0][3], (mined_at + 1) * 1000);
 }
 
 #[test]
