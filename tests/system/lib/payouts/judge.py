@@ -215,7 +215,8 @@ def check_list(world, node):
     # What was taken off for a stranger's gift has arrived too, so a list may count it.
     credited = sum(credit_gifts(world.gifts, node.script, rounds) for rounds, _ in payouts)
     book = node.ask("payouts")
-    total, shown = Fraction(book["total"]), f"it shows {book['total']}, and the wallet has got {float(paid):.8f}"
+    total, rows = Fraction(book["total"]), [(it["from"], it["to"], it["amount"]) for it in book["payouts"]]
+    shown = f"it shows {book['total']}, and the wallet has got {float(paid):.8f}. {book['message']} {rows}"
     assert total <= paid + credited + ROUNDING * len(payouts) * bool(credited), shown
     assert total >= paid or not book["is_complete"], shown
 
