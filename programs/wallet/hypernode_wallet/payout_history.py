@@ -53,10 +53,13 @@ class PayoutHistory:
             self.read_marked(txid)
 
     def learn(self, sightings: list[Sighting]) -> None:
-        """Takes note of the stored attempts that are mined, although this wallet does not know them."""
+        """Takes the depths of mined attempts from the chain as it was read.
+
+        This wallet may not know a stored one. It may also have seen later blocks, which would give a wrong height.
+        """
         for it in sightings:
-            if it.txid in self.attempts:
-                self.confirmations.setdefault(it.txid, it.confirmations)
+            if it.txid in self.attempts and self.confirmations.get(it.txid, 1) > 0:
+                self.confirmations[it.txid] = it.confirmations
 
     def read_marked(self, txid: str) -> None:
         outputs = self.sent[txid]

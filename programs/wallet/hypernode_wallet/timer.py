@@ -232,17 +232,22 @@ class Timer:
             return
         self.files.write(account.period, payout.shares)
 
-        # An earlier server has told the holders of its payouts, unless it was lost before the last reports were sealed.
         begun_at = self.notes.beginning.height if self.notes.beginning else 0
-        first_unpaid = self.announcer.announced.first_unpaid_round
-        is_reported = first_unpaid is None or account.period.last < first_unpaid
-        if self.is_old(account.period) and receipt.height <= begun_at and is_reported:
+        if self.is_old(account.period) and receipt.height <= begun_at and not self.is_report_missing(account):
             return
 
         transactions = [it.txid for it in account.payments[:ANNOUNCED_MAX]]
         exceptions = find_exceptions(account) + payout.unpayable
         report = Report(account.period, transactions, f"{account.bill.least:f}", exceptions, receipt.mined_at)
         self.notes.unannounced.append(report)
+
+    def is_report_missing(self, account: Account) -> bool:
+        """An earlier server has reported its payouts, unless it was lost or replaced before a report was sealed.
+
+        A node that knows of no plan and no report cannot tell. A report that fits all payments then does no harm.
+        """
+        first_unpaid = self.announcer.announced.first_unpaid_round
+        return not find_exceptions(account) if first_unpaid is None else account.period.last >= first_unpaid
 
     def check_coins_for_fees(self, account: Account) -> list[str]:
         """A share of the block rewards is always there, and its fees may not be."""

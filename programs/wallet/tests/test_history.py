@@ -167,6 +167,13 @@ class OnBitcoin(WithPayer):
         self.coin.move_to_new_wallet()
         self.assertEqual(self.list_progress(), {Progress.UNTRACEABLE})
 
+    def test_height_is_right_although_blocks_arrive_during_the_run(self):
+        pay_all(self.world)
+        heights = [self.coin.height_of(it.transaction) for it in self.world.list_mined()]
+        with self.open() as payer:
+            self.coin.mine(2)
+            self.assertEqual([it.height for it in payer.observe(Period(NETWORK_ID, 0, 0)).transfers], heights)
+
     def test_new_part_conflicts_with_the_parent_of_a_dropped_one(self):
         self.coin.keep_one_coin()
         self.world.run_timer()

@@ -186,12 +186,23 @@ class OnBitcoin(unittest.TestCase):
     def test_new_server_reports_the_newest_payout_again_and_those_whose_reports_were_never_sealed(self):
         self.world.pass_rounds(12)
         pay_all(self.world)
-        for first_unpaid, firsts in (None, [8]), (8, [8]), (7, [4, 8]):
+        for first_unpaid, firsts in (None, [0, 4, 8]), (8, [8]), (7, [4, 8]):
             self.world.lose_server()
             self.world.node.reports.clear()
             self.world.node.announced.append(Announced(first_unpaid_round=first_unpaid))
             pay_all(self.world)
             self.assertEqual(self.list_reports(), [(it, it + 3, 40, []) for it in firsts])
+
+    def test_new_server_that_knows_no_report_repeats_none_that_would_make_exceptions(self):
+        self.world.pass_rounds(4)
+        events.strangers_gift(self.world)
+        self.world.pass_rounds(4)
+        pay_all(self.world)
+
+        self.world.lose_server()
+        self.world.node.reports.clear()
+        pay_all(self.world)
+        self.assertEqual(self.list_reports(), [(4, 7, 40, [])])
 
     def test_old_payout_needs_no_figures_and_an_old_gap_holds_up_no_plan(self):
         self.world.pass_rounds(12)
