@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 120
     # The tests make network namespaces, and install Debian's packages.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --shm-size=2g
       volumes:
         # Nodes under test keep their data here. It should be a real file system, and not the container's overlay.
@@ -32,6 +32,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: .ci/prepare
       - run: .ci/run

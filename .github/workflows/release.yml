@@ -17,7 +17,7 @@ jobs:
     timeout-minutes: 360
     # The build mounts and enters a Debian root of its own.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --shm-size=2g
       volumes:
         # Nodes under test keep their data here. It should be a real file system, and not the container's overlay.
@@ -34,7 +34,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: .ci/prepare
       - if: contains(matrix.parts, 'card')
         # Imager 2.0.11, the oldest that the manual allows. A tag could be moved, so this names its commit.
@@ -51,7 +51,7 @@ jobs:
     timeout-minutes: 360
     # The build mounts and enters a Debian root of its own.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --shm-size=2g
       volumes:
         # Nodes under test keep their data here. It should be a real file system, and not the container's overlay.

@@ -342,7 +342,7 @@ fn list_members(node: &Node, network: &Network, shares: &BTreeMap<String, u64>) 
             },
             votes: voters.contains(&entry.address),
             shares: shares.get(&address).copied().unwrap_or(0),
-            hashes: Some(hashes).filter(|_| entry.since > 0),
+            hashes: (entry.since > 0).then_some(hashes),
             address: address.into(),
         }
     };

@@ -101,7 +101,7 @@ impl<'a> RecordSearch<'a> {
             }
             records.extend(found.into_iter().skip(skipped).take(remaining));
         }
-        let next = Some(to.next()).filter(|_| to < tip);
+        let next = (to < tip).then(|| to.next());
         self.page(records, Searched { from, to, next, pruned_below: None }, skip)
     }
 

@@ -232,7 +232,7 @@ pub(super) fn scan_chain(
             return Searched { from, to, next: None, pruned_below };
         }
     }
-    let next = Some(to.next()).filter(|_| to < tip);
+    let next = (to < tip).then(|| to.next());
     Searched { from, to, next, pruned_below }
 }
 

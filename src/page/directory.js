@@ -7,7 +7,7 @@ import { Field } from "./tools.js";
 import { Card, Problem, html, useRef, useState } from "./ui.js";
 
 /** @import { Listed } from "./types.js" */
-/** @typedef {Omit<Listed, "state"> & {state: keyof STATES, name: string, isOwn: boolean, isLeaving: boolean}} Row */
+/** @typedef {Omit<Listed, "state"> & {state: keyof typeof STATES, name: string, isOwn: boolean, isLeaving: boolean}} Row */
 
 const PAGE_ROWS = 25;
 /** The words for each state, in the order in which states are sorted. */

@@ -79,4 +79,5 @@ class Devnet {
   }
 }
 
-module.exports = { Devnet, until };
+exports.Devnet = Devnet;
+exports.until = until;

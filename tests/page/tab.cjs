@@ -217,4 +217,7 @@ async function inBrowser(test, launchOptions) {
   fs.rmSync(directory, { recursive: true });
 }
 
-module.exports = { Tab, inBrowser, pageFile, positionals };
+exports.Tab = Tab;
+exports.inBrowser = inBrowser;
+exports.pageFile = pageFile;
+exports.positionals = positionals;

@@ -108,7 +108,7 @@ def test_ignition_deploys_with_its_defaults(network):
     })
     (project / "node_modules").symlink_to(ethereum.FRAMEWORKS / "node_modules")
     deploy = ["ignition", "deploy", "ignition/modules/Garden.js", "--network", "garden"]
-    print(run(*inside, "HARDHAT_IGNITION_CONFIRM_DEPLOYMENT=false", *ethereum.HARDHAT, *deploy, seconds=240))
+    print(run(*inside, "HARDHAT_IGNITION_CONFIRM_DEPLOYMENT=false", ethereum.HARDHAT, *deploy, seconds=240))
     deployed = json.loads((project / f"ignition/deployments/chain-{CHAIN_ID}/deployed_addresses.json").read_text())
     assert count_at(two, deployed["Garden#Counter"]) == 7
 

@@ -158,8 +158,7 @@ impl Import {
     /// `keep_ms` before the round `newest`. `None` when there is no more to prune.
     pub fn prune(&self, db: &dyn Reader, newest: Round, keep_ms: u64) -> Option<Batch> {
         let limit = PruneLimit::new(db, &self.network, newest, self.anchor_seal_index, keep_ms);
-        let mut db =
-            Some(Overlay::new(db)).filter(|_| matches!(self.head, HeadImportStage::Awaited))?;
+        let mut db = matches!(self.head, HeadImportStage::Awaited).then(|| Overlay::new(db))?;
         (0..PRUNING_STEPS_PER_BATCH).all(|_| {
             sweep::prune_step(&mut db, &self.network, limit, &|_| None) == PruneStepOutcome::More
         });

@@ -242,6 +242,7 @@ impl Database {
         self.commit(txn)
     }
 
+    #[allow(deprecated, reason = "the boards' compiler lacks `try_update`")]
     pub(crate) fn commit(&self, txn: RwTxn<'_>) -> Result<(), Fault> {
         if let Some(left) = &self.tuning.commits_until_power_cut {
             left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1))

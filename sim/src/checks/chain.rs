@@ -112,7 +112,7 @@ impl HeldBlocks {
     /// whether its network file lists the seal with new voters.
     pub(crate) fn set_seal(&mut self, seal: &Checkpoint, is_listed: bool, oracle: &Oracle) {
         let old = std::mem::replace(self, HeldBlocks::new(seal.point()));
-        self.closed_round = Some(seal.round).filter(|_| !seal.is_quick());
+        self.closed_round = (!seal.is_quick()).then_some(seal.round);
         self.required_seal_ref = is_listed.then(|| seal.seal());
         // The host has no chain to follow until it holds the sealed block.
         self.sealed_and_descendants.clear();

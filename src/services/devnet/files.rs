@@ -140,7 +140,7 @@ impl DevnetNode {
 
 /// The name and the key of the new board, if `config` is that of a node in a coin's devnet.
 pub(crate) fn find_newcomer(network: &Network, config: &Path) -> Option<(Name, PublicKey)> {
-    let name = Some(node_name(NEWCOMER)).filter(|_| Kind::of(network) == Kind::Coin)?;
+    let name = (Kind::of(network) == Kind::Coin).then(|| node_name(NEWCOMER))?;
     let key = secret::read(&folder_of(config).join("..").join(&name).join(KEY_FILE)).ok()?;
     Some((Name::parse(&name).ok()?, key.public()))
 }

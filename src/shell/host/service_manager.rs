@@ -26,10 +26,9 @@ pub struct ServiceManager {
 impl ServiceManager {
     /// Reads from the environment whether systemd's watchdog is on, and its timeout.
     pub fn new() -> ServiceManager {
-        let mut watchdog_us = 0;
-        let watched = sd_notify::watchdog_enabled(false, &mut watchdog_us);
         // Ping four times as often as required, since the loop may be busy for a while.
-        let watchdog_interval_ms = watched.then_some((watchdog_us / 1000 / 4).max(1));
+        let watchdog_interval_ms = sd_notify::watchdog_enabled()
+            .map(|timeout| u64::try_from(timeout.as_millis() / 4).unwrap_or(u64::MAX).max(1));
         ServiceManager {
             watchdog_interval_ms,
             next_watchdog_ping: Monotonic(0),

@@ -58,7 +58,7 @@ fn is_name(letter: char) -> bool {
 
 fn type_name(line: &str) -> Option<String> {
     let (_, rest) = line.split_once("struct ").or_else(|| line.split_once("enum "))?;
-    Some(rest.chars().take_while(|it| is_name(*it)).collect()).filter(|_| !line.starts_with('#'))
+    (!line.starts_with('#')).then(|| rest.chars().take_while(|it| is_name(*it)).collect())
 }
 
 /// The variant that a line begins with, and the fields in it.

@@ -13,19 +13,15 @@ TOOLS = CACHE / "ethereum"
 MACHINE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine())
 NPM_INSTALL = ["npm", "install", "--ignore-scripts", "--no-audit", "--no-fund"]
 FROM_NPM = [f"@foundry-rs/{it}-linux-{MACHINE}@1.7.1" for it in ("cast", "anvil")]
-FROM_NPM += ["ethers@6.17", "viem@2.58", "solc@0.8.39", "@openzeppelin/contracts@5"]
+FROM_NPM += ["ethers@6.18", "viem@2.58", "solc@0.8.39", "@openzeppelin/contracts@5"]
 CAST, ANVIL = (str(TOOLS / f"node_modules/@foundry-rs/{it}-linux-{MACHINE}/bin/{it}") for it in ("cast", "anvil"))
 PYTHON = str(TOOLS / "python/bin/python")
-# Only `test_evm_tools.py` needs these. Hardhat needs a newer Node.js than Debian has.
+# Only `test_evm_tools.py` needs these.
 FRAMEWORKS = CACHE / "ethereum-frameworks"
-NODE_MACHINE = "x64" if MACHINE == "amd64" else MACHINE
-NODE_PACKAGE = f"node-linux-{NODE_MACHINE}"
-FRAMEWORKS_FROM_NPM = [f"@foundry-rs/forge-linux-{MACHINE}@1.7.1", f"{NODE_PACKAGE}@22.24", "web3@4.16"]
+FRAMEWORKS_FROM_NPM = [f"@foundry-rs/forge-linux-{MACHINE}@1.7.1", "web3@4.16"]
 FRAMEWORKS_FROM_NPM += ["hardhat@3.18.0", "@nomicfoundation/hardhat-ignition@3.1"]
-# Under an older Node.js, npm leaves this part of Hardhat out unless it is named.
-FRAMEWORKS_FROM_NPM += [f"@nomicfoundation/edr-linux-{NODE_MACHINE}-gnu@0.22.0"]
 FORGE = str(FRAMEWORKS / f"node_modules/@foundry-rs/forge-linux-{MACHINE}/bin/forge")
-HARDHAT = [FRAMEWORKS / "node_modules" / it for it in (f"{NODE_PACKAGE}/bin/node", ".bin/hardhat")]
+HARDHAT = FRAMEWORKS / "node_modules/.bin/hardhat"
 CHAIN_ID, ANVIL_PORT = 31337, 8600
 # The first account of every anvil. Everybody knows its key.
 KEY = "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80"
@@ -50,7 +46,7 @@ def install_frameworks():
     if not ready.exists() or ready.read_text().split() != FRAMEWORKS_FROM_NPM:
         FRAMEWORKS.mkdir(parents=True, exist_ok=True)
         run(*NPM_INSTALL, "--prefix", FRAMEWORKS, *FRAMEWORKS_FROM_NPM)
-        run("chmod", "+x", FORGE, HARDHAT[0])
+        run("chmod", "+x", FORGE)
         ready.write_text(" ".join(FRAMEWORKS_FROM_NPM))
 
 

@@ -217,7 +217,7 @@ fn each_changed_character_of_the_network_file_is_refused() {
     let verifier = Verifier::default();
     let mut read = 0;
     for at in 0..text.len() {
-        for new in [b'0', b'1', b'a'] {
+        for new in *b"01a" {
             let mut bytes = text.clone().into_bytes();
             bytes[at] = new;
             let changed = String::from_utf8(bytes).expect("ASCII");

@@ -406,7 +406,7 @@ impl HolderInputs<'_> {
             return answer.with_next("It signs nothing at present. Its health says why.", None);
         }
 
-        let at = Some(end_of(round)).filter(|_| !self.is_seal_overdue());
+        let at = (!self.is_seal_overdue()).then(|| end_of(round));
         answer.with_next("It earns shares and gets turns once a heartbeat is sealed.", at)
     }
 

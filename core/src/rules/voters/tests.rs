@@ -41,10 +41,10 @@ fn elect(network: &Network, groups: &[Group]) -> (Vec<u8>, Option<u64>) {
         let (ip, port) = (std::net::Ipv4Addr::UNSPECIFIED, 0);
         let entry =
             Registered { address, name: None, ip, port, weight, owner, reward: owner, since: 1 };
-        state.registry.extend(Some(entry).filter(|_| role != Seller));
-        state.voters.extend(Some(Voter { public_key, weight }).filter(|_| role != Newcomer));
+        state.registry.extend((role != Seller).then_some(entry));
+        state.voters.extend((role != Newcomer).then_some(Voter { public_key, weight }));
         let heard = Heard { address, public_key, last_round: Round(0) };
-        state.heard.extend(Some(heard).filter(|_| role != LongAway));
+        state.heard.extend((role != LongAway).then_some(heard));
     }
     let is_present = |key: &PublicKey| {
         members.iter().any(|(it, (role, _))| it == key && ![Silent, LongAway].contains(role))

@@ -55,8 +55,8 @@ impl JoiningNetwork {
         let mut network = Network::clone(&world.participants.network);
         network.profile = Some(Profile::Friends);
         let network = Rc::new(network);
-        for host in 0..founders {
-            world.hosts[host].network = Some(network.clone());
+        for host in &mut world.hosts[..founders] {
+            host.network = Some(network.clone());
         }
         for host in founders..founders + newcomers {
             world.hosts[host].byzantine = None;

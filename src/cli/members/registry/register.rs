@@ -176,8 +176,10 @@ impl Register {
             sender: owner.clone(),
             operation: order.kind.operation(),
             data: order.data.clone(),
-            link: Some(bis_link(owner, order.kind.operation(), &order.data))
-                .filter(|_| network.register_command().is_none()),
+            link: network
+                .register_command()
+                .is_none()
+                .then(|| bis_link(owner, order.kind.operation(), &order.data)),
             collateral: (1..=WEIGHT_MAX).map(collateral).collect(),
             fee: coins(registration_fee(&order.data)),
             code: "ok",
