@@ -93,6 +93,8 @@ def test_300_payees_are_paid_once_despite_kills_and_a_lost_server(network):
     elsewhere += node.mempool.values()
     node.mempool.clear()
     node.ahead += 3 * HOUR
+    assert "no block of the last hour" in run(*command("pay", file, "--send"), fails=True)
+    node.mine()
     assert "not mined in time" in pay_while_blocks_come(fails=True)
     node.mine()
     node.ahead += 22 * HOUR

@@ -71,7 +71,10 @@ class Upkeep:
         # Merges that could wait leave half of the limit to the payout, whose fee may have to be raised.
         payout_fee = purse.estimate_payout_fee(len(self.account.owed), len(purse.list_groups()))
         spare_fee = self.fees.limit_for(total_of(self.account.bill.parts)) / 2 - self.account.fees_paid - payout_fee
-        groups = purse.choose_merges(total_of(self.account.round_up(self.account.owed)), spare_fee)
+
+        # A person who pays by hand does not wait for a merge that the payout can do without.
+        total = total_of(self.account.round_up(self.account.owed))
+        groups = purse.choose_merges(total, spare_fee if self.fees.is_unattended else Decimal(0))
         return Merges(merger, sample, groups, round(purse.fee_of(groups) + payout_fee, 8)) if groups else None
 
     def merge_coins(self, free: dict[CoinId, Decimal], shared: set[CoinId]) -> None:

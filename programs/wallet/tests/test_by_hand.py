@@ -178,6 +178,10 @@ class PayOnBitcoin(WithFiles):
         with patch("hypernode_wallet.pay.send_owed", finish):
             self.assertRaisesRegex(Failure, "paid already, in transaction theirs$", self.pay, file)
 
+    def test_small_coins_that_are_not_needed_hold_nothing_up(self):
+        self.coin.mine_rewards(16, Decimal(4))
+        self.assertEqual(self.pay(self.write(0, 3))["total"], "40.00000000")
+
     def test_small_coins_are_merged_first(self):
         events.wallet_emptied(self.world)
         self.coin.mine_rewards(16, Decimal(4))
