@@ -69,17 +69,24 @@ class Reckoner:
             stretch = stretch.up_to(last_round)
             if history.known_until < self.options.payer.network.start_of(stretch.period.last + 1):
                 return Span(stretch.period, due_round, None, Delay.LEDGER)
-            if not stretch.can_grow or not (delay := self.find_delay(stretch.period, rounds_with_blocks)):
+            delay = self.find_delay(stretch.period, rounds_with_blocks, history) if stretch.can_grow else None
+            if not delay:
                 return Span(stretch.period, due_round, rounds_with_blocks)
 
             due_round = plan.end_of_period_with(stretch.period.last + 1)
             stretch = stretch.up_to(due_round)
         return Span(stretch.period, due_round, None, delay)
 
-    def find_delay(self, period: Period, rounds_with_blocks: int) -> Delay | None:
+    def find_delay(self, period: Period, rounds_with_blocks: int, history: History) -> Delay | None:
         if not self.options.plan.has_enough_blocks(period, rounds_with_blocks):
             return Delay.FEW_BLOCKS
-        return None if self.amount_for(period, rounds_with_blocks) else Delay.NO_INCOME
+        if self.amount_for(period, rounds_with_blocks):
+            return None
+
+        # An earlier wallet may have got the rewards, and shared them. Its payout must not be taken off the next one.
+        has_marks = any(it.names_any_of(period) for it in history.transfers)
+        is_paid = has_marks and self.with_amount(period, history, Decimal(1)).account.is_paid_by_other_wallet
+        return None if is_paid else Delay.NO_INCOME
 
     def amount_for(self, period: Period, rounds_with_blocks: int) -> Decimal:
         """A payout that was undone keeps its amount, whatever the plan says by now."""

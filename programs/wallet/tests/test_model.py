@@ -71,6 +71,8 @@ period all_paid period all_paid deep_reorganisation_with_conflict amount_lowered
 wallet_emptied small_coins period all_paid deep_reorganisation server_lost
 two_rounds halving_entered period period all_paid server_lost
 share_of_blocks wallet_emptied period period period all_paid server_lost halving_entered period
+period share_of_blocks period period all_paid period new_wallet server_lost
+period timer final_blocks period timer deep_reorganisation_with_conflict all_paid deep_reorganisation
 """
 
 # Most troubles matter only between the runs of the timer, and once there is something to pay.

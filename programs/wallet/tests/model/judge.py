@@ -48,6 +48,9 @@ def follow_advice(world, outcome):
     text = str(outcome) if isinstance(outcome, Failure | Killed) else outcome.get("warning", "")
     if "add coins" in text or "the wallet has" in text:
         world.coin.add_coins(Decimal(100_000))
+    if "try again when that has 6 confirmations" in text:
+        # A real wallet sends its dropped transactions again within two days, and frees or spends their coins by that.
+        world.coin.mine_dropped()
     if "wait until fees have fallen" in text or "cannot be raised; wait" in text:
         world.coin.wallet_rate = world.coin.mempool_rate = world.coin.miners_rate = Decimal("0.001")
     if "hypernode-wallet answer" not in text:
