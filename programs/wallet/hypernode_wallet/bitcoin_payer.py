@@ -1,11 +1,13 @@
 """Signs and sends payouts on a relative of Bitcoin.
 
-Coins cannot be called back, so three rules keep a round from being paid twice.
+Coins cannot be called back, so these rules keep a round from being paid twice.
 
 1. A payout carries a mark with its rounds, by which `bitcoin_history.py` finds it again.
 2. A signed transaction is stored before it is sent, and a repeat sends that same one.
 3. A new transaction shares a coin with each earlier attempt that could still be mined, so the chain takes at most one.
    It also spends the wallet's oldest coin, as does an attempt that we cannot see, such as one on another machine.
+4. The timer's later parts spend the change of its earlier ones. An unseen part that only our first one conflicts with
+   could otherwise be mined beside our second.
 
 Read `BitcoinPayer.send_some` first.
 """
@@ -162,6 +164,10 @@ class BitcoinPayer:
         if upkeep.free_held_coins():
             self.free = list_free_coins(self.network, self.rpc)
         shared = self.find_shared_coins(batch)
+        # By hand, one command could then send fewer parts, since a mempool limits those that depend on each other.
+        if self.fees.is_unattended:
+            earlier_parts = {it.txid for it in account.ours}
+            shared |= {it for it in self.free if it[0] in earlier_parts}
 
         # A payout that cannot be finished is not begun.
         require_funds(self.free, total_of(account.round_up(account.owed)))

@@ -120,6 +120,9 @@ class Upkeep:
 
     def raise_fees(self, *, only_late: bool) -> list[str]:
         waiting = [it.txid for it in self.account.ours if it.progress == Progress.IN_MEMPOOL]
+        # The wallet's only coin may be the change of a late payout that was made by hand, for other rounds.
+        if only_late:
+            waiting += [it for it in self.wallet.sent if it in self.wallet.attempts and it in self.wallet.mempool]
         paid = {it.txid: it.fee for it in self.account.ours + self.account.upkeep}
 
         children: list[str] = []

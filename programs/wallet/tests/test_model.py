@@ -5,8 +5,8 @@ payout has spent the wallet's collateral. After the last one, the maintainer fol
 everybody has been paid for every round.
 
 The model leaves out the cases in which a payee can get too much: two wallets without a shared store before finality,
-another wallet's payout with other bounds while shares vary, a restart that changes the shares of an open period, and a
-wrong answer.
+another wallet's payout with other bounds while shares vary, a restart that changes the shares of an open period, a
+payout in several parts by hand on a new server while an undone one can partly be mined, and a wrong answer.
 """
 
 import os
@@ -73,6 +73,8 @@ two_rounds halving_entered period period all_paid server_lost
 share_of_blocks wallet_emptied period period period all_paid server_lost halving_entered period
 period share_of_blocks period period all_paid period new_wallet server_lost
 period timer final_blocks period timer deep_reorganisation_with_conflict all_paid deep_reorganisation
+period payout_out_of_order period fees_rise new_wallet kill_after_sending payout_out_of_order
+period fees_soar payout_overlapping eviction_for_good timer payout_overlapping
 """
 
 # Most troubles matter only between the runs of the timer, and once there is something to pay.

@@ -266,6 +266,17 @@ class Signing(WithWallet):
         self.coin.evict(is_too_cheap=True)
         self.assertEqual((self.world.run_timer()["state"], len(self.world.payments)), ("sent", 4))
 
+    def test_new_server_pays_nobody_twice_if_a_miner_still_has_the_second_part_of_a_void_payout(self):
+        self.world.fees = replace(UNATTENDED, is_unattended=False)
+        pay_all(self.world)
+        events.deep_reorganisation_with_conflict(self.world)
+        self.world.lose_server()
+
+        self.world.fees = UNATTENDED
+        self.assertEqual(len(self.world.run_timer()["transactions"]), 2)
+        self.coin.mine_dropped()
+        self.assertEqual((len(self.world.list_mined()), self.coin.mempool), (1, []))
+
     def test_dry_wallet_is_told_all_that_is_owed(self):
         events.wallet_emptied(self.world)
         self.assertRegex(str(self.world.run_timer()), "^Insufficient funds.* needs 40.00000000 and")

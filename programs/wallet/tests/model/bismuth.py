@@ -49,6 +49,7 @@ class Bismuth:
 
     payees = [f"{number:056x}" for number in range(1, 6)]
     final_depth, key_file = 6, Path("wallet.der")
+    wallet_rate = 0
 
     def __init__(self, world):
         self.world, self.numbers = world, itertools.count(1)

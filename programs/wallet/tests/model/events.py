@@ -104,6 +104,7 @@ def undo_last_payout(world, *, has_conflict):
     world.old_rates |= {it.period: reported.get(it.period, it.rate) for it in undone}
     world.paid_below = min(world.paid_below, *(it.period.first for it in undone))
     world.coin.undo_own_since(height, has_conflict=has_conflict)
+    world.has_conflict |= has_conflict
 
 
 @event
@@ -182,7 +183,7 @@ def settle_other_wallets(world):
 
 @event
 def server_lost(world):
-    if world.has_new_wallet or world.has_unlocked:
+    if world.has_new_wallet or world.has_unlocked or world.has_conflict:
         settle_other_wallets(world)
     world.lose_server()
 

@@ -1,5 +1,6 @@
 """What must never happen in the model, and what must be true in the end. Both are judged by the coin's chain."""
 
+from dataclasses import replace
 from decimal import Decimal
 from itertools import groupby
 
@@ -51,6 +52,8 @@ def follow_advice(world, outcome):
     if "try again when that has 6 confirmations" in text:
         # A real wallet sends its dropped transactions again within two days, and frees or spends their coins by that.
         world.coin.mine_dropped()
+    if "higher --max-fee" in text and world.coin.wallet_rate <= Decimal("0.001"):
+        world.fees = replace(world.fees, limit=10 * (world.fees.limit or 1))
     if "wait until fees have fallen" in text or "cannot be raised; wait" in text:
         world.coin.wallet_rate = world.coin.mempool_rate = world.coin.miners_rate = Decimal("0.001")
     if "hypernode-wallet answer" not in text:

@@ -118,7 +118,7 @@ class World(ExitStack):
         self.fees = Fees(limit=Decimal(1), may_raise=True, is_unattended=True)
         # The maintainer has seen all rounds before this one paid.
         self.paid_below = 0
-        self.has_new_wallet = self.has_lost_server = self.has_unlocked = False
+        self.has_new_wallet = self.has_lost_server = self.has_unlocked = self.has_conflict = False
 
         self.node, self.coin = Hypernode(self), family(self)
         self.callback(self.coin.close)
