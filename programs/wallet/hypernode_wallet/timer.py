@@ -19,14 +19,13 @@ from .own_node import NoFigures
 from .payer import LacksCoins, MustWait, Payer, send_owed
 from .payout import Period
 from .payout_options import TimerOptions
-from .plan import Basis, choose_stretch, list_closed, skip_closed
+from .plan import choose_stretch, list_closed, skip_closed
 from .questions import NO_FIGURES, Unanswered, add_question, describe_question
 from .receipts import adopt_closed_payouts, make_receipt, read_checked_notes
-from .reckoner import Delay, Payout, Reckoner, Span, usual_fee_limit
+from .reckoner import Delay, Payout, Reckoner, Span
+from .reserve import check_balance, check_coins_for_fees
 from .timer_files import TimerFiles
 
-# The owner is warned when the wallet has less than this many payouts.
-RESERVE_PERIODS = 2
 # An announcement names at most this many transactions.
 ANNOUNCED_MAX = 8
 
@@ -67,9 +66,11 @@ class Timer:
         present = [it for it in self.questions if not self.is_old(it.period)]
         if present:
             raise Unanswered(describe_question(present[0]))
+
+        next_round = self.expected.first if self.expected else self.plan.first_round
+        self.warnings = check_balance(self.options, self.payer, self.network_id, next_round) + self.warnings
         self.warnings += self.announcer.warnings
         self.warnings += [describe_question(it) for it in self.questions[:1]] + self.notes.warnings
-        self.check_balance()
         return result
 
     def advance(self) -> Json:
@@ -209,7 +210,7 @@ class Timer:
             self.prepare_report(paid, receipt)
 
         if not is_old(account.period, self.notes):
-            self.notes.warnings = list_left_out(payout) + self.check_coins_for_fees(account)
+            self.notes.warnings = list_left_out(payout) + check_coins_for_fees(self.plan, self.payer, account)
             if is_paid_again(account):
                 self.notes.warnings.insert(0, f"{account.period} were paid twice; see whether another server pays too")
         self.notes.note_settled(account.period)
@@ -248,30 +249,6 @@ class Timer:
         """
         first_unpaid = self.announcer.announced.first_unpaid_round
         return not find_exceptions(account) if first_unpaid is None else account.period.last >= first_unpaid
-
-    def check_coins_for_fees(self, account: Account) -> list[str]:
-        """A share of the block rewards is always there, and its fees may not be."""
-        is_share = self.plan.price_at(account.period.last).basis == Basis.BLOCK_SHARE
-        if is_share and (balance := self.payer.balance()) < RESERVE_PERIODS * account.fees_paid:
-            return [f"the wallet has {balance:f} coins left for fees; add coins, or share less of the block rewards"]
-        return []
-
-    def check_balance(self) -> None:
-        """Block rewards count as if they came as in the last period."""
-        first = self.expected.first if self.expected else self.plan.first_round
-        last_period = Period(self.network_id, first - self.plan.rounds, first - 1)
-        amounts = [self.plan.fixed_amount_at(first + it * self.plan.rounds) for it in range(RESERVE_PERIODS)]
-
-        needed, balance = sum(it + self.limit_of_fees(it) for it in amounts if it), self.payer.balance()
-        if balance >= needed:
-            return
-        if balance + RESERVE_PERIODS * self.payer.count_income(last_period, may_fetch=False) < needed:
-            self.warnings.insert(0, f"the wallet has {balance:f} coins, and the next two payouts may need {needed:f}")
-
-    def limit_of_fees(self, amount: Decimal) -> Decimal:
-        """Bismuth's fee is fixed, and has no limit unless one is named."""
-        payer = self.options.payer
-        return payer.fees.limit or (Decimal(0) if payer.key else usual_fee_limit(amount))
 
 
 def list_left_out(payout: Payout) -> list[str]:

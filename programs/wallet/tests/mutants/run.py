@@ -26,7 +26,7 @@ REPOSITORY = HERE.parents[3]
 WALLET = "programs/wallet"
 FILES = """announcer attempts bismuth_payer bitcoin_history bitcoin_payer bitcoin_upkeep block_rewards change collateral
 fees holding leave merging owed pay payees payer payout_funding payout_history plan questions receipts reckoner register
-timer wallet"""
+reserve timer wallet"""
 CONFIGURATION = """[tool.mutmut]
 source_paths = ["."]
 disable_mutation_types = ["string.wrap", "string.lower", "string.upper"]

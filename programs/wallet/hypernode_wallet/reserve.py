@@ -1,0 +1,40 @@
+"""Warns the maintainer before the timer's wallet runs dry."""
+
+from decimal import Decimal
+
+from .owed import Account
+from .payer import Payer
+from .payout import Period
+from .payout_options import PayerOptions, TimerOptions
+from .plan import Basis, Plan
+from .reckoner import usual_fee_limit
+
+# The owner is warned when the wallet has less than this many payouts.
+RESERVE_PERIODS = 2
+
+
+def check_coins_for_fees(plan: Plan, payer: Payer, paid: Account) -> list[str]:
+    """A share of the block rewards is always there, and its fees may not be."""
+    is_share = plan.price_at(paid.period.last).basis == Basis.BLOCK_SHARE
+    if is_share and (balance := payer.balance()) < RESERVE_PERIODS * paid.fees_paid:
+        return [f"the wallet has {balance:f} coins left for fees; add coins, or share less of the block rewards"]
+    return []
+
+
+def check_balance(options: TimerOptions, payer: Payer, network_id: str, next_round: int) -> list[str]:
+    """Block rewards count as if they came as in the last period."""
+    plan = options.plan
+    amounts = [plan.fixed_amount_at(next_round + it * plan.rounds) for it in range(RESERVE_PERIODS)]
+    needed, balance = sum(it + limit_of_fees(options.payer, it) for it in amounts if it), payer.balance()
+    if balance >= needed:
+        return []
+
+    income = payer.count_income(Period(network_id, next_round - plan.rounds, next_round - 1), may_fetch=False)
+    if balance + RESERVE_PERIODS * income >= needed:
+        return []
+    return [f"the wallet has {balance:f} coins, and the next two payouts may need {needed:f}"]
+
+
+def limit_of_fees(options: PayerOptions, amount: Decimal) -> Decimal:
+    """Bismuth's fee is fixed, and has no limit unless one is named."""
+    return options.fees.limit or (Decimal(0) if options.key else usual_fee_limit(amount))
