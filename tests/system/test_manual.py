@@ -36,6 +36,7 @@ EXEMPT = {
         "hypernode page": NEEDS_DOCKER,
         "hypernode invite": NEEDS_DOCKER,
         "page --url": NEEDS_DOCKER,
+        "compose logs --follow": NEEDS_DOCKER,
         "compose logs": NEEDS_DOCKER,
         "compose stop": NEEDS_DOCKER,
         "hypernode db check": NEEDS_DOCKER,
@@ -194,16 +195,26 @@ def install(page, computers):
         pc.type(page.take(words))
 
     board.install_package()
-    for words in "usermod", "install -m", "network check", "hypernode init", "systemctl start":
+    for words in "usermod", "install -m", "network check":
         board.type(page.take(words))
+    admit = find_admit_command(board.type(page.take("hypernode init")), "board")
+    board.type(page.take("systemctl start"))
+    founder.sh(admit)
     status = board.start(page.take("status --watch"))
     status.wait_for("healthy")
     status.press_ctrl_c()
-    assert "no member" in board.type(page.take("hypernode check"), exit_code=1)
+    # Once the board is a member, this also warns that the homes have no mailbox.
+    assert "network village" in board.sh(f"{page.take('hypernode check').command} || true")
 
-    pc.type(page.take("hypernode init"))
+    admit = find_admit_command(pc.type(page.take("hypernode init")), "pc")
     pc.start(page.take("hypernode run"))
+    for member in founder, board:
+        member.sh(admit)
     pc.wait_for("healthy", page.take("hypernode status").command)
+
+
+def find_admit_command(said_by_init, name):
+    return re.search("hypernode members admit .*", said_by_init)[0].replace("NAME", name)
 
 
 def launch(page, computers):
