@@ -177,8 +177,11 @@ fn every_script_of_the_tests_is_run_by_ci() {
         || files.iter().filter(|it| it.path.starts_with("tests/") && it.text.starts_with("#!"));
     let run_by_ci = || scripts().filter(|it| ci.contains(&it.path));
 
-    // One is started by the script whose name it continues, and one writes golden files.
-    let is_exempt = |path: &str| path.ends_with("-inside") || path.contains("/golden/");
+    // One is started by the script whose name it continues, one writes golden files, and those of
+    // the harness are started by the tests that import them.
+    let is_exempt = |path: &str| {
+        path.ends_with("-inside") || path.contains("/golden/") || path.contains("/system/lib/")
+    };
     for script in scripts().filter(|it| !is_exempt(&it.path)) {
         let is_run = run_by_ci().any(|it| it.path == script.path || it.text.contains(&script.path));
         assert!(is_run, "nothing runs {}", script.path);
