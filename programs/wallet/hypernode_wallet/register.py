@@ -45,7 +45,7 @@ def register(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
     if network.has_rules:
         named = {it.reward_script for it in collaterals + [sent.collateral for sent in earlier]}
         reward = options.reward or find_unused_address(rpc, "--reward", f"{network.name} rewards", named)
-    script = script_of(rpc, reward, "--reward" if network.has_rules else "--to")
+    script = script_of(rpc, reward, "--reward")
 
     # The chain takes only one of two transactions that spend the same coin.
     shared = [outpoint_of(it) for it in sorted({min(it.inputs) for it in unmined if it.inputs})]

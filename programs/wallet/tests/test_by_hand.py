@@ -99,6 +99,10 @@ class PayOnBothCoins(WithFiles):
         self.assertRaisesRegex(Failure, "differs from .*--edited", self.pay, file)
         self.assertEqual(len(self.pay(file, may_send=False, is_edited=True)), 5)
 
+    def test_file_without_amounts_is_refused(self):
+        (file := self.write(0, 3)).path.write_text(f"{self.coin.payees[0]},0\n")
+        self.assertRaisesRegex(Failure, "pays nobody", self.pay, file)
+
     def test_file_that_is_marked_as_paid_is_refused(self):
         (file := self.write(0, 3)).beside(".paid-by-hand").touch()
         self.assertRaisesRegex(Failure, "paid already, by hand; if not, delete .*0-3.paid-by-hand", self.pay, file)

@@ -64,6 +64,11 @@ class OnBothCoins(WithPayer):
         self.world.pass_minutes(1)
         self.assertEqual(find().progress, Progress.FINAL)
 
+    def test_payout_of_another_wallet_has_its_height(self):
+        self.coin.send_as_stranger(Period(NETWORK_ID, 0, 3), self.world.split(Decimal(40)))
+        heights = {it.height for it in self.observe().transfers if not it.is_ours}
+        self.assertEqual(heights, {self.observe().height})
+
     def test_only_the_last_payout_before_the_period_is_read(self):
         self.pay_periods(4)
         self.world.pass_rounds(1)

@@ -94,6 +94,14 @@ class Registering(HolderTest):
         self.pc.network = NETWORK
         self.assert_locked(50)
 
+    def test_older_network_spares_the_collateral_of_a_newer_one(self) -> None:
+        self.pc.register(weight=2)
+        self.pc.restart()
+        self.pc.network = replace(NETWORK, name="other", collateral=7, has_rules=False)
+        self.pc.register(FIRST.replace("0.0.0.0:0", "203.0.113.1:6969"))
+        self.pc.network = NETWORK
+        self.assert_locked(50)
+
     def test_ignored_lock_costs_no_collateral(self) -> None:
         self.pc.ignores_locks = True
         self.pc.register()
@@ -124,6 +132,10 @@ class Registering(HolderTest):
 
     def test_mistyped_address_is_refused_with_its_option(self) -> None:
         self.assert_refused("--reward: 'typo' is mistyped", self.pc.register, reward="typo")
+
+        self.pc.network = replace(NETWORK, has_rules=False)
+        node = FIRST.replace("0.0.0.0:0", "203.0.113.1:6969")
+        self.assert_refused("--to: 'typo' is mistyped", self.pc.register, node, to="typo")
 
     def test_wallet_that_has_too_little_is_told_what_it_can_spend(self) -> None:
         self.pc.register(weight=3)
@@ -208,6 +220,17 @@ class Changing(HolderTest):
         self.pc.change(weight=1)
         self.assert_locked(25, 25)
         self.assertEqual(self.pc.balance(), 75 - FEE)
+
+    def test_exact_coins_leave_no_change(self) -> None:
+        self.pc.holdings()
+        self.empty_wallet()
+        self.pc.receive(str(25 + 2 * FEE))
+        sent = self.pc.change(weight=3)
+        self.assertEqual([coins for _, coins in self.pc.made[sent["transaction"]].outputs], [75, 0])
+
+    def test_coins_that_the_chain_does_not_show_are_refused(self) -> None:
+        with patch("hypernode_wallet.change.pick_coins", return_value=({}, FEE)):
+            self.assert_refused("picked coins in MWEB", self.pc.change, weight=3)
 
     def test_leave_spends_only_its_collateral(self) -> None:
         self.pc.leave()
@@ -353,6 +376,11 @@ class FromAnotherWallet(HolderTest):
         savings.loadwallet("savings")
         savings.sendrawtransaction(savings.signrawtransactionwithwallet(txid)["hex"])
         self.assertEqual(self.pc.balance("savings"), Decimal(75))
+
+    def test_fee_for_a_closed_wallet_covers_its_signature(self) -> None:
+        self.pc.connect("savings").unloadwallet()
+        result = self.pc.leave(psbt=self.pc.folder / "leave.psbt")
+        self.assertGreater(Decimal(result["fee"]), FEE * 108 / 1000)
 
     def test_psbt_is_not_signed_if_all_keys_are_here(self) -> None:
         self.pc.change(weight=3, psbt=(file := self.pc.folder / "change.psbt"))

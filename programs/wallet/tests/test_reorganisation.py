@@ -117,6 +117,13 @@ class OnBitcoin(unittest.TestCase):
         self.world.make_final()
         self.assertEqual(self.world.run_timer(), {"next_round": 8})
 
+    def test_payout_that_was_never_closed_is_asked_about_once_its_figures_are_gone(self):
+        self.world.pass_rounds(4)
+        self.world.run_timer()
+        self.world.make_final()
+        self.node.skipped.add(9)
+        self.assertIn("lacks their figures", str(self.world.run_timer()))
+
 
 class OnBismuth(OnBitcoin):
     family = Bismuth

@@ -8,11 +8,13 @@ import unittest
 from dataclasses import replace
 from decimal import Decimal
 from pathlib import Path
+from unittest.mock import patch
 
 from hypernode_wallet.announced import Announced
 from hypernode_wallet.autopay import autopay
 from hypernode_wallet.common import Failure
 from hypernode_wallet.fees import Fees
+from hypernode_wallet.payer import make_bill
 from hypernode_wallet.payout import Period
 from hypernode_wallet.payout_options import TimerOptions
 from hypernode_wallet.plan import Basis, Price
@@ -94,11 +96,20 @@ class OnBitcoin(unittest.TestCase):
         self.world.node.skipped.add(1)
         self.assertIn("--paid 0-3", str(self.world.run_timer()))
         self.assertTrue(all(it.period.first == 4 for it in self.world.payments.values()) and self.world.payments)
+        self.assertEqual(self.world.node.plans[-1][2:6], ["--from", "0", "--to", "3"])
 
         self.assertRaisesRegex(Failure, "lacks their figures", self.world.answer, not_paid_from=0)
         self.assertRaisesRegex(Failure, "was not over", self.world.answer, paid=(0, 30))
         self.world.answer(paid=(0, 3))
         self.assertEqual(pay_all(self.world), 8)
+
+    def test_skipped_payout_whose_figures_are_gone_holds_up_no_others(self):
+        self.world.pass_rounds(4)
+        self.world.run_timer()
+        self.world.answer(paid=(0, 3))
+        self.world.make_final()
+        self.world.node.skipped.add(1)
+        self.assertEqual(self.world.run_timer(), {"next_round": 4})
 
     def test_wrong_answer_that_rounds_are_paid_can_be_taken_back(self):
         self.world.pass_rounds(3)
@@ -182,6 +193,24 @@ class OnBitcoin(unittest.TestCase):
         self.world.pass_rounds(4)
         pay_all(self.world)
         self.assertEqual(self.world.run_timer(), {"next_round": 8})
+
+    def test_payee_that_cannot_be_paid_is_named(self):
+        self.world.pass_rounds(4)
+        with patch("hypernode_wallet.reckoner.make_bill", lambda *facts: (make_bill(*facts)[0], list("abcd"))):
+            self.assertIn("leave out a, b, c, which cannot be paid", self.world.run_timer()["warning"])
+
+    def test_payment_to_a_member_from_before_the_period_and_the_last_payout_is_no_doubt(self):
+        self.world.run_timer()
+        self.world.coin.pay_unmarked(self.world.split(Decimal(5)))
+        self.world.make_final()
+        self.world.pass_rounds(4)
+        self.world.pay_with_tool(Period(NETWORK_ID, 0, 3), Decimal(10))
+        self.world.make_final()
+
+        self.world.pass_rounds(4)
+        self.world.run_timer()
+        self.assertEqual(self.world.read_notes().questions, [])
+        self.assertEqual(pay_all(self.world), 8)
 
     def test_new_server_reports_the_newest_payout_again_and_those_whose_reports_were_never_sealed(self):
         self.world.pass_rounds(12)

@@ -59,6 +59,24 @@ class Merges(WithWallet):
         self.assertEqual(pay_all(self.world), 4)
         self.assertIn(self.oldest, self.world.list_mined()[0].transaction.inputs)
 
+    def test_coin_that_is_not_mined_is_not_merged(self):
+        outputs = [(self.coin.wallet.script, Decimal(5))]
+        self.coin.mempool.append(unmined := self.coin.make([self.oldest], outputs, self.coin.wallet.name))
+        self.world.run_timer()
+        self.assertEqual(len(self.coin.mempool), 4)
+        self.assertNotIn(unmined.txid, [txid for it in self.coin.mempool for txid, _ in it.inputs])
+
+    def test_coins_of_a_signed_payout_are_not_merged(self):
+        self.coin.add_coins(Decimal(1000))
+        self.world.fees = replace(UNATTENDED, is_unattended=False)
+        self.world.run_timer()
+        signed_for = {coin for it in self.coin.mempool for coin in it.inputs}
+        self.coin.evict(is_too_cheap=True)
+
+        self.world.fees = UNATTENDED
+        self.assertIn("being merged", self.world.run_timer()["note"])
+        self.assertTrue(signed_for.isdisjoint(coin for it in self.coin.mempool for coin in it.inputs))
+
     def test_no_merge_is_sent_if_the_payout_would_then_exceed_the_limit(self):
         self.world.fees = replace(UNATTENDED, limit=Decimal("0.002"))
         self.assertIn("the fee would be 0.002375 coins", str(self.world.run_timer()))
@@ -384,3 +402,10 @@ class BlockRewards(WithWallet):
 
         self.world.plan = replace(self.world.plan, changes=(Change(12, Price(Decimal(100))),))
         self.assertIn("the next two payouts may need 141", self.world.run_timer()["warning"])
+
+    def test_rewards_of_the_running_period_do_not_hide_a_low_balance(self):
+        self.world.plan = replace(self.world.plan, price=Price(Decimal(45)))
+        self.pay_periods(2)
+        self.world.pass_rounds(2)
+        events.wallet_emptied(self.world)
+        self.assertIn("the next two payouts may need 92", self.world.run_timer()["warning"])
