@@ -91,6 +91,8 @@ pub struct CoinReport {
     pub counts: BTreeMap<&'static str, u64>,
     /// The faults, what people have done, and the keepers' commands, each with its time.
     pub story: Vec<String>,
+    /// The most bytes that any honest node has sent.
+    pub most_bytes_sent: u64,
 }
 
 struct Run {
@@ -190,7 +192,10 @@ fn run_plan(options: &Options, plan: Vec<Fault>) -> CoinReport {
 
     run.log.tell_statuses(&run.world);
     let story = run.log.story(&plan);
-    CoinReport { report: build_report(options, plan, &run.world), counts: run.log.counts, story }
+    let sent = run.world.honest_hosts().map(|host| run.world.traffic[host].bytes_sent());
+    let (most_bytes_sent, report) =
+        (sent.max().unwrap_or(0), build_report(options, plan, &run.world));
+    CoinReport { report, counts: run.log.counts, story, most_bytes_sent }
 }
 
 fn draw_participants(story: &Story, hosts: usize, rng: &mut Rng) -> Participants {

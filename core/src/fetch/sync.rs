@@ -251,9 +251,12 @@ impl Sync {
         self.expire_late_requests(now, peers);
         // Before the headers: once the target is stalled, lighter chains are worth a request again.
         self.check_stall(now, inputs);
-        self.ask_headers(ctx, inputs, peers);
-        self.ask_ancestors(ctx, inputs.chain, peers);
-        self.ask_bodies(ctx, inputs, peers);
+        // A chain that has met a breach takes no further block.
+        if inputs.chain.breach().is_none() {
+            self.ask_headers(ctx, inputs, peers);
+            self.ask_ancestors(ctx, inputs.chain, peers);
+            self.ask_bodies(ctx, inputs, peers);
+        }
         self.track_progress(ctx, inputs);
 
         let deadlines =

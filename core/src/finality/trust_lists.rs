@@ -6,6 +6,10 @@
 //! those, but after some years few nodes are left that began with the first file, and a newcomer
 //! with that file needs every list.
 //!
+//! Of two lists with one number, the first stays, with one exception. If only the other one has
+//! replaced the keys, it [overrules](overrules) ours. The keepers destroy replaced keys, so they could
+//! never sign another list for the nodes that still trust those.
+//!
 //! The chain is verified again at each start. So a file that names other keys outranks the lists
 //! that stolen keys have signed.
 
@@ -136,7 +140,7 @@ impl TrustLists {
         }
         if !self.missing().any(|it| it == digest) {
             ctx.budget.spend(signed.signatures.len());
-            if successor(&self.network, &signed).is_none() {
+            if successor(&self.network, &signed, self.stored()).is_none() {
                 return self.note_rival(signed);
             }
         }
@@ -168,21 +172,28 @@ impl TrustLists {
 
     /// Returns whether a newer list is in force now.
     fn follow_chain(&mut self) -> bool {
-        let number_before = list_number(&self.network);
-        for (_, signed) in &self.stored {
-            if let Some(next) = successor(&self.network, signed) {
+        let before = self.network.clone();
+        let stored = || self.stored.iter().map(|(_, signed)| signed);
+        for signed in stored() {
+            if let Some(next) = successor(&self.network, signed, stored()) {
                 self.earlier.insert(0, std::mem::replace(&mut self.network, Rc::new(next)));
                 self.earlier.truncate(EARLIER_NETWORKS_MAX);
                 self.rival = None;
             }
         }
-        list_number(&self.network) > number_before
+        !Rc::ptr_eq(&before, &self.network)
     }
 
     fn note_rival(&mut self, signed: SignedList) {
         let is_other = signed.list.number == list_number(&self.network)
             && self.stored.iter().all(|(_, held)| held.list != signed.list);
-        if is_other && self.earlier.first().is_some_and(|it| successor(it, &signed).is_some()) {
+        let is_overruled =
+            in_force(&self.network, self.stored()).is_some_and(|ours| overrules(ours, &signed));
+        let before = self.earlier.iter().find(|it| list_number(it) < signed.list.number);
+        if is_other
+            && !is_overruled
+            && before.is_some_and(|it| successor(it, &signed, []).is_some())
+        {
             self.rival = Some(signed.list);
         }
     }
@@ -208,13 +219,35 @@ impl TrustLists {
 
 /// The network of a file with the newest of these lists in force. They must be sorted by number.
 pub fn follow_lists(file: Network, lists: &[SignedList]) -> Network {
-    lists.iter().fold(file, |network, signed| successor(&network, signed).unwrap_or(network))
+    lists.iter().fold(file, |network, signed| successor(&network, signed, lists).unwrap_or(network))
 }
 
-/// The network with a list in force, if that is newer and signed.
-fn successor(network: &Network, signed: &SignedList) -> Option<Network> {
-    let follows = signed.list.number > list_number(network) && signed.is_signed_for(network);
-    follows.then(|| signed.apply_to(network).ok())?
+/// The network with a list in force, if that is signed, and is newer or overrules ours. We look for
+/// ours among the `held` lists.
+fn successor<'a>(
+    network: &Network,
+    signed: &SignedList,
+    held: impl IntoIterator<Item = &'a SignedList>,
+) -> Option<Network> {
+    let is_newer = signed.list.number > list_number(network)
+        || signed.list.number == list_number(network)
+            && in_force(network, held).is_some_and(|ours| overrules(signed, ours));
+    (is_newer && signed.is_signed_for(network)).then(|| signed.apply_to(network).ok())?
+}
+
+fn in_force<'a>(
+    network: &Network,
+    held: impl IntoIterator<Item = &'a SignedList>,
+) -> Option<&'a SignedList> {
+    let number = list_number(network);
+    held.into_iter().find(|it| it.list.number == number && it.is_in_force_on(network))
+}
+
+/// Whether the keys that `other` names have signed `one`, and not the other way round. That gives
+/// them no new power, since they could sign any later list as well.
+fn overrules(one: &SignedList, other: &SignedList) -> bool {
+    one.missing_signatures(&other.list.restart_keys) == 0
+        && other.missing_signatures(&one.list.restart_keys) > 0
 }
 
 /// Charges the connection of a member. Strangers wait for their shared budget instead, so that a

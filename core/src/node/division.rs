@@ -163,10 +163,13 @@ impl Node {
         Some(theirs.saturating_sub(shared))
     }
 
-    /// The restart over which this node has halted.
+    /// The restart over which this node has halted. The halt may name an ordinary seal of that
+    /// restart's chain, and may be older than the restart's arrival.
     fn halting_restart(&self) -> Option<&KnownRestart> {
-        let checkpoint = self.halted()?.reason.disputed_checkpoint();
-        self.trust.restarts().get(&checkpoint.id())
+        let (named, restarts) =
+            (self.halted()?.reason.disputed_checkpoint(), self.trust.restarts());
+        let unadopted = restarts.all().filter(|it| it.counts() && !it.is_adopted);
+        restarts.get(&named.id()).or_else(|| unadopted.min_by_key(|it| it.checkpoint.index))
     }
 
     /// The restart that binds us to blocks which have not come for a round. The only node that had
@@ -228,7 +231,7 @@ impl Node {
         }
 
         let has_own_seal = self.replica.chain().certified_index() >= voided.checkpoint.index;
-        let would_halt = has_own_seal || !self.have_seals_stalled(now);
+        let would_halt = has_own_seal || !self.replica.have_seals_stalled(now);
         (would_halt && !consent.may_undo_seals).then_some(RestartRisk::SealedOn)
     }
 }

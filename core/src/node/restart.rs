@@ -15,6 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
+use super::replica::Replica;
 use crate::contract::tables::Reader;
 use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::Heard;
@@ -104,15 +105,17 @@ impl Node {
         let standstill = Standstill::find(self, &[], is_forced, now);
         standstill.map_err(Objection::to_released)?.check(restart, db)
     }
+}
 
+impl Replica {
     pub(super) fn have_seals_stalled(&self, now: Now) -> bool {
-        let sealed_round = self.replica.chain().seals().certified().round;
+        let sealed_round = self.chain().seals().certified().round;
         self.first_unfinished_round(now).0 > sealed_round.0 + UNSEALED_ROUNDS_MIN
     }
 
     fn first_unfinished_round(&self, now: Now) -> Round {
-        let round = self.replica.voting_round(now);
-        let is_finished = now.wall >= self.replica.chain().seals().sealable_at(round);
+        let round = self.voting_round(now);
+        let is_finished = now.wall >= self.chain().seals().sealable_at(round);
         if is_finished { round.next() } else { round }
     }
 }
@@ -150,7 +153,7 @@ impl<'a> Standstill<'a> {
             let can_vote = replica.is_masternode() && node.signing.can_vote_on_own_chain(replica);
             return Err(if can_vote { Objection::NeedsList } else { Objection::CannotVote });
         }
-        if !node.have_seals_stalled(now) {
+        if !replica.have_seals_stalled(now) {
             return Err(RestartRefusal::NotStalled.into());
         }
         if replica.blocks.halt().is_halted() || !node.signing.is_clock_trusted() {
@@ -184,8 +187,9 @@ impl<'a> Standstill<'a> {
     fn draft(&self, db: &dyn Reader) -> Result<Restart, RestartRefusal> {
         let chain = self.node.replica.chain();
         let prepared = self.prepared_block(db).filter(|it| !chain.is_main(it, db));
-        let last =
-            || Some(chain.last_before(self.node.first_unfinished_round(self.now), db)?.point);
+        let last = || {
+            Some(chain.last_before(self.node.replica.first_unfinished_round(self.now), db)?.point)
+        };
         let point = prepared.or_else(last);
         let restart = point.and_then(|it| self.draft_at(it, db)).ok_or(RestartRefusal::NoBlock)?;
         self.check_followers(&restart.voters).map(|()| restart)

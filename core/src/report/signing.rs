@@ -53,16 +53,14 @@ pub fn advice(reason: UnprovenReason) -> &'static str {
 
 /// Like `check_halt`, with the way out if a restart is the cause.
 pub(super) fn explain_halt(facts: &Facts) -> Option<Reason> {
-    let halt = facts.status.halt.as_ref()?;
+    facts.status.halt.as_ref()?;
     let advice = match facts.trust.division {
         Some(Division::Halted) if facts.trust.has_restart_keys => KEEPERS_ADVICE,
         Some(Division::LeftBehind) => "`hypernode halt show` has the evidence",
         _ => return check_halt(&facts.status),
     };
     let text = format!(
-        "this node has another seal {} than a restart names, so it has halted and signs \
-         nothing; {advice}",
-        halt.index
+        "this node has other seals than a restart names, so it has halted and signs nothing; {advice}"
     );
     Some(Reason::new("halted", text))
 }

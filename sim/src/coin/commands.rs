@@ -7,12 +7,12 @@ use hypernode_core::contract::event::Request;
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::internal::trust::{
     Consent, ListRefusal, Objection, SignedList, Standstill, TrustList, check_list, list_input,
-    next_list,
+    next_list, rival_list,
 };
 use hypernode_core::node::{Node, RestartRefusal};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::extension::restart::Restart;
-use hypernode_core::types::key::SecretKey;
+use hypernode_core::types::key::{PublicKey, SecretKey};
 
 use crate::participants::restart_keys;
 use crate::world::World;
@@ -59,10 +59,10 @@ pub(crate) fn later_keys() -> Vec<SecretKey> {
     [4, 5].map(|byte| SecretKey::from_seed([byte; 32])).to_vec()
 }
 
-/// Changes a list so that it has [`later_keys`] in place of [`first_keys`].
-pub(crate) fn replace_keys(list: &mut TrustList) {
+/// Changes a list so that it has these keys in place of [`first_keys`].
+pub(crate) fn replace_keys(list: &mut TrustList, new: &[SecretKey]) {
     list.restart_keys.truncate(1);
-    list.restart_keys.extend(later_keys().iter().map(SecretKey::public));
+    list.restart_keys.extend(new.iter().map(SecretKey::public));
 }
 
 impl<'a> Call<'a> {
@@ -89,7 +89,8 @@ impl<'a> Call<'a> {
 
         match examined {
             Ok(mut restart) => {
-                self.keys.iter().for_each(|key| restart.sign(key, node.network()));
+                let keys = self.keys_among(node.network().restart_keys());
+                keys.for_each(|key| restart.sign(key, node.network()));
                 let is_signed = restart.missing_signatures(node.network()) == 0;
                 is_signed.then(|| Signed::Restart(Box::new(restart))).ok_or(Refusal::OtherKeys)
             }
@@ -120,9 +121,16 @@ impl<'a> Call<'a> {
         let mut signed = SignedList { list, signatures: Default::default() };
         check_list(node, &signed, self.consent, now).map_err(Refusal::List)?;
 
-        self.keys.iter().for_each(|key| signed.sign(key, node.network()));
+        let rivals = rival_list(node).map_or(&[][..], |it| &it.restart_keys);
+        let asked = [node.network().restart_keys(), &signed.list.restart_keys, rivals].concat();
+        self.keys_among(&asked).for_each(|key| signed.sign(key, node.network()));
         let is_signed = signed.is_signed_for(node.network());
         is_signed.then_some(Signed::List(signed)).ok_or(Refusal::OtherKeys)
+    }
+
+    /// The commands take only the keys that they ask for.
+    fn keys_among(&self, asked: &[PublicKey]) -> impl Iterator<Item = &SecretKey> {
+        self.keys.iter().filter(|key| asked.contains(&key.public()))
     }
 }
 

@@ -163,7 +163,7 @@ impl Keepers {
                 list.readers[0] = world.participants.reader(reader);
             }
             if self.wants_new_keys {
-                replace_keys(list);
+                replace_keys(list, &later_keys());
             }
         };
         let Ok(signed) = Call::new(host, &keys, TRUST).trust(world, change) else { return false };

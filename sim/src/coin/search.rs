@@ -43,8 +43,8 @@ const ROUNDS_TO_SETTLE_MAX: u64 = 40;
 const SETTLED_ROUNDS: u64 = 2;
 
 const STEPS_PER_SEQUENCE: u32 = 3;
-/// Eight ways to cut, the rounds, and three commands beside each member.
-const STEP_KINDS: u64 = 8 + 1 + 3 * MEMBERS as u64;
+/// Eight ways to cut, the rounds, and four commands beside each member.
+const STEP_KINDS: u64 = 8 + 1 + 4 * MEMBERS as u64;
 /// How many sequences there are, including those with a step that the node refuses.
 pub const SEQUENCES: u64 = STEP_KINDS.pow(STEPS_PER_SEQUENCE);
 
@@ -61,6 +61,9 @@ enum Step {
     /// Replaced keys make this member the only voter. If the keys are not replaced yet, that
     /// happens first, beside a member on the other side of the cut.
     Thief(usize),
+    /// Keepers who have heard of no other list send one with the first keys, beside this member.
+    /// Beside an odd member, it replaces those by keys of their own.
+    RivalList(usize),
 }
 
 /// How a sequence has ended.
@@ -78,6 +81,7 @@ struct Trial {
     world: World,
     /// The side of each member.
     sides: Vec<usize>,
+    /// The keys that the keepers hold. They destroy those that a list has replaced.
     keys: Vec<SecretKey>,
     strays: Strays,
     log: Log,
@@ -125,7 +129,8 @@ impl Step {
             8 => Step::Rounds,
             9..13 => Step::Restart(member(9)),
             13..17 => Step::List(member(13)),
-            _ => Step::Thief(member(17)),
+            17..21 => Step::Thief(member(17)),
+            _ => Step::RivalList(member(21)),
         }
     }
 }
@@ -180,10 +185,15 @@ impl Trial {
                 self.run_slot();
                 is_sent
             }
-            Step::List(host) => self.send_list(host),
+            Step::List(host) => self.send_next_list(host),
+            Step::RivalList(host) => {
+                let new_keys = [6, 7].map(|byte| SecretKey::from_seed([byte; 32]));
+                self.send_list(host, &first_keys(), if host % 2 == 1 { &new_keys } else { &[] })
+            }
             Step::Thief(host) => {
                 let far = (0..MEMBERS).find(|it| self.sides[*it] != self.sides[host]);
-                let are_replaced = self.has_new_keys() || far.is_some_and(|it| self.send_list(it));
+                let are_replaced =
+                    !self.holds(&first_keys()) || far.is_some_and(|it| self.send_next_list(it));
                 let is_sent = are_replaced && self.send_restart(host, Author::Thief, &first_keys());
                 self.run_slot();
                 is_sent
@@ -191,8 +201,8 @@ impl Trial {
         }
     }
 
-    fn has_new_keys(&self) -> bool {
-        self.keys[0].public() != first_keys()[0].public()
+    fn holds(&self, keys: &[SecretKey]) -> bool {
+        self.keys.iter().any(|it| it.public() == keys[0].public())
     }
 
     fn send_restart(&mut self, host: usize, author: Author, keys: &[SecretKey]) -> bool {
@@ -206,21 +216,33 @@ impl Trial {
         true
     }
 
-    fn send_list(&mut self, host: usize) -> bool {
-        let is_first = !self.has_new_keys();
-        let keys = if is_first { [first_keys(), later_keys()].concat() } else { later_keys() };
+    fn send_next_list(&mut self, host: usize) -> bool {
+        match self.holds(&later_keys()) {
+            true => self.send_list(host, &self.keys.clone(), &[]),
+            false => self.send_list(host, &first_keys(), &later_keys()),
+        }
+    }
+
+    /// Sends a list that puts `new_keys` in the place of the first keys, unless there are none.
+    fn send_list(&mut self, host: usize, keys: &[SecretKey], new_keys: &[SecretKey]) -> bool {
         let change = |list: &mut TrustList| {
-            if is_first {
-                replace_keys(list);
+            // Lists from different members must differ.
+            list.readers.rotate_left(host % 3);
+            if !new_keys.is_empty() {
+                replace_keys(list, new_keys);
             }
         };
-        let Ok(signed) = Call::new(host, &keys, TRUST).trust(&self.world, change) else {
+        let signers = [keys, new_keys].concat();
+        let Ok(signed) = Call::new(host, &signers, TRUST).trust(&self.world, change) else {
             return false;
         };
 
         self.log.tell(self.world.now, format!("network trust at host {host} sends {signed}"));
         signed.send(&mut self.world, host);
-        self.keys = later_keys();
+        if !new_keys.is_empty() && !self.holds(new_keys) {
+            self.keys.retain(|held| first_keys().iter().all(|it| it.public() != held.public()));
+            self.keys.extend_from_slice(new_keys);
+        }
         self.run_slot();
         true
     }
@@ -318,7 +340,7 @@ impl Trial {
 /// The whole search takes long, so the mutants of the rules are sought with these sequences.
 #[cfg(test)]
 mod tests {
-    use super::Step::{Cut, Restart, Rounds, Thief};
+    use super::Step::{Cut, List, Restart, RivalList, Rounds, Thief};
     use super::*;
 
     fn assert_solved(steps: &[Step], home: usize) {
@@ -344,6 +366,16 @@ mod tests {
     #[test]
     fn node_that_has_halted_over_a_voided_restart_keeps_its_blocks() {
         assert_solved(&[Cut(0b1100), Restart(2), Rounds], 3);
+    }
+
+    #[test]
+    fn nodes_follow_the_new_keys_although_their_own_list_has_kept_the_old_ones() {
+        assert_solved(&[List(1), RivalList(0), Thief(3)], 2);
+    }
+
+    #[test]
+    fn two_lists_with_different_new_keys_have_a_way_out() {
+        assert_solved(&[List(0), RivalList(1), Restart(2)], 3);
     }
 
     #[test]

@@ -117,6 +117,10 @@ impl Sync {
                 chain.add_proven(ctx.now.mono, headers, &ctx.db);
                 let whole = full || end.height >= promised.point.height;
                 peers.rate(from, whole, took_ms, self.answer_timeout_ms);
+                if !chain.knows(&points[count - 1], &ctx.db) {
+                    // The chain has refused them, and would do so again.
+                    self.backoff.on_useless_answer(from, ctx.now.mono, self.answer_timeout_ms);
+                }
             }
             BatchProof::Unproven if full && batch_ends.len() < BATCHES_PER_SEGMENT_MAX => {
                 batch_ends.push(end);

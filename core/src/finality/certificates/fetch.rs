@@ -22,9 +22,9 @@ use super::{AddSealResult, Certificates, Conflict, SealError, SealRelation};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, SIGNATURES_PER_EVENT_MAX, SignatureConsumer};
 use crate::contract::pruned;
-use crate::contract::tables::{self, Table};
+use crate::contract::tables::{self, Reader, Table};
 use crate::finality::backoff::Backoff;
-use crate::p2p::peers::{Lottery, Peers, answer_ms};
+use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
 use crate::types::clock::Monotonic;
 use crate::types::codec;
 use crate::types::message::{ByeReason, Message, SEALS_BYTES_MAX, SEALS_MAX};
@@ -343,6 +343,7 @@ impl Certificates {
             return Ok(false);
         }
 
+        let seals = self.without_voided_chain(seals, peers.get(from), &ctx.db);
         if seals.is_empty() {
             // No reason to blame it: its newest seal may be a listed checkpoint, for which there is
             // no certificate.
@@ -369,6 +370,26 @@ impl Certificates {
             response_time_ms,
         });
         Ok(true)
+    }
+
+    /// Leaves out a peer's new seals that rest on a voided restart which we do not follow. If that
+    /// restart has our voters, their certificates would hold here too, but their blocks never.
+    fn without_voided_chain<'a>(
+        &self,
+        seals: &'a [Seal],
+        peer: Option<&Peer>,
+        db: &dyn Reader,
+    ) -> &'a [Seal] {
+        let Some(voided) = peer.and_then(|it| it.void_restart.as_deref()) else { return seals };
+        let restart = voided.checkpoint;
+        let is_ours = self.fetch.contested_index == Some(restart.index)
+            && self.stored_checkpoint(restart.index, db).is_none_or(|it| it == restart);
+        if is_ours {
+            return seals;
+        }
+
+        let first_left_out = restart.index.max(self.last.index + 1);
+        &seals[..seals.partition_point(|it| it.certificate.checkpoint.index < first_left_out)]
     }
 
     /// Deletes the seals from an index on, because they lose against a listed checkpoint. Returns

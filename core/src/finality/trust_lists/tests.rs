@@ -125,6 +125,40 @@ fn first_of_two_lists_with_one_number_stays_until_a_list_is_signed_for_both() {
 }
 
 #[test]
+fn list_that_replaces_the_keys_overrules_one_of_its_number_that_keeps_them() {
+    let first = file([1, 2, 3]);
+    let [mut anna, mut ben] = [(); 2].map(|()| Board::new(&first));
+    anna.add(&anna.next_list([3, 4, 5], &[1, 2, 4, 5]));
+    ben.add(&ben.next_list([1, 2, 3], &[1, 2]));
+    let mut from_bens_file = Board::new(ben.lists.network());
+    from_bens_file.meet(&ben);
+
+    anna.meet(&ben);
+    assert_eq!(
+        (anna.lists.network().restart_keys(), anna.lists.rival()),
+        (&*public([3, 4, 5]), None)
+    );
+
+    anna.add(&anna.next_list([3, 4, 5], &[4, 5]));
+    for board in [&mut ben, &mut from_bens_file] {
+        board.meet(&anna);
+        assert_eq!((board.lists.network(), board.lists.rival()), (anna.lists.network(), None));
+    }
+    let stored = Vec::from_iter(ben.lists.stored().cloned());
+    assert_eq!(follow_lists(first.clone(), &stored), **anna.lists.network());
+    assert_eq!(TrustLists::open(Rc::new(first), &ben.disk).network(), anna.lists.network());
+}
+
+#[test]
+fn replaced_keys_cannot_overrule_the_list_that_has_replaced_them() {
+    let mut board = Board::new(&file([1, 2, 3]));
+    let stolen = board.next_list([6, 7, 8], &[1, 2, 3, 6, 7]);
+    board.add(&board.next_list([3, 4, 5], &[1, 2, 4, 5]));
+    board.add(&stolen);
+    assert_eq!(board.lists.network().restart_keys(), public([3, 4, 5]));
+}
+
+#[test]
 fn file_of_either_form_keeps_its_list_and_the_next_keeps_its_restarts() {
     let older = file([1, 2, 3]);
     for first in [with_todays_rules(&older, Profile::Ledger).expect("it is valid"), older] {

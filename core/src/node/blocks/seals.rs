@@ -270,8 +270,13 @@ impl Blocks {
     fn is_halted_only_over(&self, restart: &Checkpoint) -> bool {
         let Some(halt) = self.halt.record() else { return false };
         let mut held = halt.reason.certificates().into_iter().map(|it| &it.checkpoint);
+        let is_named = halt.reason.disputed_checkpoint() == restart || held.any(|it| it == restart);
+        // A breach names any seal of the chain that the restart has led us to. If the restart was
+        // not its cause, the chain meets it again before we sign anything.
+        let is_breach =
+            matches!(halt.reason, HaltReason::Refused { .. } | HaltReason::State { .. });
         let is_over_it =
-            halt.reason.disputed_checkpoint() == restart || held.any(|it| it == restart);
+            is_named || is_breach && restart.index > self.chain.seals().adopted().index;
 
         let conflicts = self.conflicts.list();
         is_over_it && !conflicts.iter().any(|it| it.ruling == Ruling::Halts && it.at >= halt.at)

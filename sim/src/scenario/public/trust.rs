@@ -111,7 +111,9 @@ fn restart_by_replaced_keys_is_named_only_with_may_halt() {
     let mut stage = stalled("thief");
     stage.world.set_internet_down(0, true);
     let keys = [first_keys(), later_keys()].concat();
-    let list = Call::new(1, &keys, TRUST).trust(&stage.world, replace_keys).unwrap();
+    let list = Call::new(1, &keys, TRUST)
+        .trust(&stage.world, |it| replace_keys(it, &later_keys()))
+        .unwrap();
     list.send(&mut stage.world, 1);
     let stolen = stage.signed_restart(0, false).expect("seals stall");
     stage.submit(0, &stolen);
