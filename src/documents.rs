@@ -54,6 +54,7 @@ mod reconnect;
 mod record;
 mod record_search;
 pub(crate) mod registrations;
+pub(crate) mod restore;
 mod round;
 mod seal;
 mod search;

@@ -64,8 +64,8 @@ export function Backup() {
 
 /** What a restored board needs of its owner before it signs. */
 export function Restoring() {
-  const { canWrite, reasons } = useOverview();
-  const isAsked = canWrite && reasons.some((it) => it.code === "restoring");
+  const { canWrite, reasons, public: isPublic } = useOverview();
+  const isAsked = canWrite && reasons.some((it) => it.code === "restoring" || it.code === "vote_needed");
   const { answer } = usePolled(isAsked ? "v1/restore" : null, 2);
   const { Button, problem, run } = useControls();
   const { stage, answered = [], missing = [] } = answer ?? {};
@@ -83,6 +83,12 @@ export function Restoring() {
       <//></div>`,
     unconfirmed: html`<p>This board has heard from <b>${list(answered)}</b>. Is that everybody? If a member is not named here, have them switch their board on first.</p>
       <div class="fields"><${Button} id="all-here" class="primary" action=${goOn}>Yes, that is everybody<//></div>`,
+    vote_needed: html`<p>This board has lost the record of its votes, so it waits for a new seal. But the others may be unable to seal without it.</p>
+      <div class="fields"><${Confirm} text="Let it vote again" yes="Yes, let it vote" onYes=${() => run(goOn)}>
+        <p>Do this only if no other board has this key, and the coin's own site shows no newer seal either. Otherwise this board may vote twice, which can halt the network.</p>
+      <//></div>`,
   };
+  // Among strangers somebody is always missing, and a new seal ends the wait.
+  if (isPublic && stage !== "unconfirmed" && stage !== "vote_needed") return null;
   return bodies[stage] && html`<${Card} id="restoring" title="Back to your network">${bodies[stage]}${problem}<//>`;
 }

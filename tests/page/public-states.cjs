@@ -278,6 +278,10 @@ function publicStates(village) {
   const gaps = holder({ shares: { income: { ...payoutsOf(52).income, is_complete: false, missing: 1 } } });
   gaps["v1/payouts"].payouts[2].amount = null;
   const standstill = holder({ quorum: { state: "stalled", heard_weight: 512, message: "No round can be sealed." } });
+  const needed = { ...holder(), "v1/restore": { stage: "vote_needed", answered: [address], missing: [] } };
+  needed.overview.reasons = [
+    { health: "degraded", code: "vote_needed", kind: "task", title: "It may be needed", advice: null, link: null, text: "" },
+  ];
   const visitor = (/** @type {object} */ list) => ({ ...holder(), "overview/masternodes": list });
   const oneHolder = {
     ...publicList(20),
@@ -309,6 +313,7 @@ function publicStates(village) {
     ],
     "holder-gaps": [gaps, "", "All is well", "at least", "for 1 period", "unknown"],
     "holder-standstill": [standstill, "", "The network stands still", "if the network goes on", "Your shares stay"],
+    "holder-needed": [needed, "", "lost the record of its votes", "Let it vote again"],
     "holder-network": [holder(), "#/network", "1 turn missed", "what 2 of the 3 say", "Seals need 653"],
     "holder-name": [holder(), "#/settings/name", "Name of this board"],
     "list-well": [visitor(publicList(20)), "masternodes", "465 of 500", "10,000", "about 2.98", "in 3 days"],

@@ -7,6 +7,7 @@
 
 mod earning;
 mod restore;
+mod standstill;
 
 use super::replica::Replica;
 use super::setup::Setup;
@@ -608,7 +609,9 @@ impl Signing {
             self.find_own_votes_in_database(ctx, replica);
         }
 
-        let can_hear_peers = replica.peers.is_connected_to_members();
+        let is_vote_needed = self.sign_state.protection != ProtectionState::Proven
+            && standstill::is_vote_needed(replica, &self.consensus, ctx.now);
+        let can_hear_peers = replica.peers.is_connected_to_members() || is_vote_needed;
         let is_behind = replica.chain().is_behind();
         let (built, distrust) = (self.build_time, self.timekeeper.distrust());
         let newcomer = self.newcomer_seal(replica, ctx.now, confirmed_index);
@@ -629,7 +632,7 @@ impl Signing {
         let hears_all = self
             .restore
             .as_mut()
-            .is_some_and(|it| it.restrict_listening(ctx, replica, &mut inputs));
+            .is_some_and(|it| it.restrict_listening(ctx, replica, is_vote_needed, &mut inputs));
 
         // The listening must include a beat, since a second node with our key signs nothing between
         // beats. Every round counts as one if a restored node hears all members. The same holds

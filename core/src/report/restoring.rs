@@ -11,6 +11,11 @@ const PATIENCE_MS: u64 = 30 * 60_000;
 /// On a coin's network the monitors can be added only after the listening, which ends in this round.
 const MONITORS_PATIENCE_ROUNDS: u64 = 4;
 
+const VOTE_NEEDED: &str = "nothing is sealed, and the network may need this node's vote. But the node \
+    has lost the record of its votes, and waits for a new seal. Make sure that no other board has \
+    this key, and that the coin's own site shows no newer seal. Then press \"Let it vote again\" on \
+    its page, or run `sudo hypernode sign-state confirm`";
+
 /// Whether a restored key does not sign yet, and nothing else is wrong with it.
 pub(super) fn is_key_waiting(Facts { status, board, restore, .. }: &Facts) -> bool {
     let has_other_trouble = status.standing == Some(Standing::Former)
@@ -43,15 +48,21 @@ pub(super) fn check(facts: &Facts) -> Option<Reason> {
             true,
         ),
         Some(RestoreStage::Fetching) => ("it fetches what has happened since the backup", false),
-        Some(RestoreStage::MembersMissing) if status.ledger.is_some() => {
+        Some(RestoreStage::VoteNeeded) => return Some(Reason::new("vote_needed", VOTE_NEEDED)),
+        Some(RestoreStage::MembersMissing | RestoreStage::SealLost) if status.ledger.is_some() => {
             ("it signs nothing until a new round is sealed", false)
         }
-        Some(RestoreStage::MembersMissing | RestoreStage::SealLost) => {
-            ("it signs nothing until all members have answered; its page says who is missing", true)
+        Some(RestoreStage::SealLost) => {
+            ("it signs nothing until a member answers that has the seals of its backup", true)
         }
-        Some(RestoreStage::Unconfirmed) => {
-            ("it signs nothing until you confirm on its page that all members have answered", true)
-        }
+        Some(RestoreStage::MembersMissing) => (
+            "it signs nothing until all members have answered; its page and `hypernode sign-state confirm` say who is missing",
+            true,
+        ),
+        Some(RestoreStage::Unconfirmed) => (
+            "it signs nothing until you confirm that all members have answered, on its page or with `hypernode sign-state confirm`",
+            true,
+        ),
         Some(_) => ("it makes sure that the old board no longer runs. This ends by itself", false),
     };
 

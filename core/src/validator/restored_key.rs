@@ -6,8 +6,8 @@
 //! unless the others have sealed a round without it.
 //!
 //! The sign state is written before the key, as *missing*. So a node that has lost `restore.json`,
-//! or an older release, signs nothing. With that file, the state becomes *proven* in one of two
-//! ways, and `sign-state wait` shortens neither.
+//! or an older release, signs nothing. With that file, the state becomes *proven* in one of three
+//! ways, and `sign-state wait` shortens none.
 //!
 //! **The others have sealed without it.** The node holds the seal of a round that began after its
 //! start, and has listened as usual. A voter votes on index i + 1 only when it holds seal i. So all
@@ -31,7 +31,12 @@
 //! better, which is the reason for 4. So no member holds a seal above n, and by 3 the node goes on
 //! after its last known vote on n + 1.
 //!
-//! In both ways, all slots up to the round in which listening began are closed, so no block is
+//! **A coin's network stands still.** Among strangers, somebody is always missing. If seals have
+//! stalled and the key is a voter, 1 is replaced by this: the voters that the node has heard for two
+//! rounds have more than a third of the weight, and the owner has confirmed the standstill. A later
+//! seal that only absent nodes hold is then unlikely, but possible, which is why the owner is asked.
+//!
+//! In each way, all slots up to the round in which listening began are closed, so no block is
 //! signed twice. Record numbers are protected as after any lost database.
 //!
 //! All of this assumes four things:
@@ -66,6 +71,8 @@ pub(crate) struct RestoreFacts {
     /// Whether a round that began after our start is sealed. The old card then cannot have voted on
     /// any seal that is still open.
     pub has_seal_since_start: bool,
+    /// Whether a coin's network stands still, and the key is one of its voters.
+    pub is_vote_needed: bool,
 }
 
 impl RestoreFacts {
@@ -82,6 +89,9 @@ impl RestoreFacts {
             RestoreStage::Fetching
         } else if self.own_seal < key.seal {
             RestoreStage::SealLost
+        } else if self.is_vote_needed && !missing.is_empty() {
+            missing.clear();
+            if key.gone.is_some() { RestoreStage::Listening } else { RestoreStage::VoteNeeded }
         } else if !missing.is_empty() {
             RestoreStage::MembersMissing
         } else if self.has_quorum_alone && key.gone.is_none() {
@@ -111,6 +121,7 @@ mod tests {
             own_seal: 9,
             has_quorum_alone: true,
             has_seal_since_start: false,
+            is_vote_needed: false,
         }
     }
 
@@ -138,6 +149,15 @@ mod tests {
     fn later_seal_of_a_member_or_of_the_backup_is_awaited() {
         assert_eq!(stage(&facts(&[(2, 9), (3, 10)]), 0, Some(&[3])), RestoreStage::Fetching);
         assert_eq!(stage(&facts(&[(2, 9), (3, 8)]), 10, Some(&[])), RestoreStage::SealLost);
+    }
+
+    #[test]
+    fn needed_voter_waits_for_its_owner_in_place_of_absent_members_but_not_of_later_seals() {
+        let needed = |shown| RestoreFacts { is_vote_needed: true, ..facts(shown) };
+        assert_eq!(stage(&needed(&[(2, 9)]), 9, None), RestoreStage::VoteNeeded);
+        assert_eq!(stage(&needed(&[(2, 9)]), 9, Some(&[])), RestoreStage::Listening);
+        assert_eq!(stage(&needed(&[(2, 10)]), 9, Some(&[])), RestoreStage::Fetching);
+        assert_eq!(stage(&needed(&[(2, 9)]), 10, Some(&[])), RestoreStage::SealLost);
     }
 
     #[test]

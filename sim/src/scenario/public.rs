@@ -10,6 +10,7 @@ mod alerts;
 mod closed_crowd;
 mod crowd;
 mod light;
+mod needed;
 mod shares;
 mod stage;
 mod stalls;

@@ -1,7 +1,8 @@
-//! `sign-state show|export|import|wait`: manages the record of what a key has signed
+//! `sign-state show|export|import|wait|confirm`: manages the record of what a key has signed
 //! (`docs/operate/sign-state.md`).
 //!
-//! Every change takes the sign state's lock, so it fails while the node runs.
+//! Every change takes the sign state's lock, so it fails while the node runs. Only `confirm` asks
+//! the running node.
 
 use std::path::{Path, PathBuf};
 
@@ -20,8 +21,10 @@ use crate::base::text::output::{Output, print_stderr};
 use crate::shell::disk::file_permissions;
 use crate::shell::disk::sign_state_file::{Look, SignStateError, SignStateFile};
 use crate::shell::host::clock::SystemClock;
+use confirm::Confirm;
 use document::Document;
 
+mod confirm;
 pub mod document;
 
 pub use crate::base::input::sign_state::begin;
@@ -48,6 +51,7 @@ pub enum Action {
     Export(Export),
     Import(Import),
     Wait(Wait),
+    Confirm(Confirm),
 }
 
 /// Print what was signed last, and whether that is known to be all. The node may run.
@@ -115,7 +119,8 @@ impl SignState {
         match &self.action {
             Action::Show(Show { json, .. })
             | Action::Import(Import { json, .. })
-            | Action::Wait(Wait { json, .. }) => *json,
+            | Action::Wait(Wait { json, .. })
+            | Action::Confirm(Confirm { json, .. }) => *json,
             // The output of `export` is redirected to a file, so errors must go to standard error.
             Action::Export(_) => false,
         }
@@ -134,6 +139,7 @@ impl SignState {
                 import(out, json, config.as_deref(), file.as_deref())
             }
             Action::Wait(Wait { config, json }) => wait(out, json, config.as_deref()),
+            Action::Confirm(confirm) => confirm.run(out),
         }
     }
 }

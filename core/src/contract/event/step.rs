@@ -104,7 +104,7 @@ pub struct RestoreProgress {
 }
 
 /// The step at which a key from a backup file is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum RestoreStage {
@@ -118,8 +118,17 @@ pub enum RestoreStage {
     MembersMissing,
     /// The owner has to say whether these are all members.
     Unconfirmed,
+    /// A coin's network stands still, so no new seal will end the wait. The owner has to confirm that.
+    VoteNeeded,
     /// The node only has to finish listening.
     Listening,
+}
+
+impl RestoreStage {
+    /// Whether the owner's word can end this step.
+    pub fn asks_owner(self) -> bool {
+        matches!(self, Self::MembersMissing | Self::Unconfirmed | Self::VoteNeeded)
+    }
 }
 
 /// What the operator has said that the registration should contain.

@@ -27,9 +27,10 @@ impl RestoreWait {
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
+        is_vote_needed: bool,
         inputs: &mut ListeningInputs,
     ) -> bool {
-        let facts = gather_facts(replica, ctx.now);
+        let facts = gather_facts(replica, is_vote_needed, ctx.now);
         let before = self.progress.take();
         let RestoreProgress { stage, answered, missing } =
             self.progress.insert(facts.judge(&self.key));
@@ -37,13 +38,14 @@ impl RestoreWait {
         // Each member that turns up is listened to for the whole time.
         let is_steady = before.is_some_and(|it| it.answered == *answered);
         let hears_all = is_steady && !answered.is_empty() && missing.is_empty();
-        inputs.can_hear_peers = hears_all || inputs.can_hear_peers && facts.has_seal_since_start;
+        let hears_enough = hears_all || is_vote_needed;
+        inputs.can_hear_peers = hears_enough || inputs.can_hear_peers && facts.has_seal_since_start;
         inputs.has_substitute &= facts.has_seal_since_start;
         inputs.is_behind |= *stage != RestoreStage::Listening;
         inputs.newcomer = None;
 
         let round = replica.voting_round(ctx.now);
-        if hears_all && self.asked_for_votes_in.replace(round) != Some(round) {
+        if hears_enough && self.asked_for_votes_in.replace(round) != Some(round) {
             // Members repeat only their own votes unasked. View 0 gets those of their present view.
             let (index, prepares, commits) = (facts.own_seal + 1, Vec::new(), Vec::new());
             let members = replica.member_peers().map(|peer| peer.id).collect();
@@ -53,7 +55,7 @@ impl RestoreWait {
     }
 }
 
-fn gather_facts(replica: &Replica, now: Now) -> RestoreFacts {
+fn gather_facts(replica: &Replica, is_vote_needed: bool, now: Now) -> RestoreFacts {
     let state = replica.sealed_state();
     let members = state.members().map(|it| it.address);
     let shown = replica.member_peers().filter_map(|it| Some((it.address?, it.tip?.seal.index)));
@@ -64,6 +66,7 @@ fn gather_facts(replica: &Replica, now: Now) -> RestoreFacts {
         shown_seals: shown.collect_tree(),
         own_seal: replica.chain().seals().adopted().index,
         has_quorum_alone: has_quorum_alone(state, &replica.key.public()),
+        is_vote_needed,
         has_seal_since_start: sealed_round > replica.start_round(now)
             && !replica.peers.is_clock_behind(now)
             && !has_quorum_alone(state, &replica.key.public()),

@@ -32,6 +32,13 @@ pub(super) const ROWS: &[ReasonKind] = &[
         "the node comes from [a backup](../use/backup.md), and does not sign yet or lacks \
              monitors. It is `degraded` if it still waits for somebody after half an hour",
     ),
+    degraded("vote_needed", "The network may be waiting for this board")
+        .when(
+            "a coin's network stands still, and this voter [has lost its sign \
+             state](../operate/sign-state.md#if-the-network-needs-this-vote)",
+        )
+        .advice("Nobody earns until enough boards vote. This one needs a word from you first.")
+        .alerts_at_once(),
     starting("listening", "This board is getting ready")
         .when("the node [listens](../operate/sign-state.md#listening) before it signs")
         .advice("It first makes sure that no other board uses its key. This ends by itself.")

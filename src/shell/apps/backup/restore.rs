@@ -4,13 +4,12 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode_core::contract::event::step::RestoreStage;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::name::title;
-use serde::{Deserialize, Serialize};
 use smol::{LocalExecutor, Task, Timer};
 
 use super::{data_dir, file_error};
+use crate::documents::restore::{RestoreConfirmation, RestoreDocument};
 use crate::shell::apps::monitors::MonitorsApp;
 use crate::shell::disk::restore_file::PendingRestore;
 use crate::shell::engine::Engine;
@@ -18,23 +17,6 @@ use crate::shell::http::api::{ApiError, ApiRequest, ApiResult, NodeHandle, ok};
 
 /// The pause between two attempts to add the monitors. They end once the node is a member.
 const RETRY_INTERVAL: Duration = Duration::from_secs(3);
-
-/// What a restored key waits for (`hypernode.restore/1`).
-#[derive(Serialize)]
-struct RestoreDocument {
-    /// Null if it waits for nothing.
-    stage: Option<RestoreStage>,
-    answered: Vec<String>,
-    missing: Vec<String>,
-}
-
-/// The body of `POST /v1/restore`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct RestoreConfirmation {
-    /// The members that will never come back. They must be just those that are `missing`.
-    gone: Vec<String>,
-}
 
 /// Call this before the core gets its first input.
 pub(crate) fn spawn_restore(
@@ -75,10 +57,11 @@ pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
 /// The owner's word counts only for the members that the page has shown.
 pub(super) fn confirm(request: &ApiRequest<'_>) -> ApiResult {
     let RestoreConfirmation { gone } = request.parse_json_body("bad_order")?;
-    let progress = request.engine().node()?.restore_progress().filter(|it| {
-        matches!(it.stage, RestoreStage::MembersMissing | RestoreStage::Unconfirmed)
-            && titles(&request.engine(), &it.missing) == gone
-    });
+    let progress = request
+        .engine()
+        .node()?
+        .restore_progress()
+        .filter(|it| it.stage.asks_owner() && titles(&request.engine(), &it.missing) == gone);
     let mut pending = read(request.handle)?;
     let Some((progress, wait)) = progress.zip(pending.wait.as_mut()) else {
         let message = "this is not what the board is waiting for";

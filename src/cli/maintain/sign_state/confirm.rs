@@ -1,0 +1,94 @@
+//! `sign-state confirm`: answers what a running node asks before a restored key signs again.
+
+use std::path::PathBuf;
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_core::contract::event::step::RestoreStage;
+
+use crate::base::exit::Exit;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
+use crate::base::text::output::Output;
+use crate::documents::restore::{RestoreConfirmation, RestoreDocument};
+
+/// A message names at most so many missing members.
+const NAMES_MAX: usize = 12;
+
+/// Let a running node go on that has lost its sign state, and waits for members or for a seal. You
+/// say with it that no other node has this key, and that no absent member has a newer seal.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "confirm")]
+pub struct Confirm {
+    /// a member that the node waits for, and that will never come back; may be repeated
+    #[argh(option)]
+    pub gone: Vec<String>,
+
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+}
+
+impl Confirm {
+    pub(super) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(None, self.config.as_deref())?;
+        let asked: RestoreDocument = api.fetch_json("/v1/restore")?;
+        require_question(&asked, &self.gone)?;
+
+        let text = api.post("/v1/restore", &RestoreConfirmation { gone: asked.missing })?;
+        let done = "The node signs again once it has listened for two rounds.";
+        out.line(if self.json { &text } else { done })?;
+        Ok(Exit::Done)
+    }
+}
+
+/// Fails unless the node asks its owner, and waits for just the members that are `gone`.
+fn require_question(asked: &RestoreDocument, gone: &[String]) -> Result<(), Failure> {
+    let refusal = |message: String| Failure::new(Exit::Failed, "not_asked", message);
+    if !asked.stage.is_some_and(RestoreStage::asks_owner) {
+        let message = "the node has no question for you".to_owned();
+        return Err(refusal(message).action("`hypernode status` says what it waits for"));
+    }
+
+    let missing = &asked.missing;
+    if missing.len() == gone.len() && missing.iter().all(|it| gone.contains(it)) {
+        return Ok(());
+    }
+    Err(match missing.len() {
+        0 => refusal("the node waits for no member".to_owned()).action("leave out --gone"),
+        1..=NAMES_MAX => refusal(format!("the node waits for {}", missing.join(", ")))
+            .action("have them switch their boards on, or name each with --gone"),
+        count => refusal(format!("the node waits for a new seal, or for {count} members"))
+            .action("if no seal comes for two rounds, `hypernode status` says what to do"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn answer(stage: RestoreStage, missing: &[&str], gone: &[&str]) -> Result<(), String> {
+        let texts = |all: &[&str]| Vec::from_iter(all.iter().map(|it| it.to_string()));
+        let asked =
+            RestoreDocument { stage: Some(stage), answered: Vec::new(), missing: texts(missing) };
+        require_question(&asked, &texts(gone)).map_err(|it| it.to_string())
+    }
+
+    #[test]
+    fn owner_must_name_just_the_members_that_are_missing() {
+        let stage = RestoreStage::MembersMissing;
+        assert_eq!(answer(stage, &["ben", "cleo"], &["cleo", "ben"]), Ok(()));
+        assert!(answer(stage, &["ben", "cleo"], &["ben"]).unwrap_err().contains("ben, cleo"));
+        assert!(answer(stage, &["ben"; 4_000], &[]).unwrap_err().contains("4000 members"));
+    }
+
+    #[test]
+    fn needed_voter_takes_no_names_and_a_node_that_only_listens_takes_no_answer() {
+        assert_eq!(answer(RestoreStage::VoteNeeded, &[], &[]), Ok(()));
+        assert!(answer(RestoreStage::VoteNeeded, &[], &["ben"]).is_err());
+        assert!(answer(RestoreStage::Listening, &[], &[]).unwrap_err().contains("no question"));
+    }
+}
