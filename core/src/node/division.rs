@@ -94,7 +94,7 @@ pub fn is_left_behind(node: &Node, now: Now) -> bool {
     }
 
     let mut members = node.members_on_other_chains();
-    if let Some(winner) = node.halting_restart().filter(|it| it.counts()) {
+    if let Some(winner) = node.halting_restart().filter(|it| it.counts() && !it.is_adopted) {
         return members.any(|peer| node.goes_on_after(peer, &winner.checkpoint, now));
     }
 
@@ -161,6 +161,11 @@ impl Node {
         let disputed = disputed.chain(restarts.first_followed_void());
         let shared = disputed.map(|it| it.index - 1).fold(ours, u64::min);
         Some(theirs.saturating_sub(shared))
+    }
+
+    /// Whether the voters of our own restart have sealed on without it, so that our chain cannot win.
+    pub(super) fn is_restart_ignored(&self) -> bool {
+        self.halting_restart().is_some_and(|it| it.is_adopted)
     }
 
     /// The restart over which this node has halted. The halt may name an ordinary seal of that

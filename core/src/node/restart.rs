@@ -150,7 +150,9 @@ impl<'a> Standstill<'a> {
     ) -> Result<Standstill<'a>, Objection> {
         let (replica, consensus) = (&node.replica, node.signing.consensus());
         if node.needs_list(now) {
-            let can_vote = replica.is_masternode() && node.signing.can_vote_on_own_chain(replica);
+            let can_vote = replica.is_masternode()
+                && node.signing.can_vote_on_own_chain(replica)
+                && !node.is_restart_ignored();
             return Err(if can_vote { Objection::NeedsList } else { Objection::CannotVote });
         }
         if !replica.have_seals_stalled(now) {

@@ -41,9 +41,12 @@ fn coins_networks_seal_after_crashes_in_the_middle_of_the_voting() {
 /// In these, nodes come to hold rival lists, refuse a restart's chain, and meet its certificates.
 #[test]
 fn coins_networks_settle_quietly_after_their_keepers_slips() {
-    for (seed, nodes, rounds, percent) in
-        [("strait-10", 6, 6, 300), ("stress-211", 5, 12, 200), ("stress-299", 5, 12, 500)]
-    {
+    for (seed, nodes, rounds, percent) in [
+        ("strait-10", 6, 6, 300),
+        ("stress-211", 5, 12, 200),
+        ("stress-299", 5, 12, 500),
+        ("strain-43", 7, 6, 300),
+    ] {
         let faults = Mix::Percent(percent);
         let run = run_coin(&Options { seed: seed.to_owned(), nodes, rounds, faults });
         assert_eq!(run.report.violations, [], "replay: {}", run.command());

@@ -195,8 +195,9 @@ impl Blocks {
         let Some(certificate) = stored.or_else(listed).map(Box::new) else { return };
         let voters = self.certificates.voters(index, &ctx.db);
 
-        let reason = match (contradiction, breach) {
-            (Some((listed, _)), _) => HaltReason::Listed { held: certificate, listed },
+        let listed = contradiction.map(|(listed, _)| listed);
+        let reason = match (listed.or_else(|| self.find_ignored_restart(breach?)), breach) {
+            (Some(listed), _) => HaltReason::Listed { held: certificate, listed },
             (None, Some(Breach::State { ours, .. })) => HaltReason::State { certificate, ours },
             (None, Some(Breach::Refused { why, .. })) => HaltReason::Refused { certificate, why },
             (None, None) => return,
@@ -214,6 +215,18 @@ impl Blocks {
         let is_restart = next.voters.is_some() && !self.network.restart_keys().is_empty();
         let is_the_cause = index >= next.checkpoint.index && adopted.index > 0;
         (is_restart && is_the_cause).then_some((next.checkpoint, adopted))
+    }
+
+    /// Our newest seal, if it is a restart that the sealed blocks do not rest on. Its voters have
+    /// sealed on without it.
+    fn find_ignored_restart(&self, breach: Breach) -> Option<Checkpoint> {
+        let adopted = self.network.listed(self.chain.seals().adopted().index)?;
+        let is_restart = adopted.voters.is_some() && !self.network.restart_keys().is_empty();
+        let names_other_seal = matches!(
+            breach,
+            Breach::Refused { why: Refusal::Seal | Refusal::ConflictsWithSeal, .. }
+        );
+        (is_restart && names_other_seal).then_some(adopted.checkpoint)
     }
 
     /// Halts the node, because the voters have sealed a history without a block that we hold as
@@ -251,11 +264,15 @@ impl Blocks {
     ) -> bool {
         let is_stored =
             tables::seal(&ctx.db, restart.index).is_some_and(|it| it.checkpoint() == restart);
-        if is_stored {
+        // Certificates of its chain also hold after another seal that has the same voters.
+        let adopted_index = self.chain.seals().adopted().index;
+        let has_its_seals = is_stored
+            || restart.index == adopted_index && self.chain.certified_index() > adopted_index;
+        if has_its_seals {
             self.chain.discard(false);
             self.drop_discarded_seals(ctx, peers);
         }
-        if restart.index > self.chain.seals().adopted().index {
+        if restart.index > adopted_index {
             self.chain.delete_leftover_blocks(&mut ctx.db);
         }
 
@@ -263,7 +280,7 @@ impl Blocks {
         if ends_halt {
             self.halt.end(ctx);
         }
-        is_stored || ends_halt
+        has_its_seals || ends_halt
     }
 
     /// A halt keeps only its first reason, so this also looks for two certificates that came later.
@@ -273,10 +290,13 @@ impl Blocks {
         let is_named = halt.reason.disputed_checkpoint() == restart || held.any(|it| it == restart);
         // A breach names any seal of the chain that the restart has led us to. If the restart was
         // not its cause, the chain meets it again before we sign anything.
-        let is_breach =
-            matches!(halt.reason, HaltReason::Refused { .. } | HaltReason::State { .. });
-        let is_over_it =
-            is_named || is_breach && restart.index > self.chain.seals().adopted().index;
+        let adopted = self.chain.seals().adopted();
+        let is_breach = match &halt.reason {
+            HaltReason::Refused { .. } | HaltReason::State { .. } => true,
+            HaltReason::Listed { listed, .. } => listed == adopted,
+            HaltReason::Certificates { .. } => false,
+        };
+        let is_over_it = is_named || is_breach && restart.index >= adopted.index;
 
         let conflicts = self.conflicts.list();
         is_over_it && !conflicts.iter().any(|it| it.ruling == Ruling::Halts && it.at >= halt.at)
