@@ -3,20 +3,22 @@
 //!
 //! Four members run the shipped core. A cut has divided them into two pairs, and seals have stopped.
 //! Then come three [`Step`]s. Afterwards the cut ends, a keeper does what the command says, and
-//! owners press the button that their boards offer. Soon all four must vote on one chain again,
+//! owners take the step that their boards offer. Soon all four must vote on one chain again,
 //! after at most two runs of the command, and that chain must not be a thief's.
 //!
 //! The checks of every simulation run too, so nobody may sign twice, or halt without a cause.
 
 use std::rc::Rc;
 
-use hypernode_core::internal::trust::TrustList;
+use hypernode_core::internal::trust::{TrustList, list_number};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
-use super::commands::{Call, TRUST, first_keys, later_keys, replace_keys, says};
+use super::commands::{
+    Call, TRUST, first_keys, later_keys, node_of, replace_keys, running_hosts, says,
+};
 use super::log::Log;
 use super::strays::{Author, Strays};
 use super::way_out::WayOut;
@@ -188,7 +190,9 @@ impl Trial {
             Step::List(host) => self.send_next_list(host),
             Step::RivalList(host) => {
                 let new_keys = [6, 7].map(|byte| SecretKey::from_seed([byte; 32]));
-                self.send_list(host, &first_keys(), if host % 2 == 1 { &new_keys } else { &[] })
+                let new_keys = if host % 2 == 1 { &new_keys[..] } else { &[] };
+                list_number(node_of(&self.world, host).network()) == 0
+                    && self.send_list(host, &first_keys(), new_keys)
             }
             Step::Thief(host) => {
                 let far = (0..MEMBERS).find(|it| self.sides[*it] != self.sides[host]);
@@ -239,6 +243,9 @@ impl Trial {
 
         self.log.tell(self.world.now, format!("network trust at host {host} sends {signed}"));
         signed.send(&mut self.world, host);
+        if !new_keys.is_empty() {
+            self.strays.note_new_keys_have_signed(&signed);
+        }
         if !new_keys.is_empty() && !self.holds(new_keys) {
             self.keys.retain(|held| first_keys().iter().all(|it| it.public() != held.public()));
             self.keys.extend_from_slice(new_keys);
@@ -292,8 +299,19 @@ impl Trial {
                 self.log.count("new_databases");
                 self.log.tell(self.world.now, format!("host {host} fetches the chain again"));
                 self.world.fetch_chain_again(host);
+            } else if says(&self.world, host, "trust_differs") {
+                self.paste_newest_line(host);
             }
         }
+    }
+
+    /// The keepers publish the file of their newest list, and its line.
+    fn paste_newest_line(&mut self, host: usize) {
+        let networks = running_hosts(&self.world).map(|it| node_of(&self.world, it).network());
+        let newest = networks.max_by_key(|it| list_number(it)).cloned();
+        self.log.tell(self.world.now, format!("host {host} gets the newest join line"));
+        self.world.hosts[host].network = newest;
+        self.world.restart(host, 1_000);
     }
 
     fn find_trouble(&self) -> Option<String> {

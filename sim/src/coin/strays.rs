@@ -78,6 +78,14 @@ impl Strays {
         true
     }
 
+    /// Keepers who bring in new keys have taken the restarts that their list names for their own.
+    #[cfg(feature = "scenarios")]
+    pub(super) fn note_new_keys_have_signed(&mut self, signed: &Signed) {
+        if let Signed::List(signed) = signed {
+            self.stolen.retain(|id| !signed.list.restarts.contains(id));
+        }
+    }
+
     /// Checks that the chain of no honest host rests on a restart by replaced keys.
     pub(super) fn check_thief_has_lost(&self, world: &mut World) {
         for host in Vec::from_iter(world.honest_hosts()) {

@@ -4,12 +4,12 @@
 
 use std::cmp::Reverse;
 
-use hypernode_core::internal::trust::{Consent, ListRefusal, Objection, RestartRisk};
+use hypernode_core::internal::trust::{Consent, ListRefusal, Objection, RestartRisk, rival_list};
 use hypernode_core::node::RestartRefusal;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::SecretKey;
 
-use super::commands::{Call, FORCE, PLAIN, Refusal, Signed, running_hosts, says};
+use super::commands::{Call, FORCE, PLAIN, Refusal, Signed, node_of, running_hosts, says};
 use crate::honest_network::{adopted_seal_index, round_ms};
 use crate::world::World;
 
@@ -77,7 +77,9 @@ impl WayOut {
         }
 
         let mut hosts = Vec::from_iter(running_members(world));
-        hosts.compact_sort_by_key(|host| (*host != self.home, *host));
+        // Only the nodes that follow the older of two rival lists may know of the other.
+        let knows_rival = |host: usize| rival_list(node_of(world, host)).is_some();
+        hosts.compact_sort_by_key(|host| (!knows_rival(*host), *host != self.home, *host));
         let (mut thiefs_follower, mut has_other_chain) = (None, false);
         for host in hosts {
             match self.try_beside(world, host, keys) {
