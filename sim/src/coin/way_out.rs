@@ -78,8 +78,7 @@ impl WayOut {
 
         let mut hosts = Vec::from_iter(running_members(world));
         // Only the nodes that follow the older of two rival lists may know of the other.
-        let knows_rival = |host: usize| rival_list(node_of(world, host)).is_some();
-        hosts.compact_sort_by_key(|host| (!knows_rival(*host), *host != self.home, *host));
+        hosts.compact_sort_by_key(|host| (!knows_rival(world, *host), *host != self.home, *host));
         let (mut thiefs_follower, mut has_other_chain) = (None, false);
         for host in hosts {
             match self.try_beside(world, host, keys) {
@@ -121,6 +120,8 @@ impl WayOut {
             match self.try_beside(world, host, keys) {
                 Ok(remedy) => return Some(remedy),
                 Err(Advice::AwaitBlock) if self.has_lost_hope(world) => {}
+                // A node that is a list ahead of the rivals sees no reason to sign another.
+                Err(Advice::Wait) if knows_rival(world, own) && !knows_rival(world, host) => {}
                 Err(
                     Advice::Wait | Advice::AwaitBlock | Advice::CheckElsewhere | Advice::ForceLater,
                 ) => return None,
@@ -191,6 +192,10 @@ impl Advice {
 /// Whether any member advises the keepers to run their command.
 pub(super) fn advises_restart(world: &World) -> bool {
     running_members(world).any(|host| says(world, host, "hypernode network restart"))
+}
+
+fn knows_rival(world: &World, host: usize) -> bool {
+    rival_list(node_of(world, host)).is_some()
 }
 
 fn running_members(world: &World) -> impl Iterator<Item = usize> {
