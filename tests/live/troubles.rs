@@ -61,10 +61,14 @@ fn report_of_a_first_try_has_no_key_address_or_contact() {
     net.on("anna", &["check", "--report", &path]);
 
     let report = std::fs::read_to_string(&path).unwrap();
-    assert!(report.contains("node\n  healthy") && report.contains("1500 of 1500"), "{report}");
+    let printed = String::from_utf8(net.on("anna", &["check", "--report", "-"]).stdout).unwrap();
     let [key, address] = ["public_key", "address"].map(|it| status[it].as_str().unwrap());
-    for private in [&key[..8], &address[..8], "anna", "example.org", "127.0.0.1", &net.path("")] {
-        assert!(!report.contains(private), "{private} is in {report}");
+    for report in [&report, &printed] {
+        assert!(report.contains("node\n  healthy") && report.contains("1500 of 1500"), "{report}");
+        for private in [&key[..8], &address[..8], "anna", "example.org", "127.0.0.1", &net.path("")]
+        {
+            assert!(!report.contains(private), "{private} is in {report}");
+        }
     }
 
     assert!(!net.on("anna", &["check", "--report", &path]).status.success());

@@ -1,6 +1,6 @@
 //! `check`: looks at everything that a node needs, and says what to do about what is wrong.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::compact::CompactSort;
@@ -17,6 +17,7 @@ use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::style::Style;
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::StatusDocument;
+use crate::shell::disk::directory::folder_of;
 
 mod hardware;
 mod machine;
@@ -29,7 +30,7 @@ mod report;
 #[argh(subcommand, name = "check")]
 pub(crate) struct Check {
     /// also write a report about this board into a new file, to send to the developers. It has no
-    /// key, address or contact
+    /// key, address or contact. With -, print only that report
     #[argh(option, arg_name = "file")]
     pub report: Option<PathBuf>,
 }
@@ -44,19 +45,28 @@ struct Answer {
 impl Check {
     /// Prints what it finds; the exit code says how bad the worst is.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        if let Some(path) = &self.report {
+        let prints_report = self.report.as_deref() == Some(Path::new("-"));
+        if prints_report && global.json {
+            return Err(Failure::usage("--report - prints a text, so leave out --json"));
+        }
+        let report_file = self.report.filter(|_| !prints_report);
+        if let Some(path) = &report_file {
             file::check_creatable(path, "report")?;
         }
 
         let status = global.client().and_then(|api| api.fetch_json("/v1/status"));
         let mut findings = run_checks(global, &status);
-        if let Some(path) = &self.report {
-            report::write(path, &findings, status.as_ref().ok())?;
+        if let Some(path) = &report_file {
+            let text = report::make(folder_of(path), &findings, status.as_ref().ok());
+            file::create(path, &text, 0o644, "report")?;
             print_stderr(format_args!("the report is in {}", escape_path(path)));
         }
 
         let level = findings.iter().map(|finding| finding.level).max().unwrap_or(Level::Good);
-        if global.json {
+        if prints_report {
+            // The findings name paths and members, and must not get into a file that is published.
+            out.text(report::make(Path::new("."), &findings, status.as_ref().ok()))?;
+        } else if global.json {
             out.json("check", &Answer { level, findings })?;
         } else {
             let style = out.style();

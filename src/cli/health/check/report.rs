@@ -12,10 +12,7 @@ use serde::Serialize;
 
 use super::hardware::Hardware;
 use crate::base::check::{Finding, sensors};
-use crate::base::failure::Failure;
-use crate::base::input::file;
 use crate::documents::StatusDocument;
-use crate::shell::disk::directory::folder_of;
 use crate::shell::host::card::runs_card_image;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::gauges::SYSFS_PATH;
@@ -29,12 +26,8 @@ const MEMBERS: u32 = 500;
 const SIGNATURES_PER_MEMBER: u32 = 3;
 const FLUSHES: u32 = 20;
 
-/// Measures for some seconds, and writes the report into a new file.
-pub(super) fn write(
-    path: &Path,
-    findings: &[Finding],
-    status: Option<&StatusDocument>,
-) -> Result<(), Failure> {
+/// Measures for some seconds, and returns the report. The card's speed is measured in `dir`.
+pub(super) fn make(dir: &Path, findings: &[Finding], status: Option<&StatusDocument>) -> String {
     let hardware = Hardware { root: Path::new("/") };
     let signatures = time_signatures();
     // The temperature is read after that work.
@@ -45,7 +38,7 @@ pub(super) fn write(
     let mut network = hardware.interfaces();
     network.extend(status.into_iter().flat_map(describe_connections));
     let mut card = hardware.disks();
-    card.push(time_flushes(folder_of(path)));
+    card.push(time_flushes(dir));
 
     let sections = [
         ("program", vec![describe_program()]),
@@ -61,7 +54,7 @@ pub(super) fn write(
         ("node", vec![status.map_or("it does not run".to_owned(), describe_health)]),
         ("check", findings.iter().map(describe_finding).collect()),
     ];
-    file::create(path, &render(&sections), 0o644, "report")
+    render(&sections)
 }
 
 fn render(sections: &[(&str, Vec<String>)]) -> String {
@@ -152,8 +145,8 @@ fn time_flushes(dir: &Path) -> String {
     match flush() {
         Ok(()) => {
             let ms = clock.now().mono.since(began);
-            format!("{ms} ms for {FLUSHES} flushed writes beside this report")
+            format!("{ms} ms for {FLUSHES} flushed writes")
         }
-        Err(error) => format!("nothing could be written beside this report: {}", error.kind()),
+        Err(error) => format!("no writes could be timed: {}", error.kind()),
     }
 }
