@@ -129,6 +129,42 @@ fn all_configuration_errors_are_reported_at_once_with_their_lines() {
 }
 
 #[test]
+fn setting_whose_line_was_cut_off_is_shown_and_checked_as_the_node_takes_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let network = concat!(env!("CARGO_MANIFEST_DIR"), "/config/coin.toml");
+    good(&["init", "--network", network, "--dir", folder.path().to_str().unwrap()]);
+    let config = folder.path().join("hypernode.toml").to_str().unwrap().to_owned();
+    let [show, check] = ["show", "check"].map(|it| ["config", it, "--config", &config, "--json"]);
+    let shown_log = || {
+        let shown = json(&good(&show));
+        let row = shown["settings"].as_array().unwrap().iter().find(|it| it["key"] == "log");
+        json!([row.unwrap()["value"], row.unwrap()["source"], shown["problem"].is_string()])
+    };
+
+    let without_line = fs::read_to_string(&config).unwrap();
+    fs::write(&config, format!("{without_line}log = \"debug\"\n")).unwrap();
+    good(&["run", "--rescue", "--install-only", "--config", &config]);
+    assert_eq!(shown_log(), json!(["debug", "file", false]));
+    good(&check);
+
+    fs::write(&config, &without_line).unwrap();
+    assert_eq!(shown_log(), json!(["debug", "last_good", true]));
+    assert!(good(&show[..4]).contains("the last good copy"));
+    for arguments in [&check[..], &check[..4]] {
+        let output = run(arguments);
+        assert_eq!(output.status.code(), Some(78));
+        assert!(stdout(&output).contains("which set log"), "{}", stdout(&output));
+    }
+
+    // The owner follows the advice.
+    for copy in ["hypernode.last-good", "hypernode.last-good.copy"] {
+        fs::remove_file(folder.path().join(copy)).unwrap();
+    }
+    assert_eq!(shown_log(), json!(["info", "built_in", false]));
+    good(&check);
+}
+
+#[test]
 fn example_configuration_equals_file_in_repository_and_is_valid() {
     assert_eq!(good(&["config", "example"]), EXAMPLE);
     let folder = tempfile::tempdir().unwrap();

@@ -1,17 +1,22 @@
 //! `config show|check|example`: prints the effective configuration, its errors, or a commented
 //! example.
 
+use std::fs::File;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::CommandResult;
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::fault::{Fault, Source};
 use crate::base::input::config::{FILE, Layers};
-use crate::base::text::output::Output;
+use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::table::Table;
+use crate::services::change::last_good::LastGood;
+use crate::services::change::last_good::review::{self, Review};
+use crate::services::rescue;
 use crate::settings::SettingKey;
 
 /// An example configuration with every key and its default.
@@ -73,6 +78,16 @@ struct ShownConfig<'a> {
     /// The main file and those in `conf.d`. Later ones override earlier ones.
     files: &'a [PathBuf],
     settings: Vec<Row>,
+    /// Why the node does not go by the files as they are, or null.
+    problem: Option<String>,
+}
+
+/// What the node does about files that are damaged, have vanished or have lost their end.
+struct Objection {
+    config: PathBuf,
+    failure: Failure,
+    /// The settings with which it runs all the same. `None` if it waits for its owner.
+    in_force: Option<Layers>,
 }
 
 #[derive(Serialize)]
@@ -83,7 +98,7 @@ struct Row {
     origin: Origin,
 }
 
-/// Where a value was read: a file and its line, or a variable, or neither.
+/// Where a value was read: a file and its line, the last good copy, a variable, or none of them.
 #[derive(Serialize)]
 struct Origin {
     source: &'static str,
@@ -128,16 +143,61 @@ impl Config {
     }
 }
 
+impl Objection {
+    /// Compares the files with the copy from the node's last start, as its next start will.
+    fn find(file: Option<&Path>) -> Option<Objection> {
+        let config = rescue::main_file(file).filter(|it| LastGood::exists(it))?;
+        let is_closed = |copy: &PathBuf| {
+            File::open(copy).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+        };
+        if let Some(copy) = LastGood::paths(&config).into_iter().find(is_closed) {
+            print_stderr(format_args!(
+                "the node may keep settings from {}, which only sudo can read",
+                escape_path(&copy)
+            ));
+        }
+
+        let Review { layers, finding } = Review::of(&config).ok()?;
+        let finding = finding?;
+        let in_force = (!matches!(finding, review::Finding::Unusable(_))).then_some(layers);
+        Some(Objection { config, failure: finding.to_failure(), in_force })
+    }
+
+    /// The value that the node takes from its copy, if the files have another one.
+    fn kept_value(&self, key: SettingKey, written: &Layers) -> Option<Option<String>> {
+        let (value, _) = self.in_force.as_ref()?.text_and_source(key);
+        (value != written.text_and_source(key).0).then_some(value)
+    }
+
+    fn into_finding(self) -> Finding {
+        let Objection { config, failure, .. } = self;
+        Finding {
+            origin: Origin { source: "file", file: Some(config), line: None, variable: None },
+            key: None,
+            message: failure.message().to_owned(),
+            action: failure.advice().unwrap_or_default().to_owned(),
+        }
+    }
+}
+
 fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let layers = Layers::read(file)?;
+    let objection = Objection::find(file);
+    let problem = objection.as_ref().map(|it| it.failure.message_and_advice());
+    let kept_value = |key| objection.as_ref()?.kept_value(key, &layers);
+
     if json {
         let row = |key: SettingKey| {
             let (value, source) = layers.text_and_source(key);
-            Row { key: key.name(), value, origin: origin(source) }
+            let (value, origin) = match kept_value(key) {
+                Some(kept) => (kept, Origin { source: "last_good", ..origin(None) }),
+                None => (value, origin(source)),
+            };
+            Row { key: key.name(), value, origin }
         };
         let settings = SettingKey::all().map(row).collect();
         let (file, files) = (layers.file.as_deref(), layers.raw.files());
-        out.json("config.show", &ShownConfig { file, files, settings })?;
+        out.json("config.show", &ShownConfig { file, files, settings, problem })?;
         return Ok(Exit::Done);
     }
 
@@ -145,8 +205,12 @@ fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let mut table = Table::new(&["key", "value", "from"][..if is_narrow { 2 } else { 3 }]);
     for key in SettingKey::all() {
         let (value, source) = layers.text_and_source(key);
+        let (value, from) = match kept_value(key) {
+            Some(kept) => (kept, Some("the last good copy".to_owned())),
+            None => (value, source.map(Source::to_string)),
+        };
         let (key, value) = (key.name().to_owned(), value.unwrap_or("none".to_owned()));
-        table.add_row(match source.map(Source::to_string) {
+        table.add_row(match from {
             Some(from) if is_narrow => vec![key, format!("{value} (from {from})")],
             None if is_narrow => vec![key, value],
             from => vec![key, value, from.unwrap_or("built in".to_owned())],
@@ -157,21 +221,24 @@ fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     for file in layers.raw.files() {
         out.line(format_args!("read {}", file.display()))?;
     }
+    if let Some(problem) = problem {
+        out.line(format_args!("{}: {problem}", out.style().warn("warning")))?;
+    }
     Ok(Exit::Done)
 }
 
 fn check(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let layers = Layers::read_leniently(file)?;
     let faults = layers.faults();
-    let exit = if faults.is_empty() { Exit::Done } else { Exit::Configuration };
+    // A mistake in a line is also what the node objects to.
+    let objection = faults.is_empty().then(|| Objection::find(file)).flatten();
+    let valid = faults.is_empty() && objection.is_none();
+    let exit = if valid { Exit::Done } else { Exit::Configuration };
 
     if json {
-        let verdict = Verdict {
-            file: layers.file.as_deref(),
-            files: layers.raw.files(),
-            valid: faults.is_empty(),
-            errors: faults.into_iter().map(finding).collect(),
-        };
+        let errors = faults.into_iter().map(finding).chain(objection.map(Objection::into_finding));
+        let (file, files) = (layers.file.as_deref(), layers.raw.files());
+        let verdict = Verdict { file, files, valid, errors: errors.collect() };
         out.json("config.check", &verdict)?;
         return Ok(exit);
     }
@@ -180,7 +247,10 @@ fn check(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     for fault in &faults {
         out.line(format_args!("{}: {error}: {}; {}", fault.source, fault.message(), fault.action))?;
     }
-    if !faults.is_empty() {
+    if let Some(Objection { failure, .. }) = objection {
+        out.line(format_args!("{error}: {}", failure.message_and_advice()))?;
+    }
+    if !valid {
         return Ok(exit);
     }
 
