@@ -58,6 +58,7 @@ mod next;
 mod node_link;
 mod offer;
 mod package;
+mod partial;
 mod postpone;
 mod publisher_set;
 pub mod release;
@@ -176,7 +177,10 @@ impl VerifiedRelease {
                 Err(failure) if self.offer.moved.is_none() => return Err(failure),
                 path => path.map(Some),
             },
-            Ok(None) => Ok(None),
+            Ok(None) => {
+                partial::delete(dir);
+                Ok(None)
+            }
             Err(refusal) => Err(refusal),
         };
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 use super::look::Look;
 use super::memory::{self, Memory, Rejected};
 use super::next::Candidate;
+use super::partial::PARTIAL_DIR;
 use super::source::Source;
 use super::trial::{Step, Trial, TrialResult};
 use super::version::Version;
@@ -34,7 +35,7 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
 /// Deletes what a power cut has left of an update that is over. Above all the copy of the old
 /// program, which the timer would start for ever.
 pub(crate) fn clean_up() {
-    memory::delete_files_except(&[OLD_PACKAGE]);
+    memory::delete_files_except(&[OLD_PACKAGE, PARTIAL_DIR]);
 }
 
 /// Rebuilds the state after its file was damaged. If files of a trial exist, its progress is

@@ -9,11 +9,15 @@ use blake2::digest::consts::U32;
 use blake2::{Blake2b, Digest};
 use hypernode_core::types::hash::Hash;
 
+use super::partial::{self, PartialDownload};
 use super::release::Package;
 use super::source::Source;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file::io_failure;
+
+/// The code of the failure for a package with a wrong hash.
+const WRONG_PACKAGE: &str = "release_package";
 
 /// Puts a package into a directory, and says where it is. One that is there already is kept;
 /// another file of that name is replaced.
@@ -38,19 +42,47 @@ pub(crate) fn download(package: &Package, from: &Source, dir: &Path) -> Result<P
         return Ok(path);
     }
 
-    let source = from.open(&package.file, package.size)?;
-    let mut draft = tempfile::NamedTempFile::new_in(&dir).map_err(failed)?;
+    // The kept beginning may be what is wrong, for example after a power cut.
+    let is_resumed = PartialDownload::of(package, &dir).has_begun();
+    match fetch(package, from, &dir) {
+        Err(failure) if is_resumed && failure.has_code(WRONG_PACKAGE) => fetch(package, from, &dir),
+        result => result,
+    }
+}
+
+/// Opens the package at its source. Only a download that was cut off leaves anything in `dir`.
+fn open(package: &Package, from: &Source, dir: &Path) -> Result<File, Failure> {
+    let download = PartialDownload::of(package, dir);
+    let folder = match from {
+        Source::Web(_) => Some(download.prepare().map_err(|error| copy_failure(dir, &error))?),
+        Source::Directory(_) => None,
+    };
+
+    let opened = from.open_through(folder, &package.file, package.size);
+    if opened.is_ok() || !download.has_begun() {
+        partial::delete(dir);
+    }
+    opened
+}
+
+/// Copies the package into `dir` if it has the right hash.
+fn fetch(package: &Package, from: &Source, dir: &Path) -> Result<PathBuf, Failure> {
+    let failed = |error: io::Error| copy_failure(dir, &error);
+    let source = open(package, from, dir)?;
+
+    let mut draft = tempfile::NamedTempFile::new_in(dir).map_err(failed)?;
     let found = copy_and_hash(source.take(package.size), draft.as_file_mut()).map_err(failed)?;
     if found != package.blake2b {
         let message =
             format!("{} is not the package that its publishers have signed", package.file);
-        return Err(Failure::new(Exit::Failed, "release_package", message)
+        return Err(Failure::new(Exit::Failed, WRONG_PACKAGE, message)
             .action("do not install it; tell them, it may have been changed on its way"));
     }
 
     // apt reads the package as the user `_apt`.
     draft.as_file().set_permissions(Permissions::from_mode(0o644)).map_err(failed)?;
     draft.as_file().sync_all().map_err(failed)?;
+    let path = dir.join(&package.file);
     draft.persist(&path).map_err(|error| failed(error.error))?;
     Ok(path)
 }

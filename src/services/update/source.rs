@@ -5,7 +5,7 @@
 //! the disk or from sending a byte an hour.
 //!
 //! The server could compromise the downloading process, which could then change the file after we
-//! have verified it. So downloads go into a temporary directory, and callers get an open file from
+//! have verified it. So downloads go into a directory of their own, and callers get an open file from
 //! which they must copy the bytes that they verify.
 
 use std::fmt;
@@ -25,6 +25,8 @@ use crate::base::input::file::io_failure;
 
 /// The directory of the last fetched release (`systemd/hypernode-update-fetch.service`).
 pub(super) const FETCH_DIR: &str = "/var/lib/hypernode-update-fetch";
+/// The name that a download gets in its directory.
+pub(super) const DOWNLOADED_FILE: &str = "file";
 const APT_HELPER: &str = "/usr/lib/apt/apt-helper";
 /// The base time limit of a download. It grows by a second for every `DOWNLOAD_BYTES_PER_SEC_MIN`
 /// bytes.
@@ -84,9 +86,22 @@ impl Source {
     /// Opens a file of the release. An attacker may still be writing to it, so read it only once,
     /// and no more than `most` bytes.
     pub fn open(&self, name: &str, most: u64) -> Result<File, Failure> {
-        let opened = match self {
-            Source::Directory(directory) => open(&directory.join(name)),
-            Source::Web(address) => download(&format!("{address}/{name}"), most + 1),
+        self.open_through(None, name, most)
+    }
+
+    /// Like [`Source::open`]. A download goes into `folder`, and goes on from what an earlier one has
+    /// left there. Without a folder it goes into a temporary one.
+    pub(super) fn open_through(
+        &self,
+        folder: Option<&Path>,
+        name: &str,
+        most: u64,
+    ) -> Result<File, Failure> {
+        let download_into = |folder: &Path| download(&format!("{self}/{name}"), most + 1, folder);
+        let opened = match (self, folder) {
+            (Source::Directory(directory), _) => open(&directory.join(name)),
+            (Source::Web(_), Some(folder)) => download_into(folder),
+            (Source::Web(_), None) => tempfile::tempdir().and_then(|it| download_into(it.path())),
         };
         let checked = opened.and_then(|file| match file.metadata()?.len() {
             // apt gets nothing from a server that does not say how long a file is, and calls that a
@@ -132,19 +147,18 @@ fn open(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-fn download(address: &str, most: u64) -> io::Result<File> {
+/// apt asks only for the rest of a file that has begun, if that has the date of the server's file.
+fn download(address: &str, most: u64, folder: &Path) -> io::Result<File> {
     if !Path::new(APT_HELPER).exists() {
         let message =
             format!("there is no {APT_HELPER} here: copy the directory, and name it with --source");
         return Err(io::Error::other(message));
     }
 
-    let directory = tempfile::tempdir()?;
-    let path = directory.path().join("file");
     if rustix::process::geteuid().is_root() {
         // apt then downloads as the unprivileged user `_apt`. If that user is missing, apt warns
         // and stays root.
-        let _ = Command::new("chown").arg("_apt").arg(directory.path()).output();
+        let _ = Command::new("chown").arg("_apt").arg(folder).output();
     }
 
     let seconds = TIMEOUT_SECONDS + most / DOWNLOAD_BYTES_PER_SEC_MIN;
@@ -152,12 +166,14 @@ fn download(address: &str, most: u64) -> io::Result<File> {
         .args([&seconds.to_string(), "prlimit", &format!("--fsize={most}"), APT_HELPER])
         // Retries are off, because the time limit covers one attempt.
         .args(["-o", "Acquire::Retries=0", "download-file", address])
-        .arg(&path)
+        // `_apt` may be unable to pass through the folders above, and apt would then stay root.
+        .arg(DOWNLOADED_FILE)
+        .current_dir(folder)
         .env("LC_ALL", "C")
         .stdin(Stdio::null())
         .output()?;
 
-    let file = open(&path);
+    let file = open(&folder.join(DOWNLOADED_FILE));
     // apt does not say that a file has reached its limit, and calls it an error of the disk.
     let is_full = file.as_ref().is_ok_and(|file| file.metadata().is_ok_and(|it| it.len() >= most));
     if output.status.success() || is_full {
