@@ -47,6 +47,7 @@ pub(crate) mod apply;
 mod bridge;
 mod dead_end;
 mod description;
+mod earning;
 pub(crate) mod enable;
 mod ending;
 mod guards;

@@ -120,7 +120,7 @@ pub struct Download {
 }
 
 /// Install a newer version. If the node is still worse with it after half an hour, or no longer votes
-/// on a coin's seals, the version from before comes back.
+/// or earns on a coin's network, the version from before comes back.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "apply")]
 pub struct Apply {
@@ -340,11 +340,15 @@ fn status_text(report: &status::UpdaterReport) -> String {
     let mut lines =
         vec![("installed", installed), ("running", running), ("updates", policy_text(report))];
 
-    if let Some(Trial { version, before, step, count, awaits_vote, .. }) = &report.trial {
+    if let Some(Trial { version, before, step, count, awaits_vote, awaits_earnings, .. }) =
+        &report.trial
+    {
         lines.push(("trial", match step {
             Step::Install => format!("hypernode {version} is being installed"),
             Step::Watch if *awaits_vote => format!("hypernode {version}: the node is well, and has yet to vote"),
             Step::Compare if *awaits_vote => format!("hypernode {before} is back: the node is well, and has yet to vote"),
+            Step::Watch if *awaits_earnings => format!("hypernode {version}: the next seals show whether the board earns"),
+            Step::Compare if *awaits_earnings => format!("hypernode {before} is back: the next seals show whether the board earns"),
             Step::Watch => format!("hypernode {version}: the node is watched, check {count} of about {HEALTH_CHECKS_MAX}"),
             Step::GoBack => format!("hypernode {before} is being put back"),
             Step::Compare => format!("hypernode {before} is back: the node is watched with it, check {count} of about {HEALTH_CHECKS_MAX}"),

@@ -210,7 +210,7 @@ impl Run<'_> {
             }
             let minutes = words(milliseconds(board.settings.trial));
             print_stderr(format_args!(
-                "the new version is watched for {minutes} at most, and a coin's voter until it has voted"
+                "the new version is watched for {minutes} at most, and on a coin's network until it has voted and earned"
             ));
             print_stderr(
                 "going back would take as long again. After Ctrl-C, the board goes on by itself",

@@ -14,7 +14,8 @@ const INCONCLUSIVE: &str = "update_unknown";
 
 /// Records the result of the running trial, and returns it in words.
 pub(super) fn end_trial(memory: &mut Memory, result: TrialResult) -> Result<String, Failure> {
-    let Trial { sequence, version, baseline, .. } = memory.trial.take().expect("a trial has begun");
+    let trial = memory.trial.take().expect("a trial has begun");
+    let Trial { sequence, version, baseline, earning, .. } = trial;
     let waiting = memory.waiting.take().unwrap_or_default();
     // If the node was not healthy before either, the trial says nothing about the release.
     let tries = waiting.tries + u32::from(waiting.unwell == 0);
@@ -23,7 +24,15 @@ pub(super) fn end_trial(memory: &mut Memory, result: TrialResult) -> Result<Stri
         TrialResult::Good => {
             memory.sequence = sequence;
             memory.rejected.take_if(|it| it.version == version);
-            Ok(format!("hypernode {version} is installed, {}", baseline.describe_success()))
+            let earnings = match earning {
+                Some(check) if check.has_earned() => ". The board earns with it",
+                Some(_) => ". The trial could not tell whether the board earns with it",
+                None => "",
+            };
+            Ok(format!(
+                "hypernode {version} is installed, {}{earnings}",
+                baseline.describe_success()
+            ))
         }
         TrialResult::Superseded => Ok("another version was installed in the meantime".to_owned()),
         TrialResult::Inconclusive(why) if tries < TRIALS_PER_RELEASE_MAX => {

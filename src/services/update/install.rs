@@ -14,7 +14,7 @@ use super::memory::{self, Memory, Rejected};
 use super::next::Candidate;
 use super::partial::PARTIAL_DIR;
 use super::source::Source;
-use super::trial::{Step, Trial, TrialResult};
+use super::trial::{EARNING_ROUNDS_MAX, Step, Trial, TrialResult};
 use super::version::Version;
 use super::{ending, guards, package, system};
 use crate::base::exit::Exit;
@@ -173,7 +173,7 @@ fn install(trial: &mut Trial, pause: &mut Duration) {
 /// Waits, and then looks at the board. Returns the result if that ends the trial.
 fn check(trial: &mut Trial, every: Duration) -> Option<TrialResult> {
     sleep(every);
-    let has_awaited_vote = trial.awaits_vote;
+    let (has_awaited_vote, has_awaited_earnings) = (trial.awaits_vote, trial.awaits_earnings);
     let result = trial.record_check(&system::look(), milliseconds(every));
 
     let has_begun_to_wait = result.is_none() && trial.awaits_vote && !has_awaited_vote;
@@ -181,6 +181,14 @@ fn check(trial: &mut Trial, every: Duration) -> Option<TrialResult> {
         let round = words(voting.round_ms);
         print_stderr(format_args!(
             "the node is well; it has yet to vote, which it does within {round}"
+        ));
+    }
+
+    let has_begun_to_wait = result.is_none() && trial.awaits_earnings && !has_awaited_earnings;
+    if let Some(earning) = trial.earning.as_ref().filter(|_| has_begun_to_wait) {
+        let longest = words(EARNING_ROUNDS_MAX.saturating_mul(earning.round_ms));
+        print_stderr(format_args!(
+            "the node is well; the next seals show whether it earns, which takes {longest} at most"
         ));
     }
     result

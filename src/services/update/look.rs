@@ -7,7 +7,8 @@
 //! We may be the version from before, and the status comes from the one on trial. So these must keep
 //! their names in all versions: `version`, `health`, `time`, `uptime_ms`, `round_ms`, `masternode`,
 //! `peers.masternodes`, `peers.to_dial`, `seal.index`, `update.since`, `sign_state.vote.index`,
-//! `beats.awaits_vote`, `holder.registration.voting`, and the `code` and `health` of each reason.
+//! `beats.awaits_vote`, `round`, `holder.shares.week`, the `voting`, `stage` and `height` of
+//! `holder.registration`, and the `code` and `health` of each reason.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +17,7 @@ use hypernode_core::internal::report::reasons::{AlertKind, ReasonKind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::earning::EarningReport;
 use super::version::Version;
 
 /// The reasons that say in different words that connections are missing. They count as one fault.
@@ -55,6 +57,8 @@ pub(crate) struct NodeReport {
     pub is_outdated: bool,
     /// `None` among friends.
     pub coin: Option<CoinReport>,
+    /// `None` among friends.
+    pub earning: Option<EarningReport>,
 }
 
 /// How a node on a coin's network takes part in the seals.
@@ -155,6 +159,7 @@ impl NodeReport {
             is_last_member: status["masternode"] == true && status["peers"]["to_dial"] == 0,
             is_outdated,
             coin: CoinReport::read(status),
+            earning: EarningReport::read(status),
         })
     }
 
@@ -237,5 +242,11 @@ impl Voting {
         let Some(coin) = node.coin else { return false };
         // The version before may have cast a last vote after we had looked.
         !coin.is_voter || coin.last_vote > self.last_vote && !coin.awaits_vote
+    }
+
+    /// Whether the seal that the version before has voted on is still open. Then the seals had
+    /// stopped before the update, and no further vote was due.
+    pub(super) fn is_stalled(&self, node: &NodeReport) -> bool {
+        node.coin.is_some_and(|it| it.newest_seal < self.last_vote)
     }
 }

@@ -42,7 +42,7 @@ pub(super) fn reason_to_postpone(
     let is_allowed = allowed == Some(release.version);
     let outside_window = || {
         let window = settings.window.as_ref()?;
-        let is_open = system::time_of_day().is_ok_and(|now| window.has(&now));
+        let is_open = system::time_of_day().is_ok_and(|now| window.has_run_at(&now));
         (!is_open).then(|| "the time of day is not in the window of the settings".to_owned())
     };
 
@@ -72,8 +72,8 @@ pub(super) fn reason_to_postpone(
 }
 
 /// Why it is not this node's turn, if so. While a node is not healthy, it is hard to tell whether an
-/// update has harmed it. But perhaps it needs just this update, so it waits for a day and no
-/// longer.
+/// update has harmed it. But perhaps it needs just this update, so it waits only for a day, and then
+/// for its turn in the second.
 fn reason_not_our_turn(
     release: &Release,
     board: &Board<'_>,
@@ -88,15 +88,17 @@ fn reason_not_our_turn(
     };
 
     let well = node.filter(|it| it.is_well() && it.version == Some(board.installed));
-    let Some((node, members)) = well.and_then(|it| Some((it, system::members()?))) else {
+    let members = node.and_then(|_| system::members());
+    let Some((node, members)) = well.zip(members.as_ref()) else {
         waiting.unwell += 1;
         let message = "the node is not healthy: `hypernode status` says what it lacks";
-        return (waiting.unwell <= turn::TIMER_RUNS_PER_DAY).then(|| message.to_owned());
+        let runs = turn::runs_to_wait_unwell(release, members.as_ref());
+        return (waiting.unwell <= runs).then(|| message.to_owned());
     };
 
     waiting.unwell = 0;
     let proof_runs = turn::runs_to_prove_release(node.coin.map(|it| it.round_ms));
-    turn::reason_to_wait(waiting, release, &members, proof_runs)
+    turn::reason_to_wait(waiting, release, members, proof_runs)
 }
 
 #[cfg(test)]

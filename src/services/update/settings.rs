@@ -105,10 +105,10 @@ impl TryFrom<String> for Window {
         let window = parts.and_then(|(from, until)| Some((minute(from)?, minute(until)?)));
         let window = window.filter(|(from, until)| from != until);
         let (from, until) = window.ok_or(format!("{text:?} is no window such as 02:00-05:00"))?;
-        // The timer comes up to a minute after each quarter of an hour.
+        // A run of the timer counts by the start of its quarter of an hour.
         if from.next_multiple_of(15) >= from + (until + DAY_MINUTES - from) % DAY_MINUTES {
             return Err(format!(
-                "the window {text:?} would never open: updates begin only at a full quarter of an hour"
+                "the window {text:?} would never open: it must contain a full quarter of an hour, such as 02:15"
             ));
         }
         let digits = |minute: u64| format!("{:02}{:02}", minute / 60, minute % 60);
@@ -124,6 +124,14 @@ impl Window {
             true => from <= now && now < until,
             false => from <= now || now < until,
         }
+    }
+
+    /// Whether a run of the timer at this time may begin an update. Each board has its own minute
+    /// of the quarter hour, so a short window would never open for some if we went by that minute.
+    pub(super) fn has_run_at(&self, now: &str) -> bool {
+        let Ok(time) = parse_unsigned(now) else { return false };
+        let (hours, minutes) = (time / 100, time % 100);
+        self.has(&format!("{hours:02}{:02}", minutes / 15 * 15))
     }
 }
 
@@ -221,6 +229,15 @@ pub(crate) fn how_to_trust_publishers() -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn short_window_opens_once_whatever_minute_a_board_has() {
+        let window = Window::try_from("02:10-02:20".to_owned()).expect("a window");
+        for minute in 0..15 {
+            let runs = [0, 15, 30, 45].map(|quarter| format!("02{:02}", quarter + minute));
+            assert_eq!(runs.map(|it| window.has_run_at(&it)), [false, true, false, false]);
+        }
+    }
 
     #[test]
     fn window_is_a_part_of_the_day_and_may_go_over_midnight() {

@@ -6,7 +6,8 @@
 //! run itself is never put back.
 //!
 //! A coin's voter votes only once in a round, and is healthy while it waits for that. So its trial
-//! goes on until it has voted, for two rounds at most.
+//! goes on until it has voted, for two rounds at most. A board that has earned must also go on earning
+//! (`earning.rs`). If four rounds do not tell whether it does, as in a standstill, the version stays.
 //!
 //! But perhaps no version could have done better in that time, because the network was down. So the
 //! old version is watched in the same way. Only if it passes, the new version was to blame, and is
@@ -17,6 +18,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::earning::{EarningCheck, Verdict};
 use super::look::{Baseline, Look, Voting};
 use super::version::Version;
 
@@ -28,7 +30,9 @@ const HEALTHY_CHECKS_NEEDED: u32 = 10;
 /// A version is rolled back after this many consecutive checks without an answer.
 const DOWN_CHECKS_MAX: u32 = 5;
 /// A voter may miss one seal, for example because the others were quicker. It must vote on the next.
-pub(super) const VOTE_ROUNDS_MAX: u64 = 2;
+const VOTE_ROUNDS_MAX: u64 = 2;
+/// For how many rounds a trial waits to learn whether the board earns, the wait for its vote included.
+pub(super) const EARNING_ROUNDS_MAX: u64 = 4;
 /// How often the installation is tried: the power may go each time, or another program may be
 /// installing something.
 const INSTALL_ATTEMPTS_MAX: u32 = 10;
@@ -49,9 +53,12 @@ pub(crate) struct Trial {
     #[serde(default)]
     pub was_outdated: bool,
     pub step: Step,
-    /// Whether the version that runs has passed the other checks, and only its vote is missing.
+    /// Whether the version that runs has passed the checks of its health, and has yet to vote.
     #[serde(default)]
     pub awaits_vote: bool,
+    /// Whether it has passed all other checks, and the board has yet to earn with it.
+    #[serde(default)]
+    pub awaits_earnings: bool,
     /// The number of health checks or installation attempts in the current step.
     pub count: u32,
     /// How many consecutive checks have found the board no worse, or down. At most one of the two is
@@ -66,6 +73,9 @@ pub(crate) struct Trial {
     pub why: Option<String>,
     #[serde(default)]
     pub baseline: Baseline,
+    /// Set if the board has to earn with the version that runs.
+    #[serde(default)]
+    pub earning: Option<EarningCheck>,
 }
 
 /// What has to be done next.
@@ -103,6 +113,7 @@ impl Trial {
             was_outdated: false,
             step: Step::Install,
             awaits_vote: false,
+            awaits_earnings: false,
             count: 0,
             healthy: 0,
             down: 0,
@@ -110,6 +121,7 @@ impl Trial {
             uptime_ms: 0,
             why: None,
             baseline: Baseline::default(),
+            earning: None,
         }
     }
 
@@ -119,6 +131,7 @@ impl Trial {
             needs_others: look.node().is_some_and(|it| it.has_members),
             was_outdated: look.node().is_some_and(|it| it.is_outdated),
             baseline: Baseline::of(look),
+            earning: look.node().and_then(|it| EarningCheck::after(it.earning.as_ref()?)),
             ..self
         }
     }
@@ -146,6 +159,8 @@ impl Trial {
     /// Gives up the new version, so that the next step reinstalls the old one.
     pub(crate) fn start_rollback(&mut self, why: String) {
         self.why = Some(why);
+        // The old version need not show that it earns, unless `check_earnings` asks for that.
+        self.earning = None;
         self.begin(Step::GoBack);
     }
 
@@ -170,24 +185,40 @@ impl Trial {
         self.uptime_ms = uptime_ms;
         self.healthy = if is_fine { self.healthy + 1 } else { 0 };
         self.down = if *look == Look::Down { self.down + 1 } else { 0 };
+        self.record_earnings(look, every_ms);
 
         if self.down >= DOWN_CHECKS_MAX {
             return self.fail("the node did not run with it");
         }
-        if self.healthy >= HEALTHY_CHECKS_NEEDED && !self.awaits_vote {
-            if self.baseline.voting.is_none() {
-                return Some(self.pass());
+        if self.awaits_earnings {
+            return self.check_earnings(look, every_ms);
+        }
+        if !self.awaits_vote {
+            if self.count >= HEALTH_CHECKS_MAX && !is_fine {
+                return self.fail("the node did not get healthy with it");
             }
-            self.awaits_vote = true;
+            if self.healthy < HEALTHY_CHECKS_NEEDED {
+                return None;
+            }
             self.count = 0;
         }
 
-        match self.baseline.voting.filter(|_| self.awaits_vote) {
+        match self.baseline.voting {
             Some(voting) => self.check_vote(voting, look, every_ms),
-            None if self.count >= HEALTH_CHECKS_MAX && !is_fine => {
-                self.fail("the node did not get healthy with it")
-            }
-            None => None,
+            None => self.check_earnings(look, every_ms),
+        }
+    }
+
+    /// The version that should run in this step.
+    fn expected_version(&self) -> Version {
+        if self.step == Step::Watch { self.version } else { self.before }
+    }
+
+    fn record_earnings(&mut self, look: &Look, every_ms: u64) {
+        let expected = Some(self.expected_version());
+        let Some(node) = look.node().filter(|it| it.version == expected) else { return };
+        if let (Some(check), Some(report)) = (&mut self.earning, &node.earning) {
+            check.record(report, self.needs_others && !node.has_members, every_ms);
         }
     }
 
@@ -198,8 +229,7 @@ impl Trial {
             Look::Running(node) => node,
         };
 
-        let expected = if self.step == Step::Watch { self.version } else { self.before };
-        if node.version != Some(expected) {
+        if node.version != Some(self.expected_version()) {
             return false;
         }
         // Such a node follows no blocks, so its other complaints say nothing more.
@@ -211,23 +241,55 @@ impl Trial {
             return false;
         }
 
-        // The wait for a vote is long, and a neighbour may hold the seals up meanwhile. If we do,
-        // our vote is missing.
-        let health = if self.awaits_vote { node.own_health } else { node.health };
+        // The trial on a coin's network is long, and a neighbour may hold the seals up meanwhile. If
+        // we do, our vote is missing.
+        let ignores_standstill = self.awaits_vote || self.earning.is_some();
+        let health = if ignores_standstill { node.own_health } else { node.health };
         !self.baseline.is_better_than(node, health)
     }
 
     fn check_vote(&mut self, voting: Voting, look: &Look, every_ms: u64) -> Option<TrialResult> {
-        let has_voted = look.node().is_some_and(|it| voting.goes_on_with(it));
-        if has_voted && self.healthy > 0 {
-            return Some(self.pass());
-        }
+        self.awaits_vote = true;
+        let is_over = has_lasted(self.count, every_ms, VOTE_ROUNDS_MAX, voting.round_ms);
+        let owes_no_vote = look
+            .node()
+            .is_some_and(|it| voting.goes_on_with(it) || is_over && voting.is_stalled(it));
 
-        let waited_ms = u64::from(self.count).saturating_mul(every_ms);
-        match has_voted {
-            _ if waited_ms < VOTE_ROUNDS_MAX.saturating_mul(voting.round_ms) => None,
+        match owes_no_vote {
+            true if self.healthy > 0 => self.check_earnings(look, every_ms),
+            _ if !is_over => None,
             true => self.fail("the node did not stay healthy with it"),
             false => self.fail("the node did not vote with it"),
+        }
+    }
+
+    fn check_earnings(&mut self, look: &Look, every_ms: u64) -> Option<TrialResult> {
+        let Some(check) = self.earning.clone() else { return Some(self.pass()) };
+        (self.awaits_vote, self.awaits_earnings) = (false, true);
+
+        let verdict = check.verdict(look.node().and_then(|it| it.earning.as_ref()));
+        if verdict == Verdict::EarnsNothing {
+            let result = self.fail("the board earned nothing with it");
+            // The new version is to blame only if the board earns with the old one.
+            self.earning = Some(check);
+            return result;
+        }
+
+        // A node that is unwell just when the time is up gets as long to recover as after its start.
+        let is_over = |checks| has_lasted(checks, every_ms, EARNING_ROUNDS_MAX, check.round_ms);
+        if self.healthy == 0 {
+            let has_given_up = is_over(self.count.saturating_sub(HEALTH_CHECKS_MAX));
+            return match has_given_up {
+                true => self.fail("the node did not stay healthy with it"),
+                false => None,
+            };
+        }
+
+        match verdict {
+            Verdict::Earns => Some(self.pass()),
+            Verdict::Unknown if !is_over(self.count) => None,
+            _ if self.step == Step::Compare => Some(self.inconclusive()),
+            _ => Some(TrialResult::Good),
         }
     }
 
@@ -258,11 +320,18 @@ impl Trial {
     fn begin(&mut self, step: Step) {
         self.step = step;
         self.awaits_vote = false;
+        self.awaits_earnings = false;
+        self.earning.iter_mut().for_each(EarningCheck::reset);
         self.count = 0;
         self.healthy = 0;
         self.down = 0;
         self.uptime_ms = 0;
     }
+}
+
+/// Whether so many checks take at least so many rounds. Time without power is in neither.
+fn has_lasted(checks: u32, every_ms: u64, rounds: u64, round_ms: u64) -> bool {
+    u64::from(checks).saturating_mul(every_ms) >= rounds.saturating_mul(round_ms)
 }
 
 /// The looks before a trial, which find out whether the old version runs at all.
@@ -294,5 +363,7 @@ impl Survey {
     }
 }
 
+#[cfg(test)]
+mod earning_tests;
 #[cfg(test)]
 mod tests;

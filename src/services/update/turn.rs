@@ -3,7 +3,7 @@
 //! If all members took a new version at once, and it was bad, the whole network would stand still.
 //! So they take turns, in an order that is drawn by lot for each release. A member begins when
 //! enough of those before it have run the release for an hour. On a coin's network that time is
-//! longer, since their trials end only with a vote.
+//! longer, since their trials wait for seals.
 //!
 //! A member before us may never install it, because it is offline or has updates turned off. So we
 //! wait only for a while, or one member could keep all others from getting a fix. In a small network
@@ -13,13 +13,16 @@
 //! A member that has to roll back may be missing for half an hour. So it also waits until the
 //! others can seal without it. In a network of three or fewer they never can, and it waits one more
 //! day instead.
+//!
+//! A node that is not healthy waits for a day, and then installs the release all the same. In a
+//! standstill that is every node, so they take turns then too, and all turns fit into the second day.
 
 use hypernode_core::types::hash::{Hash, hash};
 
 use super::memory::Waiting;
 use super::release::{Release, Urgency};
 use super::settings::TRIAL;
-use super::trial::VOTE_ROUNDS_MAX;
+use super::trial::EARNING_ROUNDS_MAX;
 use super::version::Version;
 use crate::documents::{MemberDocument, MemberState, MembersDocument};
 use crate::shell::host::clock::milliseconds;
@@ -36,7 +39,7 @@ const SMALL_NETWORK_MEMBERS_MAX: u32 = 12;
 /// For how many runs of the timer the members before us must have kept a release. By then they would
 /// have taken a bad one back.
 pub(super) fn runs_to_prove_release(coin_round_ms: Option<u64>) -> u32 {
-    let trial_ms = milliseconds(TRIAL) + VOTE_ROUNDS_MAX * coin_round_ms.unwrap_or(0);
+    let trial_ms = milliseconds(TRIAL) + EARNING_ROUNDS_MAX * coin_round_ms.unwrap_or(0);
     u32::try_from(trial_ms.div_ceil(TIMER_RUN_MS)).unwrap_or(u32::MAX).max(TIMER_RUNS_PER_HOUR)
 }
 
@@ -64,6 +67,18 @@ pub(crate) fn reason_to_wait(
         proof_runs,
     };
     view.reason_to_wait(waiting, release)
+}
+
+/// For how many runs of the timer a node waits while it is not healthy. One that is no member, or
+/// cannot list the members, has no turn to wait for.
+pub(super) fn runs_to_wait_unwell(release: &Release, known: Option<&MembersDocument>) -> u32 {
+    let delay = known.and_then(|known| {
+        let own = known.members.iter().find(|it| it.address == known.own)?;
+        let own_rank = rank_of(release, own);
+        let before = count(known.members.iter().filter(|it| rank_of(release, it) < own_rank));
+        Some(before * TIMER_RUNS_PER_DAY / count(known.members.iter()))
+    });
+    TIMER_RUNS_PER_DAY + delay.unwrap_or(0)
 }
 
 /// What a member knows about the others.
@@ -280,10 +295,36 @@ packages = []"#;
     }
 
     #[test]
-    fn coins_voter_waits_until_the_one_before_it_would_have_gone_back_for_a_missing_vote() {
-        for (round_hours, runs) in [(1, 10), (2, 18)] {
+    fn coins_voter_waits_until_the_one_before_it_would_have_gone_back_for_missing_earnings() {
+        for (round_hours, runs) in [(1, 18), (2, 34)] {
             let starts = starts_with_rounds_of(Some(round_hours * 3_600_000), 4, 0, true);
             assert!(gaps(&starts).iter().all(|gap| (runs..=runs + 1).contains(gap)), "{starts:?}");
+        }
+    }
+
+    #[test]
+    fn turns_in_a_standstill_are_spread_evenly_over_the_second_day() {
+        let release = Release::parse(RELEASE).expect("a release");
+        for (members, most_at_once) in [(4, 1), (96, 1), (300, 4)] {
+            let mut known = document(0, &vec!["0.1.0"; members]);
+            let mut starts = [0; TIMER_RUNS_PER_DAY as usize];
+
+            for own in 0..members {
+                known.own = known.members[own].address.clone();
+                let runs = runs_to_wait_unwell(&release, Some(&known));
+                starts[(runs - TIMER_RUNS_PER_DAY) as usize] += 1;
+            }
+
+            assert_eq!(starts.iter().max(), Some(&most_at_once), "{members} members");
+            assert!(starts.chunks(24).all(|it| it.iter().sum::<usize>() == members / 4));
+        }
+    }
+
+    #[test]
+    fn unwell_node_without_a_turn_waits_for_one_day() {
+        let release = Release::parse(RELEASE).expect("a release");
+        for known in [None, Some(&document(9, &["0.1.0"; 4]))] {
+            assert_eq!(runs_to_wait_unwell(&release, known), TIMER_RUNS_PER_DAY);
         }
     }
 

@@ -281,11 +281,12 @@ class Installed:
         self.world.versions.write_text(json.dumps(known | {str(self.address): self.installed_version()}))
 
     def _run_updater(self):
-        yield self.clock.now + 3 * MINUTE
+        own_seconds = 3 * self.wall_clock.number % 14 * MINUTE + self.wall_clock.number
+        yield self.clock.now + MINUTE + own_seconds
         while True:
             yield from self.execute(*read_command("hypernode-update-fetch.service"))
             yield from self.update(*read_command("hypernode-update.service"))
-            yield self.clock.now // (15 * MINUTE) * 15 * MINUTE + 15 * MINUTE + self.wall_clock.number
+            yield self.clock.now // (15 * MINUTE) * 15 * MINUTE + 15 * MINUTE + own_seconds
 
     def update(self, *command):
         """Runs the updater, and notes the result if it has tried a version."""

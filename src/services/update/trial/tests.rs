@@ -5,12 +5,12 @@ use serde_json::{Value, json};
 use super::super::look::NodeReport;
 use super::*;
 
-const MINUTE_MS: u64 = 60_000;
-const OLD: &str = "0.1.0";
-const NEW: &str = "0.2.0";
+pub(super) const MINUTE_MS: u64 = 60_000;
+pub(super) const OLD: &str = "0.1.0";
+pub(super) const NEW: &str = "0.2.0";
 
 /// A friend's node that has run for so many minutes, with these degraded reasons.
-fn status(version: &str, minutes: u32, faults: &[&str]) -> Value {
+pub(super) fn status(version: &str, minutes: u32, faults: &[&str]) -> Value {
     let reasons = Vec::from_iter(faults.iter().map(|it| json!({"code": it, "health": "degraded"})));
     json!({
         "version": version,
@@ -21,7 +21,7 @@ fn status(version: &str, minutes: u32, faults: &[&str]) -> Value {
     })
 }
 
-fn look_at(status: &Value) -> Look {
+pub(super) fn look_at(status: &Value) -> Look {
     Look::Running(NodeReport::read(status).unwrap())
 }
 
@@ -47,7 +47,7 @@ fn voter(version: &str, started: u32, minutes: u32, can_vote: bool, faults: &[&s
 }
 
 /// A trial whose new version has just been installed on a board that was like this.
-fn trial_after(before: &Look) -> Trial {
+pub(super) fn trial_after(before: &Look) -> Trial {
     let mut trial = Trial::new(7, NEW.parse().unwrap(), OLD.parse().unwrap()).compared_with(before);
     trial.count_install_attempt();
     trial.mark_installed();
@@ -59,7 +59,7 @@ fn trial() -> Trial {
 }
 
 #[derive(Debug, PartialEq)]
-enum Ending {
+pub(super) enum Ending {
     Stays,
     GoesBack,
     IsRejected,
@@ -67,7 +67,7 @@ enum Ending {
 }
 
 /// Feeds a look of each minute into a trial until its step ends. Returns the minute and the ending.
-fn watch(trial: &mut Trial, look: impl Fn(u32) -> Look) -> (u32, Ending) {
+pub(super) fn watch(trial: &mut Trial, look: impl Fn(u32) -> Look) -> (u32, Ending) {
     for minute in 1..1_000 {
         let ending = match trial.record_check(&look(minute), MINUTE_MS) {
             Some(TrialResult::Good) => Ending::Stays,
