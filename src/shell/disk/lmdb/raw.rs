@@ -7,11 +7,10 @@ use std::path::Path;
 use hypernode_core::types::hash::Hash;
 
 use super::journal::JournalId;
-use super::pages::{self, Page, PageError, PageKind, PageNodeValue};
+use super::pages::{self, MetaPage, Page, PageError, PageKind, PageNodeValue};
 use super::walk::{Flaws, PageWalk};
 use super::{
-    CLEAN_SHUTDOWN_KEY, DATA_FILE, FORMAT_KEY, JOURNAL_SALT_KEY, NETWORK_ID_KEY,
-    SIGN_STATE_MIRROR_KEY, layout,
+    DATA_FILE, FORMAT_KEY, JOURNAL_SALT_KEY, NETWORK_ID_KEY, SIGN_STATE_MIRROR_KEY, layout,
 };
 
 /// The format and the network that a database records, each `None` if it cannot be read.
@@ -19,8 +18,6 @@ use super::{
 pub(crate) struct StoreMetadata {
     pub format: Option<u32>,
     pub network: Option<Hash>,
-    /// Whether the database was closed in order, so that nothing was left in its journal.
-    pub is_clean: bool,
     /// The mirror of the sign state, without what the journal holds. Empty if there is none.
     pub sign_state_mirror: Vec<u8>,
     /// The id of the journal's entries, unless the database was closed cleanly or never had one.
@@ -30,49 +27,60 @@ pub(crate) struct StoreMetadata {
 /// A callback that gets the key and the value of a row.
 pub(crate) type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> io::Result<()> + 'a;
 
-/// Reads the format and the network of the database in `dir` from its first leaf page.
+/// Reads the metadata records of the database in `dir`. One on a corrupt page counts as missing.
 pub(crate) fn read_metadata(dir: &Path) -> io::Result<StoreMetadata> {
-    match read_first_leaf(&File::open(dir.join(DATA_FILE))?) {
-        Ok(marks) => Ok(marks),
-        Err(PageError::Corrupt(_)) => Ok(StoreMetadata::default()),
+    let file = File::open(dir.join(DATA_FILE))?;
+    let Some(meta) = unless_corrupt(pages::read_newest_meta(&file))? else {
+        return Ok(StoreMetadata::default());
+    };
+    let read = |name| {
+        unless_corrupt(find_value(&file, &meta, &layout::metadata_key(name))).map(Option::flatten)
+    };
+
+    Ok(StoreMetadata {
+        format: read(FORMAT_KEY)?.and_then(|it| it.try_into().ok()).map(u32::from_be_bytes),
+        network: read(NETWORK_ID_KEY)?.and_then(|it| it.try_into().ok()).map(Hash),
+        sign_state_mirror: read(SIGN_STATE_MIRROR_KEY)?.unwrap_or_default(),
+        journal: read(JOURNAL_SALT_KEY)?.map(|salt| JournalId::new(&salt, meta.transaction_id)),
+    })
+}
+
+fn unless_corrupt<T>(result: Result<T, PageError>) -> io::Result<Option<T>> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(PageError::Corrupt(_)) => Ok(None),
         Err(PageError::Io(error)) => Err(error),
     }
 }
 
-/// Reads the metadata records from the leftmost leaf of the tree. They are few and short, and their
-/// keys sort before those of all tables, so no other leaf is searched.
-fn read_first_leaf(file: &File) -> Result<StoreMetadata, PageError> {
-    let meta = pages::read_newest_meta(file)?;
-    let mut marks = StoreMetadata::default();
+/// Searches the tree for a short record. The metadata records sort first and would fit into one
+/// leaf, but LMDB may split a leaf between any two of them.
+fn find_value(file: &File, meta: &MetaPage, key: &[u8]) -> Result<Option<Vec<u8>>, PageError> {
     if meta.main.is_empty() || meta.main.is_too_deep() {
-        return Ok(marks);
+        return Ok(None);
     }
 
     let mut number = meta.main.page;
     for _ in 1..meta.main.depth {
-        let branch = Page::read(file, &meta, number, PageKind::Branch)?;
-        if let PageNodeValue::Child(first_child) = branch.node(0)?.value {
-            number = first_child;
+        let branch = Page::read(file, meta, number, PageKind::Branch)?;
+        for at in 0..branch.node_count() {
+            // A node has the lowest key of its child. The key of the first node means nothing.
+            let node = branch.node(at)?;
+            match node.value {
+                PageNodeValue::Child(child) if at == 0 || node.key <= key => number = child,
+                _ => break,
+            }
         }
     }
 
-    let leaf = Page::read(file, &meta, number, PageKind::Leaf)?;
+    let leaf = Page::read(file, meta, number, PageKind::Leaf)?;
     for at in 0..leaf.node_count() {
         let node = leaf.node(at)?;
-        let PageNodeValue::Inline(value) = node.value else { continue };
-        if node.key == layout::metadata_key(FORMAT_KEY) {
-            marks.format = value.try_into().ok().map(u32::from_be_bytes);
-        } else if node.key == layout::metadata_key(NETWORK_ID_KEY) {
-            marks.network = value.try_into().ok().map(Hash);
-        } else if node.key == layout::metadata_key(CLEAN_SHUTDOWN_KEY) {
-            marks.is_clean = value == [1];
-        } else if node.key == layout::metadata_key(SIGN_STATE_MIRROR_KEY) {
-            marks.sign_state_mirror = value.to_vec();
-        } else if node.key == layout::metadata_key(JOURNAL_SALT_KEY) {
-            marks.journal = Some(JournalId::new(value, meta.transaction_id));
+        if let (true, PageNodeValue::Inline(value)) = (node.key == key, node.value) {
+            return Ok(Some(value.to_vec()));
         }
     }
-    Ok(marks)
+    Ok(None)
 }
 
 /// Calls `visit` on every row in order until it fails, and returns the flaws of the pages. The
@@ -101,4 +109,33 @@ pub(crate) fn visit_rows(
         }
     })?;
     visited.map(|()| flaws)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shell::disk::lmdb::{FORMAT, Store};
+
+    #[test]
+    fn metadata_is_found_in_whichever_leaf_it_lies() {
+        // The rows that push the records apart sort after `format`, or after `network`.
+        for (spacer, count) in [("g", 8), ("o", 8), ("o", 2_000)] {
+            let dir = tempfile::tempdir().unwrap();
+            let mut store = Store::open(dir.path(), Hash([1; 32]), 16 << 20).unwrap();
+            let open = store.open.as_ref().unwrap();
+            let mut txn = open.env.write_txn().unwrap();
+            for number in 0..count {
+                let key = layout::metadata_key(&format!("{spacer}{number}"));
+                open.tree.put(&mut txn, &key, &[0; 1_000]).unwrap();
+            }
+            txn.commit().unwrap();
+            store.mirror_sign_state(vec![7; 200]);
+            store.close().unwrap();
+
+            let found = read_metadata(&dir.path().join("chain")).unwrap();
+
+            assert_eq!((found.format, found.network), (Some(FORMAT), Some(Hash([1; 32]))));
+            assert_eq!(found.sign_state_mirror, [7; 200]);
+        }
+    }
 }
