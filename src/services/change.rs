@@ -13,6 +13,7 @@
 //!
 //! May import: `first_boot`, `new_node`, `setup`.
 
+use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -59,17 +60,9 @@ enum Plan {
 /// The folder in which a change is prepared. It has the layout of a node's own directory.
 struct NextFolder(PathBuf);
 
-impl NextFolder {
-    fn in_dir(sign_dir: &Path) -> NextFolder {
-        NextFolder(sign_dir.join(NEXT_DIR))
-    }
-
-    fn join(&self, name: &str) -> PathBuf {
-        self.0.join(name)
-    }
-
-    fn read_plan(&self) -> Option<Plan> {
-        match file::read(&self.join(PLAN_FILE), PLAN_BYTES_MAX, "plan").ok()?.as_str() {
+impl Plan {
+    fn parse(text: &str) -> Option<Plan> {
+        match text {
             "list checkpoint" => Some(Plan::ReplaceNetworkFile),
             "replace key" => Some(Plan::ReplaceKey),
             "restore configuration" => Some(Plan::RestoreConfiguration),
@@ -79,6 +72,32 @@ impl NextFolder {
             "fetch chain" => Some(Plan::FetchChain),
             text => text.strip_prefix("start over ")?.parse().ok().map(Plan::StartOver),
         }
+    }
+}
+
+impl NextFolder {
+    fn in_dir(sign_dir: &Path) -> NextFolder {
+        NextFolder(sign_dir.join(NEXT_DIR))
+    }
+
+    fn join(&self, name: &str) -> PathBuf {
+        self.0.join(name)
+    }
+
+    /// Fails if there is a plan, but it is damaged or unreadable.
+    fn read_plan(&self) -> Result<Option<Plan>, Failure> {
+        let path = self.join(PLAN_FILE);
+        // A folder that this user may not enter is no damage, and the start reports it.
+        let is_absent = |error: io::Error| {
+            matches!(error.kind(), NotFound | NotADirectory) || file_permissions::is_denied(&error)
+        };
+        if fs::symlink_metadata(&path).is_err_and(is_absent) {
+            return Ok(None);
+        }
+
+        let plan = Plan::parse(&file::read(&path, PLAN_BYTES_MAX, "plan")?);
+        let message = format!("{} is damaged", path.display());
+        plan.map(Some).ok_or_else(|| Failure::new(Exit::Damaged, "file", message))
     }
 
     fn write_plan(&self, plan: Plan) -> Result<(), Failure> {

@@ -18,8 +18,8 @@ use toml::de::DeTable;
 
 use super::last_good::{Change, LastGood};
 use super::{
-    KEY_FILE, NETWORK_FILE, NextFolder, Plan, copy, lock, move_if_found, old_folder, read_failure,
-    repair, write_private,
+    KEY_FILE, NETWORK_FILE, NextFolder, Plan, copy, free_number, lock, move_if_found, old_folder,
+    read_failure, repair, write_private,
 };
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
@@ -79,17 +79,30 @@ pub(crate) enum Installed {
 /// After an `Err` the plan stays, so that the next start finishes it.
 pub(crate) fn all(layers: &Layers) -> Result<Installed, Failure> {
     let next = NextFolder::in_dir(&layers.sign_state_dir());
-    match next.read_plan() {
-        None => Ok(Installed::All),
-        Some(Plan::SignAgain) => sign_again(layers, &next),
-        Some(Plan::KeepConfiguration) => {
+    match find_plan(layers, &next) {
+        Ok(None) => Ok(Installed::All),
+        Err(failure) => give_up(&next, failure.action("make the change again")),
+        Ok(Some(Plan::SignAgain)) => sign_again(layers, &next),
+        Ok(Some(Plan::KeepConfiguration)) => {
             // This plan alone goes even after an `Err`, since the page can offer it again.
             let kept = keep_configuration(layers);
             let cleared = next.clear();
             kept.and(cleared).map(|()| Installed::All)
         }
-        Some(plan) => replace_node_files(layers, &next, plan),
+        Ok(Some(plan)) => replace_node_files(layers, &next, plan),
     }
+}
+
+/// The plan, also if its file was lost in the middle of starting over. The old node cannot run on
+/// then, since it has the new key already. After any other change that was cut short, it can.
+fn find_plan(layers: &Layers, next: &NextFolder) -> Result<Option<Plan>, Failure> {
+    next.read_plan().or_else(|failure| {
+        let has_new_key = next.join(CONFIG_FILE_NAME).exists()
+            && read_new_key(next).is_ok_and(|key| has_text(&(layers.key(), key)));
+        // The newest folder for old files was made together with the plan.
+        let number = (free_number(layers) - 1).max(1);
+        if has_new_key { Ok(Some(Plan::StartOver(number))) } else { Err(failure) }
+    })
 }
 
 /// Lets the key wait for the members' answers. Opening the sign state takes the node's lock.
@@ -143,7 +156,8 @@ fn replace_node_files(
 /// Installs only the key, the network file and the configuration of a prepared change.
 pub(crate) fn configuration(layers: &Layers) -> Result<(), Failure> {
     let next = NextFolder::in_dir(&layers.sign_state_dir());
-    match next.read_plan() {
+    // The node's own start reports a damaged plan.
+    match find_plan(layers, &next).unwrap_or_default() {
         None | Some(Plan::SignAgain | Plan::FetchChain) => Ok(()),
         Some(Plan::KeepConfiguration) => keep_configuration(layers),
         Some(plan) => replace_files(&new_configuration(layers, &next, plan)?),
@@ -152,7 +166,8 @@ pub(crate) fn configuration(layers: &Layers) -> Result<(), Failure> {
 
 /// Whether the sign state is still that of a node which is being replaced.
 pub(crate) fn is_starting_over(layers: &Layers) -> bool {
-    matches!(NextFolder::in_dir(&layers.sign_state_dir()).read_plan(), Some(Plan::StartOver(_)))
+    let next = NextFolder::in_dir(&layers.sign_state_dir());
+    matches!(find_plan(layers, &next), Ok(Some(Plan::StartOver(_))))
 }
 
 fn finish(next: &NextFolder) -> Result<Installed, Failure> {
@@ -327,6 +342,57 @@ mod tests {
         let new = "# mine\nlog = 'warn'\nnetwork = \"network.toml\"\npeers = \"192.0.2.1:6969\"\n";
         assert_eq!(with_new_network(old, &peers), new);
         assert_eq!(with_new_network(new, &peers), new);
+    }
+
+    /// A node that has prepared to start over, and whose plan the card has damaged.
+    fn prepare_with_damaged_plan(dir: &Path, plan: &[u8]) -> Layers {
+        let config = "key = 'key.pem'\ndata_dir = 'data'\nsign_dir = 'sign'\n";
+        let [old_key, new_key] = [1, 2].map(|it| SecretKey::from_seed([it; 32]).to_pem());
+        for (name, text) in [
+            ("hypernode.toml", config),
+            ("key.pem", &old_key),
+            ("sign/sign-state", "old"),
+            ("sign/old/1/key.pem", &old_key),
+            ("sign/next/hypernode.toml", config),
+            ("sign/next/key.pem", &new_key),
+            ("sign/next/network.toml", include_str!("../../../config/coin.toml")),
+            ("sign/next/sign/sign-state", "new"),
+        ] {
+            write_private(&dir.join(name), text.as_bytes()).unwrap();
+        }
+        write_private(&dir.join("sign/next/plan"), plan).unwrap();
+        Layers::read(Some(&dir.join("hypernode.toml"))).unwrap()
+    }
+
+    const DAMAGED_PLANS: [&[u8]; 4] = [b"", b"start ov", &[0; 12], &[0xff; 12]];
+
+    #[test]
+    fn change_whose_plan_is_damaged_is_given_up_and_the_page_says_so() {
+        for plan in DAMAGED_PLANS {
+            let dir = tempfile::tempdir().unwrap();
+            let layers = prepare_with_damaged_plan(dir.path(), plan);
+
+            assert!(matches!(all(&layers), Ok(Installed::GivenUp(_))));
+
+            let progress = WishFiles::in_dir(&dir.path().join("sign/next")).progress();
+            assert!(matches!(progress, Progress::Failed { .. }));
+            assert_eq!(fs::read(dir.path().join("sign/sign-state")).unwrap(), b"old");
+            assert!(matches!(all(&layers), Ok(Installed::All)));
+        }
+    }
+
+    #[test]
+    fn starting_over_that_has_replaced_the_key_is_finished_without_its_plan() {
+        for plan in DAMAGED_PLANS {
+            let dir = tempfile::tempdir().unwrap();
+            let layers = prepare_with_damaged_plan(dir.path(), plan);
+            fs::copy(dir.path().join("sign/next/key.pem"), layers.key()).unwrap();
+
+            assert!(matches!(all(&layers), Ok(Installed::All)));
+
+            assert_eq!(fs::read(dir.path().join("sign/sign-state")).unwrap(), b"new");
+            assert_eq!(fs::read(dir.path().join("sign/old/1/sign-state")).unwrap(), b"old");
+        }
     }
 
     #[test]
