@@ -55,6 +55,7 @@ mod record;
 mod record_search;
 pub(crate) mod registrations;
 pub(crate) mod restore;
+pub(crate) mod returning_holder;
 mod round;
 mod seal;
 mod search;

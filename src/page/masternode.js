@@ -115,7 +115,7 @@ export function MasternodeHome({ live, overview }) {
     return [
       html`
         ${hasTrouble && (stage !== "active" || reasons.length < overview.reasons.length) && html`<p id="standing" class="card"><b>${summary.title}</b>${summary.lines.join(" ")}</p>`}
-        ${!isRegistered && cause !== "voided" && html`<${Registering} key="steps" ...${props} />`}
+        ${!isRegistered && cause !== "voided" && cause !== "restored" && html`<${Registering} key="steps" ...${props} />`}
         ${shares.income?.last && html`<${Payouts} key="payouts" income=${shares.income} />`}
         ${!shares.income?.last && share}`,
       html`

@@ -50,6 +50,7 @@ use super::telemetry::log_throttle::LogThrottle;
 use super::telemetry::logging;
 use crate::documents::TurnsDocument;
 use crate::documents::change;
+use crate::documents::returning_holder::withhold_registration;
 use crate::settings::Settings;
 use crate::settings::change::ChangeGoal;
 use disk_monitor::{DiskMonitor, UnpaidRounds};
@@ -520,6 +521,7 @@ impl Engine {
     /// The core's facts, without the warnings that the holder's own change accounts for.
     pub(crate) fn gather_facts(&self, node: &Node, now: Now) -> Facts {
         let mut facts = Facts::gather(node, now);
+        facts.holder.iter_mut().for_each(|it| withhold_registration(it, &facts.status));
         if let (Some(holder), Some(goal)) = (&mut facts.holder, &self.change) {
             change::excuse(holder, goal);
         }
