@@ -106,7 +106,9 @@ fn may_ask_devnet(line: &CommandLine<'_>) -> bool {
         | ["members", "follow"]
         | ["token", "list"] => true,
         ["key", "show"] | ["network", "check" | "line"] => line.last_argument().is_none(),
-        ["invite" | "page"] => !line.has_own_options(),
+        ["invite"] => !line.has_own_options(),
+        // The devnet's own page advises `page --reset-password`.
+        ["page"] => !line.has("--url"),
         ["rewards"] => !line.has("--payout"),
         ["stamp"] => !line.has("--renew"),
         ["registry", _] => {
@@ -148,6 +150,7 @@ mod tests {
         for line in ["status --json", "members anna", "registry list", "key show", "page"] {
             assert!(may(line), "{line}");
         }
+        assert!(may("page --reset-password"));
         let others = "run,init,db import,key new,halt clear,members gone anna,members leave,\
             kv delete a,invite --revoke,rewards --payout a,key show a,registry list --ledger /";
         others.split(',').for_each(|line| assert!(!may(line), "{line}"));

@@ -28,6 +28,7 @@ export function Backup() {
   const [asksEarlier, setAsksEarlier] = useState(false);
   const { Form, Button, isBusy, error } = useControls();
   const { answer, error: unread } = usePolled("v1/backup", 2);
+  const login = usePolled("login", 5).answer;
   /** @param {Record<string, string>} values */
   async function make(values) {
     const { file } = await ask("v1/backup", values).catch((failure) => {
@@ -49,6 +50,8 @@ export function Backup() {
     }
     <${Button} class="primary">${isBusy ? "Locking the file…" : "Download a backup"}<//>
   <//>`;
+  const noPassword = html`<p>The page's password locks the file, and this board has none yet.</p>
+    <div class="fields"><a class="button" href="#/settings/password">Set a password first</a></div>`;
   const saved =
     made &&
     html`<p>Check that <b>${made.name}</b> is among your downloads, and keep a copy in another place.</p>
@@ -57,7 +60,7 @@ export function Backup() {
     <p>If the board dies, one small file brings back your place, your ${overview.public ? "list of payouts" : "monitors"} and your alerts. Choose <i>Restore</i> on the new one's page.</p>
     <${Outcome} ...${answer && !isBusy && !error ? describe(answer) : {}} />
     ${answer?.has_separate_cold_key && hint("Your cold key is in a file of its own. Keep that too, in case this board is stolen.")}
-    <${IfWriting}>${saved ?? form}<//>
+    <${IfWriting}>${saved ?? (login?.has_password === false ? noPassword : form)}<//>
     <${Problem} error=${error ?? unread} />
   <//>`;
 }

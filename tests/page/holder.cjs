@@ -55,6 +55,12 @@ inBrowser(async (tab) => {
   await tab.fill("[name=board_name]", "Attic 2");
   await tab.press("#board-name button");
   await tab.sees("h1", "Attic 2");
+  await tab.press("nav a[href='#/settings']");
+  await tab.press("a[href='#/settings/backup']");
+  await tab.sees("#backup", "has none yet");
+  assert.deepEqual(await tab.texts("#backup [name=password]"), []);
+  await tab.press("#backup a[href='#/settings/password']");
+  await tab.sees("#password", "hypernode page --reset-password");
   await tab.press("nav a[href='#/network']");
   await tab.sees("#turn", "Next turn");
   await tab.press("nav a[href='#/round']");

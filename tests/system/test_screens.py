@@ -113,6 +113,19 @@ def check_list(holder, host, owner):
     assert set(visitors.answers) == {200}, visitors.answers
 
 
+def check_backup_after_first_password(holder, host):
+    """The holder types the command that the page names, and follows its link."""
+
+    def post(path, token):
+        headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+        request = urllib.request.Request(f"http://{host}{path}", b'{"password": "correct horse"}', headers)
+        with urllib.request.urlopen(request) as answer:
+            return json.load(answer)
+
+    token = re.search(r"#token=(\w+)", holder.sees("page --reset-password")[1])[1]
+    assert "END-HYPERNODE-BACKUP" in post("/v1/backup", post("/claim", token)["token"])["file"]
+
+
 def test_holder_sees_what_was_earned_and_for_whom(network, pytestconfig):
     holder = Holder(network)
     link = holder.finds(r"the page: (\S+)")
@@ -134,6 +147,8 @@ def test_holder_sees_what_was_earned_and_for_whom(network, pytestconfig):
     environment = os.environ | {"NODE_PATH": REPOSITORY / "target/page/node_modules", "TMPDIR": network.directory}
     words = ["node", "tests/page/holder.cjs", *pictures, f"http://{host}/", owner, link]
     assert network.spawn_here("browser", *words, cwd=REPOSITORY, env=environment).wait() == 0
+
+    check_backup_after_first_password(holder, host)
 
     holder.devnet.send_signal(signal.SIGINT)
     holder.devnet.wait()
