@@ -142,6 +142,7 @@ pub(crate) fn taken_by(command: &[&str]) -> &'static [Flag] {
         ["check"] | ["registry", "explain" | "list"] | ["archive" | "db", _] | ["key", "cold"] => {
             &[CONFIG, JSON]
         }
+        ["repair"] => &[CONFIG, JSON],
         ["key", "export"] => &[KEY_CONFIG],
         ["key", _] => &[KEY_CONFIG, JSON],
         ["kv", "serve"] => &[CONFIG],

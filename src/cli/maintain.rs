@@ -10,6 +10,7 @@ pub(super) mod first_boot;
 pub(super) mod halt;
 pub(super) mod key;
 pub(super) mod migrate;
+pub(super) mod repair;
 pub mod sign_state;
 pub(super) mod token;
 mod transfer;

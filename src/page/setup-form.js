@@ -14,6 +14,8 @@ import { Card, Problem, caption, caution, hint, html, useEffect, useRef, useStat
 /** How long the visitor has to stop typing before the board looks at the text. */
 const TYPING_PAUSE_MS = 300;
 const FILE_BYTES_MAX = 2 * 1024 * 1024;
+/** A backup has the network file in hex, and that lists all voters after each restart of the network. */
+const BACKUP_BYTES_MAX = 4_000_000;
 const MODES = { join: { title: "Join one" }, found: { title: "Start a new one" } };
 /** A name that the board has given itself says nothing about its owner. */
 const DEFAULT_HOST = /^(hypernode|raspberrypi|localhost)/;
@@ -81,7 +83,8 @@ export function FileButton({ kind, onRead, children }) {
     // Otherwise the same file could not be chosen again.
     target.value = "";
     if (file.size === 0) return onRead("", { message: "This file is empty. Download it again." });
-    if (file.size > FILE_BYTES_MAX) return onRead("", { message: `This file is too large to be a ${kind}.` });
+    if (file.size > (kind === "backup" ? BACKUP_BYTES_MAX : FILE_BYTES_MAX))
+      return onRead("", { message: `This file is too large to be a ${kind}.` });
     // Unlike file.text(), a FileReader understands the UTF-16 that Windows may save.
     const reader = new FileReader();
     reader.onloadend = () => {

@@ -7,7 +7,7 @@ import { Field, typed, useControls } from "./tools.js";
 import { Problem, caption, caution, html, useState } from "./ui.js";
 
 /** @import { Refusal, Wish } from "./setup-form.js" */
-/** @typedef {{network: string, is_public: boolean, name: string | null, made_at: number, others: string[], monitors: number, has_cold_key: boolean}} Summary */
+/** @typedef {{network: string, is_public: boolean, name: string | null, board_name: string | null, address: string | null, reward: string | null, made_at: number, others: string[], monitors: number, has_cold_key: boolean}} Summary */
 
 /** The file of `hypernode key cold` has no password, and is used as it is. */
 const COLD_KEY = /^\W*secret\s*=/m;
@@ -34,13 +34,24 @@ function waysFor({ is_public, others, has_cold_key }) {
   return [isAlone ? anew : same, isAlone ? same : anew, ...(has_cold_key ? [cold] : [])];
 }
 
-/** @param {{summary: Summary}} props */
-function Ways({ summary }) {
-  const { name, network, made_at, monitors, others } = summary;
-  return html`<p id="backup-summary" class="note good">
-      The backup of ${name ?? "a node"} in ${network} (${moment(made_at)}) has ${count(monitors, "monitor")}.
+/** Says whose backup a file is. @param {{summary: Summary}} props */
+export function BackupSummary({ summary }) {
+  const { board_name, name, address, reward, is_public, network, made_at, monitors, others } = summary;
+  const board = board_name ?? name;
+  return html`<div id="backup-summary" class="note good stack">
+    <p>
+      This is the backup of ${board ? html`<b>${board}</b>` : "a board"} in ${network} (${moment(made_at)}).
+      ${(monitors > 0 || !is_public) && ` It has ${count(monitors, "monitor")}.`}
       ${others.length > 0 && ` The network also had ${list(others)}.`}
     </p>
+    ${is_public && address && html`<p>Its address is <code>${address}</code></p>`}
+    ${reward && html`<p>Its rewards go to <code>${reward}</code></p>`}
+  </div>`;
+}
+
+/** @param {{summary: Summary}} props */
+function Ways({ summary }) {
+  return html`<${BackupSummary} summary=${summary} />
     <div class="stack" role="radiogroup" aria-labelledby="ways-title">
       <h3 id="ways-title">Which is true?</h3>
       ${waysFor(summary).map(

@@ -4,7 +4,8 @@
 //! fails or dies does not end in an exit code. `examine` gathers the `facts` about each file, and
 //! `next` decides from them. If a repair loses nothing, `board` takes its `steps` at once. Otherwise
 //! `page` serves the buttons at the node's address, behind the node's login. After a repair the
-//! process starts again, which shows whether another part is damaged too. Read `next` first.
+//! process starts again, which shows whether another part is damaged too. `command` offers the same
+//! buttons to an owner with a shell. Read `next` first.
 //!
 //! The node's socket stays closed meanwhile. So commands, the watcher and the updater see a node
 //! that is down, and a release that cannot start is still rolled back.
@@ -30,14 +31,18 @@ use crate::shell::disk::sign_state_file;
 use crate::shell::driver::{AfterStop, Rescue};
 use board::Board;
 use next::Next;
+pub(crate) use trouble::Way;
 
 mod backup;
 mod board;
+pub(crate) mod command;
 mod database;
 mod examine;
 mod facts;
+mod new_key;
 mod next;
 mod page;
+mod question;
 mod routes;
 mod steps;
 mod trouble;
@@ -84,8 +89,7 @@ pub(crate) fn supervise(
 ) -> Result<AfterStop, Failure> {
     let Review { layers, .. } = review(config)?;
     parent::exit_with_parent(&layers)?;
-    let lock = layers.sign_state_dir().join(sign_state_file::LOCK_FILE);
-    if matches!(Lock::acquire_to_read(&lock), Err(LockError::Held { .. })) {
+    if is_running(&layers) {
         // This fails with the usual error, and leaves the files of the running node alone.
         return run_node(layers, None);
     }
@@ -123,10 +127,16 @@ pub(crate) fn supervise(
                     return Ok(AfterStop::Restart);
                 }
             }
+            Next::Restart => return Ok(AfterStop::Restart),
             Next::Ask(trouble) => return page::serve(&board, trouble),
             Next::Exit(cause) => return Err(board.failure_of(cause)),
         }
     }
+}
+
+fn is_running(layers: &Layers) -> bool {
+    let lock = layers.sign_state_dir().join(sign_state_file::LOCK_FILE);
+    matches!(Lock::acquire_to_read(&lock), Err(LockError::Held { .. }))
 }
 
 /// The configuration for a running node that reloads it. Lost settings keep their values, as they did

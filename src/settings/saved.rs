@@ -57,6 +57,20 @@ impl SavedSettings {
         *self = serde_json::from_slice(all.to_string().as_bytes()).expect("the values are valid");
     }
 
+    /// The settings for a backup. A new board has no configuration, so these include the values
+    /// that the page could set, and that this board has `configured`.
+    pub(crate) fn for_backup(&self, configured: &Settings) -> SavedSettings {
+        let (mut settings, in_force) = (self.clone(), configured.with_saved(self));
+        SettingKey::on_page().for_each(|key| settings.copy(key, &in_force));
+        settings.mailbox = in_force.mailbox.as_ref().map(|it| it.as_str().to_owned());
+        settings.public_name = in_force.public_name().map(ToString::to_string);
+        settings.registration.owner = in_force.owner;
+        settings.registration.reward = in_force.reward;
+
+        // A restored board must not act on what the owner once asked of this one.
+        SavedSettings { allowed_update: None, has_asked_to_leave: false, ..settings }
+    }
+
     /// The settings of a node that starts over: those that the owner has `chosen` for it, and ours
     /// where those are `None`.
     pub(crate) fn for_new_network(&self, mut chosen: SavedSettings) -> SavedSettings {
@@ -68,14 +82,19 @@ impl SavedSettings {
         {
             *value = old[key].clone();
         }
+        let is_restored = chosen.registration != IntendedRegistration::default();
+        let change = chosen.change.clone();
         let mut merged = serde_json::from_slice(merged.to_string().as_bytes()).unwrap_or(chosen);
+        for (key, value) in &self.others {
+            merged.others.entry(key.clone()).or_insert_with(|| value.clone());
+        }
 
         // A new key is the first step after a theft, and the other steps need the addresses.
-        merged.change = self.change.clone().filter(|it| it.kind == ChangeKind::Stolen);
-        if merged.change.is_some() {
+        let theft = self.change.clone().filter(|it| it.kind == ChangeKind::Stolen && !is_restored);
+        if theft.is_some() {
             merged.registration = self.registration.clone();
         }
-        SavedSettings { name_before_leaving: None, others: self.others.clone(), ..merged }
+        SavedSettings { name_before_leaving: None, change: theft.or(change), ..merged }
     }
 }
 
@@ -118,6 +137,36 @@ mod tests {
             assert_eq!(next.change.is_some(), is_kept);
             assert_eq!(next.registration.owner.is_some(), is_kept);
         }
+    }
+
+    #[test]
+    fn backup_that_is_restored_by_starting_over_brings_all_its_settings() {
+        let parse = |it: Value| serde_json::from_str::<SavedSettings>(&it.to_string()).unwrap();
+        let change = |kind| json!({"kind": kind, "weight": 2, "height": 9});
+        let backup = parse(json!({
+            "contact": "mailto:a@example.org", "board_name": "Attic", "follow": ["ben"],
+            "registration": {"owner": "anna", "reward": "safe"}, "change": change("top_up"),
+        }));
+
+        for card in [json!({}), json!({"board_name": "New", "change": change("stolen")})] {
+            assert_eq!(parse(card).for_new_network(backup.clone()), backup);
+        }
+    }
+
+    #[test]
+    fn backup_has_what_the_configuration_sets_and_no_orders_for_the_old_board() {
+        let mut configured = Settings::defaults(Network::test().into());
+        let owner = "ab".repeat(28);
+        for (key, text) in [(SettingKey::Owner, &*owner), (SettingKey::BoardName, "Attic")] {
+            configured.set(key, &Given::text(text)).unwrap();
+        }
+        let saved = SavedSettings { has_asked_to_leave: true, ..SavedSettings::default() };
+
+        let backup = saved.for_backup(&configured);
+
+        assert_eq!(backup.registration.owner, Some(owner));
+        assert_eq!(backup.others["board_name"], "Attic");
+        assert!(!backup.has_asked_to_leave);
     }
 
     #[test]

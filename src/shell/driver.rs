@@ -192,8 +192,9 @@ pub(crate) async fn drive_node(
 
     let after =
         if matches!(why, Ok(RESTART | REPAIR)) { AfterStop::Restart } else { AfterStop::Exit };
-    if after == AfterStop::Exit {
-        // A restart must not send this, since systemd would then kill the process that replaces us.
+    let may_serve_repairs = why.is_err() && launch.offers_repair;
+    if after == AfterStop::Exit && !may_serve_repairs {
+        // After this, systemd would kill the process that replaces us, or serves the repairs.
         driver.service_manager.stopping();
     }
     driver.stop().await;

@@ -25,6 +25,7 @@ mod property;
 mod refusals;
 mod registry;
 mod released;
+mod repair;
 mod rules;
 mod shapes;
 mod sign_state;

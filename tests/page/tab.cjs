@@ -24,6 +24,7 @@ const FRAMES = {
   "/status": "status cards",
   "/masternodes": "list cards masternode",
   "/page/setup.html": "setup setup",
+  "/page/rescue.html": "rescue setup",
 };
 
 /** The file of the checkout that a node would serve at this path, if any. @param {string} pathname */

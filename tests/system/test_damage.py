@@ -319,6 +319,28 @@ def test_last_line_that_has_gone_still_guards_the_board_until_the_owner_chooses(
     assert config.read_text() == (short if way == "keep" else whole)
 
 
+def test_emptied_setting_of_the_page_closes_nothing_and_cannot_be_kept_there(network):
+    card = lone_board(network)
+    card.stop()
+    config, drop_in = card.directory / "hypernode.toml", card.directory / "conf.d/page.toml"
+    line = re.search(r"^http = .*\n", config.read_text(), re.MULTILINE)[0]
+    config.write_text("local_page = 16970\n" + config.read_text().replace(line, ""))
+    drop_in.parent.mkdir()
+    for text in (line, ""):
+        drop_in.write_text(text)
+        card.start()
+        card.wait_for_health()
+        if text:
+            card.stop()
+
+    assert "http" in card.reasons()["configuration_cut"]
+    card.do("/v1/node", {"action": "restart"})
+    assert card.ways() == ["last_good", "retry"]
+    card.do("/rescue", {"way": "last_good"})
+    card.wait_for_health()
+    assert drop_in.read_text() == line
+
+
 def test_mistyped_edit_stays_and_the_page_names_its_line(network):
     card = lone_board(network)
     card.stop()

@@ -24,7 +24,7 @@ payouts; reconnect --config devnet/node-1; kv list; members nobody; help --all; 
 """
 # The other commands write, run until Ctrl-C, read the user's own files, or print a file for another program.
 NOT_READING = """devnet invite join setup init run page replay write stamp verify gateway follow archive first-boot
-sim pow-ledger man completions"""
+repair sim pow-ledger man completions"""
 # After a label at most, it is one word, or a command. The content of a record is never changed either.
 VALUE_TO_COPY = re.compile(r"(\w+( \w+)? +| *)(\S+|`?hypernode .*)|.{1,50}  payout  \{\S+\}")
 IP_ADDRESS = re.compile(r"\d+\.\d+\.\d+\.\d+")

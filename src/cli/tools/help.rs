@@ -83,6 +83,7 @@ pub(crate) const GROUPS: [CommandGroup; 7] = [
             ("token", "make, list or revoke tokens for programs"),
             ("sign-state", "show, move or repair what the key has signed"),
             ("db", "show, check, export or import the database"),
+            ("repair", "show why the node cannot start, or repair it"),
             ("archive", "keep a copy of the chain, or restore from it"),
             ("halt", "show why the node has halted, or let it go on"),
             ("update", "get newer versions of this program"),

@@ -63,7 +63,7 @@ pub(crate) enum Change {
 }
 
 /// A configuration file that differs from its copy.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ChangedFile {
     pub path: PathBuf,
     pub change: Change,

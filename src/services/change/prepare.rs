@@ -120,7 +120,7 @@ impl ChangeFiles for Preparer {
     fn backup_opener(&self) -> BackupOpener {
         |order| {
             let (summary, wish) = parse::<RestoreOrder>(order)?.open()?;
-            Ok((summary, serde_json::json!(wish)))
+            Ok((serde_json::json!(summary), serde_json::json!(wish)))
         }
     }
 

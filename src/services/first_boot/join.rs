@@ -11,7 +11,6 @@
 use std::path::{Path, PathBuf};
 use std::process::{Child, Output};
 
-use hypernode_core::contract::event::step::RestoredKey;
 use serde::Deserialize;
 
 use super::change::{SystemChange, spawn_with_input};
@@ -24,7 +23,7 @@ use crate::services::new_node::contact_warning;
 use crate::services::new_node::outcome::{JoinStanding, NodeOutcome};
 use crate::settings;
 use crate::shell::disk::payout_file;
-use crate::shell::disk::restore_file::{LastBackup, PendingRestore};
+use crate::shell::disk::restore_file::{Return, Unpacked, unpack};
 use crate::shell::disk::settings::SettingsFile;
 use crate::shell::host::clock::SystemClock;
 
@@ -168,17 +167,15 @@ impl NodeMaker {
     /// Writes what the node is to find in its data directory, and replaces what an earlier wish has
     /// left there. Settings do not go into the configuration, which the page could not change.
     fn write_data_files(&self, wish: &Wish) -> std::io::Result<()> {
-        let (mut pending, mut last) = (PendingRestore::default(), LastBackup::default());
-        let mut payouts = None;
-        if let Some(backup) = wish.backup() {
-            if wish.returning().is_some() {
-                last = LastBackup::of(&backup);
-                pending.wait = wish.cold_key.is_none().then(|| RestoredKey::new(backup.seal, None));
-            }
-            pending.monitors = backup.monitors;
-            payouts = backup.payouts;
-        }
+        let way = wish.returning().map(|_| match wish.cold_key {
+            Some(_) => Return::ByColdKey,
+            None => Return::WithSameKey,
+        });
+        let Unpacked { mut pending, mut last, payouts } =
+            wish.backup().map(|it| unpack(it, way)).unwrap_or_default();
+        last.has_other_password = last.made_at.is_some() && wish.has_other_password;
         pending.is_by_cold_key = wish.cold_key.is_some();
+
         pending.write(&self.data_dir)?;
         last.write(&self.data_dir)?;
         payout_file::write_restored(&self.data_dir, payouts.as_ref())?;

@@ -38,9 +38,12 @@ pub(crate) struct Wish {
     /// The decrypted contents of a backup file. The node gets its settings and monitors, and also
     /// its key, unless `network` or `cold_key` is given.
     pub backup: Option<String>,
+    /// Whether the page has another password than that backup file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_other_password: bool,
     /// The text of a cold key's file, with which a new key takes the member's place.
     pub cold_key: Option<String>,
-    /// Where a member is today, for a board that returns to its network.
+    /// Where a member is today, for a board that returns to its network, or joins a public one.
     pub peer: Option<String>,
 }
 
@@ -160,6 +163,10 @@ impl Wish {
         };
         if self.local_clock {
             words.extend(["--clock", "local"]);
+        }
+        let is_public = || matches!(JoinTarget::parse(input), Ok(JoinTarget::Public(_)));
+        if let Some(peer) = self.peer.as_deref().filter(|_| is_public()) {
+            words.extend(["--peer", peer]);
         }
         let mut words: Vec<String> = words.into_iter().map(str::to_owned).collect();
         if let Ok(Some(name)) = self.name() {

@@ -8,27 +8,24 @@ use crate::base::failure::Failure;
 use crate::base::input::secret;
 use crate::documents::payout_book::PayoutBook;
 use crate::services::change::repair;
-use crate::services::setup::restore::refuse;
-use crate::settings::SettingKey;
+use crate::services::setup::restore::{BackupSummary, refuse};
 use crate::shell::disk::backup_file::{Backup, BackupError};
 use crate::shell::disk::payout_file;
+use crate::shell::disk::restore_file::PendingRestore;
 use crate::shell::disk::settings::SettingsFile;
 use crate::shell::disk::way_back::WayBack;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::api::ApiError;
 
-/// A backup of what is known without the chain. It has neither monitors nor a cold key. It needs no
-/// write, and no file but one with the key and one with the network.
+/// A backup of what is known without the chain. It lacks the chain's monitors, and a cold key. It
+/// needs no write, and no file but one with the key and one with the network.
 pub(super) fn gather(board: &Board<'_>) -> Result<Backup, Failure> {
     let (key, network) = (board.own_key()?, board.own_network()?);
     let data_dir = board.layers().data_dir();
     let way_back = WayBack::read(&data_dir, &network).unwrap_or_default();
-
+    let pending = PendingRestore::read(&data_dir).unwrap_or_default();
     let configured = board.layers().valid_settings(network.clone())?;
-    let mut settings = SettingsFile::in_dir(&data_dir).read().unwrap_or_default();
-    let in_force = configured.with_saved(&settings);
-    SettingKey::on_page().for_each(|key| settings.copy(key, &in_force));
-    (settings.allowed_update, settings.has_asked_to_leave) = (None, false);
+    let saved = SettingsFile::in_dir(&data_dir).read().unwrap_or_default();
 
     Ok(Backup {
         made_at: SystemClock::start().now().wall,
@@ -36,20 +33,27 @@ pub(super) fn gather(board: &Board<'_>) -> Result<Backup, Failure> {
         peers: [configured.peers.clone(), way_back.hosts].concat(),
         port: configured.listen.port,
         key: key.to_pem(),
-        settings,
+        settings: saved.for_backup(&configured),
         payouts: payout_file::read(&data_dir).unwrap_or_default().map(PayoutBook::into_backup),
-        ..Backup::default()
+        // A board that is still being restored passes on what its own backup has brought.
+        seal: pending.wait.map_or(0, |it| it.seal),
+        monitors: pending.monitors,
+        name: None,
+        others: Vec::new(),
+        cold_key: None,
+        registered_reward: None,
     })
 }
 
-/// Fails unless the backup matches the parts of the node that are intact.
+/// Says whose backup this is. Fails unless it matches the parts of the node that are intact.
 pub(super) fn check_origin(
     board: &Board<'_>,
     part: Damage,
     backup: &Backup,
-) -> Result<(), ApiError> {
+) -> Result<BackupSummary, ApiError> {
     let key = secret::parse(&backup.key, "the backup")?.public();
-    let network = Network::parse(&backup.network).map_err(|_| refuse(BackupError::Newer))?.id();
+    let network = Network::parse(&backup.network).map_err(|_| refuse(BackupError::Newer))?;
+    let (summary, network) = (BackupSummary::new(backup, &network), network.id());
 
     let facts = board.facts();
     let fits_other_file = match part {
@@ -58,9 +62,9 @@ pub(super) fn check_origin(
     };
     let fits_key = facts.own_key().is_none_or(|own| own == key);
     if fits_other_file && fits_key && facts.sign_state.allows(network) {
-        return Ok(());
+        return Ok(summary);
     }
-    let message = "this backup is of another board, or of an earlier network";
+    let message = format!("this is the backup of {summary}: another board, or an earlier network");
     Err(ApiError::unprocessable("other_backup", message, "choose another file"))
 }
 

@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 
+use hypernode_core::contract::event::StopReason;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
 
@@ -11,6 +12,7 @@ use super::database::{self, Checked};
 use super::examine::{self, Known};
 use super::facts::{Attempts, Check, Facts, FailedStart, Origin, Requests};
 use super::next::{Next, next_step};
+use super::question::Question;
 use super::steps::{Step, steps_of_repair};
 use super::trouble::{Cause, Trouble};
 use crate::base::exit::Exit;
@@ -27,7 +29,7 @@ use crate::shell::disk::repair_note::Repair;
 use crate::shell::disk::repair_request::RepairRequest;
 use crate::shell::disk::run_mark::RunMarkFile;
 use crate::shell::disk::sign_state_file::SignStateFile;
-use crate::shell::driver::Rescue;
+use crate::shell::driver::{Rescue, RunError};
 
 pub(super) struct Board<'a> {
     pub config: &'a Path,
@@ -58,6 +60,13 @@ impl<'a> Board<'a> {
             start_failure: RefCell::default(),
             repair_failure: RefCell::default(),
         })
+    }
+
+    /// A board whose owner has asked, so that it looks into all that a start would let pass.
+    pub(super) fn for_command(config: &'a Path, review: Review) -> Result<Self, Failure> {
+        let mut board = Board::new(config, review)?;
+        (board.requests.choice, board.requests.check) = (true, true);
+        Ok(board)
     }
 
     pub(super) fn layers(&self) -> &Layers {
@@ -100,7 +109,7 @@ impl<'a> Board<'a> {
     pub(super) fn begin_run(&self) -> Rescue {
         RepairRequest::delete_all(&self.layers().data_dir());
         self.mark.update(|mark| {
-            (mark.needs_check, mark.trouble) = (true, None);
+            (mark.needs_check, mark.trouble, mark.question) = (true, None, None);
             mark.early_deaths += 1;
         });
         self.mark.count_early_panic();
@@ -122,10 +131,16 @@ impl<'a> Board<'a> {
     /// Notes that the owner is told of this trouble. The page ends a run of deaths or repairs.
     pub(super) fn begin_asking(&self, trouble: &Trouble) {
         RepairRequest::delete_all(&self.layers().data_dir());
+        let question = serde_json::json!(self.question(trouble.clone()));
         self.mark.update(|mark| {
             mark.trouble = Some(trouble.describe().to_owned());
+            mark.question = Some(question);
             (mark.early_deaths, mark.repairs) = (0, 0);
         });
+    }
+
+    pub(super) fn question(&self, trouble: Trouble) -> Question {
+        Question { details: self.explain(&trouble).message_and_advice(), trouble }
     }
 
     pub(super) fn note_failed_start(&self, failure: Failure) {
@@ -229,7 +244,7 @@ impl<'a> Board<'a> {
     /// The error for the log and the page: what was found, and what keeps it from being repaired.
     pub(super) fn explain(&self, trouble: &Trouble) -> Failure {
         let found = self.failure_of(trouble.cause);
-        if !trouble.is_disk_at_fault || found.exit() == Exit::Storage {
+        if !trouble.is_disk_at_fault || matches!(found.exit(), Exit::Storage | Exit::Elsewhere) {
             return found;
         }
 
@@ -280,6 +295,10 @@ impl<'a> Board<'a> {
             Cause::NobodyToAsk => {
                 let message = "the sign state is incomplete, and there is no other member to ask";
                 Some(Failure::new(Exit::Damaged, "sign_state", message))
+            }
+            Cause::KeyElsewhere => {
+                let error = RunError::Stopped(StopReason::KeyElsewhere);
+                Some(Failure::from_run_error("the node cannot run", &error))
             }
             Cause::DiedTwice => {
                 let message = "the node has died twice in a row, just after its start";

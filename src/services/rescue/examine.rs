@@ -16,7 +16,7 @@ use super::facts::{
 };
 use crate::base::exit::Exit;
 use crate::base::input::config::Layers;
-use crate::services::change::last_good::review::Review;
+use crate::services::change::last_good::review::{Review, would_lose_page};
 use crate::services::change::last_good::{Change, LastGood};
 use crate::services::change::repair::find_automatic_set_asides;
 use crate::shell::disk::file_io::DiskState;
@@ -75,11 +75,13 @@ fn configuration(config: &Path, review: &Review, copy: &LastGood) -> Configurati
         let is_damaged = copy.network_change(&layers) == Some(Change::Damaged);
         (!is_damaged && layers.key().exists()).then_some(id)
     };
+    let as_they_are = Layers::read(Some(config)).ok();
     Configuration {
         state: ConfigurationState::of(review.finding.as_ref()),
         differs_from_copy: !changed.is_empty(),
         is_cut: changed.iter().any(|it| it.change == Change::Cut),
-        usable_for: Layers::read(Some(config)).ok().and_then(usable_for),
+        lacks_page: as_they_are.as_ref().is_some_and(|it| would_lose_page(&review.layers, it)),
+        usable_for: as_they_are.and_then(usable_for),
     }
 }
 
@@ -141,6 +143,7 @@ pub(super) fn sign_state(layers: &Layers) -> SignState {
             has_voted: look.state.vote.is_some(),
             is_incomplete: look.state.protection
                 == ProtectionState::Unproven(UnprovenReason::Missing),
+            has_twin: look.state.protection == ProtectionState::Unproven(UnprovenReason::Elsewhere),
         },
         Err(SignStateError::Damaged { .. }) => SignState::Damaged,
         Err(SignStateError::Missing { .. }) => SignState::Missing,

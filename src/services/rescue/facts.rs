@@ -44,6 +44,8 @@ pub(super) struct Configuration {
     pub is_cut: bool,
     /// The network of the files as they are, if a node could start with them.
     pub usable_for: Option<Hash>,
+    /// Whether the owner's phone would find no page with the files as they are.
+    pub lacks_page: bool,
 }
 
 /// A [`Finding`] without its text.
@@ -136,6 +138,8 @@ pub(super) enum SignState {
         has_voted: bool,
         /// Whether it has taken the place of a lost one, and is not proven yet.
         is_incomplete: bool,
+        /// Whether the node has seen that another one signs with its key.
+        has_twin: bool,
     },
     /// It has no page that is readable and whole.
     Damaged,
@@ -283,6 +287,10 @@ impl KeyFile {
 }
 
 impl SignState {
+    pub(super) fn has_twin(self) -> bool {
+        matches!(self, SignState::Intact { has_twin: true, .. })
+    }
+
     /// Whether nothing here speaks against this being the node's network.
     pub(super) fn allows(self, id: Hash) -> bool {
         match self {

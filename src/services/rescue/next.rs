@@ -33,6 +33,8 @@ pub(super) enum Next {
     CheckDatabase,
     /// Make this repair, and start the process again.
     Repair(Repair, Trouble),
+    /// Start the process again, so that nothing of the node that has run stays on the network.
+    Restart,
     /// Serve the page.
     Ask(Trouble),
     /// The page would not help. Either systemd tries again in a moment, or the node must stay down.
@@ -83,7 +85,7 @@ fn judge_files(facts: &Facts) -> Option<Next> {
     if next.is_some() || !facts.is_database_in_reach {
         return next;
     }
-    judge_database(facts).or_else(|| judge_sign_state(facts))
+    judge_database(facts).or_else(|| judge_twin(facts)).or_else(|| judge_sign_state(facts))
 }
 
 fn judge_configuration(facts: &Facts) -> Option<Next> {
@@ -103,9 +105,11 @@ fn configuration_trouble(facts: &Facts, cause: Cause) -> Trouble {
         .offer(Way::Retry)
 }
 
-/// Whether the files as they are describe this node, and none is known to be damaged.
+/// Whether the files as they are describe this node, and none is known to be damaged. They must also
+/// have the page, or this button would be the last one that an owner with a phone can press.
 fn may_keep_files(facts: &Facts) -> bool {
     facts.configuration.state != ConfigurationState::Damaged
+        && !facts.configuration.lacks_page
         && facts.configuration.usable_for.is_some_and(|id| facts.sign_state.allows(id))
 }
 
@@ -225,6 +229,16 @@ fn database_trouble(facts: &Facts, cause: Cause) -> Trouble {
         .offer_if(may_be_alone(facts), Way::NewNetwork)
 }
 
+/// A board whose key signs elsewhere stays off the network, also after a power cut. Otherwise the
+/// members could talk to it in place of its twin, which works.
+fn judge_twin(facts: &Facts) -> Option<Next> {
+    facts.sign_state.has_twin().then(|| Next::Ask(twin_trouble()))
+}
+
+fn twin_trouble() -> Trouble {
+    Trouble::new(Damage::Twin, Cause::KeyElsewhere).offer(Way::SignAgain).offer(Way::NewKey)
+}
+
 /// A key that has lost its sign state waits for the other members. Its database cannot tell it what
 /// it has signed, however whole it is, because it may be an old copy. A lone board has nobody to
 /// wait for, so its owner decides.
@@ -301,7 +315,10 @@ fn judge_failed_start(facts: &Facts, failure: FailedStart) -> Next {
 /// Judges a failure that no damaged file explains.
 fn judge_exit(facts: &Facts, cause: Cause, exit: Exit) -> Next {
     match exit {
-        Exit::Later | Exit::Elsewhere | Exit::Usage => Next::Exit(cause),
+        Exit::Later | Exit::Usage => Next::Exit(cause),
+        Exit::Elsewhere if facts.sign_state.has_twin() => Next::Restart,
+        // The disk has not taken the note of the twin, so only this process knows of it.
+        Exit::Elsewhere => Next::Ask(twin_trouble()),
         Exit::Storage => Next::Ask(blame_disk(facts, unknown_trouble(facts, cause))),
         _ => Next::Ask(unknown_trouble(facts, cause)),
     }

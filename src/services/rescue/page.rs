@@ -24,7 +24,10 @@ const RETRY_MS: u64 = 60_000;
 pub(super) fn serve(board: &Board<'_>, trouble: Trouble) -> Result<AfterStop, Failure> {
     let routes = RescueRoutes::new(board, trouble);
     let failure = routes.failure();
-    let Ok(Some(port)) = board.layers().http() else { return Err(failure) };
+    let Ok(Some(port)) = board.layers().http() else {
+        board.mark.update(|it| it.question = None);
+        return Err(failure);
+    };
 
     // The address may come up later, so the exit code has to let systemd try again.
     let cannot_listen = |error: std::io::Error| match failure.exit() {
@@ -50,22 +53,24 @@ pub(super) fn serve(board: &Board<'_>, trouble: Trouble) -> Result<AfterStop, Fa
     };
     let data_dir = board.layers().data_dir();
     let server = Server::new(&port, &data_dir, &routes);
-    let after = smol::block_on(server.serve_during(listener, keep_trying(&routes).or(signalled)));
+    let after =
+        smol::block_on(server.serve_during(listener, keep_trying(board, &routes).or(signalled)));
 
     if after == AfterStop::Exit {
-        board.mark.update(|it| it.trouble = None);
+        board.mark.update(|it| (it.trouble, it.question) = (None, None));
     }
     Ok(after)
 }
 
 /// Returns when the owner or the board has made a repair, or when another start is worth a try.
-async fn keep_trying(routes: &RescueRoutes<'_>) -> AfterStop {
+async fn keep_trying(board: &Board<'_>, routes: &RescueRoutes<'_>) -> AfterStop {
     let (mut manager, clock) = (ServiceManager::new(), SystemClock::start());
     // The updater is patient with a service that is still starting, so ours must not seem to be.
     manager.ready();
 
     let mut retry_at = clock.now().mono.plus(RETRY_MS);
-    while !routes.is_done() {
+    let commands = board.mark.read().commands;
+    while !routes.is_done() && board.mark.read().commands == commands {
         let now = clock.now().mono;
         if now >= retry_at {
             retry_at = now.plus(RETRY_MS);

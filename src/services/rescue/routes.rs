@@ -8,19 +8,17 @@ use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use hypernode_http::server::FullResponse;
-use serde::{Deserialize, Serialize};
-use smol::Timer;
+use serde::Deserialize;
 use smol::lock::Mutex;
 
-use super::backup;
 use super::board::Board;
 use super::next::Next;
+use super::question::{Question, RescueDocument};
 use super::steps::steps_of_way;
-use super::trouble::{self, Damage, Way};
+use super::trouble::{Damage, Trouble, Way};
+use super::{backup, new_key};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::config::Layers;
-use crate::services::change::prepare::Preparer;
 use crate::services::setup::restore::refuse;
 use crate::services::setup::server::{Routes, Server, json};
 use crate::shell::disk::backup_file::Backup;
@@ -28,7 +26,6 @@ use crate::shell::disk::file_io::DiskState;
 use crate::shell::host::random;
 use crate::shell::host::worker::run_in_turn;
 use crate::shell::http::api::ApiError;
-use crate::shell::http::api::change_state::ChangeFiles;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -36,7 +33,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) struct RescueRoutes<'a> {
     board: &'a Board<'a>,
     /// What the page shows, and the error for its details.
-    shown: RefCell<(trouble::Trouble, Failure)>,
+    shown: RefCell<(Trouble, Failure)>,
     disk_at_first: DiskState,
     /// Held during a repair, so that two browsers cannot mix their repairs.
     repairing: Mutex<()>,
@@ -45,29 +42,6 @@ pub(super) struct RescueRoutes<'a> {
     is_done: Cell<bool>,
     /// Whether the owner has looked at the page since the last try.
     was_visited: Cell<bool>,
-}
-
-/// The answer to `GET /rescue` and `POST /rescue` (`hypernode.rescue/1`).
-#[derive(Serialize)]
-struct RescueDocument {
-    /// Null without a token that may write.
-    trouble: Option<Trouble>,
-}
-
-#[derive(Serialize)]
-struct Trouble {
-    damage: Damage,
-    text: &'static str,
-    /// The error as the log has it.
-    details: String,
-    ways: Vec<Offer>,
-}
-
-#[derive(Serialize)]
-struct Offer {
-    way: Way,
-    title: &'static str,
-    text: &'static str,
 }
 
 /// The body of `POST /rescue`.
@@ -81,6 +55,9 @@ struct RescueOrder {
     /// The password of that file. Without a file, the password of the page.
     #[serde(default)]
     password: String,
+    /// For `backup`: only say whose backup the file is.
+    #[serde(default)]
+    preview: bool,
 }
 
 impl Routes for RescueRoutes<'_> {
@@ -99,7 +76,7 @@ impl Routes for RescueRoutes<'_> {
                 let order: RescueOrder = server.read_order(head, body).await?;
                 // As on the node, a token alone can neither take the key nor give it up.
                 if order.way == Way::Download
-                    || order.way.loses_records() && server.requires_password()?
+                    || order.way.is_irreversible() && server.requires_password()?
                 {
                     server.check_password(&order.password).await?;
                 }
@@ -114,7 +91,7 @@ impl Routes for RescueRoutes<'_> {
 }
 
 impl<'a> RescueRoutes<'a> {
-    pub(super) fn new(board: &'a Board<'a>, trouble: trouble::Trouble) -> Self {
+    pub(super) fn new(board: &'a Board<'a>, trouble: Trouble) -> Self {
         board.begin_asking(&trouble);
         let failure = board.explain(&trouble);
         RescueRoutes {
@@ -137,7 +114,7 @@ impl<'a> RescueRoutes<'a> {
         self.shown.borrow().1.clone()
     }
 
-    fn trouble(&self) -> trouble::Trouble {
+    fn trouble(&self) -> Trouble {
         self.shown.borrow().0.clone()
     }
 
@@ -175,22 +152,14 @@ impl<'a> RescueRoutes<'a> {
 
     fn state(&self, is_owner: bool) -> FullResponse {
         self.was_visited.set(self.was_visited.get() || is_owner);
-        let offer = |&way: &Way| {
-            let (title, text) = way.describe();
-            Offer { way, title, text }
-        };
         let (trouble, failure) = &*self.shown.borrow();
-        let trouble = is_owner.then(|| Trouble {
-            damage: trouble.damage(),
-            text: trouble.describe(),
-            details: failure.message_and_advice(),
-            ways: trouble.ways.iter().map(offer).collect(),
-        });
+        let question = Question { trouble: trouble.clone(), details: failure.message_and_advice() };
+        let trouble = is_owner.then(|| question.to_document());
         json("hypernode.rescue/1", &RescueDocument { trouble })
     }
 
     async fn carry_out(&self, order: RescueOrder) -> Result<FullResponse, ApiError> {
-        let RescueOrder { way, file, password } = order;
+        let RescueOrder { way, file, password, preview } = order;
         let _turn = self.repairing.lock().await;
         let trouble = self.trouble();
         if self.is_done() || !trouble.ways.contains(&way) {
@@ -198,16 +167,25 @@ impl<'a> RescueRoutes<'a> {
             return Err(ApiError::conflict("not_offered", message, "reload the page"));
         }
 
+        if preview && way != Way::Backup {
+            return Err(ApiError::bad_request("bad_body", "only a backup has a preview"));
+        }
+
         let repaired = match way {
             Way::Download => return self.download(password).await,
             Way::Backup => {
                 let decrypt = move || Backup::decrypt(&file, &password);
                 let opened = run_in_turn(&self.cipher_turn, decrypt).await.map_err(refuse)?;
-                backup::check_origin(self.board, trouble.part, &opened)?;
+                let summary = backup::check_origin(self.board, trouble.part, &opened)?;
+                if preview {
+                    return Ok(json("hypernode.setup_backup/1", &summary));
+                }
                 backup::restore(self.board, trouble.part, &opened).map_err(|it| self.on_failure(it))
             }
             // If the disk is the cause of a failure, the page says so from now on.
-            Way::NewNetwork => self.plan_new_network().await.inspect_err(|_| self.decide_again()),
+            Way::NewNetwork | Way::NewKey => {
+                new_key::plan(self.board, way).await.inspect_err(|_| self.decide_again())
+            }
             _ => {
                 self.board.take_steps(steps_of_way(way, &trouble)).map_err(|it| self.on_failure(it))
             }
@@ -232,26 +210,5 @@ impl<'a> RescueRoutes<'a> {
         let (backup, salt) = (backup::gather(self.board)?, random::bytes()?);
         let file = run_in_turn(&self.cipher_turn, move || backup.encrypt(&password, salt)).await;
         Ok(json("hypernode.backup_file/1", &serde_json::json!({ "file": file })))
-    }
-
-    /// Starts over with the same names. The key is new, so it cannot sign anything twice.
-    async fn plan_new_network(&self) -> Result<(), ApiError> {
-        let settings = self.board.layers().settings()?;
-        let name = settings.network.founders.first().and_then(|it| it.name);
-        let mut preparer = Preparer::new(Layers::read(Some(self.board.config))?, &settings);
-        preparer
-            .save_wish(&serde_json::json!({ "network": settings.network.name, "name": name }))?;
-        let progress = loop {
-            match preparer.make_node()? {
-                Some(progress) => break progress,
-                None => Timer::after(POLL_INTERVAL).await,
-            };
-        };
-        let planned = match progress.message {
-            Some(why) => Err(ApiError::conflict("not_made", &why, "try again")),
-            None => preparer.plan_start_over(),
-        };
-        // Otherwise a later start would finish a change that the owner has seen fail.
-        planned.or_else(|error| preparer.cancel().and(Err(error)))
     }
 }

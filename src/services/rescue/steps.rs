@@ -57,7 +57,8 @@ pub(super) fn steps_of_repair(repair: Repair) -> Vec<Step> {
     [&[Step::CountRepair], steps].concat()
 }
 
-/// What a button does. Those that take more from the owner have no steps here: `routes` does them.
+/// What a button does. Those that take more from the owner have no steps here: `backup` and
+/// `new_key` do them.
 pub(super) fn steps_of_way(way: Way, trouble: &Trouble) -> &'static [Step] {
     match way {
         Way::LastGood if trouble.part == Damage::Key => &[Step::RestoreKey],
@@ -68,11 +69,12 @@ pub(super) fn steps_of_way(way: Way, trouble: &Trouble) -> &'static [Step] {
         Way::Listen => {
             &[Step::BeginWait { is_chosen: true }, Step::MarkIncomplete, Step::AllowWait]
         }
+        Way::SignAgain => &[Step::BeginWait { is_chosen: true }, Step::MarkIncomplete],
         // Until the votes are forgotten, a start that was cut short leads to this question again.
         Way::SignAlone => {
             &[Step::PutSignStateAside, Step::EndWait, Step::BeginSignState, Step::ForgetVotes]
         }
         Way::Retry if trouble.damage() == Damage::Database => &[Step::SkipCheck],
-        Way::Retry | Way::Backup | Way::Download | Way::NewNetwork => &[],
+        Way::Retry | Way::Backup | Way::Download | Way::NewNetwork | Way::NewKey => &[],
     }
 }

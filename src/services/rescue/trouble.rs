@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Why a node does not start.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Trouble {
     /// The part that the buttons repair.
     pub part: Damage,
@@ -15,7 +15,7 @@ pub(super) struct Trouble {
 }
 
 /// What was found. The error for the log and the page's details is made from it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Cause {
     /// What the review of the configuration files has found.
     Configuration,
@@ -35,20 +35,23 @@ pub(super) enum Cause {
     SignStateLost,
     /// The key waits for other members, and the board knows of none.
     NobodyToAsk,
+    KeyElsewhere,
     DiedTwice,
     CheckFailed,
     StartFailed,
 }
 
 /// The part that has to be repaired first. Each repair relies on the parts listed before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Damage {
+pub(crate) enum Damage {
     Disk,
     Configuration,
     NetworkFile,
     Key,
     Database,
+    /// No file is damaged, but another board signs with this board's key.
+    Twin,
     SignState,
     /// No damage was found, and yet the start fails or dies.
     Unknown,
@@ -57,7 +60,7 @@ pub(super) enum Damage {
 /// What a button does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Way {
+pub(crate) enum Way {
     LastGood,
     Keep,
     Backup,
@@ -65,8 +68,10 @@ pub(super) enum Way {
     Listen,
     Download,
     Retry,
+    SignAgain,
     SignAlone,
     NewNetwork,
+    NewKey,
 }
 
 impl Trouble {
@@ -121,6 +126,12 @@ impl Trouble {
             Damage::Database => {
                 "The board's database, with its copy of the chain, is damaged or cannot be used."
             }
+            Damage::Twin => {
+                "Another board runs with this board's key, as when a backup is restored while the \
+                 old board is still on. Only one of the two may run, so this one has left the \
+                 network and signs nothing. To keep the other one, switch this one off and erase \
+                 its card, or give it a new key."
+            }
             Damage::SignState if self.ways.contains(&Way::Listen) => {
                 "The board has lost its record of what it has signed, and knows of no other member \
                  that could tell it. If its files come from an old copy, and somebody has joined \
@@ -139,13 +150,14 @@ impl Trouble {
 }
 
 impl Way {
-    /// Whether the owner gives up records, which a token alone may not do.
-    pub(super) fn loses_records(self) -> bool {
-        matches!(self, Way::SignAlone | Way::NewNetwork)
+    /// Whether the owner gives up records or the key, or vouches for the key. A token alone may not
+    /// do that.
+    pub(crate) fn is_irreversible(self) -> bool {
+        matches!(self, Way::SignAgain | Way::SignAlone | Way::NewNetwork | Way::NewKey)
     }
 
     /// The label of the button, and what the owner should know before pressing it.
-    pub(super) fn describe(self) -> (&'static str, &'static str) {
+    pub(crate) fn describe(self) -> (&'static str, &'static str) {
         match self {
             Way::LastGood => (
                 "Put the copy back",
@@ -174,6 +186,21 @@ impl Way {
                  an earlier backup if you have one.",
             ),
             Way::Retry => ("Try to start again", "This changes nothing."),
+            Way::SignAgain => (
+                "Go on with this board",
+                "First switch the other board off, and erase its card: two boards with one key can \
+                 halt the network. This board then finds out from the other members what the key \
+                 has signed. That can take half an hour among friends, and some hours on a coin's \
+                 network. Your registration or your place stays.",
+            ),
+            Way::NewKey => (
+                "Give this board a new key",
+                "Your place stays with the other board. Your password and alert settings stay \
+                 here. On a coin's network this board earns nothing until you register it. Among \
+                 friends it begins an empty network of its own, without your monitors, and you can \
+                 join again under Settings, Start over. If the other board was stolen, choose this, \
+                 and then take your place back: with your wallet, or among friends with your backup.",
+            ),
             Way::SignAlone => (
                 "Go on with what is left",
                 "Records from the last minutes before the damage may be gone, and others may take \

@@ -71,9 +71,13 @@ impl Routes for SetupRoutes<'_> {
             ("/setup/preview", &Method::POST) => preview(&server.read_order(head, body).await?),
             ("/setup/restore", &Method::POST) => {
                 let order: RestoreOrder = server.read_order(head, body).await?;
+                let password = order.password.clone();
                 let (summary, wish) = run_in_turn(&self.decrypting, move || order.open()).await?;
                 match wish {
-                    Some(wish) => self.leave(wish).map(|()| self.state(true)),
+                    Some(mut wish) => {
+                        wish.has_other_password = server.check_password(&password).await.is_err();
+                        self.leave(wish).map(|()| self.state(true))
+                    }
                     None => Ok(json("hypernode.setup_backup/1", &summary)),
                 }
             }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use smol::lock::Mutex;
 
 use super::monitors::MonitorsApp;
-use crate::settings::SettingKey;
+use crate::documents::wallet::read_wallet_text;
 use crate::shell::disk::backup_file::{Backup, LockedColdKey};
 use crate::shell::disk::restore_file::LastBackup;
 use crate::shell::host::random;
@@ -125,17 +125,6 @@ async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
     let chosen = &request.handle.settings;
     let seat = engine.seat()?;
 
-    // A new board has no configuration, so what this one has there goes into the settings.
-    let mut settings = chosen.saved().clone();
-    let in_force = chosen.in_force();
-    SettingKey::on_page().for_each(|key| settings.copy(key, &in_force));
-    settings.mailbox = in_force.mailbox.as_ref().map(|it| it.as_str().to_owned());
-    settings.public_name = in_force.public_name().map(ToString::to_string);
-    settings.registration = chosen.registration();
-    // A restored board must not act on what the owner once asked of this one.
-    settings.allowed_update = None;
-    settings.has_asked_to_leave = false;
-
     let mut peers = engine.entry_points().to_vec();
     peers.extend(seat.hosts.into_iter().filter(|it| !engine.entry_points().contains(it)));
 
@@ -149,10 +138,19 @@ async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
         port: engine.listen().port,
         key: engine.secret_key().to_pem(),
         cold_key: None,
-        settings,
+        settings: chosen.saved().for_backup(&chosen.configured),
         monitors,
         payouts: request.payout_book(),
+        registered_reward: find_registered_reward(request),
     })
+}
+
+fn find_registered_reward(request: &ApiRequest<'_>) -> Option<String> {
+    let engine = request.engine();
+    let holder = engine.gather_facts(engine.node().ok()?, request.now()).holder?;
+    // A board that knows only the address's hash has a note in its place.
+    let reward = holder.registration.entry?.reward;
+    read_wallet_text(engine.network(), &reward).map(|_| reward)
 }
 
 /// The cold key of the last backup under the present password, or a first one. `None` if the owner

@@ -1,7 +1,8 @@
 //! The backup file: what it holds, and how a password protects it (`docs/internals/backup-file.md`).
 //!
-//! Of the configuration file, a backup keeps the contacts, the time zone, `follow`, `peers`, the
-//! port, the DNS name, the mailbox and the registration.
+//! [`Backup`] is the one list of what it holds. The node and the rescue page both fill in each field,
+//! and `restore_file::unpack` takes each one for all ways of restoring. None of them uses `..`, so a
+//! new field does not compile until each has dealt with it.
 
 use argon2::Params;
 use chacha20poly1305::{AeadInPlace, ChaCha20Poly1305, KeyInit, Nonce};
@@ -53,6 +54,9 @@ pub(crate) struct Backup {
     /// The payouts so far. A newer payout does not make the backup out of date.
     #[serde(default)]
     pub payouts: Option<PayoutBook>,
+    /// The address that the registration pays. It only tells the owner whose backup this is.
+    #[serde(default)]
+    pub registered_reward: Option<String>,
 }
 
 /// A monitor on its way to another board or network.

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::backup_file::{Backup, CarriedMonitor, LockedColdKey};
 use super::json_file;
 use super::small_file::SmallFile;
+use crate::documents::payout_book::PayoutBook;
 use crate::settings::saved::SavedSettings;
 
 const RESTORE_FILE: &str = "restore.json";
@@ -42,6 +43,51 @@ pub(crate) struct LastBackup {
     pub made_at: Option<Timestamp>,
     digests: Vec<Hash>,
     pub cold_key: Option<LockedColdKey>,
+    /// Whether the node comes from this backup, and its page had another password by then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_other_password: bool,
+}
+
+/// How a new node takes the place of an old one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Return {
+    WithSameKey,
+    ByColdKey,
+}
+
+/// What a new node finds in its data directory, apart from its settings.
+#[derive(Default)]
+pub(crate) struct Unpacked {
+    pub pending: PendingRestore,
+    pub last: LastBackup,
+    pub payouts: Option<PayoutBook>,
+}
+
+/// Takes a backup apart. `way` is `None` if the node begins a new network.
+pub(crate) fn unpack(backup: Backup, way: Option<Return>) -> Unpacked {
+    let last = way.map(|_| LastBackup::of(&backup)).unwrap_or_default();
+    let Backup {
+        seal,
+        monitors,
+        payouts,
+        // `last` has these.
+        made_at: _,
+        cold_key: _,
+        // `join --restore` makes the node from these, and the wish adds its settings to those.
+        network: _,
+        peers: _,
+        port: _,
+        key: _,
+        settings: _,
+        // These only tell the owner whose backup it is.
+        name: _,
+        others: _,
+        registered_reward: _,
+    } = backup;
+
+    let wait = (way == Some(Return::WithSameKey)).then(|| RestoredKey::new(seal, None));
+    let pending = PendingRestore { monitors, wait, ..PendingRestore::default() };
+    Unpacked { pending, last, payouts }
 }
 
 impl PendingRestore {
@@ -69,7 +115,8 @@ impl LastBackup {
         let parts = [json!(monitors), chosen, json!(others), json!(network), keys];
         let digest = |part: &Value| hash("backup part", &[part.to_string().as_bytes()]);
         let digests = parts.iter().map(digest).collect();
-        LastBackup { made_at: Some(backup.made_at), digests, cold_key: cold_key.clone() }
+        let (made_at, cold_key) = (Some(backup.made_at), cold_key.clone());
+        LastBackup { made_at, digests, cold_key, has_other_password: false }
     }
 
     /// The parts in which a backup of today would differ from this one.

@@ -31,6 +31,10 @@ pub(crate) struct RunMark {
     pub repairs: u32,
     /// What is wrong, in words for the owner. Set while the page with the repairs is served.
     pub trouble: Option<String>,
+    /// What that page offers, for `hypernode repair`. Only the rescue service knows its form.
+    pub question: Option<serde_json::Value>,
+    /// How many repairs `hypernode repair` has made. The page's process starts again after each.
+    pub commands: u32,
 }
 
 /// The file with a [`RunMark`]. Most errors are ignored, since a node must start without it too.

@@ -4,6 +4,10 @@
 //! the alerts nor delete old blocks, so each lost setting keeps its last value until the owner has
 //! chosen. Neither may let anybody in, so a setting that guards the node has the stricter of its two
 //! values.
+//!
+//! The page's address is no such guard, since the owner chooses on that page. It keeps its last
+//! value, which lets in just those who could come before. Only a line that somebody has written
+//! closes the page.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -15,7 +19,8 @@ use super::{Change, ChangedFile, LastGood, read_text};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
-use crate::base::input::config::raw::{Raw, drop_in_files};
+use crate::base::input::config::fault::Source;
+use crate::base::input::config::raw::{Raw, Setting, drop_in_files};
 use crate::settings::value::HttpPortConfig;
 use crate::settings::{SettingKey, Settings};
 
@@ -24,14 +29,14 @@ const IDENTITY: [SettingKey; 5] = {
     use SettingKey::{ApiSocket, DataDir, Network, Secret, SignDir};
     [Network, Secret, DataDir, SignDir, ApiSocket]
 };
+/// The settings that say where the page is.
+const PAGE: [SettingKey; 3] = [SettingKey::Http, SettingKey::LocalPage, SettingKey::HttpNames];
 /// How much the value of one setting leaves open.
 type Openness = fn(Settings) -> u8;
 /// The settings that guard a node.
-const GUARDS: [(SettingKey, Openness); 9] = [
+const GUARDS: [(SettingKey, Openness); 7] = [
     (SettingKey::RequireToken, |it| u8::from(!it.requires_token)),
     (SettingKey::Listen, |it| reach_of(Some(it.listen))),
-    (SettingKey::Http, |it| reach_of_page(it.http)),
-    (SettingKey::LocalPage, |it| reach_of_page(it.local_page)),
     (SettingKey::Etcd, |it| reach_of(it.etcd_listen)),
     (SettingKey::PortMapping, |it| u8::from(it.port_mapping)),
     (SettingKey::LocalDiscovery, |it| u8::from(it.local_discovery)),
@@ -58,6 +63,7 @@ pub(crate) enum Finding {
 }
 
 /// The configuration files and their copies, as they were read.
+#[derive(Clone)]
 pub(crate) struct Texts {
     /// An error if not even the names of the drop-ins can be read.
     pub found: Result<BTreeMap<PathBuf, Result<String, Failure>>, Failure>,
@@ -73,6 +79,7 @@ impl Review {
 
     /// Like [`Review::of`], for files that have been read.
     pub(crate) fn judge(config: &Path, texts: &Texts) -> Result<Review, Failure> {
+        let texts = &texts.without_broken_page_lines();
         let found = texts.merge_with_copies(config, &[Change::Damaged]);
         let uncut = texts.merge_with_copies(config, &[Change::Damaged, Change::Cut]);
         let found = match (found, uncut) {
@@ -86,18 +93,23 @@ impl Review {
 
         let failure = describe(&found, texts.describe_cut(), config);
         let good = texts.copies.contains_key(config).then(|| merge(config, texts.copies.clone()));
-        let Some(Ok(good)) = good else { return Err(failure) };
+        let Some(Ok(mut good)) = good else { return Err(failure) };
         // The owner may have closed the page in the same edit in which a line was mistyped.
-        let layers = match found {
-            Ok(found) => restrict(good, &found),
-            Err(_) => good,
-        };
-        Ok(Review { layers, finding: Some(Finding::Unusable(failure)) })
+        if let Ok(found) = found {
+            for key in PAGE {
+                if let Some(setting) = texts.find_closing_edit(key, &found, &good) {
+                    good.raw.set(key, setting.clone());
+                }
+            }
+            good = restrict(good, &found);
+        }
+        Ok(Review { layers: good, finding: Some(Finding::Unusable(failure)) })
     }
 
     /// The review of files that describe the same node with and without their lost ends.
     fn of_same_node(config: &Path, texts: &Texts, mut found: Layers, uncut: &Layers) -> Review {
-        let lost = differing(&Vec::from_iter(SettingKey::all()), &found, uncut);
+        let mut lost = differing(&Vec::from_iter(SettingKey::all()), &found, uncut);
+        lost.retain(|key| texts.find_closing_edit(*key, &found, uncut).is_none());
         let finding = match (texts.first_with(Change::Damaged), texts.describe_cut()) {
             (Some(path), _) => {
                 let message = format!("{} is damaged", path.display());
@@ -156,6 +168,50 @@ impl Texts {
         merge(config, texts)
     }
 
+    /// Drops the remains of lines that did nothing but place the page: half a line, or a whole file
+    /// of zeros. Those lines then count as lost, and the node runs on with their last values.
+    fn without_broken_page_lines(&self) -> Texts {
+        let mut texts = self.clone();
+        let Ok(found) = &mut texts.found else { return texts };
+
+        for file in &mut texts.changed {
+            let rest = match (file.change, found.get(&file.path)) {
+                (Change::Cut, Some(Ok(text))) if !parse(&file.path, text).faults().is_empty() => {
+                    text.trim_end().rsplit_once('\n').map_or("", |it| it.0)
+                }
+                (Change::Edited, Some(Err(_))) => "",
+                _ => continue,
+            };
+            let [kept, good] = [rest, &file.good_text].map(|it| parse(&file.path, it));
+            let is_lost = |key: &SettingKey| text_of(&kept, *key) != text_of(&good, *key);
+            let lost = Vec::from_iter(SettingKey::all().filter(is_lost));
+
+            if !lost.is_empty() && lost.iter().all(|key| PAGE.contains(key)) {
+                found.insert(file.path.clone(), Ok(rest.to_owned()));
+                file.change = Change::Cut;
+            }
+        }
+        texts
+    }
+
+    /// The line of `found` with which somebody has closed the page further than `before` has it. A
+    /// line that only comes to light because a later one is lost does not count.
+    fn find_closing_edit<'a>(
+        &self,
+        key: SettingKey,
+        found: &'a Layers,
+        before: &Layers,
+    ) -> Option<&'a Setting> {
+        let setting = found.raw.get(key).filter(|_| PAGE.contains(&key))?;
+        let Source::Line(path, _) = &setting.source else { return None };
+        let is_cut = self.changed.iter().any(|it| it.path == *path && it.change == Change::Cut);
+        let copy = parse(path, self.copies.get(path).map_or("", String::as_str));
+        let is_edit = !is_cut && text_of(&copy, key) != Some(setting.text.as_str());
+
+        let reach = |it: &Layers| it.value(key, |it| reach_of_page(it.http.or(it.local_page))).ok();
+        (is_edit && reach(found)? < reach(before)?).then_some(setting)
+    }
+
     fn first_with(&self, change: Change) -> Option<&Path> {
         self.changed.iter().find(|it| it.change == change).map(|it| &*it.path)
     }
@@ -179,6 +235,15 @@ fn describe_doubt(cut: &str, lost: &[SettingKey], config: &Path) -> String {
 pub(crate) fn advice_for_an_edit(config: &Path) -> String {
     let [copy, _] = LastGood::paths(config);
     format!("if that is your edit, run `rm {}*` and restart the node", copy.display())
+}
+
+/// Whether a phone that finds the page of the settings `in_force` would not find that of the files
+/// `as_they_are`.
+pub(crate) fn would_lose_page(in_force: &Layers, as_they_are: &Layers) -> bool {
+    let port_for_phones = |layers: &Layers| {
+        layers.http().ok().flatten().filter(|it| !it.at.ip.is_loopback()).map(|it| it.at.port)
+    };
+    port_for_phones(in_force).is_some_and(|port| port_for_phones(as_they_are) != Some(port))
 }
 
 /// The error for files that cannot be used. It names the line of a mistake.
@@ -221,6 +286,16 @@ fn merge(config: &Path, mut texts: BTreeMap<PathBuf, String>) -> Result<Layers, 
     }
     raw.read_environment(std::env::vars_os());
     Layers::of(raw, Some(config))
+}
+
+fn parse(path: &Path, text: &str) -> Raw {
+    let mut raw = Raw::default();
+    raw.read_text(path, text);
+    raw
+}
+
+fn text_of(raw: &Raw, key: SettingKey) -> Option<&str> {
+    raw.get(key).map(|it| it.text.as_str())
 }
 
 /// Those of these settings whose values differ.

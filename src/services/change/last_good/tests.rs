@@ -2,17 +2,25 @@
 
 use std::fs::File;
 
-use super::review::{Finding, Review};
+use super::review::{Finding, Review, would_lose_page};
 use super::*;
 use crate::settings::SettingKey;
 
 const MAIN: &str = "key = 'k.pem'\nhttp = 'home:80'\nlog = 'warn'\nrequire_token = 'on'\n";
 const DROP_IN: &str = "http = '127.0.0.1:80'\n";
 
+/// As on a card, the drop-in opens the page to the home network.
+const CARD: [&str; 2] =
+    ["key = 'k.pem'\nhttp = '127.0.0.1:81'\n", "# The page\nhttp = 'home:80'\n"];
+
 fn with_files(test: impl FnOnce(&Path, &Path)) {
+    with_texts([MAIN, DROP_IN], test);
+}
+
+fn with_texts(texts: [&str; 2], test: impl FnOnce(&Path, &Path)) {
     let dir = tempfile::tempdir().unwrap();
     let [config, drop_in] = ["hypernode.toml", "conf.d/a.toml"].map(|it| dir.path().join(it));
-    for (path, text) in [(&config, MAIN), (&drop_in, DROP_IN)] {
+    for (path, text) in [&config, &drop_in].into_iter().zip(texts) {
         write_private(path, text.as_bytes()).unwrap();
         File::open(path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
     }
@@ -108,6 +116,50 @@ fn lost_line_that_opened_a_port_leaves_it_closed() {
 
         assert_eq!(review(config).layers.raw.get(SettingKey::Etcd), None);
     });
+}
+
+fn assert_runs_with_its_page_at_home(config: &Path) {
+    let Review { layers, finding } = Review::of(config).unwrap();
+    let port = layers.http().unwrap().unwrap();
+    assert!(port.is_home_network_only && port.at.port == 80, "{port:?}");
+    assert!(matches!(finding, Some(Finding::Doubt(_))));
+}
+
+#[test]
+fn any_damage_to_the_line_of_the_page_neither_closes_it_nor_stops_the_node() {
+    let cuts = (0..CARD[1].len() - 1).map(|length| Some(&CARD[1].as_bytes()[..length]));
+    for remains in cuts.chain([None, Some(&[0; 28][..]), Some(&[0xff; 28][..])]) {
+        with_texts(CARD, |config, drop_in| {
+            match remains {
+                Some(bytes) => fs::write(drop_in, bytes).unwrap(),
+                None => fs::remove_file(drop_in).unwrap(),
+            }
+            assert_runs_with_its_page_at_home(config);
+        });
+    }
+}
+
+#[test]
+fn lost_line_of_the_page_counts_beside_an_edit_of_another_line() {
+    with_texts(CARD, |config, drop_in| {
+        fs::write(config, format!("log = 'warn'\n{}", CARD[0])).unwrap();
+        fs::remove_file(drop_in).unwrap();
+        assert_runs_with_its_page_at_home(config);
+
+        let in_force = Review::of(config).unwrap().layers;
+        assert!(would_lose_page(&in_force, &Layers::read(Some(config)).unwrap()));
+    });
+}
+
+#[test]
+fn owner_turns_the_page_off_also_in_an_edit_with_a_mistake_or_a_deleted_file() {
+    for mistake in ["", "lgo = 'warn'\n"] {
+        with_texts(CARD, |config, drop_in| {
+            fs::write(config, format!("key = 'k.pem'\nhttp = 'off'\n{mistake}")).unwrap();
+            fs::remove_file(drop_in).unwrap();
+            assert_eq!(Review::of(config).unwrap().layers.http().unwrap(), None);
+        });
+    }
 }
 
 #[test]

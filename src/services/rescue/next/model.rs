@@ -1,8 +1,9 @@
 //! A model of a board on a bad card: every state with up to two troubles, for four kinds of board.
 //!
-//! A trouble is a harm to one file, a disk that fails, or an old copy of the whole folder. From each
-//! state the search goes on with every button, and with a power cut after every write. The board runs
-//! the shipped decisions: the review of its configuration, `next_step`, and the order of the `steps`.
+//! A trouble is a harm to one file, a disk that fails, an old copy of the whole folder, or a twin with
+//! the same key. From each state the search goes on with every button, and with a power cut after
+//! every write. The board runs the shipped decisions: the review of its configuration, `next_step`,
+//! and the order of the `steps`.
 //! The node and the files with their own copy are simplified, and have tests of their own.
 //!
 //! *Never* does the board:
@@ -10,11 +11,13 @@
 //! - sign a seal twice, unless its sign state is an older copy or its owner has overridden it;
 //! - lose a key that is still on the card, or give up a chain by itself that may be the only one;
 //! - run with a damaged file, or trust a revoked key while a list is on the card;
+//! - lose its page, which a phone finds at the same address in every state and after every button;
+//! - go back on the network once it has seen a twin, unless its owner says so;
 //! - let anybody in or lose its contact, unless a person has changed the settings;
 //! - say anything untrue on its page, or keep back a backup that it could make.
 //!
-//! And *there is a way out*: if the owner follows the page, the board never returns to a state. It
-//! works in the end, or it was alone and has lost its chain.
+//! And *there is a way out*: if an owner who has only a phone follows the page, the board never
+//! returns to a state. It works in the end, or it was alone and has lost its chain.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,6 +37,8 @@ enum Mishap {
     Disk(Disk),
     /// All files are replaced by a copy from the early days. As the manual asks, it has no sign state.
     OldFolder,
+    /// Another board runs with the key, and this one is the first to notice.
+    Twin,
 }
 
 /// Where one start of the process leads.
@@ -62,7 +67,10 @@ fn visit(world: World, reviews: &mut Reviews) -> Visit {
                 let after = process.press(way, &trouble);
                 visit.others.extend(after);
                 if advice == Some(way) {
-                    visit.advised = after;
+                    // Before that button, the page has the owner erase the twin.
+                    let is_erased = way == Way::SignAgain;
+                    visit.advised =
+                        after.map(|it| World { has_twin: it.has_twin && !is_erased, ..it });
                 }
             }
             if advice.is_none() {
@@ -83,6 +91,7 @@ fn advised_way(world: &World, trouble: &Trouble) -> Option<Way> {
     }
     let wanted: &[Way] = match trouble.part {
         Damage::Configuration | Damage::NetworkFile | Damage::Key => &[Way::LastGood, Way::Backup],
+        Damage::Twin => &[Way::SignAgain],
         _ if world.kind == Kind::Lone => &[Way::SignAlone, Way::NewNetwork],
         _ => &[Way::FetchChain, Way::Listen],
     };
@@ -151,7 +160,11 @@ impl Search {
 
 fn all_mishaps() -> Vec<Mishap> {
     let harms = File::ALL.into_iter().flat_map(|file| Harm::ALL.map(|it| Mishap::Harm(file, it)));
-    [Mishap::OldFolder].into_iter().chain(harms).chain(Disk::FAULTS.map(Mishap::Disk)).collect()
+    [Mishap::OldFolder, Mishap::Twin]
+        .into_iter()
+        .chain(harms)
+        .chain(Disk::FAULTS.map(Mishap::Disk))
+        .collect()
 }
 
 /// Many harms leave the same state, so this is a set.

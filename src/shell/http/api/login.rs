@@ -31,7 +31,7 @@ mod attempts;
 mod password;
 
 /// The least and the most characters of a password.
-const PASSWORD_CHARS_MIN: usize = 8;
+pub(crate) const PASSWORD_CHARS_MIN: usize = 8;
 const PASSWORD_CHARS_MAX: usize = 256;
 /// How often the time of an open claim is saved. A restart adds this much to it at most.
 const SAVE_INTERVAL_MS: u64 = 30_000;
@@ -196,10 +196,10 @@ impl Login {
         Ok(self.file.read().map_err(file_error)?.password_hash.is_some() || self.file.was_lost())
     }
 
-    /// Whether the password was set after this backup, which an earlier one locks.
+    /// Whether an earlier password locks this backup: ours has changed, or it was another board's.
     pub(crate) fn has_changed_since(&self, backup: &LastBackup) -> Result<bool, ApiError> {
         let earlier = self.file.read().map_err(file_error)?.earlier_backup;
-        Ok(earlier.is_some() && earlier == backup.made_at)
+        Ok(backup.has_other_password || earlier.is_some() && earlier == backup.made_at)
     }
 
     /// Fails unless this is the node's password. Returns its hash.

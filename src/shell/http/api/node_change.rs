@@ -105,7 +105,7 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
 
     let change = &request.service.change;
     let (state, gone) = match action {
-        NodeAction::StartOver => (take_wish(request, wish, new_key).await?, Vec::new()),
+        NodeAction::StartOver => (take_wish(request, wish, new_key, &password).await?, Vec::new()),
         NodeAction::GoOnWithout => {
             check_recovery(request, &gone).await?;
             change.files()?.cancel()?;
@@ -180,9 +180,14 @@ async fn take_wish(
     request: &ApiRequest<'_>,
     mut wish: Value,
     wants_new_key: bool,
+    page_password: &str,
 ) -> Result<ChangeState, ApiError> {
     if wish["file"].is_string() {
+        let has_other_password = wish["password"] != page_password;
         wish = open_backup(request.service, wish).await?.1;
+        if let Some(fields) = wish.as_object_mut() {
+            fields.insert("has_other_password".to_owned(), has_other_password.into());
+        }
     }
     let keeps_key = is_own_network(request, &check_target(request, &wish)?) && !wants_new_key;
     let mut files = request.service.change.files()?;

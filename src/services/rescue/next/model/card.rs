@@ -139,6 +139,8 @@ pub(super) enum Protection {
     Incomplete,
     /// The node has noticed that it is older, or a copy.
     Doubted,
+    /// The node has seen a signature of its twin.
+    Elsewhere,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -222,6 +224,7 @@ pub(super) struct World {
     pub last_good: [Option<TextFiles>; 2],
     pub requests: Requests,
     pub has_fetched_lately: bool,
+    pub has_twin: bool,
     pub excuses: Excuses,
     pub kind: Kind,
 }
@@ -342,6 +345,7 @@ impl World {
             last_good: [Some(WHOLE_TEXTS); 2],
             requests: Requests::default(),
             has_fetched_lately: false,
+            has_twin: false,
             excuses: Excuses::default(),
             kind,
         }
@@ -358,8 +362,11 @@ impl World {
         match mishap {
             Mishap::Harm(file, harm) => self.harm(file, harm),
             Mishap::Disk(disk) => self.disk = disk,
+            // Only other members can show a board what its twin signs.
+            Mishap::Twin => self.has_twin = self.kind != Kind::Lone,
             Mishap::OldFolder => {
-                self = World { disk: self.disk, ..World::stopped(self.kind) };
+                let World { disk, has_twin, kind, .. } = self;
+                self = World { disk, has_twin, ..World::stopped(kind) };
                 (self.sign_state, self.key_copy) = (SignFile::FolderMissing, None);
                 (self.database, self.way_back) = (OLD_DATABASE, [WayBack::Older; 2]);
                 // The copied files have new inodes.

@@ -8,7 +8,7 @@ use hypernode_core::types::hash::Hash;
 use super::card::{NETWORK, Text, TextFiles, World};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::services::change::last_good::review::{Review, Texts};
+use crate::services::change::last_good::review::{Review, Texts, would_lose_page};
 use crate::services::change::last_good::{Change, ChangedFile};
 use crate::services::rescue::facts::{
     Configuration, ConfigurationState, LostEnd, NetworkContents, NetworkFile,
@@ -17,10 +17,11 @@ use crate::settings::SettingKey;
 
 pub(super) const NETWORK_ID: Hash = Hash([1; 32]);
 const PATHS: [&str; 2] = ["/model/hypernode.toml", "/model/conf.d/mine.toml"];
-/// The beginning of each file, the end that a cut takes, and what garbling makes of that end.
+/// The beginning of each file, the end that a cut takes, and what garbling makes of that end. As on a
+/// card, only the drop-in opens the page to the home network.
 const LINES: [[&str; 3]; 3] = [
-    ["key = 'key.pem'\nhttp = 'home:80'\n", "contact = 'mailto:a@example.org'\n", "log = 'off'\n"],
-    ["keep = 'auto'\n", "require_token = 'on'\n", "require_token = 'off'\n"],
+    ["key = 'key.pem'\nlocal_page = 6970\n", "contact = 'mailto:a@example.org'\n", "log = 'off'\n"],
+    ["http = 'home:80'\n", "require_token = 'on'\n", "require_token = 'off'\n"],
     ["founders\n", "restart keys\n", "other restart keys\n"],
 ];
 
@@ -30,6 +31,8 @@ pub(super) struct InForce {
     pub facts: Configuration,
     /// Whether the page is closed, or asks every visitor for a token.
     pub is_guarded: bool,
+    /// Whether the page is where it was, and for the home network only.
+    pub has_page: bool,
     pub has_contact: bool,
 }
 
@@ -59,14 +62,19 @@ fn review(world: &World) -> InForce {
     let [main, drop_in, _] = world.texts.map(|it| it.text);
     let is_usable =
         !matches!(main, Text::Empty | Text::Unusable | Text::Missing) && drop_in != Text::Unusable;
+    let without_copies = Texts { copies: BTreeMap::new(), changed: Vec::new(), ..texts.clone() };
+    let as_they_are = Review::judge(Path::new(PATHS[0]), &without_copies);
+    let port = layers.http().unwrap();
     InForce {
         facts: Configuration {
             state: ConfigurationState::of(finding.as_ref()),
             differs_from_copy: !texts.changed.is_empty(),
             is_cut: texts.changed.iter().any(|it| it.change == Change::Cut),
             usable_for: is_usable.then_some(NETWORK_ID),
+            lacks_page: as_they_are.is_ok_and(|it| would_lose_page(&layers, &it.layers)),
         },
-        is_guarded: layers.http().unwrap().is_none_or(|port| port.requires_token),
+        is_guarded: port.as_ref().is_none_or(|it| it.requires_token),
+        has_page: port.is_some_and(|it| it.is_home_network_only && it.at.port == 80),
         has_contact: layers.raw.get(SettingKey::Contact).is_some(),
     }
 }

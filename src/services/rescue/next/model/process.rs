@@ -66,6 +66,7 @@ impl Process {
         self.in_force = Some(reviews.of(&self.world));
         let is_open = !self.in_force().is_guarded && !self.world.excuses.has_changed_settings;
         assert!(!is_open, "it lets anybody in: {:#?}", self.world);
+        assert!(self.in_force().has_page, "a phone finds no page: {:#?}", self.world);
 
         for _ in 0..DECISIONS_MAX {
             match next_step(&self.facts()) {
@@ -79,6 +80,7 @@ impl Process {
                     Ok(()) => return End::Restart,
                     Err(Refused) => self.has_repair_failed = true,
                 },
+                Next::Restart => return End::Restart,
                 Next::Ask(trouble) => {
                     self.delete_requests();
                     self.mark(|it| (it.early_deaths, it.repairs) = (0, 0));
@@ -103,7 +105,7 @@ impl Process {
 
         // After a failure the page stays, until the owner or the board starts again.
         let _ = match way {
-            Way::Download | Way::NewNetwork => return None,
+            Way::Download | Way::NewNetwork | Way::NewKey => return None,
             Way::Backup if trouble.part == Damage::Key => self.plan(Plan::Key(Key::Own)),
             Way::Backup => self.plan(Plan::Network(Text::Whole)),
             _ => self.take_steps(steps_of_way(way, trouble)),
@@ -139,6 +141,7 @@ impl Process {
             Damage::NetworkFile => !world.texts[NETWORK].text.is_meant(),
             Damage::Key => world.key != KeyText::Holds(Key::Own),
             Damage::Database => !world.database.has_seals(),
+            Damage::Twin => sign_state(world).has_twin(),
             Damage::SignState => !is_proven || world.database.vote > world.database.seal,
             Damage::Unknown => false,
         };
@@ -393,6 +396,7 @@ fn sign_state(world: &World) -> SignState {
             network: NETWORK_ID,
             has_voted: vote > 0,
             is_incomplete: protection == Protection::Incomplete,
+            has_twin: protection == Protection::Elsewhere,
         },
         SignFile::Damaged => SignState::Damaged,
         SignFile::Missing | SignFile::FolderMissing => SignState::Missing,

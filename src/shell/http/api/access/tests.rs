@@ -378,4 +378,8 @@ fn changed_or_reset_password_outdates_the_backup_until_the_next_one() {
     assert!(!is_outdated(&second), "the password works until the next is set");
     board.send_password(HOME, "/claim", "a third horse");
     assert!(is_outdated(&second));
+
+    let mut restored = make_backup(3);
+    restored.has_other_password = true;
+    assert!(is_outdated(&restored), "it comes from a board with another password");
 }

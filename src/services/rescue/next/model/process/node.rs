@@ -51,6 +51,11 @@ impl Process {
         self.mark(|it| (it.early_deaths, it.repairs) = (0, 0));
         self.write(|it| it.key_copy = it.key.key())?;
         self.write(World::seal_alone)?;
+        if self.world.has_twin {
+            self.write(World::note_twin)?;
+            let failure = FailedStart { exit: Exit::Elsewhere, is_about_database: false };
+            return Err(Stop::Failure(failure));
+        }
         if self.world.kind != Kind::Lone {
             self.write(World::meet_others)?;
         }
@@ -100,6 +105,7 @@ impl Process {
             && world.texts.iter().all(|it| it.text != Text::Garbled)
             && (network.is_meant() || world.excuses.has_kept_cut_file);
         assert!(is_sound, "it starts with a damaged file: {world:#?}");
+        assert!(!super::sign_state(world).has_twin(), "it runs beside its twin: {world:#?}");
 
         let has_contact = self.in_force().has_contact || world.excuses.has_changed_settings;
         assert!(has_contact, "it has lost its contact: {world:#?}");
@@ -170,7 +176,7 @@ impl World {
         let may_sign = match protection {
             Protection::Proven => true,
             Protection::New | Protection::Waiting => !self.is_waiting,
-            Protection::Incomplete | Protection::Doubted => false,
+            Protection::Incomplete | Protection::Doubted | Protection::Elsewhere => false,
         };
         if !seems_alone || !may_sign {
             return;
@@ -182,6 +188,11 @@ impl World {
             assert!(!is_twice, "it signs a seal twice: {self:#?}");
             self.catch_up();
         }
+    }
+
+    fn note_twin(&mut self) {
+        let (_, vote) = self.signed();
+        self.sign_state = SignFile::Intact { protection: Protection::Elsewhere, vote };
     }
 
     fn meet_others(&mut self) {
@@ -210,6 +221,7 @@ impl Protection {
             Protection::Waiting => ProtectionState::Waiting,
             Protection::Incomplete => ProtectionState::Unproven(UnprovenReason::Missing),
             Protection::Doubted => ProtectionState::Unproven(UnprovenReason::Older),
+            Protection::Elsewhere => ProtectionState::Unproven(UnprovenReason::Elsewhere),
         }
     }
 }

@@ -1,0 +1,143 @@
+//! `repair`: the page of a node that cannot start, as a command (`docs/operate/damaged-card.md`).
+
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use argh::{ArgsInfo, FromArgs};
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+use serde_json::json;
+
+use crate::base::exit::Exit;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::file;
+use crate::base::text::output::{Output, escape_path, print_stderr};
+use crate::cli::global_options::GlobalOptions;
+use crate::services::first_boot::wish::WISH_BYTES_MAX;
+use crate::services::rescue::command::{ChosenWay, StoppedNode};
+use crate::services::rescue::{self, Way};
+use crate::shell::disk::json_file;
+use crate::shell::http::login::PASSWORD_CHARS_MIN;
+
+/// Show why a node cannot start and which repairs its page offers, or make one of them.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "repair")]
+pub(crate) struct Repair {
+    /// the backup file that the way `backup` reads, or that `download` writes. Its password is asked
+    /// for, or read from standard input
+    #[argh(option)]
+    pub file: Option<PathBuf>,
+
+    /// confirm a repair that cannot be undone, or that takes a file from a backup
+    #[argh(switch)]
+    pub yes: bool,
+
+    /// the repair to make, such as fetch-chain; without it, they are only listed
+    #[argh(positional, from_str_fn(parse_way))]
+    pub way: Option<Way>,
+}
+
+impl Repair {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        if self.file.is_some() != matches!(self.way, Some(Way::Backup | Way::Download)) {
+            return Err(Failure::usage("the ways backup and download need --file, and only they"));
+        }
+        let config = rescue::main_file(global.config()).ok_or_else(|| {
+            Failure::new(Exit::Missing, "file_missing", "there is no node here")
+                .action("name its directory with --config")
+        })?;
+
+        let node = StoppedNode::examine(&config)?;
+        let Some(way) = self.way else { return show(&node, global, out) };
+        let chosen = node.choose(way)?;
+        let text = match &self.file {
+            Some(path) if way == Way::Download => download(&chosen, path)?,
+            path => self.repair(&chosen, way, path.as_deref())?,
+        };
+        out.report(global.json, "repair", &json!({ "way": way }), &text)
+    }
+
+    fn repair(
+        &self,
+        chosen: &ChosenWay<'_>,
+        way: Way,
+        backup: Option<&Path>,
+    ) -> Result<String, Failure> {
+        let open = |path| {
+            let text = file::read_any_encoding(path, WISH_BYTES_MAX, "backup file")?;
+            chosen.open_backup(&text, &read_password()?)
+        };
+        let opened = backup.map(open).transpose()?;
+
+        let warning = match &opened {
+            Some((_, summary)) => Some(format!("this is the backup of {summary}")),
+            None => way.is_irreversible().then(|| way.describe().1.trim_end_matches('.').into()),
+        };
+        if let Some(warning) = warning.filter(|_| !self.yes) {
+            return Err(Failure::new(Exit::Failed, "unconfirmed", warning)
+                .action("nothing was changed. To go on, add --yes"));
+        }
+
+        chosen.carry_out(opened.as_ref().map(|it| &it.0))?;
+        Ok("The next start finishes the repair. A node that waits on its page starts by\n\
+            itself. Start any other with `hypernode run --rescue`, or restart its service."
+            .to_owned())
+    }
+}
+
+fn show(node: &StoppedNode<'_>, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+    let document = node.to_document();
+    let Some(trouble) = document.trouble.as_ref().filter(|_| !global.json) else {
+        return out.report(global.json, "rescue", &document, "No file of this node is damaged.");
+    };
+
+    out.line(trouble.text)?;
+    out.line(format_args!("Details: {}", trouble.details))?;
+    for offer in &trouble.ways {
+        let word = json!(offer.way).as_str().unwrap_or_default().replace('_', "-");
+        let has_file = matches!(offer.way, Way::Backup | Way::Download);
+        out.line("")?;
+        let file = if has_file { " --file FILE" } else { "" };
+        out.line(format_args!("{}: hypernode repair {word}{file}", offer.title))?;
+        out.line(offer.text)?;
+    }
+    Ok(Exit::Done)
+}
+
+fn download(chosen: &ChosenWay<'_>, path: &Path) -> Result<String, Failure> {
+    file::check_creatable(path, "backup file")?;
+    let password = read_password()?;
+    if password.chars().count() < PASSWORD_CHARS_MIN {
+        let message = format!("a password has at least {PASSWORD_CHARS_MIN} characters");
+        return Err(Failure::usage(message).action("choose another"));
+    }
+    // A mistyped password would lock the only copy of the key.
+    if io::stdin().is_terminal() && read_password()? != password {
+        return Err(Failure::usage("the two passwords differ").action("try again"));
+    }
+
+    file::create(path, &chosen.make_backup(&password)?, 0o600, "backup file")?;
+    Ok(format!("The backup is in {}. Copy it off this machine.", escape_path(path)))
+}
+
+/// Reads one line of standard input. A terminal does not show it.
+fn read_password() -> Result<String, Failure> {
+    let (stdin, mut line) = (io::stdin(), String::new());
+    let modes = tcgetattr(&stdin).ok();
+    if let Some(mut hidden) = modes.clone() {
+        print_stderr("type the password of the backup file:");
+        hidden.local_modes.remove(LocalModes::ECHO);
+        let _ = tcsetattr(&stdin, OptionalActions::Now, &hidden);
+    }
+
+    let read = stdin.read_line(&mut line);
+    if let Some(modes) = modes {
+        let _ = tcsetattr(&stdin, OptionalActions::Now, &modes);
+    }
+    read.map_err(|it| file::io_failure("file", "the password cannot be read".to_owned(), &it))?;
+    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
+}
+
+fn parse_way(word: &str) -> Result<Way, String> {
+    json_file::parse(json!(word.replace('-', "_")).to_string().as_bytes())
+        .ok_or_else(|| format!("{word:?} is no repair: `hypernode repair` lists them"))
+}
