@@ -1,4 +1,4 @@
-//! A model of a board on a bad card: every state with up to two troubles, for four kinds of board.
+//! A model of a board on a bad card: every state with up to two troubles, for five kinds of board.
 //!
 //! A trouble is a harm to one file, a disk that fails, an old copy of the whole folder, or a twin with
 //! the same key. From each state the search goes on with every button, and with a power cut after
@@ -111,6 +111,7 @@ fn follow_node(process: &mut Process, health: Health) -> Option<World> {
         Health::ConfigurationCut => Some(process.restart_with(|it| it.choice = true)),
         Health::SealsLost => Some(process.restart_with(|it| it.database_repair = true)),
         Health::DoubtsSignState => Some(process.sign_again()),
+        Health::VoteNeeded => Some(World { is_confirmed: true, ..process.restart_with(|_| ()) }),
         Health::Searching if process.world.database.has_seals() => {
             Some(process.restart_with(|_| ()))
         }
@@ -193,6 +194,11 @@ fn try_all_states(kind: Kind) {
 #[test]
 fn holder_survives_any_two_troubles() {
     try_all_states(Kind::Holder);
+}
+
+#[test]
+fn holder_whose_vote_is_needed_survives_any_two_troubles() {
+    try_all_states(Kind::NeededHolder);
 }
 
 #[test]

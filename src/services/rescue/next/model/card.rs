@@ -15,6 +15,8 @@ pub(super) const LAST_SEAL: u8 = 4;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Holder,
+    /// A holder without whose vote the others cannot seal.
+    NeededHolder,
     Reader,
     /// The founder of a network of friends, whose weight is enough to seal.
     Friend,
@@ -218,6 +220,8 @@ pub(super) struct World {
     pub plan: Option<Plan>,
     pub key_copy: Option<Key>,
     pub is_waiting: bool,
+    /// Whether the owner has let a waiting key vote without a new seal.
+    pub is_confirmed: bool,
     pub has_kept_chain: bool,
     pub way_back: [WayBack; 2],
     pub texts: TextFiles,
@@ -339,6 +343,7 @@ impl World {
             plan: None,
             key_copy: Some(Key::Own),
             is_waiting: false,
+            is_confirmed: false,
             has_kept_chain: false,
             way_back: [WayBack::Present; 2],
             texts: WHOLE_TEXTS,

@@ -261,7 +261,7 @@ impl Process {
             Step::RestoreKey => self.plan(Plan::Key(self.find_key().ok_or(Refused)?))?,
             Step::SalvageJournal => self.write(|it| it.database.lose_journal())?,
             Step::SetChainAside { is_automatic } => {
-                let is_rare = self.world.kind != Kind::Holder;
+                let is_rare = !matches!(self.world.kind, Kind::Holder | Kind::NeededHolder);
                 assert!(!(is_automatic && is_rare), "it gives up its chain: {:#?}", self.world);
                 self.write(|it| {
                     (it.database, it.has_fetched_lately) = (NO_DATABASE, is_automatic)
@@ -270,7 +270,7 @@ impl Process {
             Step::BeginWait { is_chosen } => self.write(|it| {
                 let has_chain = is_chosen || it.database.vote > 0;
                 it.has_kept_chain = has_chain && (!it.is_waiting || it.has_kept_chain);
-                it.is_waiting = true;
+                (it.is_waiting, it.is_confirmed) = (true, false);
             })?,
             Step::MarkIncomplete => self.mark_incomplete()?,
             Step::AllowWait => self.write(|it| it.requests.wait = true)?,
@@ -404,7 +404,7 @@ fn sign_state(world: &World) -> SignState {
 }
 
 fn role(world: &World) -> Role {
-    let is_on_a_coin = matches!(world.kind, Kind::Holder | Kind::Reader);
+    let is_on_a_coin = matches!(world.kind, Kind::Holder | Kind::NeededHolder | Kind::Reader);
     Role {
         is_on_a_coin,
         is_alone: world.believes_it_is_alone(),

@@ -22,6 +22,8 @@ pub(in crate::services::rescue::next::model) enum Health {
     DoubtsSignState,
     /// It waits for other members, and there are none.
     Searching,
+    /// It waits for a seal, which needs its own vote.
+    VoteNeeded,
 }
 
 pub(super) enum Stop {
@@ -92,6 +94,7 @@ impl Process {
             }
             Protection::Proven => Health::Works,
             Protection::Doubted => Health::DoubtsSignState,
+            _ if is_waiting && self.world.kind == Kind::NeededHolder => Health::VoteNeeded,
             _ if is_waiting => Health::Searching,
             _ => Health::DoubtsSignState,
         }
@@ -198,9 +201,12 @@ impl World {
     fn meet_others(&mut self) {
         self.database.seal = LAST_SEAL;
         self.learn_of_vote(LAST_SEAL);
+        let awaits_own_vote =
+            self.kind == Kind::NeededHolder && self.is_waiting && !self.is_confirmed;
         match self.signed().0 {
             Protection::Doubted => {}
             Protection::Incomplete if !self.is_waiting => {}
+            Protection::Incomplete | Protection::New | Protection::Waiting if awaits_own_vote => {}
             _ => self.catch_up(),
         }
     }
@@ -208,7 +214,7 @@ impl World {
     fn catch_up(&mut self) {
         self.sign_state = SignFile::Intact { protection: Protection::Proven, vote: LAST_SEAL };
         (self.database.seal, self.database.vote) = (LAST_SEAL, LAST_SEAL);
-        (self.is_waiting, self.has_kept_chain) = (false, false);
+        (self.is_waiting, self.is_confirmed, self.has_kept_chain) = (false, false, false);
         self.excuses.may_sign_twice = false;
     }
 }
