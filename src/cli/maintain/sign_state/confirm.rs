@@ -74,7 +74,7 @@ mod tests {
         let texts = |all: &[&str]| Vec::from_iter(all.iter().map(|it| it.to_string()));
         let asked =
             RestoreDocument { stage: Some(stage), answered: Vec::new(), missing: texts(missing) };
-        require_question(&asked, &texts(gone)).map_err(|it| it.to_string())
+        require_question(&asked, &texts(gone)).map_err(|it| format!("{it:?}"))
     }
 
     #[test]
