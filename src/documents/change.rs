@@ -129,7 +129,7 @@ pub(crate) fn plan(situation: &Situation, goal: &ChangeGoal) -> ChangeDocument {
         is_done,
         headline,
         summary,
-        weight: goal.weight,
+        weight: steps::new_weight(situation, goal),
         reward: situation.wanted_reward(goal).cloned(),
         old_node: goal.old_node.clone(),
         costs: costs::list(situation, goal),

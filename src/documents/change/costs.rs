@@ -1,12 +1,12 @@
-//! What a holder should know before a change: whether the old board still earns, the fee, the
-//! shares that are lost, and the place in a full network.
+//! What a holder should know before a change: whether the old board still earns, a weight that rises
+//! unasked, the fee, the shares that are lost, and the place in a full network.
 
 use hypernode_core::types::clock::words;
 use hypernode_core::types::pow::coins;
 
 use super::LabelledText;
 use super::situation::{Sender, Situation};
-use super::steps::open_fees;
+use super::steps::{new_weight, open_fees};
 use crate::settings::change::{ChangeGoal, ChangeKind};
 
 /// A node earns from this many rounds after the seal that admits it (`docs/protocol.md` §6).
@@ -24,6 +24,9 @@ pub(super) fn list(situation: &Situation, goal: &ChangeGoal) -> Vec<LabelledText
     }
     if let Some(reward) = situation.wanted_reward(goal).filter(|_| goal.kind != ChangeKind::Leave) {
         costs.push(LabelledText::new("reward", "Rewards to", reward));
+    }
+    if let Some(text) = describe_higher_weight(situation, goal) {
+        costs.push(LabelledText::new("weight", "Weight", text));
     }
 
     costs.push(LabelledText::new("fee", "Fee", describe_fee(situation, goal)));
@@ -43,6 +46,16 @@ fn describe_old_board(situation: &Situation, goal: &ChangeGoal) -> String {
         None => "earns nothing at present",
     };
     format!("{node} {state}.")
+}
+
+/// `None` unless the ledger gives more weight than the holder has asked for, which ties up more coins.
+fn describe_higher_weight(situation: &Situation, goal: &ChangeGoal) -> Option<String> {
+    let weight = Some(new_weight(situation, goal)).filter(|it| *it > goal.weight)?;
+    let (held, unit) = (coins(situation.collateral_units(weight)), situation.terms.unit);
+    Some(format!(
+        "It rises to {weight}, since your {unit} are enough for that. If you then keep less than \
+         {held}, the registration ends."
+    ))
 }
 
 fn describe_fee(situation: &Situation, goal: &ChangeGoal) -> String {

@@ -149,7 +149,7 @@ impl Situation {
                 order.reward.clone_from(&self.given.reward);
                 ChangeKind::Reward
             }
-            Some(own) if self.affordable_weight(own) > own.weight => ChangeKind::TopUp,
+            Some(own) if self.affordable_weight(0) > own.weight => ChangeKind::TopUp,
             Some(_) | None => return None,
         };
         self.make_goal(kind, &order).ok()
@@ -294,14 +294,15 @@ impl Situation {
             _ if own.weight >= WEIGHT_MAX => Err(HIGHEST_WEIGHT),
             Some(weight) if weight <= own.weight => Err(BAD_WEIGHT),
             // The ledger gives a registration all the weight that the balance is enough for.
-            chosen => Ok(chosen.unwrap_or(own.weight + 1).max(self.affordable_weight(own))),
+            chosen => Ok(chosen.unwrap_or(own.weight + 1).max(self.affordable_weight(0))),
         }
     }
 
-    /// The weight that the owner's balance is enough for, or 0 if that is not known.
-    fn affordable_weight(&self, own: &Entry) -> u8 {
-        let is_owners = self.terms.sender == Sender::Wallet && own.owner == self.given.owner;
-        let balance = self.balance().filter(|_| is_owners).unwrap_or(0);
+    /// The weight that the owner's balance is enough for after `fees`, or 0 if that is not known.
+    pub(super) fn affordable_weight(&self, fees: i128) -> u8 {
+        let is_owners = self.terms.sender == Sender::Wallet
+            && self.own.as_ref().is_none_or(|it| it.owner == self.given.owner);
+        let balance = self.balance().filter(|_| is_owners).unwrap_or(0) - fees;
         let is_covered = |weight: &u8| balance >= self.collateral_units(*weight);
         (1..=WEIGHT_MAX).rfind(is_covered).unwrap_or(0)
     }

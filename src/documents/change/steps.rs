@@ -52,6 +52,17 @@ pub(super) fn open_fees(situation: &Situation, goal: &ChangeGoal) -> i128 {
     ending.iter().chain(&registering).map(|data| registration_fee(data)).sum()
 }
 
+/// The weight that the new registration has, or will get.
+pub(super) fn new_weight(situation: &Situation, goal: &ChangeGoal) -> u8 {
+    let planner = Planner { situation, goal };
+    match planner.new_entry() {
+        Some(entry) => entry.weight,
+        None if goal.kind == ChangeKind::Leave => goal.weight,
+        // The ledger gives a registration all the weight that the balance is enough for.
+        None => goal.weight.max(situation.affordable_weight(open_fees(situation, goal))),
+    }
+}
+
 struct Planner<'a> {
     situation: &'a Situation,
     goal: &'a ChangeGoal,
@@ -141,16 +152,18 @@ impl Planner<'_> {
                 .then_some(ChangeStep { is_done: true, ..step });
         }
 
+        // Without this reserve, the fee for leaving would come out of the collateral one day.
+        let reserve = registration_fee(&self.register_data());
         let owner = situation.owner().cloned().unwrap_or_default();
         let text = format!(
-            "For weight {} and the fees, the owner needs {} coins. Send it at least what is missing, \
-             from another address.",
+            "For weight {} and the fees, also that for leaving one day, the owner needs {} coins. \
+             Send it at least what is missing, from another address.",
             self.goal.weight,
-            coins(needed)
+            coins(needed + reserve)
         );
         let fields = vec![
             LabelledText::new("recipient", "To", &owner),
-            LabelledText::new("amount", "Coins", coins(missing)),
+            LabelledText::new("amount", "Coins", coins(missing + reserve)),
         ];
         Some(ChangeStep { text, fields, qr: Some(owner), ..step })
     }

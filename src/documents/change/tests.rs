@@ -218,6 +218,41 @@ fn new_reward_address_costs_no_weight() {
 }
 
 #[test]
+fn preview_and_result_name_the_weight_that_the_ledger_gives() {
+    let order = ChangeOrder { reward: Some(PAYEE.to_owned()), ..Default::default() };
+    for (seed, kind) in [(1, ChangeKind::Reward), (2, ChangeKind::NewBoard)] {
+        // The second owner has the coins for weight 2 only until the fees are paid.
+        for (added, weight) in [(COLLATERAL + COIN, 2), (COLLATERAL, 1)] {
+            let mut ledger = Ledger::new(1, 0, "");
+            ledger.receive(added);
+            let situation = ledger.situation(seed);
+            let preview = plan(&situation, &situation.make_goal(kind, &order).unwrap());
+
+            let result = ledger.follow(seed, kind, &order).into_begun();
+
+            assert_eq!(ledger.entry().unwrap().weight, weight);
+            assert_eq!((preview.weight, result.weight), (weight, weight));
+            assert!(result.summary.contains(&format!("weight {weight}")), "{}", result.summary);
+            let warning = preview.costs.iter().find(|it| it.id == "weight");
+            assert_eq!(warning.map(|it| it.text.contains("20000")), (weight == 2).then_some(true));
+        }
+    }
+}
+
+#[test]
+fn coins_that_the_guide_asks_for_leave_the_fee_for_leaving() {
+    for (weight, spare) in owners() {
+        let mut ledger = Ledger::new(weight, spare, "");
+        ledger.follow(1, ChangeKind::TopUp, &ChangeOrder::default());
+
+        // `mine` fails if the registry refuses the row, as it does after dropping the member.
+        ledger.follow(1, ChangeKind::Leave, &ChangeOrder::default());
+
+        assert_eq!(ledger.entry(), None);
+    }
+}
+
+#[test]
 fn leaving_ends_the_registration_and_does_not_end_a_later_one() {
     let mut ledger = Ledger::new(1, COIN, "");
     let goal = ledger.situation(1).make_goal(ChangeKind::Leave, &ChangeOrder::default()).unwrap();

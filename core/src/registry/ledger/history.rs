@@ -128,7 +128,13 @@ impl History {
     /// The newest event about a subject, with its number. Later events have higher numbers.
     pub(super) fn newest(&self, subject: Subject) -> Option<(u64, &LedgerEvent)> {
         let (_, number) = self.index.range((subject, 0)..=(subject, u64::MAX)).next_back()?;
-        Some((*number, self.events.get(usize::try_from(number - self.evicted).ok()?)?))
+        Some((*number, self.event(*number)?))
+    }
+
+    /// The events about a subject from this number on, the oldest first.
+    pub(super) fn since(&self, subject: Subject, first: u64) -> impl Iterator<Item = &LedgerEvent> {
+        let numbers = self.index.range((subject, first)..=(subject, u64::MAX));
+        numbers.filter_map(|(_, number)| self.event(*number))
     }
 
     pub(super) fn up_to(&self, height: u64) -> impl Iterator<Item = &LedgerEvent> {
@@ -138,6 +144,10 @@ impl History {
     /// Whether no event has been evicted.
     pub(super) fn is_complete(&self) -> bool {
         self.evicted == 0
+    }
+
+    fn event(&self, number: u64) -> Option<&LedgerEvent> {
+        self.events.get(usize::try_from(number - self.evicted).ok()?)
     }
 
     fn next_number(&self) -> u64 {

@@ -139,11 +139,14 @@ impl LedgerFollower {
     }
 
     fn ending_of(&self, node: &Address) -> Option<Ending> {
-        let (_, event) = self.history.newest(Subject::Ended(*node))?;
+        let (number, event) = self.history.newest(Subject::Ended(*node))?;
         let entry = *event.ended.as_deref()?;
         let is_by_owner =
             |order: &Order| self.network.address_forms().read(&order.sender) == Some(entry.owner);
         let cause = match &event.order {
+            None if self.was_unregistered_too(&entry, number, event.height) => {
+                EndCause::Unregistered
+            }
             None => EndCause::Sold { missing: event.missing },
             Some(order) if is_by_owner(order) => EndCause::Unregistered,
             Some(order) => {
@@ -154,6 +157,20 @@ impl LedgerFollower {
             }
         };
         Some(Ending { height: event.height, entry, cause })
+    }
+
+    /// Whether the owner has unregistered in the block that dropped `entry`, as event `number`.
+    ///
+    /// The registry checks balances before it reads rows. So if the fee for unregistering comes out
+    /// of the collateral, the member is dropped before its own row counts.
+    fn was_unregistered_too(&self, entry: &Registered, number: u64, height: u64) -> bool {
+        let (rule, node) = (IpRule::of(&self.network), entry.address.to_string());
+        let sent = self.history.since(Subject::SentBy(entry.owner), number);
+        let mut orders = sent.take_while(|it| it.height == height).flat_map(|it| &it.order);
+        orders.any(|order| {
+            order.kind == OrderKind::Unregister
+                && Removal::read_by_rule(order, rule).is_ok_and(|it| it.address == node)
+        })
     }
 
     /// The owner's newest row if it was refused. Failing that, a row of anybody else that names an

@@ -36,6 +36,23 @@ fn each_ending_has_its_cause_and_is_forgotten_with_its_block() {
 }
 
 #[test]
+fn owner_who_pays_the_fee_from_the_collateral_has_still_unregistered() {
+    let (fee, sold) = (|| pay(owner(1), -1), EndCause::Sold { missing: COIN });
+    for (same_block, next_block, cause) in [
+        (vec![fee(), unregister(owner(1), 1, 1)], vec![], EndCause::Unregistered),
+        (vec![fee(), unregister(owner(1), 2, 2)], vec![], sold.clone()),
+        (vec![fee()], vec![unregister(owner(1), 1, 1)], sold),
+    ] {
+        let mut follower = following(blocks(5));
+
+        feed_blocks(&mut follower, vec![block(6, 0, same_block), block(7, 0, next_block)]);
+
+        let facts = facts(&follower, 1);
+        assert_eq!((facts.ending.map(|it| it.cause), facts.refusal), (Some(cause), None));
+    }
+}
+
+#[test]
 fn rows_of_strangers_hide_neither_a_refusal_nor_a_registration() {
     let mut follower = following(blocks(5));
     let rows = vec![pay(owner(3), 9_999), register(3, 3, 3), register(8, 1, 3), register(8, 8, 1)];
