@@ -22,6 +22,8 @@ use hypernode_core::types::network::{LedgerReader, Listed, Network, Parameters, 
 use hypernode_core::types::text::mailed_words;
 use serde::{Deserialize, Serialize};
 
+use super::pasted::{SPLIT_STARTS_MAX, is_hyphen, rejoin};
+
 pub(crate) const PREFIX: &str = "hnet1";
 /// The longest join line. A terminal takes 4,095 characters in one line of input.
 const CHARS_MAX: usize = 4_000;
@@ -109,8 +111,14 @@ pub(crate) fn encode(network: &Network) -> Result<String, LineError> {
 /// The network of the join line in a text, such as a chat. `None` if none begins in it.
 pub(crate) fn find(text: &str) -> Option<Result<Network, ReadError>> {
     let text = text.to_lowercase();
-    let starts = text.match_indices(PREFIX).take(START_POSITIONS_MAX);
-    let attempts: Vec<_> = starts.map(|(start, _)| read_line(&text[start..])).collect();
+    let starts = || text.match_indices(PREFIX).map(|(start, _)| &text[start..]);
+    let mut attempts: Vec<_> = starts().take(START_POSITIONS_MAX).map(read_line).collect();
+    if attempts.iter().all(Result::is_err) {
+        let is_whole = |it: &str| stated_length(it) == Some(it.len()) && has_right_checksum(it);
+        let split = starts().take(SPLIT_STARTS_MAX);
+        attempts.extend(split.filter_map(|it| rejoin(it, CHARS_MAX, is_whole)).map(Ok));
+    }
+
     let mut lines = attempts.iter().flatten();
     Some(match lines.next() {
         Some(first) if lines.any(|other| other != first) => Err(ReadError::Several),
@@ -233,18 +241,24 @@ impl Content {
 
 /// Puts together the join line with which a text begins, and checks its length and checksum.
 fn read_line(text: &str) -> Result<String, ReadError> {
-    // A page may hyphenate a long word.
-    let letters = mailed_words(text).flat_map(str::chars).filter(|it| *it != '-');
+    let letters = mailed_words(text).flat_map(str::chars).filter(|it| !is_hyphen(*it));
     let letters: String = letters.take_while(char::is_ascii_alphanumeric).take(CHARS_MAX).collect();
-    let digits = letters.get(PREFIX.len()..HEAD_CHARS).and_then(from_base32).unwrap_or_default();
-    let expected = digits.iter().fold(0, |sum, digit| sum * 32 + usize::from(digit.to_u8()));
-    if !(HEAD_CHARS + CHECKSUM_CHARS..=CHARS_MAX).contains(&expected) {
-        return Err(ReadError::Damaged);
-    }
+    let expected = stated_length(&letters).ok_or(ReadError::Damaged)?;
     let join_line =
         letters.get(..expected).ok_or(ReadError::CutOff { chars: letters.len(), expected })?;
-    let (checked, given) = join_line.split_at(expected - CHECKSUM_CHARS);
-    if checksum(checked) == given { Ok(join_line.to_owned()) } else { Err(ReadError::Damaged) }
+    if has_right_checksum(join_line) { Ok(join_line.to_owned()) } else { Err(ReadError::Damaged) }
+}
+
+/// The length that the beginning of a join line states, if that is a possible one.
+fn stated_length(letters: &str) -> Option<usize> {
+    let digits = from_base32(letters.get(PREFIX.len()..HEAD_CHARS)?)?;
+    let length = digits.iter().fold(0, |sum, digit| sum * 32 + usize::from(digit.to_u8()));
+    (HEAD_CHARS + CHECKSUM_CHARS..=CHARS_MAX).contains(&length).then_some(length)
+}
+
+fn has_right_checksum(join_line: &str) -> bool {
+    let (checked, given) = join_line.split_at(join_line.len() - CHECKSUM_CHARS);
+    checksum(checked) == given
 }
 
 fn decode(join_line: &str) -> Option<Network> {
@@ -275,4 +289,53 @@ fn to_base32(bytes: &[u8]) -> String {
 
 fn from_base32(text: &str) -> Option<Vec<Fe32>> {
     text.chars().map(|letter| Fe32::from_char(letter).ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LINE: &str = include_str!("../../tests/system/join_line/line.txt");
+
+    /// What is found in a text, as a join line again.
+    fn read(text: &str) -> Result<String, ReadError> {
+        find(text).unwrap().map(|it| encode(&it).unwrap())
+    }
+
+    fn break_with(text: &str, width: usize, gap: &str) -> String {
+        Vec::from_iter(text.as_bytes().chunks(width).map(String::from_utf8_lossy)).join(gap)
+    }
+
+    #[test]
+    fn line_is_found_wherever_a_chat_splits_it() {
+        let line = LINE.trim();
+        for header in ["[21:04, 8.2.2027] Anna: ", "Anna, [08.02.2027 21:04]\n", "zed — Today\n"]
+        {
+            for at in (20..line.len()).step_by(37).chain([line.len() - 1]) {
+                let (head, tail) = line.split_at(at);
+                let text = format!("{header}Use `{head}`\n{header}`{tail}`\n{header}see ya");
+
+                assert_eq!(read(&text).as_deref(), Ok(line), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn line_is_found_with_any_hyphen_also_if_it_is_split() {
+        let line = LINE.trim();
+        for gap in ["-\n", "\u{2010}\n", "\u{2011}", " \u{2013} ", "\u{ad}"] {
+            let [head, tail] = [&line[..205], &line[205..]].map(|it| break_with(it, 40, gap));
+
+            assert_eq!(read(&break_with(line, 9, gap)).as_deref(), Ok(line));
+            assert_eq!(read(&format!("{head}\n[21:05] Anna: {tail}")).as_deref(), Ok(line));
+        }
+    }
+
+    #[test]
+    fn line_that_lacks_a_message_is_cut_off() {
+        let line = LINE.trim();
+        let text = format!("{}\n[21:05] Anna: {}", &line[..100], &line[200..]);
+
+        assert_eq!(read(&text), Err(ReadError::CutOff { chars: 100, expected: line.len() }));
+    }
 }
