@@ -506,7 +506,7 @@ impl Node {
         if self.replica.is_masternode() {
             self.connections.address_book().greet(ctx, member);
             if self.replica.network.source == Source::Members {
-                self.joining.join_requests().greet(ctx, member);
+                self.joining.greet(ctx, &self.replica, member);
             }
         }
     }

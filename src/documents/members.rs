@@ -157,6 +157,7 @@ impl MembersDocument {
         let ballots = node.ballots(now);
         let open = tally(&ballots, &state.voters, &Decided::from(state), network);
 
+        let declined = node.declined_applicants(now);
         let versions = software_versions(node, now);
         let voters =
             state.voters.iter().map(|it| network.address_of(&it.public_key)).collect_tree();
@@ -175,6 +176,7 @@ impl MembersDocument {
             own: node.address().to_string(),
             requests: node
                 .join_requests()
+                .filter(|it| !declined.contains(&it.request.applicant))
                 .map(|it| join_request_document(it, node, state, network))
                 .collect(),
             others: node.other_hosts(),
@@ -183,6 +185,14 @@ impl MembersDocument {
 
         for tally in &open {
             let mut decision = decision_document(tally, &ballots, node, network);
+            // Somebody's yes must not bring back a request that is declined. Our own yes stays
+            // listed, so that it can be taken back.
+            let is_declined = matches!(tally.decision, Decision::Admit { member, .. }
+                if declined.iter().any(|key| network.address_of(key) == member));
+            if is_declined && !decision.voted {
+                continue;
+            }
+
             // A member is also removed if a newcomer takes its name.
             let removed = match tally.decision {
                 Decision::Drop { member } | Decision::Void { member } => Some(member.to_string()),

@@ -220,3 +220,28 @@ fn lone_founder_begins_in_seconds_and_further_founders_get_two_minutes() {
     let ben = format!("ben={}", key.as_str().expect("a key"));
     assert!(begins("two", &["--member", &ben]).contains("begins in 2 min"));
 }
+
+#[test]
+fn request_that_the_only_voter_declines_ends_at_its_inviter_too() {
+    let folder = Folder::new();
+    let new = ["network", "new", "--for", "friends", "--name", "pair", "--as", "anna"];
+    let times = ["--clock", "local", "--slot", "1s", "--slots", "3", "--start", "1s"];
+    let anna = Member::start(folder.path(), "anna", 31, &[&new[..], &times].concat());
+    let lists = |member: &Member, name: Option<&str>| {
+        let first = || member.ask("members", &[])["requests"][0]["name"].take();
+        wait_for("the list of requests", || (first().as_str() == name).then_some(()));
+    };
+    let ben = Member::start(folder.path(), "ben", 32, &["join", &anna.invite(), "--name", "ben"]);
+    lists(&anna, Some("ben"));
+    anna.ask("members", &["admit", "ben"]);
+    let cleo = Member::start(folder.path(), "cleo", 33, &["join", &ben.invite(), "--name", "cleo"]);
+    lists(&ben, Some("cleo"));
+    lists(&anna, Some("cleo"));
+
+    anna.ask("members", &["decline", "cleo"]);
+
+    lists(&ben, None);
+    assert_eq!(cleo.wait_for_stage("declined")["admission"]["no"], serde_json::json!(["anna"]));
+    // Ben has ended it for good, so it cannot come back when he gets a vote.
+    assert_eq!(ben.ask("invite", &["--revoke"])["requests"], serde_json::json!([]));
+}

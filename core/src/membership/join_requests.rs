@@ -13,7 +13,8 @@
 //!
 //! The member who has made an invitation can *revoke* it, and every member then refuses it. Any
 //! other member can only *decline* a request, which hides it on its own node and counts as its no:
-//! or a single one could keep all newcomers from being seen.
+//! or a single one could keep all newcomers from being seen. Once so many voters have declined that
+//! the rest cannot admit the applicant, no node shows the request any more.
 //!
 //! A revocation is stored as if the inviter had used the invitation up. So a node that goes back to
 //! an older version still refuses it.
@@ -27,7 +28,9 @@ use crate::contract::note::Note;
 use crate::contract::pruned;
 use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::p2p::peers::{Peer, Peers};
+use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::SealedState;
+use crate::types::checkpoint::Voter;
 use crate::types::clock::Timestamp;
 use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::hash::Hash;
@@ -308,6 +311,23 @@ impl JoinRequests {
         if self.requests.get(invitation).is_some_and(|it| self.is_undecided(it)) {
             self.declining_voters.entry(*invitation).or_default().insert(voter);
         }
+    }
+
+    /// Whether so many other voters have declined a request that the rest cannot admit its sender.
+    pub(crate) fn is_outvoted(&self, invitation: &PublicKey, voters: &[Voter]) -> bool {
+        let Some(decliners) = self.declining_voters.get(invitation) else { return false };
+        let weight = |it: &Voter| u64::from(it.weight);
+        let rest = voters.iter().filter(|it| !decliners.contains(&it.public_key));
+        !is_two_thirds(rest.map(weight).sum(), voters.iter().map(weight).sum())
+    }
+
+    /// The requests that the members can still grant, although we or another voter have said no.
+    pub(crate) fn contested(&self) -> impl Iterator<Item = &JoinRequest> {
+        let undecided = self.requests.values().filter(|it| self.is_undecided(it));
+        let has_no = |it: &&Invited| {
+            it.is_admitted || self.declining_voters.contains_key(&it.request.invitation)
+        };
+        undecided.filter(has_no).map(|it| &it.request)
     }
 
     /// Who has declined the request of an applicant. `own` is our key.

@@ -421,6 +421,12 @@ impl Node {
         self.joining.join_requests().list()
     }
 
+    /// Whose requests to join our operator has declined, or so many voters that the rest cannot
+    /// admit them.
+    pub fn declined_applicants(&self, now: Now) -> Vec<PublicKey> {
+        self.joining.declined_applicants(|key| self.admissions(&[key], now)[0].stage)
+    }
+
     /// Who has asked to join with an invitation.
     pub fn applicant_of(&self, invitation: &PublicKey) -> Option<PublicKey> {
         self.joining.join_requests().applicant(invitation)

@@ -81,7 +81,9 @@ impl Node {
             ExtensionMessage::Inquiry(message) => {
                 self.members.on_inquiry_message(ctx, replica, from, message)
             }
-            ExtensionMessage::Join(message) => self.joining.on_join_message(replica, from, message),
+            ExtensionMessage::Join(message) => {
+                self.joining.on_join_message(ctx, replica, from, message)
+            }
             ExtensionMessage::Reserve(refused) => {
                 self.reserve.on_peer_refused_writers(from, *refused)
             }

@@ -33,7 +33,7 @@ impl NodeStatus {
             address: replica.own_address.to_string(),
             name: replica.names().at(&replica.own_address),
             public_key: replica.key.public(),
-            applicants: node.applicants(),
+            applicants: node.applicants(now),
             masternode: replica.is_masternode(),
             standing: Some(replica.blocks.membership_status()),
             leaving: node.leaving_members(),
@@ -160,12 +160,14 @@ impl Node {
     }
 
     /// The names of those who want to join, if we can vote on them and have not done so.
-    fn applicants(&self) -> Vec<Name> {
+    fn applicants(&self, now: Now) -> Vec<Name> {
         if !self.replica.is_eligible_sender() {
             return Vec::new();
         }
+        let declined = self.declined_applicants(now);
+        let is_answered = |key: &PublicKey| self.is_for_admitting(key) || declined.contains(key);
         let requests = self.join_requests().map(|invited| &invited.request);
-        requests.filter(|it| !self.is_for_admitting(&it.applicant)).map(|it| it.name).collect()
+        requests.filter(|it| !is_answered(&it.applicant)).map(|it| it.name).collect()
     }
 
     fn leaving_members(&self) -> Vec<String> {

@@ -185,3 +185,18 @@ fn invitation_for_longer_than_a_week_is_refused() {
     let request = JoinRequest::sign(&one_time, voucher, key(60).public(), name, &id, &verifier);
     assert_eq!(test.receive(0, 9, &request).0, JoinVerdict::NotInvited);
 }
+
+#[test]
+fn request_is_outvoted_when_two_of_four_voters_have_declined() {
+    let mut test = Fixture::new();
+    let (request, voters) = (test.request(3, 50, 60), test.builder.anchor.state.voters.clone());
+    test.receive(0, 9, &request);
+    assert_eq!(test.requests.contested().count(), 0);
+
+    for (voter, is_outvoted) in [(2, false), (2, false), (4, true)] {
+        test.requests.record_decline(&request.invitation, key(voter).public());
+
+        assert_eq!(test.requests.is_outvoted(&request.invitation, &voters), is_outvoted);
+        assert_eq!(Vec::from_iter(test.requests.contested()), [&request]);
+    }
+}

@@ -21,10 +21,12 @@ use crate::node::availability::Availability;
 use crate::node::members::Members;
 use crate::node::replica::Replica;
 use crate::node::signing::Signing;
+use crate::p2p::peers::Peer;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Round, Slot};
 use crate::types::extension::ExtensionMessage;
 use crate::types::extension::join::{JoinMessage, JoinReport, JoinStage};
+use crate::types::invitation::JoinRequest;
 use crate::types::key::PublicKey;
 use crate::types::name::title;
 use crate::types::tx::{Body, Statement, Subject, TxKey};
@@ -90,6 +92,7 @@ impl Joining {
     /// Handles a peer's question or report about the progress of a request to join.
     pub(in crate::node) fn on_join_message(
         &mut self,
+        ctx: &mut EventContext,
         replica: &Replica,
         from: PeerId,
         message: &JoinMessage,
@@ -103,12 +106,58 @@ impl Joining {
             JoinMessage::Report(report) => {
                 self.join_reports.received.entry(from).and_modify(|it| *it = Some(report.clone()));
             }
-            JoinMessage::Declined { invitation } => {
-                if replica.sealed_state().voters.iter().any(|voter| voter.public_key == key) {
-                    self.join_requests.record_decline(invitation, key);
-                }
-            }
+            JoinMessage::Declined { invitation } => self.on_decline(ctx, replica, invitation, key),
         }
+    }
+
+    fn on_decline(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        invitation: &PublicKey,
+        sender: PublicKey,
+    ) {
+        let voters = &replica.sealed_state().voters;
+        let is_voter = |key: PublicKey| voters.iter().any(|it| it.public_key == key);
+        if !is_voter(sender) {
+            return;
+        }
+        self.join_requests.record_decline(invitation, sender);
+
+        // A member without a vote takes over the voters' answer. Otherwise the request would open
+        // again as soon as that member gets a vote.
+        if !is_voter(replica.key.public()) && self.join_requests.is_outvoted(invitation, voters) {
+            self.join_requests.decline(&mut ctx.db, invitation);
+        }
+    }
+
+    /// Sends a member the open requests, the revocations, and our operator's refusals, which it
+    /// forgets at each restart.
+    pub(in crate::node) fn greet(&self, ctx: &mut EventContext, replica: &Replica, member: &Peer) {
+        self.join_requests.greet(ctx, member);
+        let invitations = self.join_requests.contested().map(|it| it.invitation);
+        for invitation in invitations.filter(|it| self.join_requests.is_declined(it)) {
+            self.send_decline(ctx, replica, invitation, vec![member.id]);
+        }
+    }
+
+    /// Whose requests need no answer from our operator any more: it has declined them, or too many
+    /// voters have.
+    pub(in crate::node) fn declined_applicants(
+        &self,
+        stage_of: impl Fn(PublicKey) -> JoinStage,
+    ) -> Vec<PublicKey> {
+        let is_over = |it: &&JoinRequest| match stage_of(it.applicant) {
+            JoinStage::Declined => true,
+            JoinStage::Waiting => self.join_requests.is_declined(&it.invitation),
+            _ => false,
+        };
+        // An applicant may have asked again, with another invitation.
+        let is_newest = |it: &&JoinRequest| {
+            self.join_requests.undecided_request(&it.applicant).is_some_and(|newest| newest == *it)
+        };
+        let over = self.join_requests.contested().filter(is_newest).filter(is_over);
+        over.map(|it| it.applicant).collect()
     }
 
     /// Asks new peers about our own admission, and tells those who have asked us what has changed.
