@@ -97,7 +97,7 @@ pub(crate) use presence::DaysDocument;
 pub(crate) use reconnect::{ReconnectChange, ReconnectDocument};
 pub(crate) use record::WrittenDocument;
 pub use record::{NewRecord, ProofDocument, RecordDocument, RecordsDocument};
-pub(crate) use record_search::{PageRequest, RecordSearch, RecordsPage};
+pub(crate) use record_search::{PageRequest, RecordSearch, RecordsPage, is_built_in_topic};
 pub(crate) use round::{RoundWithOutcomes, SlotOutcome, SlotWithOutcome};
 pub use round::{SlotDocument, SlotState};
 pub use seal::{SealDocument, VoterDocument};

@@ -54,7 +54,7 @@ pub(crate) struct PublicList {
 pub(crate) struct Selection {
     /// A part of an address or a name. It has at most [`SEARCH_BYTES_MAX`].
     pub search: String,
-    /// The whole address of one node.
+    /// The whole address of one node, or its name in the list.
     pub node: Option<String>,
     /// A whole reward address, or its hash.
     pub reward: Option<String>,
@@ -84,6 +84,8 @@ pub(crate) struct PublicSummary {
     network: String,
     /// What amounts are counted in, such as `LTC`.
     unit: String,
+    /// When the first round begins, or began.
+    begins_at: Timestamp,
     /// The round of the newest seal, and the end of its last slot. Null before the first seal.
     round: Option<Round>,
     sealed_at: Option<Timestamp>,
@@ -220,6 +222,7 @@ impl PublicList {
         let summary = PublicSummary {
             network: network.name.clone(),
             unit: announced.book.unit(network).to_owned(),
+            begins_at: network.clock.start_of(network.first_round, Slot(0)),
             round,
             sealed_at,
             total: rows.len(),
@@ -248,9 +251,10 @@ impl PublicList {
         let mut found = Vec::from_iter(self.rows.iter().filter(|row| search.matches(row)));
 
         let mut payee = None;
-        if let Some(node) = &selection.node {
-            found.retain(|row| *row.address == *node.trim());
-            payee = found.first().and_then(|row| row.reward_id());
+        if let Some(node) = selection.node.as_deref().map(str::trim) {
+            found.retain(|row| *row.address == *node || row.name.eq_ignore_ascii_case(node));
+            // Most names are the start of an address, which several nodes may share.
+            payee = found.first().filter(|_| found.len() == 1).and_then(|row| row.reward_id());
         }
         if let Some(text) = selection.reward.as_deref().map(str::trim) {
             let read = |text: &str| parse_payee(text).or_else(|| read_wallet_text(network, text));

@@ -3,14 +3,17 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
+use hypernode_core::contract::snapshot::{is_topic_of_calls, snapshots};
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
 use hypernode_core::records::filter::{Filter, indexed_topics, is_program_topic};
 use hypernode_core::records::index::Selection;
+use hypernode_core::records::own_records;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::record::Record;
+use hypernode_runner::access::is_batch;
 use serde::{Deserialize, Serialize};
 
 use super::record::{RecordDocument, RecordsDocument, records_in_block};
@@ -19,6 +22,10 @@ use super::search::{self, ScanBudget, Searched};
 
 /// The most hidden topics that an answer lists.
 const HIDDEN_TOPICS_MAX: usize = 16;
+/// The most waiting records that an answer lists.
+const WAITING_RECORDS_MAX: usize = 50;
+/// How the topics of the store and of the EVM begin.
+const BUILT_IN_PROGRAMS: [&str; 2] = ["kv1:", "evm1:"];
 
 /// A search for the records that match one filter.
 pub(crate) struct RecordSearch<'a> {
@@ -51,6 +58,15 @@ pub(crate) struct RecordsPage {
     /// out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hidden_topics: Option<Vec<String>>,
+    /// Only there with `waiting=1`: the newest 50 records of this node that no block holds yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<Vec<RecordDocument>>,
+}
+
+/// Whether only hypernode itself writes under a topic. Others with a colon may be a person's.
+pub(crate) fn is_built_in_topic(topic: &str) -> bool {
+    let is_of_built_in = BUILT_IN_PROGRAMS.iter().any(|it| topic.starts_with(it));
+    is_program_topic(topic) && (is_of_built_in || !is_topic_of_calls(topic))
 }
 
 impl RecordsDocument {
@@ -69,15 +85,14 @@ impl<'a> RecordSearch<'a> {
         RecordSearch { db, node, filter, index_selection, hidden_program_topics: None }
     }
 
-    /// Leaves out the records of programs. The index skips their blocks, unless there are too many
-    /// topics.
+    /// Leaves out the records of programs. The index skips the blocks of those that we know, unless
+    /// there are too many topics.
     pub(crate) fn without_program_records(mut self) -> RecordSearch<'a> {
         let mut hidden = BTreeSet::new();
-        if let Some(mut topics) = indexed_topics(self.db) {
-            hidden.extend(
-                topics.iter().filter(|it| is_program_topic(it)).take(HIDDEN_TOPICS_MAX).cloned(),
-            );
-            topics.retain(|topic| !is_program_topic(topic));
+        if let Some(all) = indexed_topics(self.db) {
+            let (of_programs, topics): (Vec<_>, Vec<_>) =
+                all.into_iter().partition(|it| self.is_of_known_program(it));
+            hidden.extend(of_programs.into_iter().take(HIDDEN_TOPICS_MAX));
             self.index_selection =
                 self.node.record_index().select_in_topics(self.db, self.filter, &topics);
         }
@@ -135,6 +150,20 @@ impl<'a> RecordSearch<'a> {
         page
     }
 
+    /// The newest matching records of this node that no block holds yet, the oldest first.
+    pub(crate) fn list_waiting(&self) -> Vec<RecordDocument> {
+        let own = self.node.public_key();
+        let waiting = self.node.unsealed_records().filter(|(number, topic, content)| {
+            own_records::height_of(self.db, *number).is_none()
+                && self.filter.matches(&own, topic)
+                && !self.hide_if_of_program(topic, content)
+        });
+
+        let numbers: Vec<u64> = waiting.map(|(number, ..)| number).collect();
+        let newest = &numbers[numbers.len().saturating_sub(WAITING_RECORDS_MAX)..];
+        newest.iter().filter_map(|it| RecordDocument::own(self.db, self.node, *it)).collect()
+    }
+
     /// The lowest height from `from` on at which the index allows a matching record.
     pub(crate) fn next_candidate_height(&self, from: Height) -> Height {
         self.index_selection.at_or_above(self.db, from)
@@ -150,7 +179,8 @@ impl<'a> RecordSearch<'a> {
             return Vec::new();
         };
         let is_wanted = |sender: &PublicKey, record: &Record| {
-            self.filter.matches(sender, &record.topic) && !self.hide_if_program_topic(&record.topic)
+            self.filter.matches(sender, &record.topic)
+                && !self.hide_if_of_program(&record.topic, &record.content)
         };
         let (names, sealed) = (self.node.names(), self.node.sealed_height());
         let mut records = records_in_block(self.db, names, &point, sealed, messages, is_wanted);
@@ -159,12 +189,19 @@ impl<'a> RecordSearch<'a> {
         records
     }
 
-    /// Whether the records of a topic are left out. If so, the topic is noted.
-    fn hide_if_program_topic(&self, topic: &str) -> bool {
-        let Some(hidden) = self.hidden_program_topics.as_ref().filter(|_| is_program_topic(topic))
-        else {
+    fn is_of_known_program(&self, topic: &str) -> bool {
+        is_built_in_topic(topic)
+            || is_topic_of_calls(topic) && snapshots(self.db, topic).next().is_some()
+    }
+
+    /// Whether a record is left out. If so, its topic is noted.
+    fn hide_if_of_program(&self, topic: &str, content: &str) -> bool {
+        let Some(hidden) = &self.hidden_program_topics else { return false };
+        let is_call = || is_topic_of_calls(topic) && is_batch(content);
+        if !self.is_of_known_program(topic) && !is_call() {
             return false;
-        };
+        }
+
         if hidden.borrow().len() < HIDDEN_TOPICS_MAX {
             hidden.borrow_mut().insert(topic.to_owned());
         }
@@ -188,6 +225,7 @@ impl<'a> RecordSearch<'a> {
             document: RecordsDocument { records, searched, follow_from, older },
             skip,
             hidden_topics,
+            waiting: None,
         }
     }
 }

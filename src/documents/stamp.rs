@@ -33,6 +33,10 @@ pub(crate) struct Verified {
     /// lists the seal.
     signed: Option<usize>,
     voters: Option<usize>,
+    /// Only there if the given proof is from before the members went on without some voters: a new
+    /// proof of the same record. The other keys describe this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub renewed_proof: Option<String>,
 }
 
 impl Verified {
@@ -48,6 +52,7 @@ impl Verified {
             vouched: proven.seal.vouched_time(),
             signed: proven.signed.map(|(signed, _)| signed),
             voters: proven.signed.map(|(_, voters)| voters),
+            renewed_proof: None,
         }
     }
 }

@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { BROWSER_ZONE, interval, list, moment, shortName } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
-import { CONFIGURED, Field, IfWriting, Outcome, useControls } from "./tools.js";
+import { CONFIGURED, Confirm, Field, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Copyable, Fold, Problem, caution, hint, html, sentence, useEffect, useRef, useState } from "./ui.js";
 
 /** @import { Status } from "./types.js" */
@@ -12,6 +12,7 @@ import { Card, Copyable, Fold, Problem, caution, hint, html, sentence, useEffect
 const NTFY = /^https:\/\/(ntfy\.[^/]+)\/([\w-]+)$/;
 /** If one board cannot send a test, the next of three tries a minute later. */
 const TEST_WAIT_MS = 200_000;
+const FORGETS = "The board forgets the present address.";
 
 /** Gives the board this browser's time zone, unless it has one. A journey must not change it. */
 export async function adoptTimeZone() {
@@ -125,23 +126,29 @@ function Choose({ contact, save }) {
   const who = useOverview().public
     ? "The coin's readers learn the address, so that they can write to you. Other holders do not."
     : "Up to three members learn the address, so that their boards can write to you.";
+  const newTopicButton = contact
+    ? html`<${Confirm} id="new-topic" text="Make a new ntfy topic" yes="Yes, make a new one" onYes=${() => run(() => save(newTopic()))}>
+        <p>${FORGETS} You get no alerts until your phone has subscribed to the new topic.</p>
+      <//>`
+    : html`<${Button} id="new-topic" class="primary" action=${() => save(newTopic())}>Get alerts on my phone<//>`;
+  const switchOff = html`<${Confirm} id="no-alerts" text="Switch alerts off" yes="Yes, switch them off" onYes=${() => run(() => save(""))}>
+    <p>${FORGETS} Nobody tells you then when something fails.</p>
+  <//>`;
   return html`
-    <${Button} id="new-topic" class=${contact ? "" : "primary"} action=${() => save(newTopic())}>
-      ${contact ? "Make a new ntfy topic" : "Get alerts on my phone"}
-    <//>
+    ${newTopicButton}
     <${Form} id="contact" action=${(/** @type {{contact: string}} */ it) => save(refusePhoneNumber(it.contact))}>
       <${Field} name="contact" required inputmode="url" label="Or paste a mail address, or an address of ntfy, Discord, Slack, Telegram or Gotify" />
       ${problem}
       <${Button}>Save<//>
     <//>
     ${hint(`${who} Mail needs a sender with a mail account.`)}
-    ${contact && html`<button id="no-alerts" onClick=${() => run(() => save(""))}>Switch alerts off</button>`}
+    ${contact && switchOff}
   `;
 }
 
 /** @param {{settings: any, change: (settings: object) => Promise<void>}} props */
 function SecondContact({ settings: { second_contact: contact, second_contact_note: note, configured }, change }) {
-  const { Form, Button, problem } = useControls();
+  const { Form, Button, problem, run } = useControls();
   const save = (/** @type {string} */ second_contact) => change({ second_contact });
   return html`<${Fold} id="second" title=${contact ? `Second contact: ${shownPart(contact)}` : "Add a second contact"}>
     <div class="stack">
@@ -152,7 +159,7 @@ function SecondContact({ settings: { second_contact: contact, second_contact_not
         configured.includes("second_contact")
           ? hint(CONFIGURED)
           : contact
-            ? html`<${Button} id="no-second" action=${() => save("")}>Remove it<//>`
+            ? html`<${Confirm} id="no-second" text="Remove it" yes="Yes, remove it" onYes=${() => run(() => save(""))}><p>${FORGETS}</p><//>`
             : html`<${Button} id="second-topic" action=${() => save(newTopic())}>Make an ntfy topic for it<//>
                 <${Form} id="second-contact" action=${(/** @type {{second: string}} */ it) => save(refusePhoneNumber(it.second))}>
                   <${Field} name="second" required inputmode="url" label="Or paste its address" />

@@ -1,7 +1,8 @@
 // Requests to join and open decisions, with the buttons to vote.
 
 import { isOrAre, list, number } from "./format.js";
-import { caution, hint, html, useState } from "./ui.js";
+import { Confirm } from "./tools.js";
+import { caution, hint, html } from "./ui.js";
 
 /** @import { Decision, JoinRequest, Membership } from "./types.js" */
 /** @typedef {((path: string, body: object) => void) | null} Send null if the token cannot write */
@@ -34,20 +35,24 @@ function replacing(name) {
   return `A member is called ${name} already, and would be replaced. Ask ${name} whether the page of their new board shows this key.`;
 }
 
+/** What a decision costs, if no later vote can undo it. @param {Pick<Decision, "kind" | "subject">} decision */
+function describeCost({ kind, subject }) {
+  if (kind === "drop") return `Once enough members agree, ${subject} is out. Coming back takes a new invitation.`;
+  return kind === "upgrade" && "Once enough members agree, the network can never go back to its old rules.";
+}
+
 /**
- * The button that casts or takes back a vote. If there is a warning, casting it takes a second press.
- * @param {{text: string, decision: object, voted?: boolean, hasWarning?: boolean, send: NonNullable<Send>}} props
+ * The button that casts or takes back a vote. With a warning or a `cost`, it asks before it casts one.
+ * @param {{text: string, decision: object, voted?: boolean, hasWarning?: boolean, cost?: string | false, send: NonNullable<Send>}} props
  */
-function Vote({ text, decision, voted, hasWarning = false, send }) {
-  const [isWarned, setWarned] = useState(false);
-  function press() {
-    const mustConfirm = hasWarning && !voted && !isWarned;
-    setWarned(mustConfirm);
-    if (!mustConfirm) send("v1/votes", { decision, for: !voted });
-  }
-  return html`<button class="vote ${voted ? "" : isWarned ? "danger" : "primary"}" onClick=${press}>
-    ${voted ? "Take my vote back" : isWarned ? `${text} despite the warning` : text}
-  </button>`;
+function Vote({ text, decision, voted, hasWarning, cost, send }) {
+  const vote = () => send("v1/votes", { decision, for: !voted });
+  if (voted || !(hasWarning || cost))
+    return html`<button class="vote ${voted ? "" : "primary"}" onClick=${vote}>${voted ? "Take my vote back" : text}</button>`;
+
+  return html`<${Confirm} look="vote primary" text=${text} yes=${hasWarning ? `${text} despite the warning` : "Yes, cast my vote"} onYes=${vote}>
+    <p>${cost} Your vote may be the one that decides.</p>
+  <//>`;
 }
 
 /** @param {{decision: Decision}} props */
@@ -68,6 +73,9 @@ function Request({ request, membership, send }) {
   const isInviter = members.some((it) => it.address === own && it.name === invited_by);
   const voters = members.filter((it) => it.votes).map((it) => it.name ?? it.address);
   const warnings = [isTaken && replacing(name), decision?.warning].filter(Boolean).map(caution);
+  const decline = html`<${Confirm} name="decline" text="Decline" yes="Yes, decline" onYes=${() => send?.("v1/invitations", { action: "decline", public_key })}>
+    <p>The request then goes from this page, and ${name} is told. To ask again, ${name} needs a new invitation.</p>
+  <//>`;
   return html`<li data-name=${name}>
     <p><b>${name}</b> asks to join</p>
     <details class="soft small" open=${isTaken}><summary>Invited by ${invited_by} · <span class="opens">Show the key</span></summary><code>${public_key}</code></details>
@@ -77,7 +85,7 @@ function Request({ request, membership, send }) {
       send &&
       html`<div class="fields">
         ${isVoter && html`<${Vote} text="Admit" decision=${{ admit: { name, public_key, weight: 1 } }} voted=${voted} hasWarning=${warnings.length > 0} send=${send} />`}
-        ${!voted && (isVoter || isInviter) && html`<button onClick=${() => send("v1/invitations", { action: "decline", public_key })}>Decline</button>`}
+        ${!voted && (isVoter || isInviter) && decline}
       </div>`
     }
   </li>`;
@@ -95,7 +103,7 @@ function Open({ decision, send }) {
       send &&
       decision.decision &&
       html`<div class="fields">
-        <${Vote} text=${isLeaving(decision) ? `Let ${decision.subject} go` : "Vote for it"} decision=${decision.decision} voted=${decision.voted} hasWarning=${warnings.length > 0} send=${send} />
+        <${Vote} text=${isLeaving(decision) ? `Let ${decision.subject} go` : "Vote for it"} decision=${decision.decision} voted=${decision.voted} cost=${describeCost(decision)} hasWarning=${warnings.length > 0} send=${send} />
       </div>`
     }
   </li>`;
@@ -128,7 +136,7 @@ export function openVotes(membership) {
 export function UpgradeVote({ send }) {
   const decision = { upgrade: { force: false } };
   return html`<div class="fields">
-    <${Vote} text="Vote for it" decision=${decision} send=${send} />
+    <${Vote} text="Vote for it" decision=${decision} cost=${describeCost({ kind: "upgrade", subject: "" })} send=${send} />
     <button onClick=${() => send("v1/votes", { decision, for: false })}>No, thanks</button>
   </div>`;
 }

@@ -8,12 +8,13 @@ import { useOverview, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
 import { AddressForm, CoinTransaction, Command, WalletField, useMasternode } from "./registration.js";
 import { Checklist } from "./steps.js";
-import { Confirm, Field, IfWriting, Outcome, Switch, useControls } from "./tools.js";
+import { Confirm, Field, IfWriting, Outcome, Switch, typed, useControls } from "./tools.js";
 import { Card, Fold, Problem, caption, caution, hint, html, useState } from "./ui.js";
 
 /** @import { Change, ChangeStep, Masternode } from "./types.js" */
 /** @typedef {{masternode: Masternode, onSaved: () => void}} Props */
 /** @typedef {{weight?: number, reward?: string, old_node?: string}} Choices */
+/** @typedef {{choices: Choices, onChoose: (choices: Choices, isTyping?: boolean) => void}} Answers */
 
 /** @type {Record<string, {title: string, about: string}>} */
 const KINDS = {
@@ -54,20 +55,24 @@ function Costs({ change }) {
   </dl>`;
 }
 
-/** @param {{name: string, label: string, onChoose: (choices: Choices) => void}} props */
-function TextQuestion({ name, label, onChoose }) {
+/**
+ * The field holds the choice itself, so the plan below it is never that of an earlier text.
+ * @param {Answers & {name: "reward" | "old_node", label: string}} props
+ */
+function TextQuestion({ name, label, choices, onChoose }) {
   const { Form, Button } = useControls();
-  return html`<${Form} id="question" action=${async (/** @type {Choices} */ values) => onChoose(values)}>
-    <${Field} name=${name} label=${label} required />
+  const onInput = typed((text) => onChoose({ [name]: text }, true));
+  return html`<${Form} id="question" action=${async () => onChoose(choices)}>
+    <${Field} name=${name} label=${label} required value=${choices[name] ?? ""} onInput=${onInput} />
     <${Button}>Show what it costs<//>
   <//>`;
 }
 
 /**
  * A collateral of Bitcoin's relatives has no owner that would lead to its node, so the holder names the node.
- * @param {Props & {change: Change | null, onChoose: (choices: Choices) => void}} props
+ * @param {Props & Answers & {change: Change | null}} props
  */
-function OldBoardQuestion({ masternode, change, onChoose }) {
+function OldBoardQuestion({ masternode, change, choices, onChoose }) {
   const boards = masternode.old_boards.filter((it) => it.is_registered);
   const buttons = boards.map(
     ({ address, weight, is_running }) =>
@@ -78,15 +83,15 @@ function OldBoardQuestion({ masternode, change, onChoose }) {
   return html`
     ${boards.length > 1 && html`<div class="stack" role="group" aria-label="The old board">${buttons}</div>`}
     <${Fold} title="Name another old board">
-      <${TextQuestion} name="old_node" label="Its address, as the list of members shows it" onChoose=${onChoose} />
+      <${TextQuestion} name="old_node" label="Its address, as the list of members shows it" choices=${choices} onChoose=${onChoose} />
     <//>`;
 }
 
-/** What the holder has to say before a change of this kind can be planned. @param {Props & {kind: string, change: Change | null, onChoose: (choices: Choices) => void}} props */
+/** What the holder has to say before a change of this kind can be planned. @param {Props & Answers & {kind: string, change: Change | null}} props */
 function Question({ kind, ...props }) {
-  const { masternode, change, onChoose } = props;
+  const { masternode, change, choices, onChoose } = props;
   if (kind === "reward") {
-    return html`<${TextQuestion} name="reward" label="Your new address for rewards" onChoose=${onChoose} />`;
+    return html`<${TextQuestion} name="reward" label="Your new address for rewards" choices=${choices} onChoose=${onChoose} />`;
   }
 
   if (kind === "top_up") {
@@ -111,6 +116,14 @@ function Preview({ kind, proposed, ...props }) {
       ...(proposed?.old_node && { old_node: proposed.old_node }),
     }),
   );
+  // A text that is only half typed is no mistake yet.
+  const [isTyping, setTyping] = useState(false);
+  /** @type {Answers["onChoose"]} */
+  function choose(chosen, isByKey = false) {
+    setChoices(chosen);
+    setTyping(isByKey);
+  }
+
   const order = { kind, ...choices };
   const query = Object.entries(order).map(([key, value]) => `${key}=${encodeURIComponent(value)}`);
   const isAnswered = kind !== "reward" || choices.reward;
@@ -132,8 +145,8 @@ function Preview({ kind, proposed, ...props }) {
   const isForDeadCard = kind === "new_board" && masternode.transaction;
 
   return html`<${Card} id="preview" title=${KINDS[kind].title}><div class="stack">
+    ${needsAddress ? html`<p>First enter the address that you gave the old board.</p><${AddressForm} ...${props} />` : html`<${Question} ...${props} kind=${kind} change=${change} choices=${choices} onChoose=${choose} /><${Problem} error=${isTyping ? null : error} />`}
     ${change && html`<p><b>${change.headline}.</b> ${change.summary}</p>`}
-    ${needsAddress ? html`<p>First enter the address that you gave the old board.</p><${AddressForm} ...${props} />` : html`<${Problem} error=${error} /><${Question} ...${props} kind=${kind} change=${change} onChoose=${setChoices} />`}
     ${change && html`<${Costs} change=${change} /><${IfWriting}><${Button} id="begin" class="primary" action=${begin}>Show the first step<//><//>`}
     ${problem}
     ${isForDeadCard && html`<p class="soft small">If the old board is off for good and you have its backup, <a href="#/settings/start-over">restore that</a> instead. It costs no fee.</p>`}

@@ -48,6 +48,11 @@ const SIGNS = {
   idle: "M7 12h.01M12 12h.01M17 12h.01",
 };
 
+/** The banner and the list of homes both count by this. @param {import("./types.js").Member} member */
+export function isUp({ state, silent, own }) {
+  return (state === "up" && !silent) || (state === "new" && own);
+}
+
 /** @param {Overview} overview */
 export function joinCode(overview) {
   return overview.reasons.find((reason) => reason.kind === "joining" || reason.kind === "rejected")?.code;
@@ -133,10 +138,13 @@ function surroundings(overview, monitors) {
     const owners = away.length === 1 ? "the owner" : "their owners";
     return say("warn", whoIsAway, `This board is well. Ask ${owners} to check power and internet.`);
   }
+  const silent = members.filter((it) => it.state === "up" && !isUp(it)).map((it) => it.name);
+  if (silent.length > 0)
+    return say("warn", `This board gets no answer from ${list(silent)}`, "If that lasts, they count as away.");
   const title = monitors ? "All is well" : "The network is well";
   if (monitors && members.length === 1 && up.length === 0)
     return say("good", title, "Your board runs, and is the only home so far.");
-  const homes = members.filter((it) => it.state === "up" || (it.state === "new" && it.own)).length;
+  const homes = members.filter(isUp).length;
   const counts = [count(homes, "home"), ...(up.length > 0 ? [count(up.length, "monitor")] : [])];
   const unsure = unwatched.length > 0 ? ` Nothing is known yet of ${list(unwatched)}.` : "";
   return say("good", title, `${list(counts)} ${isOrAre(homes + up.length)} up.${unsure}`);

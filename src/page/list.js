@@ -1,5 +1,5 @@
-// The public list of masternodes, for visitors without a login. `#/node/ADDRESS` shows one node, and
-// `#/reward/ADDRESS` all nodes of one reward address, each with the payouts to that address.
+// The public list of masternodes, for visitors without a login. `#/node/ADDRESS` or `#/node/NAME` shows one node,
+// and `#/reward/ADDRESS` all nodes of one reward address, each with the payouts to that address.
 
 import { coins, count, duration, moment, number, roughCoins } from "./format.js";
 import { Banner, say } from "./health.js";
@@ -18,8 +18,10 @@ const SEARCH_CHARS_MAX = 200;
 const STANDINGS = { active: "active", away: "away", new: "never seen", leaving: "leaving", void: "excluded" };
 
 /** @param {PublicList} list @param {boolean} isUnanswered */
-function summarize({ sealed_at, is_overdue, active, total, locked, unit }, isUnanswered) {
-  if (sealed_at === null) return say("idle", "This network has not begun", "No round is sealed yet.");
+function summarize({ begins_at, sealed_at, is_overdue, active, total, locked, unit }, isUnanswered) {
+  if (sealed_at === null && begins_at > Date.now())
+    return say("idle", "This network has not begun", `It begins on ${moment(begins_at)}.`);
+  if (sealed_at === null) return say("idle", "No round is sealed yet", `The network began on ${moment(begins_at)}.`);
 
   const age = `What you see is from ${moment(sealed_at)}.`;
   if (isUnanswered) return say("warn", "This list may be out of date", "The node that shows it does not answer.", age);
@@ -109,6 +111,13 @@ function NodeFacts({ node }) {
   </dl>`;
 }
 
+function NoList() {
+  return html`<${Header} title="Masternodes" />
+    <main>
+      <${Banner} ...${say("idle", "This node shows no public list", 'On a coin\'s network, its owner can turn it on with `public_list = "on"`.')} />
+    </main>`;
+}
+
 /** @param {{route: string}} props what stands after `#/` */
 function List({ route }) {
   const [search, setSearch] = useState("");
@@ -121,6 +130,7 @@ function List({ route }) {
   const { answer, answeredPath, error } = usePublic(path);
   /** @type {PublicList | null} */
   const list = answer;
+  if (error?.status === 404) return html`<${NoList} />`;
   if (!list) return html`<main><${Problem} error=${error} /></main>`;
 
   const { matching, masternodes } = list;
@@ -144,8 +154,8 @@ function List({ route }) {
   const chosen = html`
     <a class="back" href="#/">← All masternodes</a>
     <${Card} id="directory" title=${kind === "node" ? "Masternode" : "Masternodes of one reward address"} aside=${kind === "reward" && number(matching)}>
-      ${kind === "node" && matching > 0 ? html`<${NodeFacts} node=${masternodes[0]} />` : html`<p><code>${address}</code></p>`}
-      ${matching === 0 && hint(kind === "node" || list.payee ? "No masternode has this address. Check it, or search the whole list." : "This is not a reward address.")}
+      ${kind === "node" && matching === 1 ? html`<${NodeFacts} node=${masternodes[0]} />` : html`<p><code>${address}</code></p>`}
+      ${matching === 0 && hint(kind === "node" || list.payee ? "No masternode has this address or name. Check it, or search the whole list." : "This is not a reward address.")}
       ${table}
     <//>
     ${list.payee && html`<${Payouts} list=${list} />`}`;

@@ -72,6 +72,15 @@ function summarize(overview, { registration, warnings, quorum, ledger, why_no_ea
     : { tone: "good", title: "All is well", lines: ["This board is running and earning.", ...(next ? [next] : [])] };
 }
 
+/**
+ * Before the launch nothing moves for hours, so the first line says when the network begins.
+ * @param {Summary} summary @param {Overview} overview @returns {Summary}
+ */
+function addLaunch(summary, { round, reasons }) {
+  const wait = !round && reasons.find((it) => it.code === "clock" && it.kind === "progress");
+  return wait ? { ...summary, lines: [wait.text, ...summary.lines] } : summary;
+}
+
 /** What can be said without the owner's facts. @param {Overview} overview @returns {Summary} */
 function summarizeForGuest({ reasons, members, access }) {
   const lines = access === "none" ? ["Log in to see its registration and its earnings."] : [];
@@ -126,7 +135,7 @@ export function MasternodeHome({ live, overview }) {
   }
   const age = live.error || error ? "old" : "";
   return html`
-    ${hasTrouble ? html`<${Health} live=${{ ...live, overview: { ...overview, reasons } }} />` : html`<${Banner} ...${summary} />`}
+    ${hasTrouble ? html`<${Health} live=${{ ...live, overview: { ...overview, reasons } }} />` : html`<${Banner} ...${addLaunch(summary, overview)} />`}
     ${!live.error && html`<${Problem} error=${error} />`}
     ${overview.access === "none" && html`<div class="view"><${LogIn} overview=${overview} /></div>`}
     ${

@@ -1,6 +1,7 @@
 // The homes, that is the members, each with its state, its ping, and its last 30 days.
 
 import { byName, count, day, delay, duration, moment, percent } from "./format.js";
+import { isUp } from "./health.js";
 import { useOverview, usePolled } from "./live.js";
 import { Card, hint, html, legend, softText } from "./ui.js";
 
@@ -104,7 +105,7 @@ function row(member, month, now) {
 
 export function Members() {
   const { members, member_count: total, canWrite, reasons, seal, time } = useOverview();
-  const up = members.filter((it) => (it.state === "up" && !it.silent) || (it.state === "new" && it.own)).length;
+  const up = members.filter(isUp).length;
   const away = members.filter((it) => it.state === "away").length;
   const isOffline = reasons.some((it) => it.code === "line_down");
   const mayRemove = members.some((it) => it.own && it.votes);

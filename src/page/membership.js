@@ -31,6 +31,7 @@ function GoOn({ absent, isNew }) {
   const question = html`<${LastQuestion} order=${{ action: "go_on_without", gone: chosen.map((it) => it.address) }} yes="Yes, go on" onCancel=${() => setAsking(false)}>
     <p><b>Go on without ${names}?</b> Ask them first, since you cannot undo this. If their board still runs, there will be two networks, and it has to start over to come back.</p>
     <p>Every member who stays has to do the same on their own page. Afterwards make a new backup, and new invitations.</p>
+    <p>Proofs of stamped files then have to be renewed. Check each one under <i>Data, Files</i>, and download the new one.</p>
   <//>`;
   const button = html`<div class="fields"><button class="asks" onClick=${() => setAsking(true)}>Go on without ${names}…</button></div>`;
   return html`

@@ -7,7 +7,7 @@ import { MonitorFile } from "./monitor-file.js";
 import { MonitorForm } from "./monitor-form.js";
 import { Incidents, MonitorList, NoMonitors, Past, countStates, inOwnWords, linkTo } from "./monitor-list.js";
 import { Plot } from "./plot.js";
-import { typed, useControls } from "./tools.js";
+import { Confirm, typed, useControls } from "./tools.js";
 import { Card, Copyable, Problem, caption, caution, hint, html, sentence, softText, useState } from "./ui.js";
 
 /** @import { Monitor } from "./types.js" */
@@ -70,9 +70,8 @@ function MonitorCards() {
 
 /** @param {{monitor: Monitor, onChange: () => void}} props */
 function Buttons({ monitor, onChange }) {
-  const { name, paused, public: isPublic } = monitor.definition;
+  const { name, check, paused, public: isPublic } = monitor.definition;
   const { Button, problem, run } = useControls();
-  const [isRemoving, setRemoving] = useState(false);
   /** @param {string} action */
   async function send(action, fields = {}) {
     await ask("v1/monitors", { action, name, ...fields });
@@ -87,8 +86,12 @@ function Buttons({ monitor, onChange }) {
       <${Button} name="public" action=${() => send("change", { public: !isPublic })}>
         ${isPublic ? "Take off the status page" : "Make public"}
       <//>
-      <${Button} name="remove" class=${isRemoving ? "danger" : "over"} onBlur=${() => setRemoving(false)}
-        onClick=${() => (isRemoving ? run(() => send("remove")) : setRemoving(true))}>${isRemoving ? "Really remove" : "Remove"}<//>
+      <${Confirm} name="remove" look="over" text="Remove" yes="Yes, remove it" onYes=${() => run(() => send("remove"))}>
+        <p>
+          Remove this monitor for good? ${check.kind === "job" && "Its secret URL stops working, and a new monitor gets another one. "}
+          To stop it only for a while, pause it.
+        </p>
+      <//>
     </div>
     ${problem}`;
 }

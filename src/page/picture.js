@@ -82,7 +82,7 @@ export function Picture() {
       <ellipse class="orbit" rx="150" ry="88" />
       <g>${around.map(({ member, at }) => member.connected && html`<line x2=${at.x} y2=${at.y} />`)}</g>
       <g class="traffic" ref=${layer} />
-      <g>${around.map(({ member, at }) => disc(member.name, at, member.unknown ? "new" : member.state, isNamed ? 16 : Math.min(12, 250 / others.length)))}</g>
+      <g>${around.map(({ member, at }) => disc(member.name, at, member.unknown || (member.silent && member.state === "up") ? "new" : member.state, isNamed ? 16 : Math.min(12, 250 / others.length)))}</g>
       ${disc(ownName, MIDDLE, "own", 20)}
     </svg>
     <figcaption class="fields soft small">

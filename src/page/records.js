@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { count, number, shorten, when } from "./format.js";
 import { useChain, useOverview } from "./live.js";
 import { Field, typed, useControls } from "./tools.js";
-import { Card, Fold, Problem, html, softText, useRef, useState } from "./ui.js";
+import { Card, Fold, Problem, hint, html, softText, useRef, useState } from "./ui.js";
 
 /** @import { Written } from "./types.js" */
 /** @typedef {{query: string, words: string[], records: Written[], place: string | null}} Found `place` is null at the oldest record */
@@ -29,7 +29,8 @@ function progress(record) {
   return record.height === null ? "waits for a block" : `is in block ${number(record.height)}, and waits for the seal`;
 }
 
-function Write() {
+/** @param {{onWritten: () => void}} props */
+function Write({ onWritten }) {
   const { text_max } = useOverview();
   const [content, setContent] = useState("");
   const [topic, setTopic] = useState("");
@@ -46,6 +47,7 @@ function Write() {
     const answer = await ask("v1/records", record, { "Idempotency-Key": attempt.current.key });
     attempt.current = { text: "", key: "" };
     setContent((now) => (now === content ? "" : now));
+    onWritten();
     return answer;
   }
   return html`<${Form} class="" action=${write}>
@@ -75,11 +77,16 @@ function row(record) {
       </span>
       <span class="soft">
         ${timestamp !== null && html`<a href="#/chain/message/${record.height}/${record.id}">${when(timestamp)}</a> · `}
-        <span class=${sealed ? "final" : ""}>${sealed ? "sealed" : "not sealed yet"}</span>
+        <span class=${sealed ? "final" : ""}>${sealed ? "sealed" : record.height === null ? "waiting" : "not sealed yet"}</span>
       </span>
     </p>
     <p class="content" dir="auto">${record.content}</p>
   </li>`;
+}
+
+/** With the records that wait on this board. @param {{records: Written[], waiting?: Written[]}} answer */
+function newestFirst({ records, waiting = [] }) {
+  return [...records, ...waiting].reverse();
 }
 
 /**
@@ -89,9 +96,9 @@ function row(record) {
 async function searchOlder({ query, words, records, place }) {
   const more = [];
   for (let page = 0; place !== null && more.length < MANY && page < SEARCH_PAGES_MAX; page++) {
-    /** @type {{records: Written[], older: number | null, skip: number}} */
-    const answer = await ask(`v1/records?last=${words.length > 0 ? 500 : MANY}&${query}${place}`);
-    more.push(...answer.records.reverse().filter((it) => words.every((word) => fold(it.content).includes(word))));
+    /** @type {{records: Written[], waiting?: Written[], older: number | null, skip: number}} */
+    const answer = await ask(`v1/records?last=${words.length > 0 ? 500 : MANY}&${query}${place || "&waiting=1"}`);
+    more.push(...newestFirst(answer).filter((it) => words.every((word) => fold(it.content).includes(word))));
     place = answer.older === null ? null : `&before=${answer.older}&skip=${answer.skip}`;
   }
   return { query, words, records: [...records, ...more], place };
@@ -126,13 +133,13 @@ function Search({ found, setFound }) {
 }
 
 export function Records() {
-  const { canWrite } = useOverview();
+  const { canWrite, health } = useOverview();
   const [shown, setShown] = useState(FEW);
   const [found, setFound] = useState(/** @type {Found | null} */ (null));
   // Records of programs are shown only for the topic that the reader has chosen.
   const [topic, setTopic] = useState(/** @type {string | null} */ (null));
   const which = topic === null ? "programs=0" : `topic=${encodeURIComponent(topic)}`;
-  const { answer, error } = useChain(`v1/records?last=${shown}&${which}`);
+  const { answer, error, refresh } = useChain(`v1/records?last=${shown}&${which}&waiting=1`);
   /** @type {string[]} */
   const hidden = answer?.hidden_topics ?? [];
   const none = answer?.older
@@ -140,7 +147,8 @@ export function Records() {
     : hidden.length > 0
       ? "There are no other records yet."
       : "Nobody has written a record yet.";
-  const records = [...(answer?.records ?? [])].reverse();
+  const records = answer ? newestFirst(answer) : [];
+  const isHeldUp = answer?.waiting?.length > 0 && health !== "healthy";
   const more = html`<button class="quiet" onClick=${() => setShown(shown === FEW ? MANY : FEW)}>
     ${shown === FEW ? "Show more" : "Show fewer"}
   </button>`;
@@ -150,10 +158,11 @@ export function Records() {
   const newest = html`
     ${hidden.length > 0 && html`<p class="soft small" id="hidden">Records of programs are hidden. Show: ${hidden.map(topicButton)}</p>`}
     ${topic !== null && html`<p class="soft small" id="hidden">Only records of ${topic}. ${topicButton(null)}</p>`}
+    ${isHeldUp && hint("What is waiting is saved on this board, and goes out when the network goes on. Do not write it again.")}
     ${answer && records.length === 0 && softText(none)}
     <ul class="rows">${records.map(row)}</ul>`;
   return html`<${Card} id="records" title="Records" aside=${!found && (shown === MANY || records.length >= FEW) && more}>
-    ${canWrite && html`<${Write} />`}
+    ${canWrite && html`<${Write} onWritten=${refresh} />`}
     <${Search} found=${found} setFound=${setFound} />
     <${Problem} error=${error} />
     ${!found && newest}

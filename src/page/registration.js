@@ -53,19 +53,25 @@ export function AddressForm({ masternode: { given, transaction, register_with, w
 }
 
 /**
- * The addresses that the owner has given. The form is folded away unless an address `isNeeded`.
- * @param {Props & {isNeeded: boolean}} props
+ * The addresses that the owner has given. The form is folded away unless an address `isNeeded`. `onEdit` is told
+ * whether the form differs from what is saved.
+ * @param {Props & {isNeeded: boolean, onEdit?: (differs: boolean) => void}} props
  */
-function Addresses({ isNeeded, ...props }) {
+function Addresses({ isNeeded, onEdit, ...props }) {
   const { given, transaction } = props.masternode;
   const frame = useRef(/** @type {HTMLElement | null} */ (null));
   // The button that was pressed goes away, so the keyboard goes on from here.
   function onSaved() {
     frame.current?.focus();
+    onEdit?.(false);
     props.onSaved();
   }
+  function onInput() {
+    const fields = [...(frame.current?.querySelectorAll("input") ?? [])];
+    onEdit?.(fields.some((it) => it.value !== it.defaultValue));
+  }
   const form = html`<${AddressForm} ...${props} onSaved=${onSaved} />`;
-  return html`<div tabindex="-1" ref=${frame}>
+  return html`<div tabindex="-1" ref=${frame} onInput=${onInput}>
     ${
       isNeeded
         ? form
@@ -178,6 +184,7 @@ export function Registering(props) {
   const { registration, given, transaction, turn, register_with, wallet, change } = props.masternode;
   const { stage, height, next_at, cause, data } = registration;
   const now = useOverview().time;
+  const [isUnsaved, setUnsaved] = useState(false);
   // The guide says what to send then, and in which order.
   if (change && !change.is_done && (change.is_begun || cause === "other_node")) return null;
 
@@ -186,6 +193,7 @@ export function Registering(props) {
   const coin = wallet?.coin;
   const isByCommand = register_with && !coin;
   const hasAddress = isSent || (coin ? transaction.verdict !== "no_reward" : Boolean(given.owner || isByCommand));
+  const addresses = html`<${Addresses} ...${props} isNeeded=${!hasAddress} onEdit=${setUnsaved} />`;
   const address = {
     id: "owner",
     title: coin ? "Say where your rewards go" : "Say where your coins are",
@@ -193,11 +201,15 @@ export function Registering(props) {
     about: hasAddress
       ? !isSent && html`<code>${coin ? given.reward : given.owner}</code>`
       : `You need ${coins(transaction?.collateral ?? "")} coins and a small fee. Never enter a private key here.`,
-    body: !isSent && html`<${Addresses} ...${props} isNeeded=${!hasAddress} />`,
+    body: !isSent && addresses,
   };
   const isActive = stage === "active";
   const due = (/** @type {number | null} */ at) => at !== null && `Expected ${expected(at, now)}.`;
   const refused = cause?.startsWith("bad_") && data && html`The refused one had this data: <code>${data}</code>`;
+  // The transaction has the saved addresses, so it must not stand beside others.
+  const send = isUnsaved
+    ? html`<${Outcome} tone="warn" text="Save the addresses that you have typed. The transaction then appears here." />`
+    : html`<${Send} ...${props} transaction=${transaction} />`;
   const steps = [
     ...(isByCommand ? [] : [address]),
     {
@@ -205,10 +217,7 @@ export function Registering(props) {
       title: stage === "refused" || stage === "ended" ? "Send a new registration" : "Send the registration",
       isDone: isSent,
       about: isSent ? height !== null && `It is in block ${height} of the ledger.` : refused,
-      body:
-        hasAddress &&
-        transaction &&
-        html`<${Send} ...${props} transaction=${transaction} />${isByCommand && html`<${Addresses} ...${props} />`}`,
+      body: hasAddress && transaction && html`${send}${isByCommand && addresses}`,
     },
     { id: "counted", title: "The network counts it", isDone: isCounted },
     { id: "active", title: "This board earns", isDone: isActive, about: isSent && !isActive && due(next_at) },

@@ -101,12 +101,26 @@ async function verify({ file, proof, pasted }, steps) {
     proof: pasted.trim() || (await readProof(proof)),
     digest: await steps.hash(file),
   });
+  const renewal = html`<p class="note warn">The members have gone on without somebody since, so outsiders need a renewed proof and the present network file. Keep the old proof too.</p>
+    <button type="button" id="renewed" class="primary" onClick=${() => download(`${file.name}.renewed.proof`, it.renewed_proof)}>Download the renewed proof</button>`;
   return html`<p class="note good">The proof is good: <b>${file.name}</b> existed on ${moment(it.timestamp)}.</p>
+    ${it.renewed_proof && renewal}
     <p class="small">
       Stamped by ${it.writer_name ?? it.writer_address}${it.signed && `, and sealed by ${it.signed} of ${it.voters} members`}.
       ${it.vouched ? ` They vouch for ${moment(it.vouched)}.` : " The time is the word of one member."}
       ${" "}If much depends on it, ask a member whether seal ${number(it.seal)} has the id <code>${it.seal_id}</code>.
     </p>`;
+}
+
+function ForOutsiders() {
+  const { Button, problem } = useControls();
+  const save = async () => download("network.toml", (await ask("v1/network-file")).text);
+  return html`<${Card} id="outsiders" title="Let somebody else check">
+    <p>Give them the file, its proof, and the network file. They need the program, but no board.</p>
+    <div class="fields"><${Button} id="network-file" action=${save}>Download network.toml<//></div>
+    ${problem}
+    <p class="soft small">They type <code>hypernode verify FILE PROOF --network network.toml</code></p>
+  <//>`;
 }
 
 export function Stamp() {
@@ -125,5 +139,6 @@ export function Stamp() {
         <//>
       <//>
     <//>
+    <${ForOutsiders} />
   `;
 }

@@ -75,9 +75,10 @@ export function IfWriting({ children }) {
 
 /**
  * A button that asks first. It turns into Cancel, so that a double tap confirms nothing.
- * @param {{text: string, label?: string, yes: string, onYes: () => void, children: unknown}} props
+ * @param {{text: string, label?: string, look?: string, yes: string, onYes: () => void, children: unknown}} props `look`
+ * is a class of the first button, and the others are its attributes
  */
-export function Confirm({ text, label = text, yes, onYes, children }) {
+export function Confirm({ text, label = text, look = "", yes, onYes, children, ...attributes }) {
   const [isOpen, setOpen] = useState(false);
   const first = useRef(/** @type {HTMLElement | null} */ (null));
   function confirm() {
@@ -86,7 +87,7 @@ export function Confirm({ text, label = text, yes, onYes, children }) {
     onYes();
   }
   return html`
-    <button class="asks" ref=${first} aria-label=${isOpen ? null : label} aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
+    <button class="asks ${isOpen ? "" : look}" ...${attributes} ref=${first} aria-label=${isOpen ? null : label} aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
       ${isOpen ? "Cancel" : text}
     </button>
     ${isOpen && html`<div class="confirm">${children}<button class="danger" onClick=${confirm}>${yes}</button></div>`}

@@ -99,10 +99,10 @@
  * @typedef {{reported_at: number | null, mined_at: number | null, from: number, to: number, begins_at: number, ends_at: number,
  *   amount: string | null, address: string | null, transactions: Array<string>, data: string | null}} Payout
  * @typedef {{from: number, up_seconds: number, down_seconds: number, time_ms: number | null}} Period
- * @typedef {{network: string, unit: string, round: number | null, sealed_at: number | null, total: number, active: number, locked: string,
- *   collateral: string, weight_max: number, earnings: {per_weight: string, period_ms: number} | null, weight: number,
- *   heard_weight: number, all_shares: number, shares_from: number | null, payouts: Array<{from: number, to: number, begins_at: number,
- *   ends_at: number, amount: string, per_weight: string | null, reported_at: number | null, mined_at: number | null,
+ * @typedef {{network: string, unit: string, begins_at: number, round: number | null, sealed_at: number | null, total: number,
+ *   active: number, locked: string, collateral: string, weight_max: number, earnings: {per_weight: string, period_ms: number} | null,
+ *   weight: number, heard_weight: number, all_shares: number, shares_from: number | null, payouts: Array<{from: number, to: number,
+ *   begins_at: number, ends_at: number, amount: string, per_weight: string | null, reported_at: number | null, mined_at: number | null,
  *   transaction: string | null, data: string | null}>, is_overdue: boolean, matching: number, masternodes: Array<{name: string,
  *   address: string, owner: string | null, reward: string | null, reward_id: string | null, weight: number,
  *   standing: "active" | "away" | "new" | "leaving" | "void", votes: boolean, shares: number, paid: string | null}>,

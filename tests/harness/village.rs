@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use std::fs;
+use std::io::Write;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, Command, Output};
 
@@ -113,6 +115,14 @@ impl RunningFriends {
 
     pub fn ask(&self, name: &str, words: &[&str]) -> Value {
         json(&self.on(name, &[&["--json"], words].concat()))
+    }
+
+    /// The answer of a node's API to a request such as `GET /v1/status`, as the page would get it.
+    pub fn request(&self, name: &str, line: &str, body: &str) -> Value {
+        let mut stream = UnixStream::connect(self.path(&format!("{name}/api.sock"))).unwrap();
+        write!(stream, "{line} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+        let answer = std::io::read_to_string(stream).unwrap();
+        serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap()
     }
 
     /// Runs a command until the village ends. What it says goes into the file `LABEL.log`.

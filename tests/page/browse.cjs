@@ -47,15 +47,16 @@ async function sendPassword(tab, form, password) {
   await tab.page.keyboard.press("Enter");
 }
 
-/** @param {Tab} tab */
-async function logOut(tab) {
+/** @param {Tab} tab @param {"link" | "password"} way in which it has logged in */
+async function logOut(tab, way) {
   const token = await tab.page.evaluate(() => localStorage.getItem("hypernode.token"));
   await open(tab, "settings");
   // A phone shows the list of settings only when no card is chosen.
   await tab.press("#logout");
   await tab.sees("#login");
   const answer = await fetch(new URL("v1/status", tab.page.url()), { headers: { Authorization: `Bearer ${token}` } });
-  assert.equal(answer.status, 401);
+  // Others may have the same link.
+  assert.equal(answer.status, way === "link" ? 200 : 401);
   // The page may have asked with the token while it was revoked.
   tab.checkConsole(/status of 401/);
   assert.equal(await tab.page.evaluate(() => localStorage.length), 0);
@@ -96,7 +97,7 @@ const STEPS = {
   },
 
   async "the node is claimed, and its password is changed and logs in"(tab, net) {
-    await logOut(tab);
+    await logOut(tab, "link");
     fs.writeFileSync(`${net.directory}/net/node-1/data/login.json`, JSON.stringify({ claim_ms_left: 3600_000 }));
     await tab.sees("#login", "Choose a password");
     await sendPassword(tab, "#login", "first password");
@@ -106,7 +107,7 @@ const STEPS = {
     await sendPassword(tab, "#password", "second password");
     await tab.sees("#password", "The password is changed");
     await tab.look("password");
-    await logOut(tab);
+    await logOut(tab, "password");
     await sendPassword(tab, "#login", "first password");
     await tab.sees("#login [role=alert]", "wrong");
     tab.checkConsole(/status of 403 .*login$/);
@@ -176,8 +177,10 @@ const STEPS = {
     await tab.sees("#decisions [data-name=node-2]", "would be replaced");
     const first = tab.requests.length;
     await tab.press("#decisions [data-name=node-2] .vote");
-    await tab.sees("#decisions .vote", "despite the warning");
-    await tab.press("#decisions [data-name=node-2] button:not(.vote)");
+    await tab.sees("#decisions .danger", "despite the warning");
+    await tab.press("#decisions [data-name=node-2] .asks");
+    await tab.press("#decisions [data-name=node-2] [name=decline]");
+    await tab.press("#decisions [name=decline] + .confirm .danger");
     await until("the end of the request", async () => (await tab.texts("#decisions [data-name=node-2]")).length === 0);
     assert.deepEqual(
       tab.requests.slice(first).filter((url) => url.endsWith("/votes")),
@@ -244,7 +247,7 @@ const STEPS = {
     await tab.press("button[name=pause]");
     await tab.sees("button[name=pause]", "Pause");
     await tab.press("button[name=remove]");
-    await tab.press("button[name=remove].danger");
+    await tab.press("#monitor .danger");
     await tab.sees("#monitors li", "Büro cloud", "down");
     assert.deepEqual(await tab.texts("[data-name=nightly]"), []);
     // A poll can reach the node between the removal and its answer.
@@ -333,7 +336,10 @@ const STEPS = {
   },
 
   async "logging out forgets the token, and a reading token gets no buttons"(tab, net) {
-    await logOut(tab);
+    await logOut(tab, "password");
+    await logIn(tab, net, "--read-only");
+    await logOut(tab, "link");
+    await open(tab, "round");
     await logIn(tab, net, "--read-only");
     await open(tab, "home");
     await tab.sees("#decisions li", "dial_count");

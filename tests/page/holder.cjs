@@ -24,7 +24,14 @@ inBrowser(async (tab) => {
   await tab.press(`#directory .facts a[href='#/reward/${owner}']`);
   await tab.sees("#directory", "of one reward address");
   await tab.sees("#payouts", "to this reward address", "coins in the last");
-  const ownPaths = /^(masternodes$|page\/|overview\/masternodes\?)/;
+  await tab.page.goto(`${address}masternodes#/`);
+  await tab.sees("[type=search]");
+  await tab.fill("[type=search]", owner);
+  await tab.sees("#directory tbody tr:only-child");
+  const [name] = await tab.texts("#directory tbody b");
+  await tab.page.goto(`${address}masternodes#/node/${name}`);
+  await tab.sees("#directory .facts", owner);
+  const ownPaths = /^(masternodes($|#)|page\/|overview\/masternodes\?)/;
   assert.deepEqual(
     tab.requests.filter((url) => !ownPaths.test(url.replace(address, ""))),
     [],

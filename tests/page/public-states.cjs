@@ -399,4 +399,4 @@ async function checkPublicState(tab, name) {
   if (name === "holder-members") await useListOfMembers(tab);
 }
 
-module.exports = { checkPublicState, publicStates };
+module.exports = { checkPublicState, earning, publicList, publicStates };

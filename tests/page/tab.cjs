@@ -153,22 +153,29 @@ class Tab {
     }
   }
 
+  /** Gives the window a width, and returns the height of the page. @param {string} name @param {number} width */
+  async checkFit(name, width) {
+    await this.page.setViewport({ ...this.page.viewport(), width, height: 844 });
+    const { scrollWidth, scrollHeight } = await this.page.$eval("html", ({ scrollWidth, scrollHeight }) => ({
+      scrollWidth,
+      scrollHeight,
+    }));
+    assert.ok(scrollWidth <= width, `${name} needs ${scrollWidth} of ${width} pixels`);
+    return scrollHeight;
+  }
+
   /**
-   * Checks that the view fits a phone and a desktop, runs axe on the one in light and on the other in dark colours, and
-   * takes its screenshots.
+   * Checks that the view fits a small phone, a usual one and a desktop. Runs axe on the second in light and on the third
+   * in dark colours, and takes their screenshots.
    * @param {string} name
    */
   async look(name) {
+    await this.checkFit(name, 320);
     for (const [width, checked] of /** @type {const} */ ([
       [390, "light"],
       [1280, "dark"],
     ])) {
-      await this.page.setViewport({ ...this.page.viewport(), width, height: 844 });
-      const { scrollWidth, scrollHeight } = await this.page.$eval("html", ({ scrollWidth, scrollHeight }) => ({
-        scrollWidth,
-        scrollHeight,
-      }));
-      assert.ok(scrollWidth <= width, `${name} needs ${scrollWidth} of ${width} pixels`);
+      const scrollHeight = await this.checkFit(name, width);
       // In a window as high as the page, the tabs are at the bottom of the picture.
       if (this.pictures) await this.page.setViewport({ ...this.page.viewport(), width, height: scrollHeight });
       for (const value of this.pictures ? ["dark", "light"] : [checked]) {

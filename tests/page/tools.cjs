@@ -155,6 +155,7 @@ const ANNA = {
     await tab.press("#second-contact button");
     await tab.sees("#second", "Second contact: ben@example.org");
     await tab.press("#no-second");
+    await tab.press("#second .danger");
     await tab.sees("#second", "Add a second contact");
     for (const zone of ["Asia/Tokyo", "Europe/Lisbon"]) {
       await tab.page.emulateTimezone(zone);
@@ -282,7 +283,8 @@ const ANNA = {
     await tab.press("#stamp form button");
     await tab.press("#stamp .outcome button");
     const proof = await downloaded(`${FILE.split("/").pop()}.proof`);
-    assert.equal(hypernode("verify", FILE, proof, "--network", fileOfBoard("network.toml")).writer_name, "anna");
+    await tab.press("#network-file");
+    assert.equal(hypernode("verify", FILE, proof, "--network", await downloaded("network.toml")).writer_name, "anna");
   },
 
   async "a proof from the command passes the page, as a file and in a mail, but not for another file"(tab) {

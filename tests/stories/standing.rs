@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::harness::process::{free_endpoint, hypernode, json, text, wait_for};
 use crate::harness::village::RunningFriends;
@@ -74,6 +74,95 @@ fn survivors_go_on_with_one_command_each() {
     wait_for("a seal", || {
         net.on("anna", &["write", "--wait", "alone"]).status.success().then_some(())
     });
+}
+
+#[test]
+fn record_that_waits_is_listed_and_a_topic_with_a_colon_is_not_hidden() {
+    let mut net = RunningFriends::of_friends(&["anna", "ben"]);
+    text(&net.on("ben", &["write", "--wait", "--topic", "todo:home", "buy milk"]));
+    text(&net.on("ben", &["write", "--wait", "--topic", "kv1:door", "no call"]));
+    net.kill("anna");
+    net.stop("ben");
+    net.start("ben");
+    // A node that has seen no peer since its start forges no block.
+    wait_for("a write", || net.on("ben", &["write", "later"]).status.success().then_some(()));
+    let list = |net: &RunningFriends| {
+        let answer = net.request("ben", "GET /v1/records?last=9&programs=0&waiting=1", "");
+        let texts = |key: &str| {
+            Value::from_iter(answer[key].as_array().unwrap().iter().map(|it| it["content"].clone()))
+        };
+        json!([texts("records"), texts("waiting"), answer["hidden_topics"]])
+    };
+
+    assert_eq!(list(&net), json!([["buy milk"], ["later"], ["kv1:door"]]));
+
+    net.start("anna");
+    let after = json!([["buy milk", "later"], [], ["kv1:door"]]);
+    wait_for("the record's block", || (list(&net) == after).then_some(()));
+}
+
+#[test]
+fn proof_from_before_a_member_was_gone_is_renewed_when_it_is_checked() {
+    let mut net = RunningFriends::running(&["anna", "ben"]);
+    fs::write(net.path("deed"), "mine").unwrap();
+    text(&net.on("anna", &["stamp", "deed"]));
+    let stamp = net.ask("anna", &["read", "--topic", "stamp"])["content"].to_string();
+    let digest = stamp.split(|it: char| !it.is_ascii_hexdigit()).find(|it| it.len() == 64).unwrap();
+    let proof = fs::read_to_string(net.path("deed.proof")).unwrap();
+    let check = |net: &RunningFriends, digest: &str| {
+        let order = json!({"digest": digest, "proof": proof});
+        net.request("anna", "POST /v1/verify", &order.to_string())
+    };
+    let before = check(&net, digest);
+    assert!(before["timestamp"].is_u64() && before["renewed_proof"].is_null(), "{before}");
+
+    net.kill("ben");
+    wait_for("its absence", || net.ask("anna", &["members", "gone", "ben"]).get("id").cloned());
+    let after = wait_for("the renewal", || {
+        Some(check(&net, digest)).filter(|it| it["renewed_proof"].is_string())
+    });
+
+    assert_eq!(after["timestamp"], before["timestamp"]);
+    assert_eq!(check(&net, &"07".repeat(32))["error"]["code"], "other_file");
+
+    // An outsider needs only what the page offers, and learns no address from it.
+    let file = net.request("anna", "GET /v1/network-file", "")["text"].take();
+    assert!(!file.as_str().unwrap().contains("127."), "{file}");
+    fs::write(net.path("given.toml"), file.as_str().unwrap()).unwrap();
+    fs::write(net.path("renewed"), after["renewed_proof"].as_str().unwrap()).unwrap();
+    let [deed, renewed, given] = ["deed", "renewed", "given.toml"].map(|it| net.path(it));
+    text(&hypernode(&["verify", &deed, &renewed, "--network", &given]));
+}
+
+#[test]
+fn request_that_too_many_voters_decline_ends_for_all_despite_a_yes() {
+    let mut net = RunningFriends::running(&["anna", "ben", "cleo", "dora"]);
+    let wait_for_counts = |net: &RunningFriends, name: &str, wanted: [usize; 2]| {
+        wait_for(&format!("{wanted:?} requests and decisions at {name}"), || {
+            let members = net.ask(name, &["members"]);
+            let count = |key: &str| members[key].as_array().map(Vec::len);
+            ([count("requests")?, count("decisions")?] == wanted).then_some(())
+        });
+    };
+    join(&net, "eve", &invite(&net));
+    for name in ["ben", "cleo", "dora"] {
+        wait_for_counts(&net, name, [1, 0]);
+    }
+    text(&net.on("anna", &["members", "admit", "eve"]));
+    wait_for_counts(&net, "ben", [1, 1]);
+
+    text(&net.on("ben", &["members", "decline", "eve"]));
+    wait_for_counts(&net, "ben", [0, 0]);
+    wait_for_counts(&net, "dora", [1, 1]);
+
+    text(&net.on("cleo", &["members", "decline", "eve"]));
+    wait_for_counts(&net, "dora", [0, 0]);
+    wait_for_counts(&net, "anna", [0, 1]);
+
+    net.stop("dora");
+    net.start("dora");
+    wait_for_counts(&net, "dora", [0, 0]);
+    assert_eq!(net.ask("dora", &["status"])["applicants"], json!([]));
 }
 
 #[test]

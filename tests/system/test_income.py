@@ -1,14 +1,19 @@
 """A board's total against the holder's wallet, on Litecoin Core in regtest mode. --size is the number of payouts.
 
-All nodes prune, so a new database has to jump, and never gets the figures of the period in which it began.
+In the first story all nodes prune, so a new database has to jump, and never gets the figures of the period in which it
+began. In the second, the holder's page and the public list follow a report that is corrected, and then withdrawn.
 """
 
 import csv
 import datetime
 import io
+import json
+import re
 import shutil
 from decimal import Decimal
+from pathlib import Path
 
+from lib.phone import Phone
 from lib.public import Stage
 from lib.waiting import wait
 from test_openapi import SPEC, check_value
@@ -112,3 +117,46 @@ def test_total_is_what_the_wallet_has_received(network, size):
     for row in rows:
         assert datetime.date.fromisoformat(row["date"]) and row["transaction"] in maintainer.transactions
         assert all(cell[0].isalnum() for cell in row.values() if cell), row
+
+
+def test_page_and_public_list_follow_a_corrected_and_a_withdrawn_report(network, pytestconfig):
+    network.round_seconds = 8
+    stage = Stage(network, coin := NamedLitecoin(network))
+    server, patience = stage.servers[0], network.rounds(8)
+    server.settings["public_list"] = "on"
+    stage.found()
+    board = stage.add_holder("board")
+    stage.register(board, weight=2)
+    wait_for_stage(network, board, "active")
+    reward, first = coin.registered["board"]["rewards_to"], stage.sealed_round()
+    wait("rounds to pay for", patience, lambda: stage.sealed_round() > first + 2)
+
+    options = pytestconfig.getoption("pictures"), pytestconfig.getoption("from_disk")
+    holder, visitor = Phone(board, *options), Phone(server, *options)
+    holder.order("open", re.search(r"http://\S+#token=\S+", board.say("page"))[0])
+    visitor.order("open", re.search(r"http://\S+/(?=#token)", server.say("page"))[0] + "masternodes")
+    visitor.type("[type=search]", reward)
+    visitor.sees("#directory tbody tr:only-child", "active")
+    visitor.tap("#directory tbody a")
+    visitor.sees("#directory .facts", reward)
+    visitor.sees("#directory .facts", "Collateral")
+
+    rounds = ["--from", str(first), "--to", str(first + 1)]
+    for amount in "5", "7":
+        words = ["rewards", *rounds, "--amount", amount, "--payout", network.directory / f"paid-{amount}"]
+        report = Path(wait("the payout", patience, lambda words=words: server.ask(*words))["file"]).with_suffix(".json")
+        [part] = [it["amount"] for it in json.loads(report.read_text())["rewards"] if it["coin_address"] == reward]
+        part = f"{Decimal(part).normalize():f} "
+        server.ask("rewards", "--announce", report, "--transaction", amount * 64)
+
+        for phone in holder, visitor:
+            phone.sees("#payouts li:only-child", part, patience)
+            phone.sees("#payouts li:only-child", amount * 64)
+            phone.look(f"reported-{amount}")
+        holder.sees("#total", "in 1 payout")
+
+    server.ask("rewards", "--withdraw", *rounds)
+    holder.sees("#last-payout", "none yet", patience)
+    assert holder.order("read", "#payouts li") == []
+    visitor.sees("#payouts", "reported none", patience)
+    coin.close()

@@ -1,4 +1,5 @@
-"""Uses the web page in Chromium: tests/page/browse.cjs has the steps in a devnet, and states.cjs the rare states.
+"""Uses the web page in Chromium. In tests/page, browse.cjs has the steps in a devnet, states.cjs the rare states, and
+buttons.cjs checks that each button does what the screen shows.
 
     tests/system/run test_page.py [--from-disk] [--pictures=DIRECTORY]
 
@@ -12,7 +13,7 @@ import pytest
 from lib.commands import REPOSITORY
 
 
-@pytest.mark.parametrize("script", ["browse", "states"])
+@pytest.mark.parametrize("script", ["browse", "buttons", "states"])
 def test_member_uses_the_page_in_a_browser(network, pytestconfig, script):
     words = ["node", f"tests/page/{script}.cjs"]
     if pytestconfig.getoption("from_disk"):

@@ -3,7 +3,6 @@
 use std::io::{self, IsTerminal};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::records::filter::is_program_topic;
 use hypernode_core::types::hex;
 use hypernode_core::types::record::LONG_CONTENT_MAX;
 
@@ -13,7 +12,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::{file, secret};
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::NewRecord;
+use crate::documents::{NewRecord, is_built_in_topic};
 use crate::shell::disk::text_encoding;
 use crate::units::number::parse_positive;
 
@@ -60,7 +59,7 @@ impl Write {
         };
 
         let number = record.number;
-        if is_program_topic(&new.topic) && !global.json {
+        if is_built_in_topic(&new.topic) && !global.json {
             let topic = &new.topic;
             print_stderr(format_args!(
                 "such topics are for programs: `hypernode read` shows it only with --topic {topic}"

@@ -123,6 +123,12 @@ impl TokenFile {
         Ok(found)
     }
 
+    /// Whether the token with this digest is that of a link of `hypernode page`.
+    pub(crate) fn is_link(&self, digest: Hash) -> Result<bool, TokenError> {
+        let found = self.find(digest)?.map(|token| Stored { token, hash: digest });
+        Ok(found.is_some_and(|it| it.number_after(LINK_NAME_PREFIX).is_some()))
+    }
+
     /// Makes a token, and returns its secret.
     pub(crate) fn add(&self, token: Token) -> Result<String, TokenError> {
         self.change(|all| self.push(all, token))

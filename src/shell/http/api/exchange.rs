@@ -220,13 +220,13 @@ impl HttpExchange<'_> {
     }
 
     async fn serve_page_file(&self, path: &str) -> Result<Reply, ApiError> {
-        if path == page::PUBLIC_LIST_PATH {
-            public_list::require_on(self.service)?;
-        }
+        // A visitor gets the list's page also while the list is off. The page then says so.
+        let is_off = path == page::PUBLIC_LIST_PATH && !public_list::is_on(self.service);
+        let status = if is_off { StatusCode::NOT_FOUND } else { StatusCode::OK };
 
         let file = self.throttle(|| page::file(path)).await;
         let (media_type, text) = file.expect("the route matches only files that exist");
-        Ok(Reply::Whole(StatusCode::OK, media_type, text.into()))
+        Ok(Reply::Whole(status, media_type, text.into()))
     }
 
     /// Runs a read: at once for the socket, and in turn with other clients for the port.

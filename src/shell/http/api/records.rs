@@ -12,7 +12,7 @@ use super::answer::{ApiResult, ok};
 use super::lookup;
 use super::request::{ApiRequest, Query, parse_number};
 use super::{ApiContext, ApiError, past};
-use crate::documents::{PageRequest, RecordDocument, RecordSearch, find_member};
+use crate::documents::{PageRequest, RecordDocument, RecordSearch, RecordsPage, find_member};
 use crate::units::short_form::Purpose;
 
 /// The most records that a query can ask for.
@@ -45,12 +45,14 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
         if request.query.number("programs") == Some(0) {
             search = search.without_program_records();
         }
-        if before.is_some() || count_option == Some("last") {
+        let waiting = (request.query.number("waiting") == Some(1)).then(|| search.list_waiting());
+        let page = if before.is_some() || count_option == Some("last") {
             let before = before.unwrap_or(Height(u64::MAX));
             search.search_backward(from.unwrap_or_default(), before, part)
         } else {
             search.search_forward(from, part)
-        }
+        };
+        RecordsPage { waiting, ..page }
     })?;
 
     past::require_fetched_records(&engine, page.document.searched.from)?;

@@ -34,7 +34,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .text_options(&["wait"]),
         get("/v1/records", Read, Sync(records::list))
             .summary("The records of all members, in the order of the chain")
-            .numeric_options(&["from", "before", "last", "limit", "skip", "programs"])
+            .numeric_options(&["from", "before", "last", "limit", "skip", "programs", "waiting"])
             .text_options(&["topic", "prefix", "sender"]),
         get("/v1/records/{number}", Read, Sync(records::serve_own_record))
             .summary("A record of this node"),
@@ -50,6 +50,8 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("Stamp a file by its digest, and get the proof"),
         post("/v1/verify", Read, LongBody(|it| Box::pin(stamps::verify(it))))
             .summary("Check a proof against a file's digest"),
+        get("/v1/network-file", Read, Sync(stamps::serve_network_file))
+            .summary("The network file with which anybody checks a proof"),
         get("/health", Access::None, Sync(overview::serve_health))
             .summary("Whether the node is well"),
         get("/metrics", Access::None, Sync(metrics::render))
@@ -96,7 +98,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         post("/claim", Access::None, Async(|it| Box::pin(session::claim(it))))
             .summary("Set the password while a claim is open, from the home network"),
         post("/v1/logout", Read, Sync(session::log_out))
-            .summary("Revoke the token of this request"),
+            .summary("Revoke the token of this request, unless it is that of a link"),
         post("/v1/password", Write, Async(|it| Box::pin(session::change_password(it))))
             .summary("Change the password"),
         get("/v1/settings", Read, Sync(settings::show)).summary("What the page may change"),

@@ -27,11 +27,17 @@ pub(crate) async fn log_in(request: &ApiRequest<'_>) -> ApiResult {
     ok(SESSION_SCHEMA, request.service.login()?.log_in(request.client.visitor, &password).await?)
 }
 
+/// Revokes the client's token, unless it is that of a link, which other browsers may use too.
 pub(crate) fn log_out(request: &ApiRequest<'_>) -> ApiResult {
+    let mut is_revoked = false;
     if let Some(digest) = request.client.token {
-        request.service.tokens()?.revoke_digest(digest)?;
+        let tokens = request.service.tokens()?;
+        is_revoked = !tokens.is_link(digest)?;
+        if is_revoked {
+            tokens.revoke_digest(digest)?;
+        }
     }
-    ok("hypernode.logout/1", serde_json::json!({ "revoked": request.client.token.is_some() }))
+    ok("hypernode.logout/1", serde_json::json!({ "revoked": is_revoked }))
 }
 
 pub(crate) async fn claim(request: &ApiRequest<'_>) -> ApiResult {

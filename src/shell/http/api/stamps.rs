@@ -1,9 +1,9 @@
-//! The routes that stamp a file and check its proof. The file stays with the client, which sends
-//! only its digest.
+//! The routes that stamp a file, check its proof, and give the network file with which others check
+//! it. The stamped file stays with the client, which sends only its digest.
 
 use hypernode_core::contract::event::WriteOrder;
 use hypernode_core::node::Node;
-use hypernode_core::rules::proof::{Proof, ProofError};
+use hypernode_core::rules::proof::{Proof, ProofError, Root};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::Verifier;
@@ -38,6 +38,13 @@ struct StampingDocument {
     proof: Option<String>,
 }
 
+/// What anybody needs to check this network's proofs (`hypernode.network_file/1`).
+#[derive(Serialize)]
+struct NetworkFileDocument {
+    /// The network file, without the addresses of founders and peers.
+    text: String,
+}
+
 /// Writes a digest, and answers with its proof once that exists. The record's text is its
 /// idempotency key, as in `hypernode stamp`, so a client can repeat the request until then.
 pub(crate) async fn stamp(request: &ApiRequest<'_>) -> ApiResult {
@@ -62,16 +69,46 @@ pub(crate) async fn stamp(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 pub(crate) async fn verify(request: &ApiRequest<'_>) -> ApiResult {
-    let order = request.parse_json_body("bad_proof")?;
+    let VerifyOrder { digest, proof } = request.parse_json_body("bad_proof")?;
+    let given = request.handle.compute(move || find_proof(&proof)).await?;
+    let renewed = request.handle.throttle(|| renew_if_outdated(request, &given)).await;
+
     let network = request.engine().network().clone();
-    ok("hypernode.verified/1", request.handle.compute(move || check(&order, &network)).await?)
+    let describe = move || -> Result<Verified, ApiError> {
+        let mut verified = check(renewed.as_ref().unwrap_or(&given), digest, &network)?;
+        verified.renewed_proof = renewed.map(|it| it.to_text());
+        Ok(verified)
+    };
+    ok("hypernode.verified/1", request.handle.compute(describe).await?)
 }
 
-fn check(order: &VerifyOrder, network: &Network) -> Result<Verified, ApiError> {
-    let (proof, _) = Proof::find(&order.proof).map_err(|error| {
+/// The file goes to outsiders, who need not know where the members live.
+pub(crate) fn serve_network_file(request: &ApiRequest<'_>) -> ApiResult {
+    let mut network = request.engine().network().clone();
+    network.peers.clear();
+    network.founders.iter_mut().for_each(|it| it.endpoint = None);
+    ok("hypernode.network_file/1", NetworkFileDocument { text: network.to_toml() })
+}
+
+fn find_proof(text: &str) -> Result<Proof, ApiError> {
+    Proof::find(text).map(|(proof, _)| proof).map_err(|error| {
         let action = "choose the file that ends in .proof, or ask for it again as an attachment";
         ApiError::unprocessable("not_proven", format!("this is no proof: {error}"), action)
-    })?;
+    })
+}
+
+/// A new proof of the same record from our own chain, if the voters were replaced since `old` was
+/// made. Nothing of `old` is trusted: it only says where to look.
+fn renew_if_outdated(request: &ApiRequest<'_>, old: &Proof) -> Option<Proof> {
+    let engine = request.engine();
+    let root = Root::of(engine.network());
+    if old.root.network != root.network || old.root.listed == root.listed {
+        return None;
+    }
+    chain::prove(&engine, old.header.header.height, &old.message.id(), false).ok()
+}
+
+fn check(proof: &Proof, digest: Hash, network: &Network) -> Result<Verified, ApiError> {
     let proven = proof.check(network, &Verifier::default()).map_err(|error| {
         let action = match error {
             ProofError::OtherRoot => "ask a member of the network that made it to renew it",
@@ -79,7 +116,7 @@ fn check(order: &VerifyOrder, network: &Network) -> Result<Verified, ApiError> {
         };
         ApiError::unprocessable("not_proven", format!("this proves nothing: {error}"), action)
     })?;
-    if !NewRecord::stamp(order.digest).is_proven_by(&proven) {
+    if !NewRecord::stamp(digest).is_proven_by(&proven) {
         let message = "the proof is of another file, or the file was changed";
         return Err(ApiError::unprocessable(
             "other_file",

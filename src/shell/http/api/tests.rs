@@ -328,6 +328,19 @@ fn page_with_a_slash_at_the_end_leads_to_the_page() {
 }
 
 #[test]
+fn public_list_that_is_off_is_a_page_for_people_and_an_error_for_programs() {
+    let page = serve(Vec::new(), |socket| {
+        let mut stream = std::os::unix::net::UnixStream::connect(socket).expect("it listens");
+        write!(stream, "GET /masternodes HTTP/1.0\r\n\r\n").expect("it reads");
+        std::io::read_to_string(stream).expect("text")
+    });
+    let (status, figures) = get("/overview/masternodes");
+
+    assert!(page.contains(" 404 ") && page.contains("content-type: text/html"), "{page}");
+    assert_eq!((status, code(&figures)), (404, "not_found"));
+}
+
+#[test]
 fn time_to_wait_is_in_a_header_too() {
     let error = ApiError { retry_after: Some(7), ..ApiError::not_found("nothing") };
     assert_eq!(exchange::error_response(&error).headers()[RETRY_AFTER], "7");

@@ -157,6 +157,20 @@ fn each_route_lets_in_whom_the_manual_names_and_no_foreign_site() {
 }
 
 #[test]
+fn logging_out_ends_a_login_and_leaves_a_link_to_the_others_who_have_it() {
+    let (board, login) = Board::claimed();
+    let (reading, writing) =
+        (board.token("page-1", false, false), board.token("page-2", true, false));
+
+    for (token, is_revoked) in [(reading, false), (writing, false), (login, true)] {
+        let answer = board.ask(HOME, "POST /v1/logout", &token, json!({}));
+
+        assert_eq!(answer["revoked"], is_revoked);
+        assert_eq!(board.is_logged_in(&token), !is_revoked);
+    }
+}
+
+#[test]
 fn only_the_first_visitor_from_home_claims_and_only_while_a_claim_is_open() {
     let board = Board::new();
     assert_eq!(code(&board.send_password(HOME, "/claim", PASSWORD)), "claim_closed");
