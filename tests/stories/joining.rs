@@ -228,7 +228,7 @@ fn request_that_the_only_voter_declines_ends_at_its_inviter_too() {
     let times = ["--clock", "local", "--slot", "1s", "--slots", "3", "--start", "1s"];
     let anna = Member::start(folder.path(), "anna", 31, &[&new[..], &times].concat());
     let lists = |member: &Member, name: Option<&str>| {
-        let first = || member.ask("members", &[])["requests"][0]["name"].take();
+        let first = || member.ask("members", &[])["requests"][0]["name"].clone();
         wait_for("the list of requests", || (first().as_str() == name).then_some(()));
     };
     let ben = Member::start(folder.path(), "ben", 32, &["join", &anna.invite(), "--name", "ben"]);

@@ -82,10 +82,9 @@ fn record_that_waits_is_listed_and_a_topic_with_a_colon_is_not_hidden() {
     text(&net.on("ben", &["write", "--wait", "--topic", "todo:home", "buy milk"]));
     text(&net.on("ben", &["write", "--wait", "--topic", "kv1:door", "no call"]));
     net.kill("anna");
-    net.stop("ben");
-    net.start("ben");
-    // A node that has seen no peer since its start forges no block.
-    wait_for("a write", || net.on("ben", &["write", "later"]).status.success().then_some(()));
+    // A node without a peer forges no block.
+    wait_for("no peer", || (net.ask("ben", &["peers"])["peers"] == json!([])).then_some(()));
+    text(&net.on("ben", &["write", "later"]));
     let list = |net: &RunningFriends| {
         let answer = net.request("ben", "GET /v1/records?last=9&programs=0&waiting=1", "");
         let texts = |key: &str| {
@@ -188,7 +187,8 @@ fn revoked_invitations_and_declined_requests_are_over() {
         "anna has invited her"
     );
     wait_for_requests("ben", 1);
-    wait_for_requests("anna", 2);
+    // One no among two voters is enough.
+    wait_for_requests("anna", 1);
     assert_eq!(net.ask("anna", &["members", "decline", "Eve"])["revoked"], 1);
     wait_for_requests("ben", 0);
 
