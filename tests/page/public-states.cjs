@@ -280,7 +280,15 @@ function publicStates(village) {
   const standstill = holder({ quorum: { state: "stalled", heard_weight: 512, message: "No round can be sealed." } });
   const needed = { ...holder(), "v1/restore": { stage: "vote_needed", answered: [address], missing: [] } };
   needed.overview.reasons = [
-    { health: "degraded", code: "vote_needed", kind: "task", title: "It may be needed", advice: null, link: null, text: "" },
+    {
+      health: "degraded",
+      code: "vote_needed",
+      kind: "task",
+      title: "It may be needed",
+      advice: null,
+      link: null,
+      text: "",
+    },
   ];
   const visitor = (/** @type {object} */ list) => ({ ...holder(), "overview/masternodes": list });
   const oneHolder = {
