@@ -165,7 +165,9 @@ fn every_setting_is_in_force_after_a_storage_failure() {
         assert_eq!(node.own_hosts()[0].to_string(), format!("home{n}.example.org:6969"));
         assert_eq!(holder.registry.readers[0].key, reader(n));
         assert_eq!(status.kept.unwrap().keep_ms, Some(u64::from(n) * DAY_MS));
-        assert_eq!(holder.transaction.unwrap().ip, Some(Ipv4Addr::new(198, 51, 100, n)));
+        // The engine shows no transaction while a restored key waits.
+        let transaction = Facts::gather(node, at).holder.unwrap().transaction.unwrap();
+        assert_eq!(transaction.ip, Some(Ipv4Addr::new(198, 51, 100, n)));
         assert!(node.restore_progress().is_some());
     };
     apply(&mut engine, 7);
