@@ -46,6 +46,7 @@ fn coins_networks_settle_quietly_after_their_keepers_slips() {
         ("stress-211", 5, 12, 200),
         ("stress-299", 5, 12, 500),
         ("strain-43", 7, 6, 300),
+        ("strain-255", 7, 12, 300),
     ] {
         let faults = Mix::Percent(percent);
         let run = run_coin(&Options { seed: seed.to_owned(), nodes, rounds, faults });

@@ -39,7 +39,9 @@ pub(crate) struct Repair {
 impl Repair {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.file.is_some() != matches!(self.way, Some(Way::Backup | Way::Download)) {
-            return Err(Failure::usage("the ways backup and download need --file, and only they"));
+            return Err(Failure::usage(
+                "backup and download need --file, and no other repair takes it",
+            ));
         }
         let config = rescue::main_file(global.config()).ok_or_else(|| {
             Failure::new(Exit::Missing, "file_missing", "there is no node here")

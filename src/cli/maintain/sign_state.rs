@@ -296,7 +296,10 @@ fn show(out: &mut Output, json: bool, look: &Look, network: &Network) -> Command
     let protection = state.protection;
     out.line(format_args!("state     {}: {protection}", document::word(protection)))?;
     if let ProtectionState::Unproven(reason) = protection {
-        out.line(format_args!("          nothing is signed: {}", advice(reason)))?;
+        out.line(
+            "          nothing is signed. If the node runs, do what `hypernode status` says.",
+        )?;
+        out.line(format_args!("          Otherwise {}", advice(reason)))?;
     }
     Ok(Exit::Done)
 }

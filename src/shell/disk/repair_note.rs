@@ -59,7 +59,7 @@ impl Repair {
             Repair::Database => ("database", "The board has begun to fetch its chain again"),
             Repair::SignState => (
                 "sign-state",
-                "The board had lost its record of what it has signed. Its page says what it waits for before it signs again",
+                "The board had lost its record of what it has signed. After that it has to listen to the other members for a while",
             ),
         }
     }

@@ -530,7 +530,9 @@ impl Chain {
     pub(crate) fn delete_leftover_blocks(&mut self, db: &mut Overlay) {
         // Beside a restart in the place of our seal, our own best chain would count as conflicting.
         let seal = *self.seals.adopted();
-        if self.network.listed(seal.index).is_none_or(|it| it.checkpoint == seal) {
+        let is_ours_listed = self.network.listed(seal.index).is_none_or(|it| it.checkpoint == seal);
+        // The restart may have led the best chain onto such blocks. The next seal rolls them back.
+        if is_ours_listed && !self.has_forbidden_child(&seal, db) {
             self.delete_conflicting_blocks_between(seal.height, Height(u64::MAX), db);
         }
     }

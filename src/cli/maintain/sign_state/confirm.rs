@@ -11,15 +11,12 @@ use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::documents::restore::{RestoreConfirmation, RestoreDocument};
 
-/// A message names at most so many missing members.
-const NAMES_MAX: usize = 12;
-
 /// Let a running node go on that has lost its sign state, and waits for members or for a seal. You
 /// say with it that no other node has this key, and that no absent member has a newer seal.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "confirm")]
 pub struct Confirm {
-    /// a member that the node waits for, and that will never come back; may be repeated
+    /// among friends: a member that the node waits for, and that will never come back; may be repeated
     #[argh(option)]
     pub gone: Vec<String>,
 
@@ -36,33 +33,42 @@ impl Confirm {
     pub(super) fn run(self, out: &mut Output) -> CommandResult {
         let api = ApiClient::from_options(None, self.config.as_deref())?;
         let asked: RestoreDocument = api.fetch_json("/v1/restore")?;
-        require_question(&asked, &self.gone)?;
+        require_question(&asked, &self.gone, api.status()?.ledger.is_some())?;
 
         let text = api.post("/v1/restore", &RestoreConfirmation { gone: asked.missing })?;
-        let done = "The node signs again once it has listened for two rounds.";
+        let done = "The node signs again as soon as it has listened for two rounds, which may be now. \
+            `hypernode status` shows when it does.";
         out.line(if self.json { &text } else { done })?;
         Ok(Exit::Done)
     }
 }
 
 /// Fails unless the node asks its owner, and waits for just the members that are `gone`.
-fn require_question(asked: &RestoreDocument, gone: &[String]) -> Result<(), Failure> {
+fn require_question(
+    asked: &RestoreDocument,
+    gone: &[String],
+    is_coin: bool,
+) -> Result<(), Failure> {
     let refusal = |message: String| Failure::new(Exit::Failed, "not_asked", message);
     if !asked.stage.is_some_and(RestoreStage::asks_owner) {
         let message = "the node has no question for you".to_owned();
         return Err(refusal(message).action("`hypernode status` says what it waits for"));
     }
 
+    // Among strangers, nobody can say who is gone for good.
+    if is_coin && asked.stage == Some(RestoreStage::MembersMissing) {
+        return Err(refusal("the node waits for a new seal".to_owned())
+            .action("it asks you only if two rounds end without one"));
+    }
+
     let missing = &asked.missing;
     if missing.len() == gone.len() && missing.iter().all(|it| gone.contains(it)) {
         return Ok(());
     }
-    Err(match missing.len() {
-        0 => refusal("the node waits for no member".to_owned()).action("leave out --gone"),
-        1..=NAMES_MAX => refusal(format!("the node waits for {}", missing.join(", ")))
+    Err(match missing.is_empty() {
+        true => refusal("the node waits for no member".to_owned()).action("leave out --gone"),
+        false => refusal(format!("the node waits for {}", missing.join(", ")))
             .action("have them switch their boards on, or name each with --gone"),
-        count => refusal(format!("the node waits for a new seal, or for {count} members"))
-            .action("if no seal comes for two rounds, `hypernode status` says what to do"),
     })
 }
 
@@ -74,7 +80,7 @@ mod tests {
         let texts = |all: &[&str]| Vec::from_iter(all.iter().map(|it| it.to_string()));
         let asked =
             RestoreDocument { stage: Some(stage), answered: Vec::new(), missing: texts(missing) };
-        require_question(&asked, &texts(gone)).map_err(|it| format!("{it:?}"))
+        require_question(&asked, &texts(gone), false).map_err(|it| format!("{it:?}"))
     }
 
     #[test]
@@ -82,7 +88,13 @@ mod tests {
         let stage = RestoreStage::MembersMissing;
         assert_eq!(answer(stage, &["ben", "cleo"], &["cleo", "ben"]), Ok(()));
         assert!(answer(stage, &["ben", "cleo"], &["ben"]).unwrap_err().contains("ben, cleo"));
-        assert!(answer(stage, &["ben"; 4_000], &[]).unwrap_err().contains("4000 members"));
+    }
+
+    #[test]
+    fn holder_is_not_asked_to_write_other_holders_off() {
+        let (stage, missing) = (Some(RestoreStage::MembersMissing), vec!["ben".to_owned()]);
+        let asked = RestoreDocument { stage, answered: Vec::new(), missing: missing.clone() };
+        assert!(require_question(&asked, &missing, true).is_err());
     }
 
     #[test]

@@ -224,7 +224,7 @@ impl Texts {
 fn describe_doubt(cut: &str, lost: &[SettingKey], config: &Path) -> String {
     let names = Vec::from_iter(lost.iter().map(|key| key.name())).join(", ");
     let exception = match lost.iter().any(|key| is_guard(*key)) {
-        true => ", unless the new ones let fewer in",
+        true => ", except where a new value lets fewer people in",
         false => "",
     };
     let advice = advice_for_an_edit(config);
