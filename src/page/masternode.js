@@ -2,6 +2,7 @@
 // paid next, and where does my registration stand?
 
 import { advise } from "./advice.js";
+import { Restoring } from "./backup.js";
 import { expected } from "./format.js";
 import { summarizeChange } from "./guide.js";
 import { Banner, Health } from "./health.js";
@@ -137,6 +138,7 @@ export function MasternodeHome({ live, overview }) {
   return html`
     ${hasTrouble ? html`<${Health} live=${{ ...live, overview: { ...overview, reasons } }} />` : html`<${Banner} ...${addLaunch(summary, overview)} />`}
     ${!live.error && html`<${Problem} error=${error} />`}
+    <${Restoring} />
     ${overview.access === "none" && html`<div class="view"><${LogIn} overview=${overview} /></div>`}
     ${
       masternode?.shares.income &&

@@ -279,6 +279,7 @@ function publicStates(village) {
   gaps["v1/payouts"].payouts[2].amount = null;
   const standstill = holder({ quorum: { state: "stalled", heard_weight: 512, message: "No round can be sealed." } });
   const needed = { ...holder(), "v1/restore": { stage: "vote_needed", answered: [address], missing: [] } };
+  needed.overview.health = "degraded";
   needed.overview.reasons = [
     {
       health: "degraded",
