@@ -6,6 +6,7 @@ mod catchup;
 mod crash_while_forging;
 mod double_sign;
 mod equivocations;
+mod golden;
 mod health;
 mod prepared_fork;
 mod sealing;
