@@ -18,6 +18,7 @@ use crate::contract::limits::Limits;
 use crate::contract::tables::{Batch, Overlay, Reader, Table};
 use crate::node::Setup;
 use crate::p2p::peers::Peers;
+use crate::rules::pace::UNSEALED_ROUNDS_MAX;
 use crate::rules::plan::{Plan, Plans};
 use crate::rules::quorum::Electorate;
 use crate::rules::sealed::Anchor;
@@ -33,13 +34,20 @@ use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::Header;
 use crate::types::key::{PublicKey, SecretKey, Signature, Verifier};
 use crate::types::message::{ByeReason, Hello, Message};
-use crate::types::network::{Network, Source};
+use crate::types::network::file::with_todays_rules;
+use crate::types::network::{Network, Profile};
 use crate::types::rng::Rng;
 use crate::types::seal::{Quorum, Seal, Step, Vote};
 use crate::types::sign::SignState;
 use crate::types::tx::{Body, Tx};
 
 pub(crate) use status::status;
+
+const MAIN_FILE: &str = include_str!("../networks/main.toml");
+
+/// An edit for networks with many slots, where drawing the members' tests would take most of the
+/// time.
+pub(crate) const NO_MEMBER_TESTS: (&str, &str) = ("tests_per_slot = 10", "tests_per_slot = 0");
 
 /// An in-memory database, with a sign state beside it.
 #[derive(Default, Clone)]
@@ -105,32 +113,59 @@ pub(crate) fn endpoint(number: u8) -> Endpoint {
     Endpoint { ip: [10, 0, 0, number].into(), port: 1 }
 }
 
-/// A test network with this many founders. Each edit replaces a text in the main network's file.
+/// [`network`] or one of its siblings.
+pub(crate) type MakeNetwork = fn(u8, &[(&str, &str)]) -> Rc<Network>;
+
+/// A network among friends with this many founders, as `Profile::Friends` makes it: private, with
+/// quick seals, and quiet when idle. Each edit replaces a text in the main network's file.
 pub(crate) fn network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
-    let mut text = include_str!("../networks/main.toml").to_owned();
-    let usual = [
-        ("source = \"ledger\"", "source = \"members\""),
-        ("\"synchronised\"", "\"local\""),
-        ("forge_peers_min = 4", "forge_peers_min = 0"),
-    ];
+    let older = network_with_rules_1(founders, edits);
+    Rc::new(with_todays_rules(&older, Profile::Friends).expect("the network is valid"))
+}
+
+/// The same with `beat_rounds = 1`. Friends have a beat every half hour, so with shorter rounds
+/// most rounds of [`network`] have no blocks while it is idle, and add no weight to a chain.
+pub(crate) fn busy_network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
+    let quiet = network(founders, edits);
+    let rounds = Profile::Friends.beat_rounds_setting(&quiet.clock).value;
+    let text = quiet.to_toml().replace(&format!("beat_rounds = {rounds}"), "beat_rounds = 1");
+    Rc::new(Network::parse(&text).expect("the network is valid"))
+}
+
+/// A coin's network with the newest revision of the rules, whose ledger nobody has read. It is
+/// public, and every round is a beat.
+pub(crate) fn coin_network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
+    let older = parse_with_founders(MAIN_FILE, founders, edits);
+    Rc::new(with_todays_rules(&older, Profile::Ledger).expect("the network is valid"))
+}
+
+/// A network among friends whose file has no table `[rules]`, so that it begins with rules 1. It is
+/// only for tests of those rules and of the upgrades.
+pub(crate) fn network_with_rules_1(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
+    let (without_ledger, _) = MAIN_FILE.split_once("[ledger]").expect("the last table");
+    let text = without_ledger.replace("source = \"ledger\"", "source = \"members\"");
+    Rc::new(parse_with_founders(&text, founders, edits))
+}
+
+/// The line of a network file that gives a round enough slots for a chain of this many unsealed
+/// blocks. A node takes only three rounds' worth of blocks above its newest seal.
+pub(crate) fn slots_for_unsealed(blocks: u64) -> String {
+    format!("slots = {}", blocks.div_ceil(UNSEALED_ROUNDS_MAX))
+}
+
+fn parse_with_founders(text: &str, founders: u8, edits: &[(&str, &str)]) -> Network {
+    let mut text = text.to_owned();
+    let usual = [("\"synchronised\"", "\"local\""), ("forge_peers_min = 4", "forge_peers_min = 0")];
     for (from, to) in usual.iter().chain(edits) {
         assert!(text.contains(from), "{from:?} is not in the network file");
         text = text.replace(from, to);
     }
-    let (ledger, _) = text.split_once("[ledger]").expect("the last table");
-    let mut text = ledger.to_owned();
+
     for number in 1..=founders {
         let (key, endpoint) = (key(number).public(), endpoint(number));
         text += &format!("\n[[founders]]\npublic_key = \"{key}\"\nendpoint = \"{endpoint}\"\n");
     }
-    Rc::new(Network::parse(&text).expect("the network is valid"))
-}
-
-/// The same as a coin's network, whose ledger nobody has read.
-pub(crate) fn coin_network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
-    let mut network = Rc::unwrap_or_clone(network(founders, edits));
-    network.source = Source::Ledger;
-    Rc::new(network)
+    Network::parse(&text).expect("the network is valid")
 }
 
 /// The setup of the node with this key on this disk. Its verifier knows no signature yet.

@@ -18,8 +18,7 @@ use crate::types::extension::compact::VotersTag;
 use crate::types::hash::{BlockHash, Hash, TxId};
 use crate::types::key::Signature;
 use crate::types::message::{ByeReason, Message, Tip};
-use crate::types::network::file::with_todays_rules;
-use crate::types::network::{Network, Profile};
+use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::rng::Rng;
 use crate::types::seal::{Quorum, Seal, Step, Vote};
@@ -491,8 +490,8 @@ fn node_survives_any_messages_in_any_order() {
         if seed >= seeds.end && (sealed > 0 || !is_full) {
             break;
         }
-        let mut test =
-            Fixture::new(fixture::network(FOUNDERS, &SHORT_ROUNDS), &format!("hostile {seed}"));
+        let make = if seed % 2 == 0 { fixture::network } else { fixture::coin_network };
+        let mut test = Fixture::new(make(FOUNDERS, &SHORT_ROUNDS), &format!("hostile {seed}"));
         for _ in 0..1_500 {
             test.step();
         }
@@ -513,13 +512,8 @@ fn node_survives_any_messages_in_any_order() {
 
 #[test]
 fn node_survives_frames_of_every_kind() {
-    let among_friends = fixture::network(FOUNDERS, &SHORT_ROUNDS);
-    let of_a_coin = fixture::coin_network(FOUNDERS, &SHORT_ROUNDS);
-    let networks = [
-        Rc::new(with_todays_rules(&of_a_coin, Profile::Ledger).unwrap()),
-        Rc::new(with_todays_rules(&among_friends, Profile::Friends).unwrap()),
-        among_friends,
-    ];
+    let networks = [fixture::coin_network, fixture::network, fixture::network_with_rules_1]
+        .map(|make| make(FOUNDERS, &SHORT_ROUNDS));
 
     for seed in hypernode_seeds::seeds(0..10) {
         let network = &networks[usize::try_from(seed).unwrap() % networks.len()];

@@ -32,12 +32,11 @@ use crate::types::seal::Step;
 use crate::types::sign::SignRecord;
 
 const SLOT_MS: u64 = 2_000;
+const SHORT_ROUNDS: [(&str, &str); 2] =
+    [("slot_seconds = 180", "slot_seconds = 2"), ("slots = 19", "slots = 5")];
 
 fn network(nodes: u8) -> Rc<Network> {
-    fixture::network(
-        nodes,
-        &[("slot_seconds = 180", "slot_seconds = 2"), ("slots = 19", "slots = 5")],
-    )
+    fixture::busy_network(nodes, &SHORT_ROUNDS)
 }
 
 struct World {
@@ -69,6 +68,10 @@ struct Death {
 impl World {
     fn new(count: u8) -> World {
         World::of(network(count), count)
+    }
+
+    fn of_coin(count: u8) -> World {
+        World::of(fixture::coin_network(count, &SHORT_ROUNDS), count)
     }
 
     /// Starts the nodes of the first `count` founders, which must be one or two.
@@ -217,7 +220,11 @@ impl World {
 
 #[test]
 fn single_node_forges_in_every_slot_and_after_a_restart() {
-    let mut world = World::new(1);
+    forges_in_every_slot_and_after_a_restart(World::new(1));
+    forges_in_every_slot_and_after_a_restart(World::of_coin(1));
+}
+
+fn forges_in_every_slot_and_after_a_restart(mut world: World) {
     world.run_until(2 * 6 * SLOT_MS);
     assert_eq!(world.nodes[0].status(world.now()).tip.point.height, Height(10));
     let before = world.nodes[0].status(world.now()).tip;

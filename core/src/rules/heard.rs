@@ -102,8 +102,7 @@ mod tests {
 
     #[test]
     fn any_message_counts_among_friends_and_on_a_network_of_the_older_form() {
-        let friends = with_todays_rules(&fixture::network(3, &[]), Profile::Friends).unwrap();
-        for network in [friends, Network::main()] {
+        for network in [Network::clone(&fixture::network(3, &[])), Network::main()] {
             assert!(counts(heartbeat(1, SENDER), 7, &network));
             assert!(counts(Body::Ballot(Vec::new()), 7, &network));
         }

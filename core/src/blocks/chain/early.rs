@@ -146,10 +146,19 @@ mod tests {
 
     const EARLY: u64 = 9;
 
+    /// A node whose chain can have this many unsealed blocks.
+    fn single_node(founders: u8, blocks: u64) -> SingleNode {
+        let slots = fixture::slots_for_unsealed(blocks);
+        let edits = [("slots = 19", &slots[..]), fixture::NO_MEMBER_TESTS];
+        SingleNode::new(fixture::network(founders, &edits))
+    }
+
     /// A node whose clock was ahead in round 2, its last timely block, and its early blocks.
     fn ahead() -> (SingleNode, Block, Vec<Block>) {
-        let network = fixture::network(4, &[("slots = 19", "slots = 3")]);
-        let mut node = SingleNode::new(network);
+        ahead_with(single_node(4, 30))
+    }
+
+    fn ahead_with(mut node: SingleNode) -> (SingleNode, Block, Vec<Block>) {
         let present = node.round(1, &[0, 1, 2], &[1, 2, 3, 4]);
         let mut early = node.round(EARLY, &[0, 1], &[1, 2, 3, 4]);
         // Only the last two rounds stay in memory.
@@ -212,7 +221,7 @@ mod tests {
 
     #[test]
     fn early_blocks_come_back_after_a_restart_although_the_chain_is_empty() {
-        let mut node = SingleNode::new(fixture::network(4, &[("slots = 19", "slots = 3")]));
+        let mut node = single_node(4, 30);
         let early = node.round(EARLY, &[0, 1], &[1, 2, 3, 4]);
         clock_says(&mut node, 2);
         assert_eq!(node.chain.tip().point.height, Height(0));
@@ -224,7 +233,7 @@ mod tests {
     /// A node that has taken six early blocks back, and the last of these. Its chain has grown far
     /// higher since, but is lighter: a forger counts once in each round.
     fn above_a_heavier_early_chain() -> (SingleNode, Point) {
-        let mut node = SingleNode::new(fixture::network(1, &[("slots = 19", "slots = 3")]));
+        let mut node = single_node(1, 30);
         (EARLY..EARLY + 6).for_each(|round| drop(node.round(round, &[0], &[1])));
         let early = node.chain.tip().point;
         clock_says(&mut node, 2);
@@ -263,7 +272,7 @@ mod tests {
 
     #[test]
     fn early_block_stays_when_it_is_sealed_while_the_chain_is_rolled_back() {
-        let (mut node, ..) = ahead();
+        let (mut node, ..) = ahead_with(single_node(4, 180));
         let rounds = EARLY + 3..EARLY + 60;
         let early: Vec<Block> = rounds.flat_map(|it| node.round(it, &[0, 1, 2], &[])).collect();
         let seal = node.seal_of(&early[5].header.point());

@@ -308,8 +308,13 @@ mod tests {
     use crate::types::block::Block;
     use crate::types::clock::{Monotonic, Now, Slot};
 
-    fn builder() -> ChainBuilder {
-        ChainBuilder::new(fixture::network(4, &[("slots = 19", "slots = 3")]))
+    /// A chain can have three times as many unsealed blocks as a round has `slots`.
+    fn builder(slots: u32) -> ChainBuilder {
+        let slots = format!("slots = {slots}");
+        ChainBuilder::new(fixture::busy_network(
+            4,
+            &[("slots = 19", &slots), fixture::NO_MEMBER_TESTS],
+        ))
     }
 
     fn feed(chain: &mut Chain, disk: &mut Disk, blocks: &[Block]) {
@@ -346,10 +351,10 @@ mod tests {
 
     #[test]
     fn state_at_a_block_does_not_depend_on_earlier_questions() {
-        let builder = builder();
+        let builder = builder(4);
         let (mut disk, genesis) = (Disk::default(), *builder.chain(&Disk::default()).tip());
         let mut chain = builder.chain(&disk);
-        let lighter = builder.line(&genesis, 3, 3, 10);
+        let lighter = builder.line(&genesis, 4, 4, 10);
         feed(&mut chain, &mut disk, &lighter);
         let point = |block: &Block| block.header.point();
         let check = |chain: &Chain, disk: &Disk, blocks: &[Block], at: usize| {
@@ -361,7 +366,7 @@ mod tests {
             check(&chain, &disk, &lighter, at);
         }
         assert_eq!(chain.state_at(&genesis.point, &disk), None, "that is the last seal itself");
-        let heavier = builder.line(&genesis, 4, 3, 12);
+        let heavier = builder.line(&genesis, 5, 4, 12);
         feed(&mut chain, &mut disk, &heavier);
         assert_eq!(chain.tip().point, point(&heavier[11]));
         check(&chain, &disk, &lighter, 9);
@@ -377,10 +382,10 @@ mod tests {
 
     #[test]
     fn state_after_many_unsealed_blocks_takes_several_questions() {
-        let builder = builder();
+        let builder = builder(100);
         let (mut disk, genesis) = (Disk::default(), *builder.chain(&Disk::default()).tip());
         let mut chain = builder.chain(&disk);
-        let blocks = builder.line(&genesis, 3, 1, BLOCKS_READ_PER_CALL_MAX + 20);
+        let blocks = builder.line(&genesis, 100, 1, BLOCKS_READ_PER_CALL_MAX + 20);
         feed(&mut chain, &mut disk, &blocks);
         let last = blocks.last().expect("many").header.point();
         assert_eq!(chain.state_at(&last, &disk), None);
@@ -391,10 +396,10 @@ mod tests {
 
     #[test]
     fn checkpoint_to_be_listed_has_the_members_seen_lately_as_voters() {
-        let builder = builder();
+        let builder = builder(100);
         let (mut disk, genesis) = (Disk::default(), *builder.chain(&Disk::default()).tip());
         let mut chain = builder.chain(&disk);
-        let blocks = builder.line(&genesis, 3, 1, BLOCKS_READ_PER_CALL_MAX + 20);
+        let blocks = builder.line(&genesis, 100, 1, BLOCKS_READ_PER_CALL_MAX + 20);
         feed(&mut chain, &mut disk, &blocks);
         let last = &blocks.last().expect("many").header;
         let round = last.header.round;
@@ -425,7 +430,7 @@ mod tests {
 
     #[test]
     fn last_block_before_a_round_is_found_on_the_best_chain() {
-        let builder = builder();
+        let builder = builder(3);
         let (mut disk, genesis) = (Disk::default(), *builder.chain(&Disk::default()).tip());
         let mut chain = builder.chain(&disk);
         // Rounds 1 and 3, of 3 slots each.

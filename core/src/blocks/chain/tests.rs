@@ -9,13 +9,13 @@ use crate::contract::event_context::SignatureBudget;
 use crate::contract::tables::{Overlay, Table, main_record, parse_point_key, point_key};
 use crate::finality::newest::NewestSeals;
 use crate::fixture::single_node::SingleNode;
-use crate::fixture::{self, ChainBuilder, Disk};
+use crate::fixture::{self, ChainBuilder, Disk, NO_MEMBER_TESTS};
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::Anchor;
 use crate::rules::state::ChainState;
 use crate::types::block::Block;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot};
-use crate::types::network::{BEAT_ROUNDS, PACE_MS, Setting};
+use crate::types::network::{BEAT_ROUNDS, Network, PACE_MS, Setting};
 use crate::types::rng::Rng;
 
 const FOUNDERS: u8 = 4;
@@ -28,7 +28,16 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Fixture {
-        let network = fixture::network(FOUNDERS, &[("slots = 19", &format!("slots = {SLOTS}"))]);
+        Fixture::on(fixture::coin_network(FOUNDERS, &[("slots = 19", &format!("slots = {SLOTS}"))]))
+    }
+
+    /// On a network whose chains can have this many unsealed blocks.
+    fn for_unsealed(blocks: u64) -> Fixture {
+        let slots = fixture::slots_for_unsealed(blocks);
+        Fixture::on(fixture::network(FOUNDERS, &[("slots = 19", &slots), NO_MEMBER_TESTS]))
+    }
+
+    fn on(network: Rc<Network>) -> Fixture {
         let wall = network.clock.start_of(Round(1_000), Slot(0));
         let now = Now { wall, mono: Monotonic(0), synchronised: true };
         Fixture { builder: ChainBuilder::new(network), now }
@@ -132,7 +141,7 @@ fn head_of(test: &Fixture, blocks: &[Block], rng: &mut Rng) -> (ChainTip, Disk) 
 
 #[test]
 fn order_of_arrival_does_not_change_the_best_chain() {
-    let test = Fixture::new();
+    let test = Fixture::for_unsealed(40);
     for seed in hypernode_seeds::seeds(0..12) {
         let mut rng = Rng::from_text(&format!("tree {seed}"));
         let blocks = test.tree(&mut rng, 40);
@@ -239,9 +248,9 @@ fn mid_reorg(test: &Fixture) -> (Chain, Disk, Vec<Block>, Vec<Block>) {
     let mut disk = Disk::default();
     let mut chain = test.open(&disk);
     let genesis = *chain.tip();
-    let slots = SLOTS as usize;
-    let lighter = test.builder.line(&genesis, u64::from(SLOTS), slots, 140);
-    let heavier = test.builder.line(&genesis, u64::from(SLOTS) + 1, slots, 145);
+    let slots = test.builder.network.clock.slots;
+    let lighter = test.builder.line(&genesis, u64::from(slots), slots as usize, 140);
+    let heavier = test.builder.line(&genesis, u64::from(slots) + 1, slots as usize, 145);
     test.feed(&mut chain, &mut disk, &lighter);
     while chain.has_work() {
         test.feed(&mut chain, &mut disk, &[]);
@@ -254,7 +263,7 @@ fn mid_reorg(test: &Fixture) -> (Chain, Disk, Vec<Block>, Vec<Block>) {
 
 #[test]
 fn reorganisation_to_an_old_fork_continues_after_a_restart() {
-    let test = Fixture::new();
+    let test = Fixture::for_unsealed(145);
     let (_, mut disk, _, heavier) = mid_reorg(&test);
     let mut chain = test.open(&disk);
     while chain.has_work() {
@@ -265,7 +274,7 @@ fn reorganisation_to_an_old_fork_continues_after_a_restart() {
 
 #[test]
 fn node_stays_on_its_chain_when_a_block_of_the_better_one_is_missing() {
-    let test = Fixture::new();
+    let test = Fixture::for_unsealed(145);
     let (_, mut disk, lighter, heavier) = mid_reorg(&test);
     for (table, at) in [(Table::Headers, 5), (Table::Bodies, 5)] {
         disk.entries.remove(&(table, point_key(&heavier[at].header.point())));
@@ -348,9 +357,12 @@ fn body_of_a_block_that_is_dropped_for_want_of_room_is_deleted() {
 /// bodies never come.
 #[test]
 fn best_chain_grows_although_heavier_headers_fill_the_tree() {
-    let mut node = SingleNode::new(Fixture::new().builder.network);
-    for block in node.builder.line(node.chain.tip(), 0, 1, INCOMPLETE_MAX) {
-        assert_eq!(node.header(&block), HeaderVerdict::Added);
+    let length = INCOMPLETE_MAX / 8;
+    let mut node = SingleNode::new(Fixture::for_unsealed(length as u64).builder.network);
+    for first in (0..INCOMPLETE_MAX).step_by(length) {
+        for block in node.builder.line(node.chain.tip(), first as u64, 1, length) {
+            assert_eq!(node.header(&block), HeaderVerdict::Added);
+        }
     }
     let next = node.round(2_000, &[0], &[]).remove(0);
     assert_eq!(node.chain.tip().point, next.header.point());
@@ -375,7 +387,7 @@ fn best_chain_grows_although_heavier_forks_take_all_places() {
 /// it with a fork that leaves heartbeats out (`docs/protocol/08-blocks.md`).
 #[test]
 fn fork_of_two_jurors_loses_against_a_quiet_round_of_the_main_network() {
-    let network = fixture::network(7, &[]);
+    let network = fixture::coin_network(7, &[]);
     let [mut honest, mut hostile] = [(); 2].map(|()| SingleNode::new(network.clone()));
     let ring = [1, 2].map(|number| honest.builder.address(&fixture::key(number)));
     let jurors = honest.builder.plan(Round(0)).jurors.clone();

@@ -26,7 +26,7 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Fixture {
-        let builder = ChainBuilder::new(fixture::network(FOUNDERS, &[]));
+        let builder = ChainBuilder::new(fixture::coin_network(FOUNDERS, &[]));
         Fixture { state: builder.state(), builder, mempool: Mempool::default() }
     }
 

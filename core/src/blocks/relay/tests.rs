@@ -39,7 +39,7 @@ struct Fixture {
 impl Fixture {
     /// A relay with four connections, to the masternodes 2 to 5.
     fn new() -> Fixture {
-        Fixture::on(fixture::network(9, &[SHORT_SLOTS]))
+        Fixture::on(fixture::busy_network(9, &[SHORT_SLOTS]))
     }
 
     fn on(network: Rc<Network>) -> Fixture {

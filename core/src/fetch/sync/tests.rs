@@ -13,15 +13,17 @@ use crate::blocks::relay::Relay;
 use crate::contract::event::{Fault, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::limits::Limits;
-use crate::fixture::{self, ChainBuilder, Disk};
+use crate::fixture::{self, ChainBuilder, Disk, NO_MEMBER_TESTS};
 use crate::p2p::peers::Peers;
 use crate::rules::refusal::Refusal;
 use crate::types::block::{Block, genesis};
 use crate::types::clock::{Height, Monotonic, Round, Slot};
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::message::{ByeReason, HEADERS_MAX, Message, Tip};
+use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 
+const SHORT_SLOTS: (&str, &str) = ("slot_seconds = 180", "slot_seconds = 2");
 const SLOT_MS: u64 = 2_000;
 const ANSWER_MS: u64 = 4_000;
 /// Round 1,000: later than all blocks.
@@ -78,12 +80,23 @@ fn tip_of(blocks: &[Block]) -> Tip {
 
 impl Fixture {
     fn new() -> Fixture {
-        // Drawing the members' tests for thousands of slots would take half of the time.
-        let edits = [
-            ("slot_seconds = 180", "slot_seconds = 2"),
-            ("tests_per_slot = 10", "tests_per_slot = 0"),
-        ];
-        let builder = ChainBuilder::new(fixture::network(9, &edits));
+        Fixture::on(fixture::coin_network(9, &[SHORT_SLOTS, NO_MEMBER_TESTS]))
+    }
+
+    /// On a network whose chains can have this many unsealed blocks. That of `new` allows 57.
+    fn for_unsealed(blocks: u64) -> Fixture {
+        let slots = fixture::slots_for_unsealed(blocks);
+        let edits = [SHORT_SLOTS, NO_MEMBER_TESTS, ("slots = 19", &slots)];
+        Fixture::on(fixture::coin_network(9, &edits))
+    }
+
+    /// Only under rules 1 can an unsealed chain be as long as a window.
+    fn with_rules_1() -> Fixture {
+        Fixture::on(fixture::network_with_rules_1(9, &[SHORT_SLOTS, NO_MEMBER_TESTS]))
+    }
+
+    fn on(network: Rc<Network>) -> Fixture {
+        let builder = ChainBuilder::new(network);
         let disk = Disk::default();
         Fixture {
             chain: builder.chain(&disk),
@@ -266,7 +279,7 @@ fn answer(first: Point, behaviour: &Behaviour, message: &Message) -> Option<Mess
 
 #[test]
 fn each_block_is_fetched_once_and_from_several_peers() {
-    let mut test = Fixture::new();
+    let mut test = Fixture::for_unsealed(700);
     let blocks = test.line(0, 1, 700);
     for id in 2..=4 {
         let number = u8::try_from(id).expect("few");
@@ -282,7 +295,7 @@ fn each_block_is_fetched_once_and_from_several_peers() {
 
 #[test]
 fn peer_without_the_blocks_is_passed_over_and_not_blamed() {
-    let mut test = Fixture::new();
+    let mut test = Fixture::for_unsealed(100);
     let blocks = test.line(0, 1, 100);
     test.join(2, 2, tip_at(tip_of(&blocks).point, 900), Behaviour::Gone);
     test.join(3, 3, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
@@ -347,7 +360,7 @@ fn wrong_bodies_are_an_error_and_late_ones_are_not() {
 
 #[test]
 fn blocks_owed_by_a_disconnected_peer_are_asked_from_others() {
-    let mut test = Fixture::new();
+    let mut test = Fixture::for_unsealed(300);
     let blocks = test.line(0, 1, 300);
     test.join(2, 2, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
     test.join(3, 3, tip_at(tip_of(&blocks).point, 300), Behaviour::Stalls);
@@ -360,8 +373,12 @@ fn blocks_owed_by_a_disconnected_peer_are_asked_from_others() {
 
 #[test]
 fn sync_finishes_despite_three_stalling_peers_with_the_best_tips() {
-    let mut test = Fixture::new();
-    let blocks = test.line(0, 1, 2_400);
+    sync_despite_three_stalling_peers(Fixture::for_unsealed(768), 768);
+    sync_despite_three_stalling_peers(Fixture::with_rules_1(), 2_400);
+}
+
+fn sync_despite_three_stalling_peers(mut test: Fixture, length: usize) {
+    let blocks = test.line(0, 1, length);
     for id in 2..=4 {
         let lie = Point { height: Height(9_999), hash: BlockHash(Hash([9; 32])) };
         test.join(id, u8::try_from(id).expect("few"), tip_at(lie, 9_999), Behaviour::Stalls);
@@ -373,7 +390,7 @@ fn sync_finishes_despite_three_stalling_peers_with_the_best_tips() {
 
 #[test]
 fn sync_turns_to_others_when_a_peer_sends_single_blocks() {
-    let mut test = Fixture::new();
+    let mut test = Fixture::for_unsealed(400);
     let blocks = test.line(0, 1, 400);
     let lie = tip_at(Point { height: Height(9_999), hash: BlockHash(Hash([9; 32])) }, 9_999);
     test.join(2, 2, lie, Behaviour::Drips(blocks.clone()));

@@ -3,8 +3,6 @@
 use super::*;
 use crate::contract::tables::{self, Table};
 use crate::fixture::{self, ChainBuilder, Disk, key};
-use crate::types::network::Profile;
-use crate::types::network::file::with_todays_rules;
 use crate::types::network::trust_list::ListRefusal;
 
 struct Board {
@@ -49,7 +47,7 @@ fn public(keys: [u8; 3]) -> Vec<crate::types::key::PublicKey> {
 }
 
 fn file(keys: [u8; 3]) -> Network {
-    let mut network = Network::main();
+    let mut network = Network::clone(&fixture::coin_network(0, &[]));
     network.set_restart_keys(public(keys)).expect("they differ");
     network
 }
@@ -160,8 +158,9 @@ fn replaced_keys_cannot_overrule_the_list_that_has_replaced_them() {
 
 #[test]
 fn file_of_either_form_keeps_its_list_and_the_next_keeps_its_restarts() {
-    let older = file([1, 2, 3]);
-    for first in [with_todays_rules(&older, Profile::Ledger).expect("it is valid"), older] {
+    let mut older = Network::main();
+    older.set_restart_keys(public([1, 2, 3])).expect("they differ");
+    for first in [file([1, 2, 3]), older] {
         let mut signed = Board::new(&first).next_list([2, 3, 4], &[]);
         signed.list.restarts.insert(Hash([1; 32]));
         let network = signed.apply_to(&first).expect("it is valid");

@@ -26,21 +26,26 @@ const ALL: [u8; 5] = [1, 2, 3, 4, 5];
 /// The round-trip time between the node and a peer.
 const TRIP_MS: u64 = 50;
 
+const EDITS: [(&str, &str); 5] = [
+    ("slot_seconds = 180", "slot_seconds = 2"),
+    // Blocks are only in the first three. The others make room for 36 unsealed blocks.
+    ("slots = 19", "slots = 12"),
+    fixture::NO_MEMBER_TESTS,
+    ("activity_rounds = 3", "activity_rounds = 2"),
+    ("voting_rounds = 168", "voting_rounds = 2"),
+];
+
 fn network() -> Rc<Network> {
-    fixture::network(
-        5,
-        &[
-            ("slot_seconds = 180", "slot_seconds = 2"),
-            ("slots = 19", "slots = 3"),
-            ("activity_rounds = 3", "activity_rounds = 2"),
-            ("voting_rounds = 168", "voting_rounds = 2"),
-        ],
-    )
+    fixture::busy_network(5, &EDITS)
 }
 
 /// Builds a chain of `sealed` sealed rounds, followed by `unsealed` rounds without a seal.
 fn single_node(sealed: u64, unsealed: u64) -> SingleNode {
-    let mut single_node = SingleNode::new(network());
+    single_node_on(network(), sealed, unsealed)
+}
+
+fn single_node_on(network: Rc<Network>, sealed: u64, unsealed: u64) -> SingleNode {
+    let mut single_node = SingleNode::new(network);
     for round in 1..=sealed {
         single_node.round(round, &[0, 1, 2], &ALL);
         single_node.seal();
@@ -281,16 +286,21 @@ impl World {
 
 #[test]
 fn newcomer_catches_up_through_thirty_seals() {
-    let mut world = World::new(Disk::default());
-    let (first, second) = (single_node(30, 2), single_node(30, 2));
-    let tip = Server::honest(single_node(30, 2)).tip();
+    catches_up_through_thirty_seals(&network());
+    catches_up_through_thirty_seals(&fixture::coin_network(5, &EDITS));
+}
+
+fn catches_up_through_thirty_seals(network: &Rc<Network>) {
+    let mut world = World::on(network.clone(), Disk::default());
+    let [first, second, third] = [(); 3].map(|()| single_node_on(network.clone(), 30, 2));
+    let first = Server::honest(first);
+    let tip = first.tip();
     let check = |single_node: &SingleNode, height: u64, verifier: &Verifier| {
         let point = single_node.chain.main_at(Height(height), &single_node.disk).expect("there");
         let body = crate::contract::tables::body(&single_node.disk, &point).expect("there");
         body.iter().all(|tx| verifier.knows_claim(&tx.claim(&single_node.builder.network)))
     };
-    let third = single_node(30, 2);
-    world.join(1, Server::honest(first));
+    world.join(1, first);
     world.join(2, Server::honest(second));
     assert!(world.run(20_000, |world| world.is_at(&tip)));
     assert!(world.ms < 3_000, "{} ms", world.ms);
@@ -322,8 +332,8 @@ fn node_restarted_while_catching_up_continues_where_it_was() {
 }
 
 /// Builds a chain whose only seal comes after `rounds` rounds.
-fn stalled(rounds: u64) -> SingleNode {
-    let mut single_node = SingleNode::new(network());
+fn stalled(network: &Rc<Network>, rounds: u64) -> SingleNode {
+    let mut single_node = SingleNode::new(network.clone());
     for round in 1..=rounds {
         single_node.round(round, &[0, 1, 2], &[]);
     }
@@ -333,16 +343,19 @@ fn stalled(rounds: u64) -> SingleNode {
     single_node
 }
 
+/// Only under rules 1 can so many blocks lie between two seals.
 #[test]
 fn segment_longer_than_the_window_is_proven_from_its_end() {
-    let mut world = World::new(Disk::default());
-    let server = Server::honest(stalled(800));
+    let edits = [&EDITS[..], &[("slots = 12", "slots = 3")]].concat();
+    let network = fixture::network_with_rules_1(5, &edits);
+    let mut world = World::on(network.clone(), Disk::default());
+    let server = Server::honest(stalled(&network, 800));
     let tip = server.tip();
     world.join(1, server);
     // In the middle of the sync the peer leaves, and another one connects.
     assert!(world.run(20_000, |world| fixture::headers_ahead(world.node.replica.chain()) > 600));
     world.leave(PeerId(1));
-    world.join(2, Server::honest(stalled(800)));
+    world.join(2, Server::honest(stalled(&network, 800)));
     assert!(world.run(60_000, |world| world.is_at(&tip)));
     assert_eq!(world.blamed(), []);
     assert_eq!(world.bodies.len(), 2_400);
@@ -353,7 +366,7 @@ fn segment_longer_than_the_window_is_proven_from_its_end() {
 /// Builds a longer, unsealed chain that forks from the sealed one in round 20.
 fn fork() -> SingleNode {
     let mut single_node = single_node(19, 0);
-    for round in 20..60 {
+    for round in 20..38 {
         single_node.round(round, &[0, 1], &[]);
     }
     single_node

@@ -6,6 +6,7 @@ use super::*;
 use crate::contract::event::{Fault, Request, RequestId};
 use crate::contract::note::MissReason;
 use crate::contract::tables::Table;
+use crate::fixture::ChainBuilder;
 use crate::types::sign::{BlockRecord, SignRecord};
 use crate::types::tx::{Body, Tx};
 
@@ -34,18 +35,22 @@ enum Outcome {
 const BEFORE: u8 = 3;
 const AFTER: u8 = 4;
 
-impl World {
-    /// The first slot of node 0 in which it has no heartbeat of its own to send.
-    fn own_slot(&self) -> (Round, Slot) {
-        let node = &self.nodes[0];
-        let mut slots = (0..3).flat_map(|round| (1..5).map(move |slot| (Round(round), Slot(slot))));
-        slots
-            .find(|(round, slot)| {
-                node.replica.chain().plan(*round).juror(*slot) == Some(&node.replica.own_address)
-            })
-            .expect("a fourth of the tickets are ours")
-    }
+/// A network of four, and a slot of node 0 in which it has no heartbeat of its own to send. The slot
+/// is in round 0. Later the two nodes vote in vain, and a juror waits for a voting under way.
+fn network_with_own_slot() -> (Rc<Network>, Slot) {
+    let with_origin = |origin: u32| {
+        let origin = format!("origin = {origin}");
+        let edits = [SHORT_ROUNDS[0], SHORT_ROUNDS[1], ("origin = 1534716000", &origin)];
+        let builder = ChainBuilder::new(fixture::busy_network(4, &edits));
 
+        let (plan, own) = (builder.plan(Round(0)), builder.address(&fixture::key(1)));
+        let slot = (1..5).map(Slot).find(|slot| plan.juror(*slot) == Some(&own))?;
+        Some((builder.network, slot))
+    };
+    (1_534_716_000..1_534_716_100).find_map(with_origin).expect("a fourth of the tickets are ours")
+}
+
+impl World {
     fn submit(&mut self, index: usize, founder: u8, round: Round) {
         let body = Body::Heartbeat { version: 1, commitment: Hash::default(), capacity: 1 };
         let tx = Tx::sign(round, body, &fixture::key(founder), &self.network, &self.verifier);
@@ -100,9 +105,9 @@ impl World {
 /// Runs one crash after `count` effects, and returns the outcome. `None` if the event has fewer
 /// effects.
 fn case(database: Database, count: usize) -> Option<Outcome> {
-    let mut world = World::of(network(4), 2);
-    let (round, slot) = world.own_slot();
-    let start = (round.0 * 6 + u64::from(slot.0)) * SLOT_MS;
+    let (network, slot) = network_with_own_slot();
+    let (mut world, round) = (World::of(network, 2), Round(0));
+    let start = u64::from(slot.0) * SLOT_MS;
     world.run_until(start);
     world.submit(1, BEFORE, round);
     world.run_until(start + SLOT_MS / 10 - 100);

@@ -410,7 +410,7 @@ fn heartbeat_that_we_sent_with_the_clock_ahead_is_not_taken_for_that_of_a_second
         let (slot, slots) =
             (("slot_seconds = 180", "slot_seconds = 2"), ("slots = 19", "slots = 5"));
         let alone = ("forge_peers_min = 0", "forge_peers_min = 4");
-        let network = fixture::network(2, &[slot, slots, alone]);
+        let network = fixture::busy_network(2, &[slot, slots, alone]);
         let mut world = World::of(network.clone(), 1);
         world.now_ms += 10 * ROUND_MS;
         world.nodes[0] = world.open(0);

@@ -29,7 +29,13 @@ struct Fixture {
 impl Fixture {
     /// Starts the node of founder 1 in the first slot, connected to founder 4.
     fn new() -> Fixture {
-        let builder = ChainBuilder::new(network(4));
+        let slots = fixture::slots_for_unsealed(2 * ANCESTORS_MAX as u64 + 15);
+        let edits = [
+            ("slot_seconds = 180", "slot_seconds = 2"),
+            ("slots = 19", &slots),
+            fixture::NO_MEMBER_TESTS,
+        ];
+        let builder = ChainBuilder::new(fixture::busy_network(4, &edits));
         let wall = builder.network.clock.origin.plus(SLOT_MS / 2);
         let now = Now { wall, mono: Monotonic(1_000_000), synchronised: true };
         let disk = Disk::default();

@@ -6,7 +6,7 @@ use crate::contract::event::Fault;
 #[test]
 fn round_is_sealed_in_its_seal_slot() {
     for nodes in [1, 2] {
-        let mut world = World::new(nodes);
+        let mut world = World::of_coin(nodes);
         world.run_until(6 * SLOT_MS - SLOT_MS / 2);
         for node in &world.nodes {
             let seal = node.status(world.now()).seal;
@@ -21,9 +21,24 @@ fn round_is_sealed_in_its_seal_slot() {
     }
 }
 
+/// With a pace the seal slot may have blocks too.
+#[test]
+fn round_among_friends_is_sealed_when_its_seal_slot_has_ended() {
+    let mut world = World::new(2);
+    let sealed = |world: &World| {
+        Vec::from_iter(world.nodes.iter().map(|node| node.status(world.now()).seal.adopted))
+    };
+
+    world.run_until(6 * SLOT_MS - 100);
+    assert_eq!(sealed(&world), [0, 0]);
+
+    world.run_until(6 * SLOT_MS + SLOT_MS / 2);
+    assert_eq!(sealed(&world), [1, 1]);
+}
+
 #[test]
 fn status_names_the_voters_that_sealing_waits_for() {
-    let mut world = World::new(2);
+    let mut world = World::of_coin(2);
     world.run_until(6 * SLOT_MS);
     world.down = Some(1);
     world.deliver(0, Event::Disconnected { peer: PeerId(1), fault: Fault::None });
@@ -98,21 +113,22 @@ fn view_without_its_proposer_fails_and_the_next_one_is_reported() {
 
 /// Crashes node 0 after `effects` effects of its `vote`-th vote, restarts it, and checks that it
 /// never votes twice. Returns false if that crash point was never reached.
-fn dies_voting(vote: usize, effects: usize, away_ms: u64) -> bool {
-    let mut world = World::new(2);
-    world.run_until(5 * SLOT_MS - 100);
+fn dies_voting(is_coin: bool, vote: usize, effects: usize, away_ms: u64) -> bool {
+    let (mut world, voting_ms) =
+        if is_coin { (World::of_coin(2), 5 * SLOT_MS) } else { (World::new(2), 6 * SLOT_MS) };
+    world.run_until(voting_ms - 100);
     world.death = Some(Death { vote, effects });
-    world.run_until(5 * SLOT_MS + 400);
+    world.run_until(voting_ms + 400);
     if world.down.is_none() {
         return false;
     }
-    world.run_until(5 * SLOT_MS + away_ms);
+    world.run_until(voting_ms + away_ms);
     world.down = None;
     world.nodes[0] = world.open(0);
     world.deliver(1, Event::Disconnected { peer: PeerId(1), fault: Fault::None });
-    world.run_until(5 * SLOT_MS + away_ms + 2 * 6 * SLOT_MS);
+    world.run_until(voting_ms + away_ms + 2 * 6 * SLOT_MS);
 
-    let case = format!("vote {vote}, {effects} effects, back after {away_ms} ms");
+    let case = format!("coin: {is_coin}, vote {vote}, {effects} effects, back after {away_ms} ms");
     for (position, values) in &world.voted {
         assert_eq!(values.len(), 1, "{case}: two votes for {position:?}: {values:?}");
     }
@@ -126,11 +142,12 @@ fn dies_voting(vote: usize, effects: usize, away_ms: u64) -> bool {
 #[test]
 fn crash_after_any_effect_of_voting_leads_to_no_second_vote() {
     // The node returns within the same view, after some views, or a whole round later.
-    for away_ms in [500, 1_500, 6 * SLOT_MS] {
+    for (is_coin, away_ms) in [(true, 500), (true, 1_500), (true, 6 * SLOT_MS), (false, 500)] {
         let mut votes = 0;
-        while dies_voting(votes + 1, 0, away_ms) {
+        while dies_voting(is_coin, votes + 1, 0, away_ms) {
             votes += 1;
-            assert!((1..).take_while(|count| dies_voting(votes, *count, away_ms)).count() >= 2);
+            let dies_after = |effects: &usize| dies_voting(is_coin, votes, *effects, away_ms);
+            assert!((1..).take_while(dies_after).count() >= 2);
         }
         assert!(votes >= 2, "it prepares and commits at least");
     }

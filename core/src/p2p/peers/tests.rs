@@ -1,7 +1,5 @@
 //! Who may stay connected, for how long, and whom we dial when.
 
-use std::rc::Rc;
-
 use crate::contract::discovery::DialFailure;
 use crate::contract::event::{Effect, Fault, PeerId};
 use crate::contract::event_context::EventContext;
@@ -16,7 +14,6 @@ use crate::types::hash::Hash;
 use crate::types::host_port::HostPort;
 use crate::types::key::SecretKey;
 use crate::types::message::{ByeReason, Hello, Message};
-use crate::types::network::Source;
 use crate::types::rng::Rng;
 
 use super::{BAN_MS, Peer, Peers, PingTime, Target};
@@ -593,10 +590,8 @@ fn member_without_room_is_left_alone_for_a_while_and_is_missed_only_when_a_dial_
 
 /// The peers of member 1 on a large public network, with member 2 connected.
 fn large_network() -> Fixture {
-    let mut test = Fixture::new(&[]);
-    let mut network = (*test.peers.network).clone();
-    network.source = Source::Ledger;
-    test.peers.network = Rc::new(network);
+    let builder = ChainBuilder::new(fixture::coin_network(9, &[]));
+    let mut test = Fixture { peers: builder.peers(), builder, disk: Disk::default() };
     test.peers.set_member_count(Some(13));
     test.connect(0, 2, 2, false);
     test

@@ -1,6 +1,7 @@
 //! A board with three readers, of which the first lies.
 
 use super::*;
+use crate::fixture;
 use crate::types::clock::Timestamp;
 use crate::types::extension::inquiry::Facts;
 use crate::types::hash::hash;
@@ -14,7 +15,7 @@ fn key(reader: u8) -> PublicKey {
 }
 
 fn board() -> Inquiry {
-    let mut board = Inquiry::new(Rc::new(Network::main()), Address([7; 25]));
+    let mut board = Inquiry::new(fixture::coin_network(0, &[]), Address([7; 25]));
     board.set_readers((1..=3).map(key).collect());
     board
 }

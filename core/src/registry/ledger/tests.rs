@@ -14,12 +14,22 @@ const CONTROLLER: PowAddress = PowAddress([0xcc; 28]);
 const BLOCK_MS: u64 = 600_000;
 const JOURNAL: u64 = UNDO_JOURNAL_BLOCKS_MAX as u64;
 
-/// The main network with depth 2, step 3 and `CONTROLLER`.
+/// The main network with today's rules, depth 2, step 3 and `CONTROLLER`.
 fn network() -> Rc<Network> {
+    network_with("[rules]\nrevision = 1\n")
+}
+
+/// The same with rules 1, under which no two members may have the same IP.
+fn network_with_rules_1() -> Rc<Network> {
+    network_with("")
+}
+
+fn network_with(rules_table: &str) -> Rc<Network> {
     let file = include_str!("../../../networks/main.toml");
     let (head, _) = file.split_once("[ledger]").expect("it has one");
     let rules = format!("depth = 2\nstep = 3\nfirst_height = 1\ncontroller = \"{CONTROLLER}\"\n");
-    Rc::new(Network::parse(&format!("{head}[ledger]\n{rules}")).expect("a valid file"))
+    let text = format!("{head}{rules_table}[ledger]\n{rules}");
+    Rc::new(Network::parse(&text).expect("a valid file"))
 }
 
 fn owner(number: u8) -> PowAddress {
@@ -259,7 +269,13 @@ fn rollback_undoes_registrations_and_the_new_branch_brings_its_own() {
 
 #[test]
 fn block_with_many_changes_is_undone_completely() {
-    let mut follower = following(blocks(4));
+    undoes_block_with_many_changes(network(), "ok");
+    undoes_block_with_many_changes(network_with_rules_1(), "ip_taken");
+}
+
+fn undoes_block_with_many_changes(network: Rc<Network>, verdict_on_same_ip: &str) {
+    let mut follower = LedgerFollower::new(network);
+    feed_blocks(&mut follower, blocks(4));
     let before = follower.registry().clone();
     // Owner 2 is dropped, owner 1 goes and comes back elsewhere, 3 takes the place of 1, goes, and
     // 2 takes that of 3.
@@ -275,7 +291,7 @@ fn block_with_many_changes_is_undone_completely() {
     ];
     let told = feed_blocks(&mut follower, vec![block(5, 0, rows)]);
     let codes: Vec<&str> = told[0].verdicts.iter().map(|verdict| verdict.code()).collect();
-    assert_eq!(codes, ["ok", "ok", "ok", "ok", "ok", "ip_taken"]);
+    assert_eq!(codes, ["ok", "ok", "ok", "ok", "ok", verdict_on_same_ip]);
     assert_eq!(told[0].dropped.iter().map(|hn| hn.owner).collect::<Vec<_>>(), [owner(2)]);
     feed_blocks(&mut follower, [6, 7, 8].map(|height| block(height, 0, Vec::new())).to_vec());
     // First the registry before block 5 is asked for, then block 5 is taken back.
@@ -339,11 +355,15 @@ fn summary_that_is_damaged_or_of_other_rules_is_ignored() {
         follower.resume(bytes);
         assert!(untouched(&follower), "{} bytes", bytes.len());
     }
-    // Two masternodes with the same IP.
+    // Under rules 1 that summary is of other rules, and no two masternodes may have the same IP.
+    let mut older = LedgerFollower::new(network_with_rules_1());
+    older.resume(&summary);
+    assert!(untouched(&older));
     let mut twice: Summary = codec::decode(&summary, SUMMARY_BYTES_MAX).expect("a summary");
+    twice.rules = rules_digest(older.registry.scope(), &older.network);
     twice.registered[1].ip = twice.registered[0].ip;
-    follower.resume(&codec::encode(&twice));
-    assert!(untouched(&follower));
+    older.resume(&codec::encode(&twice));
+    assert!(untouched(&older));
     // The summary was made with another first height.
     let mut other = LedgerFollower::new(network());
     other.registry = Registry::new(Scope { first_height: 2, ..other.registry.scope().clone() });

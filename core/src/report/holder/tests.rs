@@ -32,7 +32,7 @@ fn answers_in(
     owner: Option<String>,
 ) -> HolderStatus {
     let intended = IntendedRegistration { owner, ..Default::default() };
-    answers_on(&Network::main(), status, members, own, &intended)
+    answers_on(&fixture::coin_network(0, &[]), status, members, own, &intended)
 }
 
 fn answers_on(

@@ -47,7 +47,7 @@ impl Fixture {
     fn among(founders: u8, edits: &[(&str, &str)]) -> Fixture {
         let slots = [("slot_seconds = 180", "slot_seconds = 10")];
         let edits: Vec<_> = slots.iter().chain(edits).copied().collect();
-        let builder = ChainBuilder::new(fixture::network(founders, &edits));
+        let builder = ChainBuilder::new(fixture::coin_network(founders, &edits));
         let disk = Disk::default();
         Fixture {
             duty: open(&builder, 0, &disk),

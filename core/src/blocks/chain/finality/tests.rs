@@ -27,10 +27,16 @@ const FOUNDERS: u8 = 5;
 const ALL: [u8; 5] = [1, 2, 3, 4, 5];
 
 fn network() -> Rc<Network> {
-    fixture::network(
+    network_for_unsealed(fixture::busy_network, 18)
+}
+
+/// A network of this kind whose chains can have this many unsealed blocks.
+fn network_for_unsealed(make: fixture::MakeNetwork, blocks: u64) -> Rc<Network> {
+    make(
         FOUNDERS,
         &[
-            ("slots = 19", "slots = 3"),
+            ("slots = 19", &fixture::slots_for_unsealed(blocks)),
+            fixture::NO_MEMBER_TESTS,
             ("activity_rounds = 3", "activity_rounds = 2"),
             ("voting_rounds = 168", "voting_rounds = 2"),
         ],
@@ -48,7 +54,11 @@ fn holds(disk: &Disk, block: &Block) -> bool {
 
 /// Two nodes that share three sealed rounds.
 fn two_nodes() -> (SingleNode, SingleNode) {
-    let (mut one, mut other) = (SingleNode::new(network()), SingleNode::new(network()));
+    two_nodes_on(&network())
+}
+
+fn two_nodes_on(network: &Rc<Network>) -> (SingleNode, SingleNode) {
+    let (mut one, mut other) = (SingleNode::new(network.clone()), SingleNode::new(network.clone()));
     for round in 1..=3 {
         for block in one.round(round, &[0, 1, 2], &ALL) {
             assert_eq!(other.take(&block), HeaderVerdict::Added);
@@ -62,7 +72,11 @@ fn two_nodes() -> (SingleNode, SingleNode) {
 
 #[test]
 fn thirty_seals_are_adopted_and_restarts_change_nothing() {
-    let mut single_node = SingleNode::new(network());
+    adopts_thirty_seals(SingleNode::new(network()));
+    adopts_thirty_seals(SingleNode::new(network_for_unsealed(fixture::coin_network, 9)));
+}
+
+fn adopts_thirty_seals(mut single_node: SingleNode) {
     let mut beacon = single_node.chain.sealed().state.beacon;
     for round in 1..=30 {
         // Somebody is away for some rounds, so that voters change.
@@ -204,13 +218,14 @@ fn block_after_the_sealed_one_in_the_same_round_is_removed_and_refused() {
 
 #[test]
 fn long_rollback_is_done_in_steps_and_continues_after_a_restart() {
-    let (mut one, mut other) = two_nodes();
+    let network = network_for_unsealed(fixture::busy_network, 201);
+    let (mut one, mut other) = two_nodes_on(&network);
     // While nothing is sealed, two halves go on for two hundred rounds.
     for round in 4..204 {
         let blocks = one.round(round, &[0], &[]);
         assert_eq!(other.take(&blocks[0]), HeaderVerdict::Added);
     }
-    let (mut third, _) = two_nodes();
+    let (mut third, _) = two_nodes_on(&network);
     let mut lighter = Vec::new();
     for round in 4..200 {
         lighter.extend(third.round(round, &[1], &[]));

@@ -13,7 +13,6 @@ use crate::rules::refusal::Refusal;
 use crate::types::block::Block;
 use crate::types::clock::{Monotonic, Round, Slot};
 use crate::types::hash::Hash;
-use crate::types::network::Network;
 use crate::types::record::Record;
 use crate::types::tx::{Body, Tx};
 
@@ -31,10 +30,20 @@ struct Voter {
 
 impl Voter {
     fn new() -> Voter {
-        let network = Network::clone(&fixture::network(4, &[("slots = 19", "slots = 4")]));
-        let (builder, disk) = (ChainBuilder::new(Rc::new(network)), Disk::default());
-        let mut chain = builder.chain(&disk);
-        chain.enable_quick_seals(PACE_MS);
+        Voter::on(fixture::busy_network)
+    }
+
+    /// Only before the switch do jurors forge further blocks.
+    fn before_the_switch() -> Voter {
+        let mut voter = Voter::on(fixture::network_with_rules_1);
+        voter.chain.enable_quick_seals(PACE_MS);
+        voter
+    }
+
+    fn on(make: fixture::MakeNetwork) -> Voter {
+        let network = make(4, &[("slots = 19", "slots = 4")]);
+        let (builder, disk) = (ChainBuilder::new(network), Disk::default());
+        let chain = builder.chain(&disk);
         let wall = builder.network.clock.start_of(ROUND, Slot(3)).plus(1_000);
         let now = Now { wall, mono: Monotonic(0), synchronised: true };
         Voter { genesis: *chain.tip(), builder, chain, disk, now }
@@ -148,7 +157,7 @@ fn voters_vouch_only_for_a_time_within_a_slot() {
 
 #[test]
 fn further_block_keeps_the_pace_and_waits_for_the_seal_of_its_parent() {
-    let mut voter = Voter::new();
+    let mut voter = Voter::before_the_switch();
     let first = voter.add(&voter.genesis.clone(), 3, 1);
     let [hasty, further] = [PACE_MS, PACE_MS + 1].map(|ms| voter.block(&first, 3, ms, 2));
     assert_eq!(voter.receive(&hasty), HeaderVerdict::Refused(Refusal::Timestamp));

@@ -1,6 +1,7 @@
 //! The honest chain is better than ours, but it never becomes the target.
 
 use super::*;
+use crate::blocks::chain::INCOMPLETE_MAX;
 use crate::types::message::Tip;
 
 impl Fixture {
@@ -36,7 +37,7 @@ fn honest_chain_is_fetched_although_ever_heavier_ones_without_bodies_are_shown()
 /// The honest member is slow, so more hostile headers come while we wait for its bodies.
 #[test]
 fn chain_that_a_member_shows_stays_when_heavier_forks_fill_the_tree() {
-    let mut test = Fixture::new();
+    let mut test = Fixture::for_unsealed(90);
     let (honest, hollow) = (test.line(0, 1, 20), test.heavy_chains(66));
     test.join(2, 2, tip_of(&honest), Behaviour::Hollow(honest.clone()));
     test.join(3, 3, tip_at(genesis(&test.builder.network), 0), Behaviour::Gone);
@@ -54,7 +55,7 @@ fn chain_that_a_member_shows_stays_when_heavier_forks_fill_the_tree() {
 /// weigh less than ours in every round.
 #[test]
 fn better_chain_is_followed_although_its_first_window_is_lighter_than_ours() {
-    let mut test = Fixture::new();
+    let mut test = Fixture::with_rules_1();
     let mut theirs = test.chain_through(&test.slots_of_one_juror(WINDOW_MAX + HEADERS_MAX), 2);
     let end = fixture::end_of(&theirs[theirs.len() - 1]);
     let rounds = end.at.expect("a block").0.0 + 1;
@@ -100,7 +101,7 @@ fn honest_member_with_the_worst_score_gets_its_turn_for_headers() {
 
 #[test]
 fn member_that_drips_the_bodies_of_a_full_window_does_not_keep_us_from_asking_others() {
-    let mut test = Fixture::new();
+    let mut test = Fixture::with_rules_1();
     let (honest, long) = (test.line(0, 1, 20), test.line(20, 1, WINDOW_MAX + HEADERS_MAX));
     test.join(3, 3, tip_of(&long), Behaviour::Hollow(long.clone()));
     test.run(&[], ANSWER_MS / 2);
@@ -116,7 +117,7 @@ fn member_that_drips_the_bodies_of_a_full_window_does_not_keep_us_from_asking_ot
     assert!(test.chain.entry(&tip_of(&honest).point.hash).is_some());
 }
 
-/// Two hostile members fill the tree with headers. The honest headers push some of them out, and
+/// Six hostile members fill the tree with headers. The honest headers push some of them out, and
 /// are pushed out in turn when these are fetched again. Both chains are shown by members, so only
 /// their weight would decide.
 #[test]
@@ -127,15 +128,19 @@ fn honest_headers_stay_in_an_overfull_tree_until_their_bodies_have_come() {
 }
 
 fn fetch_into_an_overfull_tree(honest_blocks: usize) {
-    let mut test = Fixture::new();
+    let mut test = Fixture::for_unsealed(768);
     let honest = test.line(0, 1, honest_blocks);
-    let lighter = test.line(1_000, 1, WINDOW_MAX - 2);
-    let heavier = test.line(4_000, 4, WINDOW_MAX - 1);
+    // Together these chains leave only four places in the tree.
+    let length = INCOMPLETE_MAX / 6;
+    let lighter = test.line(1_000, 1, length);
+    let heavier = [0, 1, 2, 3, 4].map(|index| test.line(4_000 + index, 5, length));
     let has_tip = |test: &Fixture, chain| test.chain.entry(&tip_of(chain).point.hash).is_some();
-    test.join(3, 3, tip_of(&heavier), Behaviour::Hollow(heavier.clone()));
+    for (number, chain) in [3, 6, 7, 8, 9].into_iter().zip(&heavier) {
+        test.join(number.into(), number, tip_of(chain), Behaviour::Hollow(chain.clone()));
+    }
     test.join(4, 4, tip_of(&lighter), Behaviour::Hollow(lighter.clone()));
     test.run(&[], ANSWER_MS / 2);
-    assert!(has_tip(&test, &heavier) && has_tip(&test, &lighter));
+    assert!(heavier.iter().chain([&lighter]).all(|chain| has_tip(&test, chain)));
 
     // Its bodies do not come at first, as if a hostile member held the request for them.
     test.join(2, 2, tip_of(&honest), Behaviour::Hollow(honest.clone()));

@@ -165,7 +165,7 @@ fn only_so_many_headers_wait_for_vouchers() {
 #[test]
 fn honest_chain_is_followed_through_many_surplus_blocks_in_a_row() {
     for run in [0..100, HEADERS_MAX - 2..HEADERS_MAX + 2] {
-        let mut test = Fixture::new();
+        let mut test = Fixture::for_unsealed(515);
         let blocks = test.line(0, 1, run.end + run.len() / 4);
         let genesis = *test.chain.tip();
         blocks[run].iter().for_each(|real| test.add_decoys(&genesis, real));
@@ -180,7 +180,7 @@ fn honest_chain_is_followed_through_many_surplus_blocks_in_a_row() {
 /// off below our tip, because a child of our tip would be kept anyway.
 #[test]
 fn honest_chain_is_followed_although_many_forks_fill_the_tree() {
-    let mut test = Fixture::new();
+    let mut test = Fixture::for_unsealed(60);
     let (blocks, other) = (test.line(0, 1, 60), test.line(0, 4, 50));
     test.join(1, 3, tip_of(&other[..10]), Behaviour::Honest(Rc::new(other[..10].to_vec())));
     assert!(test.run(&other[..10], ANSWER_MS).is_some());
@@ -196,7 +196,10 @@ fn surplus_headers_wait_for_a_voucher_only_if_they_are_signed_and_their_slots_ri
     let mut test = Fixture::new();
     let (blocks, genesis) = (test.line(0, 1, 2), *test.chain.tip());
     blocks.iter().for_each(|real| test.add_decoys(&genesis, real));
-    let same_slot = test.block_on(&blocks[0], 0, 0).header;
+    // The builder must not know the parent's slot, or it would mark this as a further block.
+    let parent = ChainTip { at: None, ..fixture::end_of(&blocks[0]) };
+    let (at, state) = ((Round(0), Slot(0)), test.builder.state());
+    let same_slot = test.builder.block(&parent, &state, at, Vec::new(), 1).header;
     let mut unsigned = blocks[1].header.clone();
     unsigned.signature.0[0] ^= 1;
     test.event(|test, ctx| {

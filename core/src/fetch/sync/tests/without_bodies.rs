@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn headers_whose_bodies_are_nowhere_fill_one_window_and_leave_room_for_a_better_chain() {
-    let mut test = Fixture::new();
+    let mut test = Fixture::with_rules_1();
     // The first chain has a block in every second slot. The better one has one in every slot, and
     // they share none.
     let hollow = test.line(1, 2, WINDOW_MAX + 100);
@@ -21,7 +21,7 @@ fn headers_whose_bodies_are_nowhere_fill_one_window_and_leave_room_for_a_better_
 /// A node that holds the headers of a long chain whose bodies nobody has. The peer that sent them
 /// is gone.
 fn with_headers_without_bodies() -> Fixture {
-    let mut test = Fixture::new();
+    let mut test = Fixture::for_unsealed(200);
     let hollow = test.line(1, 2, 200);
     test.join(2, 2, tip_of(&hollow), Behaviour::Hollow(hollow.clone()));
     assert_eq!(test.run(&hollow, 1_000), None);
@@ -105,7 +105,7 @@ fn block_that_voters_agree_on_gets_another_turn_after_it_has_stalled() {
 /// After a long outage, one juror can sign a better chain for all the slots that were missed.
 #[test]
 fn block_that_voters_agree_on_comes_before_a_better_chain_that_arrives_slowly() {
-    let mut test = Fixture::new();
+    let mut test = Fixture::for_unsealed(200);
     let (slow, fork) = (test.line(0, 1, 200), test.line(1, 2, 3));
     let agreed = tip_of(&fork).point;
     test.event(|test, ctx| {
@@ -135,7 +135,7 @@ fn fetches_despite_peers_with_clean_scores(
     behaviour: fn(Rc<Vec<Block>>) -> Behaviour,
     answer_times: u64,
 ) -> bool {
-    let mut test = Fixture::new();
+    let mut test = Fixture::for_unsealed(60);
     let blocks = test.line(0, 1, 60);
     for number in hostile {
         let tip = tip_at(Point { height: Height(9_999), ..tip_of(&blocks).point }, 0);

@@ -154,15 +154,13 @@ fn now(network: &Network, ms: u64) -> Now {
 }
 
 fn network() -> Rc<Network> {
-    let mut text = include_str!("../../../../networks/main.toml")
-        .replace("depth = 30", "depth = 2")
-        .replace("step = 60", "step = 3")
-        .replace("first_height = 773801", "first_height = 1");
-    for number in 1..=40 {
-        let (key, endpoint) = (fixture::key(number).public(), fixture::endpoint(number));
-        text += &format!("\n[[founders]]\npublic_key = \"{key}\"\nendpoint = \"{endpoint}\"\n");
-    }
-    let mut network = Network::parse(&text).unwrap();
+    let edits = [
+        ("depth = 30", "depth = 2"),
+        ("step = 60", "step = 3"),
+        ("first_height = 773801", "first_height = 1"),
+        ("forge_peers_min = 0", "forge_peers_min = 4"),
+    ];
+    let mut network = Rc::unwrap_or_clone(fixture::coin_network(40, &edits));
     network.set_restart_keys(RESTART_KEYS.map(|it| fixture::key(it).public()).collect()).unwrap();
     Rc::new(network)
 }

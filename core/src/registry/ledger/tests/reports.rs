@@ -3,8 +3,6 @@
 use super::*;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::extension::inquiry::{EndCause, Facts, Question};
-use crate::types::network::Profile;
-use crate::types::network::file::with_todays_rules;
 use crate::types::pow::coin::hash_preimage;
 
 fn node(key: u8) -> Address {
@@ -107,7 +105,7 @@ fn expected_seal_is_the_first_whose_registry_has_the_node() {
 
 #[test]
 fn preimages_are_reported_if_their_hashes_match_also_after_a_restart() {
-    let network = Rc::new(with_todays_rules(&network(), Profile::Ledger).unwrap());
+    let network = network();
     let (output, script) = (format!("output={:064}:2", 7), format!("script=0014{:040}", 7));
     let [holder, reward] = [&output, &script].map(|it| hash_preimage(it).unwrap());
     let mut rows = Vec::new();

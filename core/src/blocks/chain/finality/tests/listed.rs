@@ -19,9 +19,13 @@ const ALL: [u8; 5] = [1, 2, 3, 4, 5];
 const LISTED: usize = 5;
 
 fn network() -> Rc<Network> {
-    fixture::network(
+    fixture::busy_network(
         5,
-        &[("slots = 19", "slots = 3"), ("activity_rounds = 3", "activity_rounds = 2")],
+        &[
+            ("slots = 19", &fixture::slots_for_unsealed(18)),
+            fixture::NO_MEMBER_TESTS,
+            ("activity_rounds = 3", "activity_rounds = 2"),
+        ],
     )
 }
 
