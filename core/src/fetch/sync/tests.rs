@@ -90,7 +90,7 @@ impl Fixture {
         Fixture::on(fixture::coin_network(9, &edits))
     }
 
-    /// Only under rules 1 can an unsealed chain be as long as a window.
+    /// Under rules 1 an unsealed chain can have any length, also that of a window.
     fn with_rules_1() -> Fixture {
         Fixture::on(fixture::network_with_rules_1(9, &[SHORT_SLOTS, NO_MEMBER_TESTS]))
     }

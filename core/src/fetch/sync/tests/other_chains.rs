@@ -21,7 +21,12 @@ impl Fixture {
 /// Each new chain becomes the target before the one before it has stalled.
 #[test]
 fn honest_chain_is_fetched_although_ever_heavier_ones_without_bodies_are_shown() {
-    let mut test = Fixture::new();
+    fetch_despite_ever_heavier_chains(Fixture::new());
+    // Only under rules 1 does a node pass over a tip for being lighter.
+    fetch_despite_ever_heavier_chains(Fixture::with_rules_1());
+}
+
+fn fetch_despite_ever_heavier_chains(mut test: Fixture) {
     let (honest, hollow) = (test.line(0, 1, 20), test.heavy_chains(12));
     test.join(3, 3, tip_of(&hollow[0]), Behaviour::Hollow(hollow[0].clone()));
     test.run(&[], ANSWER_MS / 2);
