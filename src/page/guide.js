@@ -208,6 +208,7 @@ function Progress({ change, masternode, onSaved }) {
   const waysOut = html`
     ${isToSwitchOff && (hasContact ? hint("Your phone is told when the board is no longer needed.") : html`<p class="small"><a href="#/settings/alerts">Turn on alerts</a>, and your phone is told when the board is no longer needed.</p>`)}
     <${Fold} title="What it costs"><${Costs} change=${change} /><//>
+    ${change.kind === "reward" && html`<${IfWriting}><${Fold} id="correct" title="Correct the new address"><${AddressForm} masternode=${masternode} onSaved=${onSaved} /><//><//>`}
     <${IfWriting}><div class="fields"><${Confirm} text=${stop} yes=${yes} onYes=${() => run(close)}>
       <p>This takes back no transaction. If you have sent one, go on with the steps, or the board may earn nothing.</p>
     <//></div><//>`;

@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { count, list, moment } from "./format.js";
 import { BROWSER_SETTINGS, FileButton } from "./setup-form.js";
 import { Field, typed, useControls } from "./tools.js";
-import { Problem, caption, caution, html, useState } from "./ui.js";
+import { Problem, caption, caution, hint, html, useState } from "./ui.js";
 
 /** @import { Refusal, Wish } from "./setup-form.js" */
 /** @typedef {{network: string, is_public: boolean, name: string | null, board_name: string | null, address: string | null, reward: string | null, made_at: number, others: string[], monitors: number, has_cold_key: boolean}} Summary */
@@ -59,7 +59,8 @@ function Ways({ summary }) {
           <input type="radio" name="way" value=${way} required /><span><b>${title}</b>${caption(text)}</span>
         </label>`,
       )}
-    </div>`;
+    </div>
+    ${summary.is_public && hint("If the old board was stolen, or may run again, do not restore it. Join with this board, and choose Stolen board on its page.")}`;
 }
 
 /** @param {{failure: Refusal | null, onSend: (wish: Wish) => Promise<void>, previewPath?: string}} props */

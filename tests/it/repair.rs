@@ -88,10 +88,9 @@ impl Board {
     }
 
     /// Leaves the mark of a process that has died twice, after which a backup is offered.
-    fn die_twice(&self) -> PathBuf {
+    fn die_twice(&self) {
         let mark = self.path("api.sock.mark");
         fs::write(&mark, r#"{"needs_check": true, "early_deaths": 2}"#).unwrap();
-        mark
     }
 
     fn damage_database(&self) {
@@ -112,6 +111,16 @@ fn intact_node_is_offered_no_repair() {
     assert_eq!(board.good("repair --config ."), "No file of this node is damaged.\n");
     assert!(board.refusal("new-key --yes", "").contains("does not fit"));
     assert!(board.refusal("guess", "").contains("is no repair"));
+}
+
+#[test]
+fn intact_node_gives_a_backup_which_join_tells_from_an_invitation() {
+    let board = Board::new();
+    assert!(board.refusal("download --file new.hnbackup", "short").contains("at least"));
+
+    board.repair("download --file new.hnbackup");
+    let refused = stderr(&board.run("join new.hnbackup --dir other", ""));
+    assert!(refused.contains("this is a backup file") && refused.contains("hypernode setup"));
 }
 
 #[test]
@@ -197,10 +206,11 @@ fn backup_of_a_node_that_cannot_start_names_its_board_and_brings_its_key_back() 
     let config = board.read("hypernode.toml") + "board_name = \"Attic\"\n";
     fs::write(board.path("hypernode.toml"), config).unwrap();
 
-    let mark = board.die_twice();
+    board.die_twice();
+    assert!(board.ways().contains(&"download".to_owned()));
     assert!(board.refusal("download --file a.hnbackup", "short\n").contains("at least 8"));
     board.repair("download --file a.hnbackup");
-    fs::remove_file(mark).unwrap();
+    fs::remove_file(board.path("api.sock.mark")).unwrap();
 
     fs::copy(board.path("a.hnbackup"), other.path("a.hnbackup")).unwrap();
     [&board, &other].iter().for_each(|it| fs::remove_file(it.path("key.pem")).unwrap());
@@ -219,9 +229,7 @@ fn each_way_that_a_holder_is_offered_works_among_4096_members() {
     let board = Board::among(4_096);
     let [key, network] = ["key.pem", "network.toml"].map(|it| board.read(it));
 
-    let mark = board.die_twice();
     board.repair("download --file a.hnbackup");
-    fs::remove_file(mark).unwrap();
 
     fs::remove_file(board.path("key.pem")).unwrap();
     board.repair("backup --file a.hnbackup --yes");

@@ -82,6 +82,20 @@ async function tapTwice(tab, selector) {
 
 /** @type {Record<string, (tab: Tab, node: StandIn, directory: string) => Promise<void>>} */
 const STEPS = {
+  async "a reward address can be corrected after the change has begun"(tab, node) {
+    const begun = holder();
+    const step = { id: "register", title: "Register", text: "", fields: [], is_done: false, expected_at: null };
+    const change = { kind: "reward", headline: "The plan", is_begun: true, costs: [], steps: [step] };
+    Object.assign(begun["v1/masternode"], { change });
+    begun["v1/masternode"].given.reward = C;
+
+    await node.show(tab, begun, "#/change");
+    await tab.press("#correct summary");
+    await tab.fill("[name=reward]", D);
+    await tab.press("#addresses button.primary");
+    await until("the corrected address", () => node.posts.some(([, body]) => body.reward === D));
+  },
+
   async "a change uses the reward address as it was corrected"(tab, node) {
     await node.show(tab, holder(), "#/change/reward");
     await tab.sees("#question");

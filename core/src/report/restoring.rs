@@ -63,7 +63,7 @@ pub(super) fn check(facts: &Facts) -> Option<Reason> {
             "it signs nothing until you confirm that all members have answered, on its page or with `hypernode sign-state confirm`",
             true,
         ),
-        Some(_) => ("it makes sure that the old board no longer runs. This ends by itself", false),
+        Some(_) => ("it makes sure that no other board has its key. This ends by itself", false),
     };
 
     let is_coin_network = facts.calendar.is_some();

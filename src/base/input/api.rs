@@ -220,8 +220,8 @@ impl ApiClient {
                 format!("no node is running at {}", self.socket.display()),
             )
             .action(match RunMarkFile::beside(&self.socket).read().trouble {
-                Some(_) => "it cannot start: its log says why, and its page offers the repair",
-                None => "start one with `hypernode run`, or name another with --config or --api",
+                Some(_) => "it cannot start: its page offers the repair, and so does `hypernode repair`",
+                None => "start one with `hypernode run`, or name another with --config or --api. If it cannot start, see `hypernode repair`",
             }),
             ClientError::Permission => Failure::new(Exit::Permission, "permission", message)
                 .with_cause(error)

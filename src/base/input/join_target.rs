@@ -11,7 +11,7 @@ use super::{file, network_file, python_node, toml_text};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::documents::join_line::{self, LineError};
-use crate::shell::disk::text_encoding;
+use crate::shell::disk::{backup_file, text_encoding};
 
 /// A text in which a line begins with one of these is meant as a network file, even if it is cut.
 const NETWORK_FILE_MARKS: [&str; 4] = ["slot_seconds", "seal_slots", "[ledger]", "[[founders]]"];
@@ -47,7 +47,7 @@ impl JoinTarget {
 
     /// Reads a text as it was pasted.
     pub(crate) fn parse(text: &str) -> Result<JoinTarget, Failure> {
-        if python_node::recognise(text).is_some() {
+        if python_node::recognise(text).is_some() || backup_file::is_backup(text) {
             return Err(unrecognised(text));
         }
         let unquoted = toml_text::unquote_pasted_file(text);
@@ -122,6 +122,8 @@ fn unrecognised(text: &str) -> Failure {
         )
     } else if text.trim().is_empty() {
         ("the input is empty", "give an invitation, a join line or a network file")
+    } else if backup_file::is_backup(text) {
+        ("this is a backup file", "run `hypernode setup`, and choose Restore on its page")
     } else if text.contains("PRIVATE KEY") {
         ("this is a secret key", "keep it to yourself, and take the join line or the network file")
     } else {

@@ -50,10 +50,9 @@ impl Repair {
 
         let node = StoppedNode::examine(&config)?;
         let Some(way) = self.way else { return show(&node, global, out) };
-        let chosen = node.choose(way)?;
         let text = match &self.file {
-            Some(path) if way == Way::Download => download(&chosen, path)?,
-            path => self.repair(&chosen, way, path.as_deref())?,
+            Some(path) if way == Way::Download => download(&node, path)?,
+            path => self.repair(&node.choose(way)?, way, path.as_deref())?,
         };
         out.report(global.json, "repair", &json!({ "way": way }), &text)
     }
@@ -105,7 +104,7 @@ fn show(node: &StoppedNode<'_>, global: &GlobalOptions, out: &mut Output) -> Com
     Ok(Exit::Done)
 }
 
-fn download(chosen: &ChosenWay<'_>, path: &Path) -> Result<String, Failure> {
+fn download(node: &StoppedNode<'_>, path: &Path) -> Result<String, Failure> {
     file::check_creatable(path, "backup file")?;
     let password = read_password()?;
     if password.chars().count() < PASSWORD_CHARS_MIN {
@@ -117,7 +116,7 @@ fn download(chosen: &ChosenWay<'_>, path: &Path) -> Result<String, Failure> {
         return Err(Failure::usage("the two passwords differ").action("try again"));
     }
 
-    file::create(path, &chosen.make_backup(&password)?, 0o600, "backup file")?;
+    file::create(path, &node.make_backup(&password)?, 0o600, "backup file")?;
     Ok(format!("The backup is in {}. Copy it off this machine.", escape_path(path)))
 }
 

@@ -55,6 +55,11 @@ impl<'a> StoppedNode<'a> {
         RescueDocument { trouble: self.question.as_ref().map(Question::to_document) }
     }
 
+    /// The text of a backup file. It needs no trouble, only the key and the network file.
+    pub(crate) fn make_backup(&self, password: &str) -> Result<String, Failure> {
+        Ok(backup::gather(&self.board)?.encrypt(password, secret::random()?))
+    }
+
     /// Fails unless the page would have this button.
     pub(crate) fn choose(&self, way: Way) -> Result<ChosenWay<'_>, Failure> {
         let offering = self.question.iter().map(|it| &it.trouble).find(|it| it.ways.contains(&way));
@@ -67,11 +72,6 @@ impl<'a> StoppedNode<'a> {
 }
 
 impl ChosenWay<'_> {
-    /// The text of a backup file.
-    pub(crate) fn make_backup(&self, password: &str) -> Result<String, Failure> {
-        Ok(backup::gather(self.board)?.encrypt(password, secret::random()?))
-    }
-
     /// Fails unless the file is a backup of this node.
     pub(crate) fn open_backup(
         &self,

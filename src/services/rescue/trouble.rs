@@ -132,6 +132,10 @@ impl Trouble {
                  network and signs nothing. To keep the other one, switch this one off and erase \
                  its card, or give it a new key."
             }
+            Damage::SignState if !self.ways.contains(&Way::SignAlone) => {
+                "The board has lost its record of what it has signed. It signs nothing until it has \
+                 found that out from the other members."
+            }
             Damage::SignState if self.ways.contains(&Way::Listen) => {
                 "The board has lost its record of what it has signed, and knows of no other member \
                  that could tell it. If its files come from an old copy, and somebody has joined \

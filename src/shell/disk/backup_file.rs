@@ -86,6 +86,11 @@ pub(crate) enum BackupError {
     WrongPassword,
 }
 
+/// Whether a text is a backup file, or a part of one.
+pub(crate) fn is_backup(text: &str) -> bool {
+    text.contains(BEGIN)
+}
+
 impl Backup {
     pub(crate) fn to_json(&self) -> String {
         serde_json::to_string(self).expect("it is plain data")

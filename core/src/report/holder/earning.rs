@@ -63,7 +63,7 @@ impl HolderInputs<'_> {
 fn advise_on_other_address(answers: &mut HolderStatus, is_refused: bool) {
     let advice = if is_refused {
         "The node does not work for that address. If it is yours, correct the addresses that you \
-         gave."
+         gave. If you have mistyped it, choose a new reward address on the node's page."
     } else {
         "If that registration is yours, correct the addresses that you gave, or end it and \
          register again."

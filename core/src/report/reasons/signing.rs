@@ -28,7 +28,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
              runs with the same key.",
         )
         .follows_from_restore(),
-    starting("restoring", "This board is being restored").when(
+    starting("restoring", "This board is taking its place again").when(
         "the node comes from [a backup](../use/backup.md), and does not sign yet or lacks \
              monitors. It is `degraded` if it still waits for somebody after half an hour",
     ),

@@ -103,7 +103,7 @@ impl Raw {
             toml_text::read(path, FILE_BYTES_MAX, "configuration").map_err(
                 |failure| match failure.exit() {
                     Exit::Missing => failure
-                        .action("name another with --config, or make it with `hypernode init`"),
+                        .action("name another with --config, or make it with `hypernode init`. If this node has run before, `hypernode repair` can put it back"),
                     _ => failure,
                 },
             )?;
