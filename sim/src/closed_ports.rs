@@ -5,12 +5,12 @@
 use std::fmt;
 
 use hypernode_core::types::clock::Round;
-use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
 use super::alarms::{CONNECT_GRACE_MS, Mail};
 use super::clock::Elapsed;
 use super::faults::Mix;
+use super::participants::NetworkKind;
 use super::report::{Options, Report, build_report};
 use super::router::{CLOSED_PORTS_NODES_MAX, Router, draw_routers};
 use super::village::{OutageCause, Village};
@@ -77,9 +77,10 @@ pub fn run_closed_ports(seed: &str, nodes: Option<u32>, rounds: Option<u32>) -> 
     let nodes = nodes.unwrap_or(drawn[0].min(drawn[1] + 1));
     assert!((2..=CLOSED_PORTS_NODES_MAX).contains(&nodes), "{nodes} members with closed ports");
     let rounds = rounds.unwrap_or(ROUNDS);
-    let uses_friends_preset = !rng.one_in(4);
+    let uses_friends_preset = !NetworkKind::draw_is_older(&mut rng);
+    let kind = if uses_friends_preset { NetworkKind::Friends } else { NetworkKind::Rules1 };
     let routers = draw_routers(nodes as usize, 0, &mut rng.fork("routers"));
-    let mut village = Village::new(seed, &routers, uses_friends_preset.then_some(Profile::Friends));
+    let mut village = Village::new(seed, &routers, kind);
     let end = village.world.round_start_time(u64::from(rounds)) / 1000;
     let outages = draw_outages(routers.len(), end, &mut rng.fork("outages"));
     run_outages(&mut village, &outages, end, &mut rng.fork("writes"));

@@ -36,7 +36,6 @@ use std::rc::Rc;
 
 use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::types::clock::{Round, Timestamp};
-use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
 use super::faults::{Fault, FaultKind, FaultScope, Mix, draw_fault_plan};
@@ -207,8 +206,6 @@ fn draw_participants(story: &Story, hosts: usize, rng: &mut Rng) -> Participants
         activity_rounds: 1 + rng.below_u32(3),
         voting_rounds: [6, 12, 168][rng.index(3)],
         tests_per_slot: 1,
-        ledger: true,
-        profile: Some(Profile::Ledger),
         ..NetworkSpec::new(story.founders)
     };
     let mut edits = vec![

@@ -18,12 +18,15 @@ pub(crate) const WARM_UP_MS: u64 = 60_000;
 /// Hosts start within this time.
 pub(crate) const START_WINDOW_MS: u64 = 20_000;
 
-/// Creates a world without faults, and schedules the start of all members.
+/// Creates a world without faults, and schedules the start of all members. On a coin's network
+/// they are all registered.
 pub(crate) fn honest_network(seed: &str, spec: &NetworkSpec) -> World {
-    start_hosts(spec, 0..spec.nodes, &mut Rng::from_text(seed))
+    let mut world = start_hosts(spec, 0..spec.nodes, &mut Rng::from_text(seed));
+    world.start_ledger_of_founders();
+    world
 }
 
-/// Creates a world without faults, and schedules the start of `hosts`.
+/// Creates a world without faults, and schedules the start of `hosts`. Nobody mines its ledger yet.
 pub(crate) fn start_hosts(spec: &NetworkSpec, hosts: Range<usize>, rng: &mut Rng) -> World {
     let participants = Rc::new(Participants::new(spec, &mut rng.fork("cast")));
     let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
@@ -36,9 +39,10 @@ pub(crate) fn start_hosts(spec: &NetworkSpec, hosts: Range<usize>, rng: &mut Rng
 }
 
 /// A smaller network than that of the main parameters: rounds of 7 slots of a minute, and one in
-/// which seals are made.
+/// which seals are made. Each round is a beat also among friends, as it is with rounds of an hour,
+/// because scenarios count the blocks and seals of rounds in which nobody writes.
 pub(crate) fn small_spec(nodes: usize) -> NetworkSpec {
-    NetworkSpec { slots: 7, slot_seconds: 60, ..NetworkSpec::new(nodes) }
+    NetworkSpec { slots: 7, slot_seconds: 60, beats_every_round: true, ..NetworkSpec::new(nodes) }
 }
 
 pub(crate) fn round_ms(world: &World) -> u64 {

@@ -67,8 +67,11 @@ pub use alarms::Mail;
 pub use checks::{ByzantineVotes, Violation};
 pub use closed_ports::{ClosedPortsReport, Outage, run_closed_ports};
 pub use faults::{Fault, FaultKind, FaultScope, Mix};
+pub use participants::NetworkKind;
 pub use recovery::{Recovery, RecoveryReport, run_recovery};
-pub use report::{NODES_MAX, Options, ROUNDS_MAX, Report, fault_scope, run, run_plan, shrink};
+pub use report::{
+    NODES_MAX, Options, ROUNDS_MAX, Report, fault_scope, run, run_on, run_plan, run_plan_on, shrink,
+};
 pub use retries::{RetriesReport, run_retries};
 pub use router::{CLOSED_PORTS_NODES_MAX, Router};
 pub use switch::{SwitchReport, run_switch};

@@ -17,7 +17,8 @@ const RULES_SWITCH_ROUNDS_MIN: u64 = 10;
 /// Writes in a burst.
 const WRITES_PER_BURST: u64 = 12;
 
-/// The schedule by which a network switches to rules 2.
+/// The schedule by which a network of rules 1 switches to rules 2. With today's rules, the same
+/// votes change the beats and the pace.
 pub(crate) struct RulesSwitch {
     /// The settings that the operators vote for, each with the round of the vote.
     votes: Vec<(u64, Setting)>,

@@ -22,6 +22,7 @@ use hypernode_core::types::rng::Rng;
 pub(crate) const ORIGIN_UNIX_SECONDS: u64 = 1_700_000_000;
 /// Port of all hosts.
 const PORT: u16 = 6969;
+const OLDER_RULES_ONE_IN: u64 = 10;
 
 /// A network and the keys of its hosts, with what they share in a simulation.
 pub(crate) struct Participants {
@@ -37,9 +38,60 @@ pub(crate) struct Participants {
     pub verifier: Verifier,
 }
 
+/// What a simulated network is made for, and so with which rules it begins. The first four have
+/// today's rules, as `hypernode network new` and `hypernode devnet` write them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NetworkKind {
+    /// The members are registered on a PoW ledger. The network is public, and has no pace.
+    Coin,
+    /// The members admit each other. The network is private, and has a pace of a second.
+    Friends,
+    /// Like `Friends`, with blocks as fast as possible.
+    Programs,
+    /// The network has a pace, and blocks in every round.
+    Devnet,
+    /// A stored network whose file has no table `[rules]`. It keeps rules 1 until its operators vote.
+    Rules1,
+    /// Like `Rules1`, with members that are registered on a PoW ledger.
+    CoinOfRules1,
+    /// Like `Rules1`, but the file names a profile, for which the founders vote by themselves.
+    Upgrading(Profile),
+}
+
+impl NetworkKind {
+    /// The two kinds that each scripted attack and fault meets.
+    pub const BOTH: [NetworkKind; 2] = [NetworkKind::Coin, NetworkKind::Friends];
+
+    /// A coin for an even number and friends for an odd one, so that a test can split its cases.
+    pub fn alternating(number: u64) -> NetworkKind {
+        if number % 2 == 0 { NetworkKind::Coin } else { NetworkKind::Friends }
+    }
+
+    /// Whether a drawn network keeps the older rules. Stored networks go on, so a few do.
+    pub(crate) fn draw_is_older(rng: &mut Rng) -> bool {
+        rng.one_in(OLDER_RULES_ONE_IN)
+    }
+
+    fn has_ledger(self) -> bool {
+        matches!(self, NetworkKind::Coin | NetworkKind::CoinOfRules1)
+    }
+
+    /// The profile whose settings hold from genesis on. The older kinds have none.
+    fn genesis_profile(self) -> Option<Profile> {
+        match self {
+            NetworkKind::Coin => Some(Profile::Ledger),
+            NetworkKind::Friends => Some(Profile::Friends),
+            NetworkKind::Programs => Some(Profile::Programs),
+            NetworkKind::Devnet => Some(Profile::Devnet),
+            NetworkKind::Rules1 | NetworkKind::CoinOfRules1 | NetworkKind::Upgrading(_) => None,
+        }
+    }
+}
+
 /// What may differ between simulated networks.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct NetworkSpec {
+    pub kind: NetworkKind,
     pub nodes: usize,
     pub strangers: usize,
     pub slot_seconds: u64,
@@ -54,21 +106,19 @@ pub(crate) struct NetworkSpec {
     /// The most messages in a block.
     pub messages_max: u32,
     pub tests_per_slot: u32,
+    /// The quota of a member. The kinds with a pace have that of their profile instead.
     pub record_bytes: u32,
-    /// Whether the members are registered on a PoW ledger, with two confirmations.
-    pub ledger: bool,
-    /// The profile with whose settings the network begins.
-    pub profile: Option<Profile>,
-    /// Whether the founders have to vote for the profile first, as with a file of the older form.
-    pub votes_for_profile: bool,
+    /// Whether an idle network forges in every round, also where its profile would skip short ones.
+    pub beats_every_round: bool,
     /// Whether the network file has the endpoint of each founder, or only that of the first.
     pub lists_all_endpoints: bool,
 }
 
 impl NetworkSpec {
-    /// A network like the main one: 19 forging slots and one seal slot, of 180 s each.
+    /// A coin's network like the main one: 19 forging slots and one seal slot, of 180 s each.
     pub(crate) fn new(nodes: usize) -> NetworkSpec {
         NetworkSpec {
+            kind: NetworkKind::Coin,
             nodes,
             strangers: 0,
             slot_seconds: 180,
@@ -82,11 +132,13 @@ impl NetworkSpec {
             messages_max: 1_000,
             tests_per_slot: 10,
             record_bytes: 1_000,
-            ledger: false,
-            profile: None,
-            votes_for_profile: false,
+            beats_every_round: false,
             lists_all_endpoints: true,
         }
+    }
+
+    pub(crate) fn with_kind(self, kind: NetworkKind) -> NetworkSpec {
+        NetworkSpec { kind, ..self }
     }
 
     /// Draws the nodes' weights without advancing `rng`.
@@ -211,10 +263,10 @@ fn build_network(
     founders: impl Iterator<Item = (PublicKey, u64, Endpoint)>,
 ) -> Network {
     let NetworkSpec { slot_seconds, slots, seal_slots, dial_count, forge_peers_min, .. } = spec;
-    let NetworkSpec { activity_rounds, voting_rounds, messages_max, ledger, .. } = spec;
+    let NetworkSpec { activity_rounds, voting_rounds, messages_max, kind, .. } = spec;
     let NetworkSpec { tests_per_slot, record_bytes, .. } = spec;
     let voting_rounds = voting_rounds.max(activity_rounds);
-    let source = if *ledger { "ledger" } else { "members" };
+    let source = if kind.has_ledger() { "ledger" } else { "members" };
     let mut text = format!(
         r#"name = "sim"
 origin = {ORIGIN_UNIX_SECONDS}
@@ -236,7 +288,7 @@ dial_count = {dial_count}
 record_bytes = {record_bytes}
 "#
     );
-    if *ledger {
+    if kind.has_ledger() {
         let controller = "0".repeat(56);
         write!(
             text,
@@ -244,7 +296,9 @@ record_bytes = {record_bytes}
         )
         .expect("a string takes all");
     }
-    text.extend(spec.profile.map(Profile::line));
+    if let NetworkKind::Upgrading(profile) = kind {
+        text.push_str(&profile.line());
+    }
     for (host, (key, weight, endpoint)) in founders.enumerate() {
         writeln!(text, "[[founders]]\npublic_key = \"{key}\"\nweight = {weight}")
             .expect("a string takes all");
@@ -253,15 +307,37 @@ record_bytes = {record_bytes}
         }
     }
     let network = Network::parse(&text).expect("the text above is a network");
-    match spec.profile.filter(|_| !spec.votes_for_profile) {
-        Some(profile) => with_todays_rules(&network, profile).expect("profiles fit all networks"),
-        None => network,
-    }
+    let Some(profile) = kind.genesis_profile() else { return network };
+
+    let network = with_todays_rules(&network, profile).expect("profiles fit all networks");
+    if spec.beats_every_round { with_a_beat_in_every_round(&network) } else { network }
+}
+
+fn with_a_beat_in_every_round(network: &Network) -> Network {
+    let text = network.to_toml();
+    let line = text.lines().find(|line| line.starts_with("beat_rounds = "));
+    let line = line.expect("today's rules name their beats");
+    Network::parse(&text.replace(line, "beat_rounds = 1")).expect("any clock allows that")
 }
 
 #[cfg(test)]
 mod tests {
+    use hypernode_core::internal::network::genesis_rules;
+
     use super::*;
+
+    #[test]
+    fn default_network_is_a_coin_with_the_newest_revision_and_friends_are_private() {
+        let rules = |spec: NetworkSpec| {
+            let network = Participants::new(&spec, &mut Rng::from_text("cast")).network;
+            genesis_rules(&network).map(|it| (it.revision(), it.is_private()))
+        };
+        let spec = NetworkSpec::new(4);
+
+        assert_eq!(rules(spec), Some((1, false)));
+        assert_eq!(rules(spec.with_kind(NetworkKind::Friends)), Some((0, true)));
+        assert_eq!(rules(spec.with_kind(NetworkKind::Rules1)), None);
+    }
 
     #[test]
     fn network_lists_founders_in_order_of_hosts() {

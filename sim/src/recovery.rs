@@ -16,7 +16,7 @@ use hypernode_core::types::rng::Rng;
 
 use super::faults::Mix;
 use super::honest_network::honest_network;
-use super::participants::NetworkSpec;
+use super::participants::{NetworkKind, NetworkSpec};
 use super::report::{Options, Report, build_report};
 use super::router::{Router, draw_routers};
 use super::village::default_spec;
@@ -147,9 +147,12 @@ fn draw_outages(hosts: usize, rng: &mut Rng) -> Vec<Outage> {
 
 impl BusyNetwork {
     fn start(seed: &str, profile: Profile, routers: &[Router], mut rng: Rng) -> BusyNetwork {
-        let spec = default_spec(routers.len(), Some(profile));
+        let spec = default_spec(routers.len(), NetworkKind::Friends);
         let (spec, latency_ms) = match profile {
-            Profile::Programs => (NetworkSpec { slot_seconds: 1, ..spec }, 1 + rng.below(5)),
+            Profile::Programs => (
+                NetworkSpec { kind: NetworkKind::Programs, slot_seconds: 1, ..spec },
+                1 + rng.below(5),
+            ),
             _ => (spec, 10 + rng.below(30)),
         };
         let mut world = honest_network(seed, &spec);

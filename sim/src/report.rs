@@ -8,7 +8,6 @@ use std::rc::Rc;
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::Hash;
-use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
 use super::checks::{ByzantineVotes, Violation};
@@ -16,7 +15,7 @@ use super::clock::Elapsed;
 use super::faults::{Fault, FaultKind, FaultScope, Mix, can_break_agreement, draw_fault_plan};
 use super::honest_network::{START_WINDOW_MS, WARM_UP_MS};
 use super::load::{RulesSwitch, schedule_workload};
-use super::participants::{NetworkSpec, Participants};
+use super::participants::{NetworkKind, NetworkSpec, Participants};
 use super::pruning::{self, PRUNING_RUN_ROUNDS_MIN};
 use super::router::{CLOSED_PORTS_NODES_MAX, draw_routers};
 use super::traffic::Traffic;
@@ -125,6 +124,15 @@ impl Options {
         format!("hypernode sim --seed '{seed}' --nodes {nodes} --rounds {rounds}{faults}")
     }
 
+    /// The kind of network that [`run`] makes of these options: mostly a coin's or one of friends.
+    pub fn kind(&self) -> NetworkKind {
+        let mut rng = self.rng().fork("kind");
+        match NetworkKind::draw_is_older(&mut rng) {
+            true => NetworkKind::Rules1,
+            false => NetworkKind::BOTH[rng.index(2)],
+        }
+    }
+
     /// Rounds at the end in which nothing goes wrong any more: a third, and at least two.
     fn fault_free_final_rounds(&self) -> u64 {
         u64::from((self.rounds / 3).max(2).min(self.rounds))
@@ -163,8 +171,13 @@ impl fmt::Display for Fault {
     }
 }
 
-/// Runs a network with the faults that its seed determines.
+/// Runs a network of the kind and with the faults that its seed determines.
 pub fn run(options: &Options) -> Report {
+    run_on(options.kind(), options)
+}
+
+/// Like [`run`], on a network of this kind instead of the seed's.
+pub fn run_on(kind: NetworkKind, options: &Options) -> Report {
     let scope = fault_scope(options);
     let mut plan = draw_fault_plan(&options.faults, &scope, &mut options.rng().fork("plan"));
     if options.rounds >= PRUNING_RUN_ROUNDS_MIN
@@ -172,7 +185,7 @@ pub fn run(options: &Options) -> Report {
     {
         plan.push(pruning::long_absence(&scope, &mut options.rng().fork("absence")));
     }
-    run_plan(options, plan)
+    run_plan_on(kind, options, plan)
 }
 
 /// Where and when a plan for these options may have faults.
@@ -243,21 +256,22 @@ fn draw_spec(options: &Options) -> NetworkSpec {
 
 /// Runs a network with these faults instead of those of its seed.
 pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
-    let mut spec = draw_spec(options);
+    run_plan_on(options.kind(), options, plan)
+}
+
+/// Like [`run_plan`], on a network of this kind instead of the seed's.
+pub fn run_plan_on(kind: NetworkKind, options: &Options, plan: Vec<Fault>) -> Report {
+    let mut spec = draw_spec(options).with_kind(kind);
     let strangers = plan.iter().filter(|fault| fault.kind == FaultKind::Stranger);
     spec.strangers = strangers.map(|fault| fault.host + 1 - spec.nodes).max().unwrap_or(0);
     let rounds = u64::from(options.rounds);
     let healed = rounds - options.fault_free_final_rounds();
     let switch = RulesSwitch::draw(healed, rounds, &mut options.rng().fork("switch"));
-    // A third of these networks need no upgrade, so that faults hit today's rules from genesis on.
-    let mut form = options.rng().fork("form");
-    if switch.is_some() && form.one_in(3) {
-        spec.profile = Some([Profile::Ledger, Profile::Devnet][form.index(2)]);
-    }
     let mut rng = options.rng();
     let participants = Rc::new(Participants::new(&spec, &mut rng.fork("cast")));
     let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
     let mut world = World::new(participants, plan.clone(), start, rng.fork("world"));
+    world.start_ledger_of_founders();
     if options.rounds >= PRUNING_RUN_ROUNDS_MIN {
         pruning::draw_pruning_settings(&mut world, &mut options.rng().fork("keep"));
     }

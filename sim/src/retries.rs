@@ -21,19 +21,20 @@ use hypernode_core::types::sign::VoteRecord;
 
 use super::faults::Mix;
 use super::honest_network::{round_ms, start_hosts};
-use super::participants::NetworkSpec;
+use super::participants::{NetworkKind, NetworkSpec};
 use super::report::{Options, Report, build_report};
 use super::world::World;
 use clients::Clients;
 
 const NODE_COUNT_CHOICES: [u32; 6] = [1, 2, 2, 4, 4, 4];
-/// Rules 1, rules 2 without a pace, and three networks with the switch, of which two have rare beats.
-const PROFILE_CHOICES: [Option<Profile>; 5] = [
-    None,
-    Some(Profile::Ledger),
-    Some(Profile::Devnet),
-    Some(Profile::Friends),
-    Some(Profile::Programs),
+/// One network without a pace, and three with one, of which two have rare beats.
+const TODAYS_KINDS: [NetworkKind; 4] =
+    [NetworkKind::Coin, NetworkKind::Devnet, NetworkKind::Friends, NetworkKind::Programs];
+const OLDER_KINDS: [NetworkKind; 4] = [
+    NetworkKind::Rules1,
+    NetworkKind::Upgrading(Profile::Ledger),
+    NetworkKind::Upgrading(Profile::Friends),
+    NetworkKind::Upgrading(Profile::Programs),
 ];
 /// How often the clients act.
 const TICK_MS: u64 = 500;
@@ -89,16 +90,18 @@ impl Options {
 /// itself, and ignores `options.faults`.
 pub fn run_retries(options: &Options) -> RetriesReport {
     let mut rng = options.rng().fork("with retries");
+    let is_older = NetworkKind::draw_is_older(&mut options.rng().fork("form"));
+    let kinds = if is_older { OLDER_KINDS } else { TODAYS_KINDS };
     let spec = NetworkSpec {
         slots: 5,
         slot_seconds: [3, 5][rng.index(2)],
         tests_per_slot: 1,
         record_bytes: 1 << 16,
-        profile: PROFILE_CHOICES[rng.index(PROFILE_CHOICES.len())],
-        votes_for_profile: options.rng().fork("form").one_in(3),
+        kind: kinds[rng.index(kinds.len())],
         ..NetworkSpec::new(options.nodes as usize)
     };
     let mut world = start_hosts(&spec, 0..spec.nodes, &mut rng);
+    world.start_ledger_of_founders();
     // A third of the networks have not sealed anything when the troubles begin.
     let first = [0, 6, 8][rng.index(3)];
     world.run_until(world.round_start_time(first) + TICK_MS);

@@ -29,15 +29,6 @@ mod stored;
 #[cfg(test)]
 mod urgent;
 
-// The paths of release 0.1.0, for programs that were written against it. Our own code uses the
-// folders.
-#[doc(hidden)]
-pub use attack::{flood, records, silence};
-#[doc(hidden)]
-pub use fault::{ahead, cuts, halves, listing, outage, power, recovery};
-#[doc(hidden)]
-pub use membership::member_tests;
-
 use std::rc::Rc;
 
 use hypernode_core::types::clock::{Round, Slot};
@@ -47,7 +38,7 @@ use hypernode_core::types::sign::ProtectionState;
 
 use super::checks::Violation;
 use super::faults::{Fault, FaultKind};
-use super::participants::{NetworkSpec, Participants};
+use super::participants::{NetworkKind, NetworkSpec, Participants};
 use super::traffic::Traffic;
 use super::world::World;
 use prebuilt_chain::PrebuiltChain;
@@ -115,10 +106,14 @@ const FULL_CHAIN_HOST: usize = 5;
 /// A newcomer 10,000 blocks behind with five peers: one stalls at one byte a second, one lies about
 /// its tip, one has a valid shorter fork, one drops the connection after each range of bodies, and
 /// one is as it should be.
+///
+/// The network has rules 1, because today's rules allow no chain this long without a seal.
+/// [`stallers`] hinders a newcomer under today's rules.
 pub fn sync(seed: &str) -> Sync {
     const ROUNDS: u64 = 527;
     let mut rng = Rng::from_text(seed);
-    let participants = Rc::new(Participants::new(&NetworkSpec::new(6), &mut rng.fork("cast")));
+    let spec = NetworkSpec::new(6).with_kind(NetworkKind::Rules1);
+    let participants = Rc::new(Participants::new(&spec, &mut rng.fork("cast")));
     let best = PrebuiltChain::default().extend(&participants, 0, 0..ROUNDS, |_, _| true);
     let kept = best.blocks.len() - 1_000;
     let from = best.blocks[kept].header.header.round.0 + 1;
@@ -174,11 +169,13 @@ pub fn sync(seed: &str) -> Sync {
 
 /// Measures the gossip traffic of a network without faults. Each node dials eight others, and
 /// jurors also dial each other.
-pub fn relay(seed: &str, nodes: usize, rounds: u64) -> Relay {
+pub fn relay(seed: &str, kind: NetworkKind, nodes: usize, rounds: u64) -> Relay {
     let mut rng = Rng::from_text(seed);
-    let participants = Rc::new(Participants::new(&NetworkSpec::new(nodes), &mut rng.fork("cast")));
+    let spec = NetworkSpec::new(nodes).with_kind(kind);
+    let participants = Rc::new(Participants::new(&spec, &mut rng.fork("cast")));
     let start = participants.network.clock.start_of(Round(0), Slot(0));
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
+    world.start_ledger_of_founders();
     for host in 0..nodes {
         world.start_at(host, rng.below(5_000));
     }

@@ -6,6 +6,7 @@
 
 use hypernode_core::contract::event::step::Output;
 use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::internal::compact::CompactMessage;
 use hypernode_core::types::clock::Now;
 use hypernode_core::types::message::Message;
 
@@ -24,6 +25,20 @@ pub(crate) trait Script {
 
     /// Changes the node's effects into those that the host carries out.
     fn tamper(&mut self, _: &mut Vec<Effect>, _context: &ScriptContext) {}
+
+    /// Like `hides`, for the compact messages of a coin's network. Packed votes go to `hides`.
+    fn hides_compact(&mut self, _from: PeerId, _: &CompactMessage, _: &ScriptContext) -> bool {
+        false
+    }
+
+    /// Changes the compact messages among the outputs. `received` is that of this event.
+    fn tamper_with_compact(
+        &mut self,
+        _: &mut Vec<Output>,
+        _received: Option<&(PeerId, CompactMessage)>,
+        _: &ScriptContext,
+    ) {
+    }
 }
 
 /// What a Byzantine wrapper or a script can read of its host and of the world.
@@ -52,7 +67,8 @@ pub(crate) struct ObservedEvent<'a> {
     pub time: u64,
     pub host: usize,
     pub outputs: &'a [Output],
-    /// The input of the node. An input that is not an `Event` appears as `Wake`.
+    /// The input of the node. An input that is not an `Event` appears as `Wake`, except for the
+    /// packed votes that an attacker receives.
     pub event: &'a Event,
     /// Those of the outputs that are effects.
     pub effects: &'a [Effect],

@@ -17,7 +17,7 @@ use super::byzantine::ProposerAttack;
 use super::faults::{Fault, FaultKind, FaultScope, Mix, draw_fault_plan};
 use super::honest_network::{START_WINDOW_MS, WARM_UP_MS};
 use super::load::schedule_burst;
-use super::participants::{NetworkSpec, Participants};
+use super::participants::{NetworkKind, NetworkSpec, Participants};
 use super::report::{
     Options, Report, build_report, close_ports, may_break_agreement, run_and_check,
 };
@@ -129,6 +129,7 @@ pub fn run_switch(options: &Options) -> SwitchReport {
 
 fn draw_spec(options: &Options, rng: &mut Rng) -> NetworkSpec {
     NetworkSpec {
+        kind: NetworkKind::Rules1,
         slots: 5,
         slot_seconds: [5, 10][rng.index(2)],
         has_random_weights: rng.one_in(4),

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use hypernode_core::internal::compact::CompactMessage;
 use hypernode_core::types::message::Message;
 
-use super::network::Frame;
+use super::network::{Content, Frame};
 
 /// The kinds of frames that carry or request votes and proposals (`docs/protocol.md` §11).
 pub(crate) const VOTING_FRAME_KINDS: std::ops::RangeInclusive<u8> = 17..=21;
@@ -31,6 +32,20 @@ fn count_frame(counts: &mut BTreeMap<u8, FrameTotals>, frame: &Frame) {
     let count = counts.entry(frame.content.kind()).or_default();
     count.frames += 1;
     count.bytes += u64::from(frame.bytes);
+}
+
+/// The number of votes in a frame, packed or not.
+pub(crate) fn count_votes(content: &Content) -> u64 {
+    let count = match content {
+        Content::Message(message) => message.votes().len(),
+        Content::Extension(frame) => match CompactMessage::from_frame(frame) {
+            Some(CompactMessage::Votes(votes)) => {
+                votes.groups.iter().map(|it| it.signatures.len()).sum()
+            }
+            _ => 0,
+        },
+    };
+    count as u64
 }
 
 fn total_bytes(counts: &BTreeMap<u8, FrameTotals>) -> u64 {
@@ -70,8 +85,8 @@ impl Traffic {
     /// Counts a received frame.
     pub fn received(&mut self, frame: &Frame) {
         count_frame(&mut self.received, frame);
+        self.votes_received += count_votes(&frame.content);
         let Some(message) = frame.content.message() else { return };
-        self.votes_received += message.votes().len() as u64;
         if let Message::Messages(list) = message {
             self.bodies_received += list.len() as u64;
         } else if let Message::Bodies { bodies, .. } = message {

@@ -2,13 +2,13 @@
 //! router of its own, and runs `hypernode watch`. A test causes outages, and looks at who is
 //! connected and who was told what. `alarms.rs` checks every message.
 
-use hypernode_core::types::network::{Parameters, Profile};
+use hypernode_core::types::network::Parameters;
 use hypernode_core::types::watch::Occasion;
 
 use crate::alarms::Mail;
 use crate::checks::Violation;
 use crate::honest_network::honest_network;
-use crate::participants::NetworkSpec;
+use crate::participants::{NetworkKind, NetworkSpec};
 use crate::router::Router;
 use crate::world::World;
 
@@ -52,10 +52,9 @@ impl OutageCause {
 }
 
 impl Village {
-    /// Creates a network with one member behind each router, about to start. Without a profile it
-    /// stays with rules 1.
-    pub fn new(seed: &str, routers: &[Router], profile: Option<Profile>) -> Village {
-        let spec = default_spec(routers.len(), profile);
+    /// Creates a network with one member behind each router, about to start.
+    pub fn new(seed: &str, routers: &[Router], kind: NetworkKind) -> Village {
+        let spec = default_spec(routers.len(), kind);
         let mut world = honest_network(seed, &spec);
         for (host, router) in world.hosts.iter_mut().zip(routers) {
             host.router = *router;
@@ -131,7 +130,7 @@ impl Village {
 }
 
 /// A network with the defaults of `hypernode network new`.
-pub(crate) fn default_spec(nodes: usize, profile: Option<Profile>) -> NetworkSpec {
+pub(crate) fn default_spec(nodes: usize, kind: NetworkKind) -> NetworkSpec {
     let usual = Parameters::default();
     NetworkSpec {
         slot_seconds: 10,
@@ -142,7 +141,7 @@ pub(crate) fn default_spec(nodes: usize, profile: Option<Profile>) -> NetworkSpe
         voting_rounds: usual.voting_rounds,
         tests_per_slot: usual.tests_per_slot,
         record_bytes: usual.record_bytes,
-        profile,
+        kind,
         lists_all_endpoints: false,
         ..NetworkSpec::new(nodes)
     }

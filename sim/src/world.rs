@@ -24,6 +24,7 @@ use std::rc::Rc;
 use hypernode_core::contract::discovery::{DialFailure, Discovery};
 use hypernode_core::contract::event::{Answer, Event, Fault as PeerFault, PeerId, RequestId};
 use hypernode_core::contract::limits::Limits;
+use hypernode_core::internal::network::later_parameters_at_genesis;
 use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::internal::report::health::Verdict;
 use hypernode_core::internal::report::judge::judge;
@@ -32,7 +33,7 @@ use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::host_port::HostName;
-use hypernode_core::types::network::Setting;
+use hypernode_core::types::network::{PACE_MS, Setting};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::rng::Rng;
 
@@ -100,7 +101,7 @@ pub(crate) enum Task {
     VoteOnSwitch(usize),
     /// All hosts lose their power for a moment.
     Blackout,
-    /// The operator of a host votes on renaming a member.
+    /// The operator of a host votes for a change that disturbs no run.
     Vote { host: usize, round: Round, draw: u64 },
     /// Clients of a host write records.
     Write { host: usize, round: Round, count: usize },
@@ -296,6 +297,20 @@ impl World {
         self.round_start_time(round) + clock.slot_ms * u64::from(clock.slots)
     }
 
+    /// Virtual time at which the voting on a round begins (`docs/protocol.md` §3). On a network that
+    /// has begun with a pace, that is only after the seal slots, since these can have blocks too.
+    pub(crate) fn finish_time(&self, round: u64) -> u64 {
+        let settings = later_parameters_at_genesis(&self.participants.network);
+        let has_pace = settings.iter().any(|it| it.parameter == PACE_MS && it.value > 0);
+        if has_pace { self.round_start_time(round + 1) } else { self.end_of_forging(round) }
+    }
+
+    /// Virtual time by which a network without trouble has sealed all rounds before this one. It is
+    /// the start of the round, or a slot later on a network that has begun with a pace.
+    pub(crate) fn settled_start_time(&self, round: u64) -> u64 {
+        self.finish_time(round - 1) + self.participants.network.clock.slot_ms
+    }
+
     /// The status of a host's node, if it is running.
     pub(crate) fn status(&self, host: usize) -> Option<NodeStatus> {
         let host = &self.hosts[host];
@@ -361,7 +376,7 @@ impl World {
             }
             Task::VoteOnSwitch(host) => self.vote_on_switch(host),
             Task::Blackout => self.black_out(),
-            Task::Vote { host, round, draw } => self.vote_on_a_name(host, round, draw),
+            Task::Vote { host, round, draw } => self.vote_on_a_detail(host, round, draw),
             Task::Write { host, round, count } => self.write_texts(host, round, count),
             Task::Watch(host) => self.poll_watch_client(host),
             Task::RecoverByOperators => self.recover_by_operators(),

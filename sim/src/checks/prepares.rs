@@ -273,14 +273,14 @@ mod tests {
         let tip = world.checks.tips[0];
         let chain = world.checks.oracle.chain(&tip.hash);
         let below = chain[chain.len() - 2].point;
-        let (early, effect) = prepare(&mut world, 900, &tip);
+        let (early, effect) = prepare(&mut world, 0, &tip);
         check_prepare(&mut world, &[effect]);
         assert_eq!(is_good(&world, &early), Some(false), "its round is not finished");
         world.now = end + 1_000;
-        let (last, of_last) = prepare(&mut world, 901, &tip);
+        let (last, of_last) = prepare(&mut world, 1, &tip);
         check_prepare(&mut world, from_ref(&of_last));
         assert_eq!(is_good(&world, &last), Some(true));
-        let (older, of_older) = prepare(&mut world, 902, &below);
+        let (older, of_older) = prepare(&mut world, 2, &below);
         check_prepare(&mut world, from_ref(&of_older));
         assert_eq!(is_good(&world, &older), Some(false), "it is not the last block");
         // This event rolls the last block back.

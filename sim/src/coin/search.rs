@@ -13,7 +13,6 @@ use std::rc::Rc;
 use hypernode_core::internal::trust::{TrustList, list_number};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
 use super::commands::{
@@ -144,8 +143,6 @@ impl Trial {
             slots: SLOTS,
             slot_seconds: SLOT_SECONDS,
             tests_per_slot: 0,
-            ledger: true,
-            profile: Some(Profile::Ledger),
             ..NetworkSpec::new(MEMBERS)
         };
         let mut rng = Rng::from_text("search");

@@ -14,7 +14,7 @@ use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::ProtectionState;
 
 use crate::honest_network::{adopted_seal_index, honest_network, state_of};
-use crate::participants::NetworkSpec;
+use crate::participants::{NetworkKind, NetworkSpec};
 use crate::world::World;
 
 pub(crate) const NODES: usize = 5;
@@ -25,10 +25,10 @@ fn quiet_network(seed: &str) -> World {
     network_with_settings(seed, 10, &[Setting { parameter: BEAT_ROUNDS, value: ROUNDS_PER_BEAT }])
 }
 
-/// Five members in round 12, which have voted for `settings` in round 2.
+/// Five members in round 12, which began with rules 1 and have voted for `settings` in round 2.
 pub(crate) fn network_with_settings(seed: &str, slot_seconds: u64, settings: &[Setting]) -> World {
     let mut spec = NetworkSpec { record_bytes: 1 << 20, strangers: 1, ..NetworkSpec::new(NODES) };
-    (spec.slots, spec.slot_seconds) = (5, slot_seconds);
+    (spec.kind, spec.slots, spec.slot_seconds) = (NetworkKind::Rules1, 5, slot_seconds);
     (spec.activity_rounds, spec.voting_rounds) = (1, 3);
     let mut world = honest_network(seed, &spec);
     run_to(&mut world, 2);

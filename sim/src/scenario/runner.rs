@@ -18,6 +18,7 @@ use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Step;
 
 use crate::checks::is_misbehaviour;
+use crate::honest_network::small_spec;
 use crate::participants::{NetworkSpec, Participants};
 use crate::script::ObservedEvent;
 use crate::world::{Task, World};
@@ -119,7 +120,7 @@ impl Observations {
 
 /// A network with short slots. With as many slots as nodes, every member is a juror in each round.
 pub(crate) fn short_slot_spec(nodes: usize, slots: u32) -> NetworkSpec {
-    NetworkSpec { slots, slot_seconds: 20, ..NetworkSpec::new(nodes) }
+    NetworkSpec { slots, slot_seconds: 20, ..small_spec(nodes) }
 }
 
 /// The first network of the seed that suits a scenario.
@@ -147,6 +148,7 @@ pub(crate) fn observed_world(
     let keys = participants.keys.iter().map(|key| key.public()).collect();
     let mut rng = Rng::from_text(seed).fork("world");
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
+    world.start_ledger_of_founders();
     let notes = Rc::new(RefCell::new(Observations { keys, ..Observations::default() }));
     let taken = notes.clone();
     world.event_observer = Some(Box::new(move |seen| taken.borrow_mut().record(seen)));

@@ -11,7 +11,7 @@ use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
 use crate::clock::HostClock;
-use crate::participants::{NetworkSpec, Participants};
+use crate::participants::{NetworkKind, NetworkSpec, Participants};
 use crate::traffic::{Traffic, VOTING_FRAME_KINDS};
 use crate::world::World;
 
@@ -73,23 +73,45 @@ pub struct Trial {
 
 /// Measures sealing in the network that `trial` describes. `on_progress` receives the progress in
 /// percent.
-pub fn sealing(seed: &str, trial: Trial, on_progress: &mut dyn FnMut(u64)) -> Sealing {
-    sealing_with_loss(seed, (trial, 0), on_progress)
+pub fn sealing(
+    seed: &str,
+    kind: NetworkKind,
+    trial: Trial,
+    on_progress: &mut dyn FnMut(u64),
+) -> Sealing {
+    measure(seed, kind, (trial, 0), on_progress)
 }
 
-/// Like [`sealing`], on links that lose `loss` frames of a thousand.
+/// Like [`sealing`], on links that lose `loss` frames of a thousand. The network has rules 1, like
+/// the one whose figures are in `docs/performance.md`.
 pub fn sealing_with_loss(
     seed: &str,
     (trial, loss): (Trial, u64),
     on_progress: &mut dyn FnMut(u64),
 ) -> Sealing {
+    measure(seed, NetworkKind::Rules1, (trial, loss), on_progress)
+}
+
+fn measure(
+    seed: &str,
+    kind: NetworkKind,
+    (trial, loss): (Trial, u64),
+    on_progress: &mut dyn FnMut(u64),
+) -> Sealing {
     let Trial { nodes, rounds, slots, link_ms, tests_per_slot, has_exact_clocks } = trial;
     let mut rng = Rng::from_text(seed);
-    let spec = NetworkSpec { slots, tests_per_slot, ..NetworkSpec::new(nodes) };
+    let spec = NetworkSpec {
+        kind,
+        slots,
+        tests_per_slot,
+        beats_every_round: true,
+        ..NetworkSpec::new(nodes)
+    };
     let participants = Rc::new(Participants::new(&spec, &mut rng.fork("cast")));
     let clock = participants.network.clock;
     let start = clock.start_of(Round(0), Slot(clock.slots.saturating_sub(WARM_UP_SLOTS)));
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
+    world.start_ledger_of_founders();
     world.net.set_latency(link_ms);
     for host in 0..nodes {
         // The losses of both ends of a link add up.
@@ -99,7 +121,6 @@ pub fn sealing_with_loss(
         }
         world.start_at(host, rng.below(5_000));
     }
-    let forging_ms = clock.slot_ms * u64::from(clock.slots);
     let mut found = Sealing {
         nodes: nodes as u64,
         first_ms: Vec::new(),
@@ -112,18 +133,18 @@ pub fn sealing_with_loss(
         votes: 0,
         violations: Vec::new(),
     };
-    let (begin, last) = (world.now, world.round_start_time(WARM_UP_ROUNDS + rounds));
+    let (begin, last) = (world.now, world.settled_start_time(WARM_UP_ROUNDS + rounds));
     let mut pass = |world: &mut World, until: u64| {
         while world.now < until {
             world.run_until(until.min(world.now + PROGRESS_INTERVAL_MS));
             on_progress(100 * (world.now - begin) / (last - begin));
         }
     };
-    let lead = world.round_start_time(WARM_UP_ROUNDS);
+    let lead = world.settled_start_time(WARM_UP_ROUNDS);
     pass(&mut world, lead);
     let before = Traffic::sum(&world.traffic);
     for round in WARM_UP_ROUNDS..WARM_UP_ROUNDS + rounds {
-        let end = world.round_start_time(round) + forging_ms;
+        let end = world.finish_time(round);
         // Start measuring early, because a host whose clock is ahead ends the round early.
         pass(&mut world, end - clock.slot_ms / 4);
         let times = measure_seal_times(&mut world, nodes, Round(round), end);

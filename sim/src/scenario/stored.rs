@@ -5,12 +5,13 @@
 use hypernode_core::contract::tables::{Batch, Table};
 
 use crate::honest_network::honest_network;
-use crate::participants::NetworkSpec;
+use crate::participants::{NetworkKind, NetworkSpec};
 
 /// Runs a network with the main network's parameters, and returns all rows of one host's database
-/// after each round.
+/// after each round. It has rules 1, like the one whose figures are in `docs/performance.md`.
 pub fn stored(nodes: usize, rounds: u64) -> Vec<Batch> {
-    let mut world = honest_network("stored", &NetworkSpec::new(nodes));
+    let mut world =
+        honest_network("stored", &NetworkSpec::new(nodes).with_kind(NetworkKind::Rules1));
     let after = |round: u64| {
         world.run_until(world.round_start_time(round) - 1_000);
         let disk = &world.hosts[0].disk;

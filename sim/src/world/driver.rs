@@ -4,8 +4,9 @@
 use std::rc::Rc;
 
 use hypernode_core::contract::event::step::{Input, Output};
-use hypernode_core::contract::event::{Answer, Effect, Event, Fault as PeerFault};
+use hypernode_core::contract::event::{Answer, Effect, Event, Fault as PeerFault, PeerId};
 use hypernode_core::contract::note::Note;
+use hypernode_core::internal::compact::CompactMessage;
 use hypernode_core::internal::{set_voters_for_polling, signatures_of_last_event};
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, Setup};
@@ -114,11 +115,17 @@ impl World {
         }
         let time = self.now;
         // Scripts and wrappers know only events.
-        let event = if let Input::Event(event) = &input { event } else { &Event::Wake };
+        let unpacked = self.unpack_received_votes(index, &input);
+        let event = if let Input::Event(event) = &input { Some(event) } else { unpacked.as_ref() };
+        let event = event.unwrap_or(&Event::Wake);
         let mut script = self.hosts[index].script.take();
+        let compact = script.as_ref().and_then(|_| received_compact(&input));
         let hidden = script.as_mut().is_some_and(|script| {
             let context = self.context(index, event);
             context.received.is_some_and(|(from, message)| script.hides(from, message, &context))
+                || compact
+                    .as_ref()
+                    .is_some_and(|(from, it)| script.hides_compact(*from, it, &context))
         });
         let host = &mut self.hosts[index];
         host.script = script;
@@ -145,6 +152,11 @@ impl World {
         if let Some(event) = &heard {
             if is_tampered {
                 outputs = self.tamper(index, event, outputs);
+            }
+            if let Some(mut script) = self.hosts[index].script.take() {
+                let context = self.context(index, event);
+                script.tamper_with_compact(&mut outputs, compact.as_ref(), &context);
+                self.hosts[index].script = Some(script);
             }
             if let Some(observe) = &mut self.event_observer {
                 let effects: Vec<Effect> = effects_of(&outputs).cloned().collect();
@@ -185,6 +197,18 @@ impl World {
         let Output::Send { peers, message } = &output else { return output };
         let Some(votes) = unpack_votes(&self.hosts[index], message) else { return output };
         Effect::Send { peers: peers.clone(), message: Rc::new(Message::Votes(votes)) }.into()
+    }
+
+    /// Packed votes as the event of their older form, if a wrapper or a script is there to read it.
+    fn unpack_received_votes(&self, index: usize, input: &Input) -> Option<Event> {
+        let host = &self.hosts[index];
+        let Input::Received { peer, message, bytes } = input else { return None };
+        if host.byzantine.is_none() && host.script.is_none() {
+            return None;
+        }
+
+        let message = Rc::new(Message::Votes(unpack_votes(host, message)?));
+        Some(Event::Received { peer: *peer, message, bytes: *bytes })
     }
 
     pub(super) fn set_timer(&mut self, index: usize) {
@@ -372,4 +396,10 @@ impl World {
             self.checks.on_tip_changed(self.now, index, &self.hosts[index], *tip);
         }
     }
+}
+
+/// The compact message of an input, and its sender.
+fn received_compact(input: &Input) -> Option<(PeerId, CompactMessage)> {
+    let Input::Received { peer, message, .. } = input else { return None };
+    Some((*peer, CompactMessage::from_frame(message)?))
 }

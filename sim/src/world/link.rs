@@ -12,9 +12,10 @@ use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::{FRAME_HEAD, Message, body_max};
 
 use super::{Task, World};
-use crate::host::Host;
+use crate::host::{Host, unpack_votes};
 use crate::network::{Content, Delivery, Frame, Process, other_end};
 use crate::router::Router;
+use crate::traffic::count_votes;
 
 /// One in this many frames is decoded again, to check that a peer could read it.
 const DECODE_CHECK_ONE_IN: u64 = 61;
@@ -188,7 +189,7 @@ impl World {
 
     pub(super) fn on_frame_arrived(&mut self, peer: PeerId, frame: Frame) {
         if !self.net.can_receive(peer) {
-            self.votes_lost += frame.content.message().map_or(0, |it| it.votes().len() as u64);
+            self.votes_lost += count_votes(&frame.content);
             return;
         }
         let (host, bytes) = (self.net.end(peer).host, frame.bytes);
@@ -283,8 +284,13 @@ impl World {
             self.checks.blame(self.now, index, what);
         }
         self.checks.on_extension_sent(self.now, index, &self.hosts, &message);
+        // Packed votes must not get past a fault that loses votes.
+        let votes = unpack_votes(&self.hosts[index], &message).map(Message::Votes);
         let frame = self.make_traced_frame(index, peers, Content::Extension(message), &bytes);
         for peer in peers {
+            if votes.as_ref().is_some_and(|it| self.should_drop(it, *peer)) {
+                continue;
+            }
             self.traffic[index].sent(&frame);
             self.transmit(*peer, &frame);
         }

@@ -10,11 +10,27 @@ use hypernode_core::types::codec;
 use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::extension::reading::ReadingMessage;
 use hypernode_core::types::hash::{Hash, hash};
+use hypernode_core::types::network::Source;
 
 use super::{Task, World};
 use crate::ledger::LedgerView;
 
 impl World {
+    /// On a coin's network, registers all founders with their weights, gives each host the ledger,
+    /// and mines a block in every slot. Other networks have no ledger, and stay as they are.
+    pub(crate) fn start_ledger_of_founders(&mut self) {
+        let network = self.participants.network.clone();
+        if network.source != Source::Ledger {
+            return;
+        }
+
+        for (host, founder) in network.founders.iter().enumerate() {
+            self.ledger.register(host, u64::from(founder.weight));
+        }
+        self.hosts.iter_mut().for_each(|host| host.ledger_view = LedgerView::True);
+        self.start_mining(network.clock.slot_ms);
+    }
+
     /// Mines a block now, and then one after each interval.
     pub(crate) fn start_mining(&mut self, interval_ms: u64) {
         self.schedule_task(self.now, Task::Mine { interval_ms });

@@ -5,7 +5,7 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::member_test::{Outcome, TestReport, TestRole};
 use hypernode_core::types::name::Name;
-use hypernode_core::types::network::Setting;
+use hypernode_core::types::network::{Parameter, Setting, Source};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::tx::{Body, Tx};
 
@@ -78,15 +78,21 @@ impl World {
         }
     }
 
-    /// The operator of a host votes for a new name of a member. Nearly all agree on who it is and
-    /// on the name.
-    pub(crate) fn vote_on_a_name(&mut self, host: usize, round: Round, draw: u64) {
+    /// The operator of a host votes for a change that disturbs no run: a new name of a member, or
+    /// slightly smaller blocks where the ledger decides on the members. Nearly all agree on it.
+    pub(crate) fn vote_on_a_detail(&mut self, host: usize, round: Round, draw: u64) {
         let founders = &self.participants.network.founders;
         let about = usize::try_from(round.0).expect("few rounds") % founders.len();
         let member = self.participants.network.address_of(&founders[about].public_key);
         let version = round.0 + u64::from(draw % 8 == 0);
         let name = Name::parse(&format!("host-{about}-{version}")).expect("short and plain");
-        let decision = Decision::Admit { member, name, weight: founders[about].weight };
+        let decision = match self.participants.network.source {
+            Source::Members => Decision::Admit { member, name, weight: founders[about].weight },
+            Source::Ledger => {
+                let parameter = Parameter::MessagesMax.number();
+                Decision::Set(Setting { parameter, value: 900 + version % 100 })
+            }
+        };
         self.vote(host, round, decision, draw % 16 != 1);
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use hypernode_core::types::seal::Step;
 use hypernode_seeds::seeds;
+use hypernode_sim::NetworkKind;
 use hypernode_sim::scenario::fault::cuts::{self, How};
 use hypernode_sim::scenario::fault::halves::{self, halves};
 use hypernode_sim::scenario::fault::power::{self, Cut, power};
@@ -13,14 +14,15 @@ use hypernode_sim::scenario::{
     Absences, away, changes, decisions, late_registry, outdated, unheard,
 };
 
-use super::env_or;
+use super::{env_or, seeds_and_kinds};
 
 #[test]
 fn lock_survives_power_cut_at_every_effect_of_the_commit() {
     let (mut without, mut with, mut all) = (0, 0, 0);
     for effects_left in 0..12 {
-        let it = power(&format!("all {effects_left}"), Cut::All, effects_left);
-        println!("{effects_left} {it:?}");
+        let kind = NetworkKind::alternating(effects_left);
+        let it = power(&format!("all {effects_left}"), kind, Cut::All, effects_left);
+        println!("{kind:?} {effects_left} {it:?}");
         assert!(it.violations.is_empty(), "{:?}", it.violations);
         assert!(3 * it.crashed > power::NODES, "the others cannot seal without them");
         assert!(it.locks_kept && it.went_on);
@@ -37,8 +39,9 @@ fn lock_survives_power_cut_at_every_effect_of_the_commit() {
 fn value_locked_by_a_third_is_sealed_although_chain_has_grown() {
     let mut locked = 0;
     for effects_left in 0..8 {
-        let it = power(&format!("third {effects_left}"), Cut::Third, effects_left);
-        println!("{effects_left} {it:?}");
+        let kind = NetworkKind::alternating(effects_left);
+        let it = power(&format!("third {effects_left}"), kind, Cut::Third, effects_left);
+        println!("{kind:?} {effects_left} {it:?}");
         assert!(it.violations.is_empty(), "{:?}", it.violations);
         assert_eq!(it.crashed, power::NODES / 3 + 1);
         assert!(it.votes_lost > 0 && it.locks_kept && it.went_on);
@@ -52,10 +55,11 @@ fn value_locked_by_a_third_is_sealed_although_chain_has_grown() {
 #[test]
 fn votes_lost_in_a_cut_are_sent_again() {
     for how in [How::Halves, How::Everyone, How::Silently] {
-        for step in [Step::Prepare, Step::Commit] {
-            for (seed, voted) in [1, cuts::NODES / 2, cuts::NODES].into_iter().enumerate() {
-                let it = cuts::cut(&seed.to_string(), how, step, voted);
-                println!("{how:?} {step:?} {it:?}");
+        for (number, step) in (0..).zip([Step::Prepare, Step::Commit]) {
+            for (seed, voted) in (0..).zip([1, cuts::NODES / 2, cuts::NODES]) {
+                let kind = NetworkKind::alternating(seed + number);
+                let it = cuts::cut(&seed.to_string(), kind, how, step, voted);
+                println!("{kind:?} {how:?} {step:?} {it:?}");
                 assert!(it.violations.is_empty(), "{:?}", it.violations);
                 assert!(it.voted >= voted && it.votes_lost > 0 && !it.sealed_before);
                 assert!(it.same_round);
@@ -68,8 +72,8 @@ fn votes_lost_in_a_cut_are_sent_again() {
 
 #[test]
 fn halves_that_learn_a_seal_at_different_times_meet_on_one_chain() {
-    for (seed, slots) in [("1", 3), ("2", 7), ("3", 11), ("4", 20), ("5", 28)] {
-        let it = halves(seed, slots);
+    for (seed, slots) in [(1, 3), (2, 7), (3, 11), (4, 20), (5, 28)] {
+        let it = halves(&seed.to_string(), NetworkKind::alternating(seed), slots);
         println!("{it:?}");
         assert!(it.violations.is_empty(), "{:?}", it.violations);
         let half = halves::NODES / 2;
@@ -87,18 +91,19 @@ fn halves_that_learn_a_seal_at_different_times_meet_on_one_chain() {
 
 #[test]
 fn listed_checkpoint_brings_sealing_back_after_empty_rounds_and_forks() {
-    let first_violation = |seed: u64| {
-        let violations = listing::after_mishaps(&seed.to_string());
-        violations.first().map(|violation| format!("seed {seed}: {violation}"))
+    let first_violation = |(seed, kind): (u64, NetworkKind)| {
+        let violations = listing::after_mishaps(&seed.to_string(), kind);
+        violations.first().map(|violation| format!("seed {seed}, {kind:?}: {violation}"))
     };
-    let found: Vec<String> = seeds(1..13).filter_map(first_violation).collect();
+    let found: Vec<String> =
+        seeds_and_kinds(1..13).into_iter().filter_map(first_violation).collect();
     assert!(found.is_empty(), "\n{}", found.join("\n"));
 }
 
 #[test]
 fn listed_checkpoint_with_new_voters_brings_sealing_back() {
-    for seed in ["1", "2", "3"] {
-        let it = recovery::recovery(seed);
+    for seed in 1..=3 {
+        let it = recovery::recovery(&seed.to_string(), NetworkKind::alternating(seed));
         println!("{it:?}");
         assert!(it.violations.is_empty(), "{:?}", it.violations);
         assert_eq!(it.stalled, [3, 3], "nothing is sealed without them");
@@ -112,8 +117,8 @@ fn listed_checkpoint_with_new_voters_brings_sealing_back() {
 
 #[test]
 fn certificate_that_conflicts_with_a_listed_checkpoint_is_ignored() {
-    for seed in seeds(1..3) {
-        let it = recovery::old_voters(&seed.to_string());
+    for (seed, kind) in seeds_and_kinds(1..3) {
+        let it = recovery::old_voters(&seed.to_string(), kind);
         println!("{it:?}");
         assert!(it.end.violations.is_empty(), "{:?}", it.end.violations);
         assert!(it.is_certified, "the old voters seal on their own chain");
@@ -129,7 +134,7 @@ fn certificate_that_conflicts_with_a_listed_checkpoint_is_ignored() {
 #[test]
 fn every_round_is_sealed_whatever_share_of_voters_has_the_new_registry() {
     for percent in [10, 30, 40, 60, 80] {
-        let run = late_registry(&format!("registry {percent}"), percent, 1);
+        let run = late_registry(&format!("registry {percent}"), NetworkKind::Coin, percent, 1);
         println!("{percent} %: {run:?}");
         assert_eq!(run.violations, [], "{percent} %");
         assert_eq!(
@@ -147,7 +152,7 @@ fn every_round_is_sealed_whatever_share_of_voters_has_the_new_registry() {
 fn unregistered_voters_keep_sealing_until_replaced() {
     // More than a third: without them the first seal that takes in the registry would be the last
     // one.
-    let run = late_registry("dropped", 0, 8);
+    let run = late_registry("dropped", NetworkKind::Coin, 0, 8);
     println!("{run:?}");
     assert_eq!(run.violations, []);
     assert_eq!((run.sealed, run.taken, run.agreed), (run.rounds, true, true), "{run:?}");
@@ -158,10 +163,12 @@ fn silenced_members_keep_their_votes() {
     let rounds = env_or("ROUNDS", 8);
     for seed in seeds(1..2) {
         // The victims are all other members, or so many that just over two thirds are still heard.
-        for (attackers, victims) in [(4, 21), (8, 17), (5, 8)] {
-            let it = unheard(&seed.to_string(), 25, attackers, victims, rounds);
-            println!("seed {seed}, {attackers} silence {victims}: {it:?}");
+        for (case, (attackers, victims)) in (0..).zip([(4, 21), (8, 17), (5, 8)]) {
+            let kind = NetworkKind::alternating(seed + case);
+            let it = unheard(&seed.to_string(), kind, 25, attackers, victims, rounds);
+            println!("seed {seed}, {kind:?}, {attackers} silence {victims}: {it:?}");
             assert_eq!(it.violations, []);
+            assert_eq!(it.leaked, 0, "the victims are not silenced");
             assert_eq!(it.votes[0], it.votes[1], "the attackers' share of the votes");
             // Tickets go within hours, and only while two thirds are heard: a fifth of them becomes
             // three tenths.
@@ -205,18 +212,18 @@ fn every_round_is_sealed_while_the_registry_changes_and_one_member_is_away() {
 /// The attack lasts longer than `voting_rounds`.
 #[test]
 fn silenced_members_regain_their_votes_when_heard_again() {
-    let mut silenced = 0;
+    let mut silenced = [0; 2];
     // With some seeds the victims forge in that time, and so are heard. With this one none of them
     // does.
-    for seed in seeds(8..9) {
-        let it = unheard(&seed.to_string(), 10, 2, 3, 24);
+    for (seed, kind) in seeds_and_kinds(8..9) {
+        let it = unheard(&seed.to_string(), kind, 10, 2, 3, 24);
         println!("seed {seed}: {it:?}");
         assert_eq!(it.violations, []);
         assert_eq!(it.victims[1], 3);
         assert!(it.votes[1] < 33, "the attackers' share of the votes");
-        silenced += 3 - it.victims[0];
+        silenced[usize::from(kind == NetworkKind::Coin)] += 3 - it.victims[0];
     }
-    assert!(silenced > 0, "nobody has lost the vote: look for another seed");
+    assert!(!silenced.contains(&0), "nobody has lost the vote: look for another seed");
 }
 
 #[test]
@@ -224,9 +231,9 @@ fn every_round_is_sealed_in_time_while_a_third_lets_every_second_seal_fail() {
     use hypernode_sim::scenario::{Trick, sabotage};
     let mut lost = 0;
     for trick in [Trick::Silent, Trick::Halves] {
-        for seed in seeds(1..3) {
-            let it = sabotage(&seed.to_string(), trick, (10, 3), 12);
-            println!("{trick:?} {seed}: {it:?}");
+        for (seed, kind) in seeds_and_kinds(1..3) {
+            let it = sabotage(&seed.to_string(), kind, trick, (10, 3), 12);
+            println!("{kind:?} {trick:?} {seed}: {it:?}");
             assert_eq!(it.violations, []);
             assert_eq!(it.sealed, it.rounds);
             lost += it.views - it.rounds;
@@ -239,10 +246,12 @@ fn every_round_is_sealed_in_time_while_a_third_lets_every_second_seal_fail() {
 fn every_round_is_sealed_while_three_of_four_members_run() {
     // The long form: ROUNDS=320.
     let rounds = env_or("ROUNDS", 60);
-    let it = away("1", rounds, if rounds < 100 { 8 } else { 20 });
-    println!("{it:?}");
-    assert_eq!(it.violations, []);
-    assert_eq!(it.sealed, it.rounds);
+    for kind in NetworkKind::BOTH {
+        let it = away("1", kind, rounds, if rounds < 100 { 8 } else { 20 });
+        println!("{kind:?} {it:?}");
+        assert_eq!(it.violations, []);
+        assert_eq!(it.sealed, it.rounds);
+    }
 }
 
 #[test]
@@ -251,7 +260,9 @@ fn every_round_is_sealed_while_members_drop_and_admit_each_other() {
     let (mut registries, mut electorates, mut parameters) = (0, 0, 0);
     let mut incomplete = 0;
     for seed in drawn {
-        let run = decisions(&format!("decisions {seed}"), 12);
+        // A devnet stands in for the coin, as a network whose dropped members can still read.
+        let kind = if seed % 2 == 0 { NetworkKind::Friends } else { NetworkKind::Devnet };
+        let run = decisions(&format!("decisions {seed}"), kind, 12);
         println!("{seed}: {run:?}");
         assert_eq!(run.violations, [], "seed {seed}");
         assert_eq!((run.sealed, run.agreed), (run.rounds, true), "seed {seed}: {run:?}");
@@ -272,8 +283,8 @@ fn every_round_is_sealed_while_members_drop_and_admit_each_other() {
 
 #[test]
 fn old_program_stops_before_a_parameter_that_it_does_not_know_and_goes_on_when_updated() {
-    for seed in ["1", "2", "3"] {
-        let run = outdated(seed);
+    for seed in 1..=3 {
+        let run = outdated(&seed.to_string(), NetworkKind::alternating(seed));
         println!("{run:?}");
         assert_eq!(run.violations, [], "seed {seed}");
         assert_eq!((run.warned, run.signed, run.sealed), (true, 0, true), "seed {seed}");

@@ -4,8 +4,9 @@
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::sign::{ProtectionState, UnprovenReason};
 use hypernode_seeds::seeds;
-use hypernode_sim::scenario;
+use hypernode_sim::scenario::attack::flood::flood;
 use hypernode_sim::scenario::attack::silence::{Trick, silence};
+use hypernode_sim::{NetworkKind, scenario};
 
 use super::env_or;
 
@@ -13,7 +14,10 @@ use super::env_or;
 #[test]
 fn private_block_proposed_by_its_forger_is_not_sealed() {
     for seed in 1..=6 {
-        let run = scenario::private_block(&format!("private block {seed}"));
+        let run = scenario::private_block(
+            &format!("private block {seed}"),
+            NetworkKind::alternating(seed),
+        );
         println!("{seed}: {run:?}");
         assert!(run.violations.is_empty(), "{run:?}");
         assert!(run.proposed_at_once > 0, "{run:?}");
@@ -32,7 +36,11 @@ fn block_withheld_until_after_the_seal_is_ignored_and_nobody_is_charged() {
     for moment in [Moment::Sealed, Moment::Committed] {
         let (mut refused, mut followed) = (0, 0);
         for seed in 1..=6 {
-            let run = scenario::late_block(&format!("late block {seed}"), moment);
+            let run = scenario::late_block(
+                &format!("late block {seed}"),
+                NetworkKind::alternating(seed),
+                moment,
+            );
             println!("{seed}: {run:?}");
             assert!(run.violations.is_empty(), "{run:?}");
             assert!(run.shown > 0, "{run:?}");
@@ -71,7 +79,8 @@ fn headers_without_bodies_at_every_slot_do_not_stop_a_round() {
     for bait in [Bait::InTime, Bait::Late, Bait::TwoPerSlot] {
         // With seed 1 an honest member has no connection to an attacker when the header is sent.
         for seed in 2..=5 {
-            let run = scenario::bodyless(&format!("bait {seed}"), bait);
+            let run =
+                scenario::bodyless(&format!("bait {seed}"), NetworkKind::alternating(seed), bait);
             println!("{bait:?} {seed}: {run:?}");
             assert!(run.violations.is_empty(), "{bait:?} {run:?}");
             let shown = if bait == Bait::TwoPerSlot { 6 } else { 3 };
@@ -88,7 +97,11 @@ fn forged_history_certified_by_old_keys_is_ignored() {
     use scenario::Newcomer;
     for newcomer in [Newcomer::Nobody, Newcomer::Unlisted, Newcomer::Listed] {
         for seed in 1..=2 {
-            let run = scenario::old_keys(&format!("old keys {seed}"), newcomer);
+            let run = scenario::old_keys(
+                &format!("old keys {seed}"),
+                NetworkKind::alternating(seed),
+                newcomer,
+            );
             println!("{newcomer:?} {seed}: {run:?}");
             assert!(run.violations.is_empty(), "{newcomer:?} {run:?}");
             // All with newer seals were shown the false ones, hold none of them, and went on.
@@ -125,7 +138,12 @@ fn node_with_restored_sign_state_signs_nothing_twice() {
     ] {
         let mut times = 0;
         for effects in 0..8 {
-            let run = scenario::restored(&format!("restored {effects}"), effects, put_back);
+            let run = scenario::restored(
+                &format!("restored {effects}"),
+                NetworkKind::alternating(effects),
+                effects,
+                put_back,
+            );
             println!("{effects}, {put_back:?}: {run:?}");
             assert!(run.violations.is_empty(), "{run:?}");
             times += u64::from(run.restored && run.older);
@@ -152,14 +170,16 @@ fn heartbeats_reach_everybody_while_a_third_withholds_announced_messages() {
     let attackers = usize::try_from(env_or("ATTACKERS", 5)).expect("small");
     let all = u32::try_from(nodes).expect("small") - 1;
     for seed in seeds(1..2) {
-        for trick in [Trick::MadeUp, Trick::Ahead, Trick::Empty] {
+        for (number, trick) in (0..).zip([Trick::MadeUp, Trick::Ahead, Trick::Empty]) {
             // Everybody is connected with everybody, or heartbeats go through others.
-            for dials in [all, 3] {
+            for (case, dials) in (0..).zip([all, 3]) {
+                let kind = NetworkKind::alternating(seed + number + case);
                 let name = format!("silence {dials} {seed}");
-                let run = silence(&name, trick, (nodes, attackers, dials), env_or("ROUNDS", 3));
-                println!("{trick:?} {name}: {run:?}");
+                let run =
+                    silence(&name, kind, trick, (nodes, attackers, dials), env_or("ROUNDS", 3));
+                println!("{kind:?} {trick:?} {name}: {run:?}");
                 assert!(run.violations.is_empty(), "{trick:?} {name}: {run:?}");
-                assert!(run.heartbeats >= 20, "{trick:?} {name}: {run:?}");
+                assert!(run.heartbeats >= 20 && run.baited > 0, "{trick:?} {name}: {run:?}");
                 assert_eq!(run.missed, 0, "{trick:?} {name}: {run:?}");
                 assert!(run.votes[1].is_some() && run.votes[1] <= run.votes[0], "{run:?}");
             }
@@ -176,7 +196,12 @@ fn late_node_catches_up_although_four_of_nine_peers_stall_it() {
     for way in [Stalling::Silent, Stalling::HangsUp, Stalling::OneInTwenty, Stalling::Crumbs] {
         let mut asked = 0;
         for seed in 2..=4 {
-            let run = scenario::stallers(&format!("stallers {seed}"), way, attackers);
+            let run = scenario::stallers(
+                &format!("stallers {seed}"),
+                NetworkKind::alternating(seed),
+                way,
+                attackers,
+            );
             println!("{way:?} {seed}: {run:?}");
             assert!(run.violations.is_empty(), "{way:?} {run:?}");
             assert!(run.took_ms.is_some_and(|ms| ms <= 2 * run.round_ms), "{way:?} {run:?}");
@@ -191,14 +216,19 @@ fn late_node_catches_up_although_four_of_nine_peers_stall_it() {
 fn late_node_catches_up_although_two_members_and_many_strangers_stall_it() {
     use scenario::{Attackers, Stalling};
     let mut asked = 0;
-    for (way, returns) in [
+    for (case, (way, returns)) in (0..).zip([
         (Stalling::Silent, false),
         (Stalling::OneInTwenty, false),
         (Stalling::HangsUp, true),
         (Stalling::Crumbs, true),
-    ] {
+    ]) {
         let attackers = Attackers { members: 2, strangers: 20, returns };
-        let run = scenario::stallers(&format!("strangers {way:?}"), way, attackers);
+        let run = scenario::stallers(
+            &format!("strangers {way:?}"),
+            NetworkKind::alternating(case),
+            way,
+            attackers,
+        );
         println!("{way:?} {returns}: {run:?}");
         assert!(run.violations.is_empty(), "{way:?} {run:?}");
         assert!(run.took_ms.is_some_and(|ms| ms <= 2 * run.round_ms), "{way:?} {run:?}");
@@ -210,8 +240,10 @@ fn late_node_catches_up_although_two_members_and_many_strangers_stall_it() {
 /// Whoever is not heard loses its tickets.
 #[test]
 fn heartbeats_get_into_blocks_while_a_tenth_floods_mempools_with_evidence() {
-    let run = scenario::flood::flood("flood", 20, 2);
-    println!("{run:?}");
-    assert!(run.violations.is_empty(), "{run:?}");
-    assert!(run.evidence > 0 && run.flooded >= run.before, "{run:?}");
+    for kind in NetworkKind::BOTH {
+        let run = flood("flood", kind, 20, 2);
+        println!("{kind:?} {run:?}");
+        assert!(run.violations.is_empty(), "{run:?}");
+        assert!(run.evidence > 0 && run.flooded >= run.before, "{run:?}");
+    }
 }

@@ -1,11 +1,11 @@
 //! Clocks that are wrong for a while.
 
 use hypernode_sim::scenario::fault::ahead::{Ahead, Company, ahead};
-use hypernode_sim::{Fault, FaultKind, Mix, Options, run_plan};
+use hypernode_sim::{Fault, FaultKind, Mix, NetworkKind, Options, run_plan_on};
 
 fn runs(nodes: usize, company: Company) -> Vec<Ahead> {
     let run = |seed| {
-        let run = ahead(&format!("ahead {seed}"), nodes, company);
+        let run = ahead(&format!("ahead {seed}"), NetworkKind::alternating(seed), nodes, company);
         assert!(run.violations.is_empty(), "{nodes} nodes, {company:?}, {seed}: {run:?}");
         run
     };
@@ -45,7 +45,9 @@ fn two_members_whose_clocks_were_both_ahead_meet_on_one_chain() {
         seed: 1,
     };
     let plan = vec![ahead(1, 14_872..18_472, 3_966_315), ahead(0, 16_463..17_003, 39_818_639)];
-    let report = run_plan(&options, plan);
-    assert_eq!(report.violations, [], "{report:?}");
-    assert!(report.seals >= 14, "{report:?}");
+    for kind in [NetworkKind::Coin, NetworkKind::Friends, NetworkKind::Rules1] {
+        let report = run_plan_on(kind, &options, plan.clone());
+        assert_eq!(report.violations, [], "{report:?}");
+        assert!(report.seals >= 14, "{report:?}");
+    }
 }

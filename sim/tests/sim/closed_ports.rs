@@ -2,9 +2,9 @@
 //! The simulator holds every message against what has really happened, so each test here also ends
 //! without a false alarm and without an untold outage.
 
-use hypernode_core::types::network::Profile;
 use hypernode_core::types::watch::Occasion::{Away, Back};
 use hypernode_seeds::seeds;
+use hypernode_sim::NetworkKind;
 use hypernode_sim::Router::{self, Open, Ordinary, Random};
 use hypernode_sim::run_closed_ports;
 use hypernode_sim::scenario::{OutageCause, Route, Village};
@@ -17,7 +17,7 @@ const CLOSED: [usize; 3] = [1, 2, 3];
 /// Four friends, three of them behind such a router. Their network has gone over to rules 2.
 fn four_behind(router: Router) -> Village {
     let mut village =
-        Village::new("village", &[Open, router, router, router], Some(Profile::Friends));
+        Village::new("village", &[Open, router, router, router], NetworkKind::Friends);
     village.pass(7 * MINUTE);
     village
 }

@@ -2,6 +2,7 @@
 //! `cargo sim --test long-sim`.
 
 mod attacks_scripted;
+#[allow(dead_code, reason = "the other tests use the rest")]
 mod environment;
 
 use std::collections::BTreeSet;
@@ -9,12 +10,12 @@ use std::collections::BTreeSet;
 use environment::env_or;
 use hypernode_seeds::seeds;
 use hypernode_sim::scenario::fault::outage::{Away, outage};
-use hypernode_sim::{ByzantineVotes, Mix, Options, run, scenario};
+use hypernode_sim::{ByzantineVotes, Mix, NetworkKind, Options, run, run_on, scenario};
 
 #[test]
 fn three_members_alone_in_an_outage_do_not_become_the_committee() {
-    for (seed, away) in [("1", Away::Off), ("2", Away::Alone)] {
-        let it = outage(seed, 30, away);
+    for (seed, away) in [(1, Away::Off), (2, Away::Alone)] {
+        let it = outage(&seed.to_string(), NetworkKind::alternating(seed), 30, away);
         println!("{it:?}");
         assert!(it.violations.is_empty(), "{:?}", it.violations);
         assert!(it.blocks.iter().sum::<u64>() >= 3, "the three go on");
@@ -95,13 +96,15 @@ fn invalid_blocks_of_bad_masternodes_are_refused_for_every_reason() {
 
 #[test]
 fn each_message_reaches_each_node_about_once() {
-    let relay = scenario::relay("gossip", 60, 2);
-    let copies = relay.nodes * relay.messages;
-    println!("{relay:?}");
-    println!("{} bytes per message and node", relay.message_bytes / copies);
-    assert!(relay.messages >= 120, "{relay:?}");
-    assert!(relay.bodies_received * 10 <= copies * 12, "{relay:?}");
-    assert!(relay.violations.is_empty(), "{relay:?}");
+    for kind in NetworkKind::BOTH {
+        let relay = scenario::relay("gossip", kind, 60, 2);
+        let copies = relay.nodes * relay.messages;
+        println!("{relay:?}");
+        println!("{} bytes per message and node", relay.message_bytes / copies);
+        assert!(relay.messages >= 120, "{relay:?}");
+        assert!(relay.bodies_received * 10 <= copies * 12, "{relay:?}");
+        assert!(relay.violations.is_empty(), "{relay:?}");
+    }
 }
 
 #[test]
@@ -114,7 +117,7 @@ fn hundred_voters_seal_each_round_within_two_seconds() {
         tests_per_slot: 10,
         has_exact_clocks: false,
     };
-    let sealing = scenario::sealing("delay", trial, &mut |_| ());
+    let sealing = scenario::sealing("delay", NetworkKind::Coin, trial, &mut |_| ());
     println!("{sealing:?}");
     assert!(sealing.violations.is_empty(), "{sealing:?}");
     // Virtual time: the same on every machine.
@@ -129,8 +132,8 @@ fn hundred_voters_seal_each_round_within_two_seconds() {
 }
 
 /// More than half of the voters are Byzantine, and two checkpoints are certified for one index.
-/// Nodes cannot prevent that, but must notice it. This is the first seed with which it happens, so
-/// a change may require another.
+/// Nodes cannot prevent that, but must notice it. This is the first seed with which it happens
+/// under rules 1, so a change may require another.
 #[test]
 fn honest_nodes_halt_with_proof_when_ten_of_sixteen_break_agreement() {
     let options = Options {
@@ -139,7 +142,7 @@ fn honest_nodes_halt_with_proof_when_ten_of_sixteen_break_agreement() {
         rounds: 6,
         faults: "byzantine=10".parse().unwrap(),
     };
-    let report = run(&options);
+    let report = run_on(NetworkKind::Rules1, &options);
     println!("{} conflicts, {} of 6 honest halted", report.conflicts, report.halted);
     assert!(report.violations.is_empty(), "{:?}", report.violations);
     assert!(report.conflicts > 0, "agreement holds: look for another seed");
@@ -150,6 +153,9 @@ fn honest_nodes_halt_with_proof_when_ten_of_sixteen_break_agreement() {
 #[test]
 fn proposer_may_forge_on_genesis() {
     let faults = "200%".parse().unwrap();
-    let report = run(&Options { seed: "219412212".to_owned(), nodes: 2, rounds: 12, faults });
+    let report = run_on(
+        NetworkKind::Devnet,
+        &Options { seed: "219412212".to_owned(), nodes: 2, rounds: 12, faults },
+    );
     assert!(report.violations.is_empty(), "{:?}", report.violations);
 }

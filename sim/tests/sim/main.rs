@@ -17,8 +17,8 @@ mod watching;
 
 use std::collections::BTreeSet;
 
-use environment::env_or;
-use hypernode_sim::{FaultKind, Mix, Options, run, scenario};
+use environment::{env_or, seeds_and_kinds};
+use hypernode_sim::{FaultKind, Mix, NetworkKind, Options, run, run_on, scenario};
 
 fn options(seed: u64) -> Options {
     Options { seed: seed.to_string(), nodes: 10, rounds: 6, faults: Mix::Default }
@@ -42,11 +42,15 @@ fn same_seed_gives_same_run() {
 
 #[test]
 fn every_slot_has_a_block_without_faults() {
-    for nodes in [1, 2, 3, 7, 30] {
+    for (case, nodes) in (0..).zip([1, 2, 3, 7, 30]) {
         let options = Options { seed: "quiet".to_owned(), nodes, rounds: 3, faults: Mix::None };
-        let report = run(&options);
+        let kind = NetworkKind::alternating(case);
+        let report = run_on(kind, &options);
         assert!(report.violations.is_empty(), "{nodes} nodes: {:?}", report.violations);
-        assert_eq!((report.blocks, report.forged), (57, 57), "{nodes} nodes");
+        // Among friends, proposers forge further blocks for the records, each with a quick seal.
+        assert_eq!(report.quick_seals > 0, kind == NetworkKind::Friends, "{nodes} nodes");
+        assert!((57..=57 + report.quick_seals).contains(&report.blocks), "{report:?}");
+        assert_eq!(report.forged, 57, "{nodes} nodes");
     }
 }
 
@@ -62,6 +66,16 @@ fn drawn_networks_vary_in_size_and_can_be_replayed() {
         let replayed = command.split_once(" --faults ").map_or("default", |(_, faults)| faults);
         assert_eq!(replayed.parse(), Ok(options.faults), "{command}");
     }
+}
+
+#[test]
+fn a_tenth_of_the_drawn_networks_keeps_rules_1_and_the_others_are_coins_or_friends() {
+    let kinds: Vec<_> = (1..=1_000).map(|seed| Options::drawn(seed.to_string()).kind()).collect();
+    let count = |kind| kinds.iter().filter(|it| **it == kind).count();
+
+    let counts = [NetworkKind::Rules1, NetworkKind::Coin, NetworkKind::Friends].map(count);
+    println!("rules 1, coins, friends: {counts:?}");
+    assert!((70..130).contains(&counts[0]) && counts[1] > 400 && counts[2] > 400, "{counts:?}");
 }
 
 #[test]
@@ -83,11 +97,14 @@ fn newcomer_catches_up_although_peers_stall_lie_fork_and_drop() {
 }
 
 /// Two honest nodes hold different seals, and neither can forge a block that would show this to the
-/// other.
+/// other. Few seeds lead there, and this one does so with rules 1.
 #[test]
 fn honest_nodes_halt_although_no_block_follows_their_different_seals() {
     let faults = "byzantine=2".parse().unwrap();
-    let report = run(&Options { seed: "179".to_owned(), nodes: 4, rounds: 4, faults });
+    let report = run_on(
+        NetworkKind::Rules1,
+        &Options { seed: "179".to_owned(), nodes: 4, rounds: 4, faults },
+    );
     assert!(report.violations.is_empty(), "{:?}", report.violations);
     assert!(report.conflicts > 0, "agreement holds: look for another seed");
     assert_eq!(report.halted, 2);

@@ -1,8 +1,8 @@
 //! Every member lists the outages that have really happened, with their causes, and no others.
 
 use hypernode_core::internal::homes::outages::OutageCause as Listed;
-use hypernode_core::types::network::Profile;
 use hypernode_seeds::seeds;
+use hypernode_sim::NetworkKind;
 use hypernode_sim::Router::{self, Open, Ordinary, Random};
 use hypernode_sim::scenario::OutageCause::{self, DeadLine, PowerCut, Stop};
 use hypernode_sim::scenario::Village;
@@ -20,8 +20,7 @@ type Outage = (usize, OutageCause, u64, u64);
 fn assert_listed_everywhere(router: Router, story: &[Outage]) {
     for seed in seeds(1..2) {
         let routers = [Open, router, router, router];
-        let mut village =
-            Village::new(&format!("outages {seed}"), &routers, Some(Profile::Friends));
+        let mut village = Village::new(&format!("outages {seed}"), &routers, NetworkKind::Friends);
         village.pass(7 * 60 + seed * 7 % 60);
         let start = village.now();
         let end = story.iter().map(|(.., until)| until + 3 * 60).max().unwrap_or_default();

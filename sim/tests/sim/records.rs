@@ -3,35 +3,43 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::types::tx::Subject;
-use hypernode_seeds::seeds;
+use hypernode_sim::NetworkKind;
 use hypernode_sim::scenario::attack::records::{censored, crowded};
 
-use crate::env_or;
+use crate::{env_or, seeds_and_kinds};
 
 #[test]
 fn member_that_uses_up_its_share_delays_no_heartbeat_report_ballot_or_seal() {
-    let (quiet, busy) = (crowded("share", 0), crowded("share", 200));
-    assert_eq!(busy.violations, []);
-    assert!(
-        busy.records > 40 && busy.refused > 0,
-        "{} written, {} refused",
-        busy.records,
-        busy.refused
-    );
-    for subject in [Subject::Heartbeat, Subject::TestReports, Subject::Ballot] {
-        assert!(quiet.statements.keys().any(|it| it.subject == subject), "{subject:?}");
+    for kind in NetworkKind::BOTH {
+        let (quiet, busy) = (crowded("share", kind, 0), crowded("share", kind, 200));
+        assert_eq!(busy.violations, []);
+        assert!(
+            busy.records > 40 && busy.refused > 0,
+            "{} written, {} refused",
+            busy.records,
+            busy.refused
+        );
+        for subject in [Subject::Heartbeat, Subject::TestReports, Subject::Ballot] {
+            assert!(quiet.statements.keys().any(|it| it.subject == subject), "{subject:?}");
+        }
+        if kind == NetworkKind::Coin {
+            assert_eq!(busy.statements, quiet.statements, "each is in the same slot");
+        }
+        // Among friends, a proposer's block may take a statement before the next juror does.
+        for (statement, slot) in &quiet.statements {
+            assert!(busy.statements.get(statement).is_some_and(|it| it <= slot), "{statement:?}");
+        }
+        assert!(busy.are_seals_prompt);
     }
-    assert_eq!(busy.statements, quiet.statements, "each is in the same slot");
-    assert!(busy.are_seals_prompt);
 }
 
 #[test]
 fn hostile_third_keeps_a_record_out_only_while_it_has_half_of_the_jurors() {
     let (nodes, slots) =
         (env_or("NODES", 10).try_into().unwrap(), env_or("SLOTS", 5).try_into().unwrap());
-    let mut delays: BTreeMap<u64, u32> = BTreeMap::new();
-    for seed in seeds(0..1) {
-        let run = censored(&format!("censor {seed}"), nodes, slots, env_or("ROUNDS", 20));
+    let mut delays: BTreeMap<(bool, u64), u32> = BTreeMap::new();
+    for (seed, kind) in seeds_and_kinds(0..1) {
+        let run = censored(&format!("censor {seed}"), kind, nodes, slots, env_or("ROUNDS", 20));
         assert_eq!(run.violations, [], "seed {seed}");
         for (ordered, written) in run.records {
             let Some(due) = run.honest_rounds.range(ordered.next()..).next() else { continue };
@@ -40,9 +48,13 @@ fn hostile_third_keeps_a_record_out_only_while_it_has_half_of_the_jurors() {
                 written <= *due,
                 "seed {seed}: ordered in {ordered}, due in {due}, written in {written}"
             );
-            *delays.entry(written.0 - ordered.0).or_default() += 1;
+            *delays.entry((kind == NetworkKind::Coin, written.0 - ordered.0)).or_default() += 1;
         }
     }
-    println!("records by rounds of delay: {delays:?}");
-    assert!(delays.keys().any(|rounds| *rounds > 0), "the attack has delayed nothing");
+    println!("records by whether they are a coin's, and by rounds of delay: {delays:?}");
+    // Among friends, the honest two thirds seal a record before any fork can replace its block.
+    assert!(
+        delays.keys().any(|(is_coin, rounds)| *is_coin && *rounds > 0),
+        "the attack has delayed nothing"
+    );
 }

@@ -1,11 +1,15 @@
 //! Members notice when one of them vanishes, and its owner is alerted once. Nothing that hostile
 //! members send causes a false alarm.
+//!
+//! The tests that count an owner's alerts run among friends. On a coin's network the readers send
+//! those, and `src/scenario/public/alerts.rs` tests them.
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::watch::{Entrusted, Occasion, WatchMessage};
 use hypernode_seeds::seeds;
+use hypernode_sim::NetworkKind;
 use hypernode_sim::scenario::{Friends, vanish};
 
 /// The time within which all members must notice an outage.
@@ -20,9 +24,10 @@ fn everybody_notices_a_member_that_vanishes_and_nobody_is_alarmed_for_nothing() 
     for seed in seeds(1..3) {
         // In a network of 25 most members are not connected with each other. Some lines lose a
         // tenth of their packets.
-        for (nodes, loss) in [(5, 0), (5, 100), (25, 20)] {
-            let it = vanish(&seed.to_string(), nodes, loss);
-            println!("{nodes} nodes, loss {loss}: {it:?}");
+        for (case, (nodes, loss)) in (0..).zip([(5, 0), (5, 100), (25, 20)]) {
+            let kind = NetworkKind::alternating(seed + case);
+            let it = vanish(&seed.to_string(), kind, nodes, loss);
+            println!("{kind:?}, {nodes} nodes, loss {loss}: {it:?}");
             assert_eq!(it.violations, []);
             assert_eq!((it.false_alarms, it.misled), (0, 0), "{nodes} nodes, loss {loss}: {it:?}");
             assert!(
@@ -35,7 +40,7 @@ fn everybody_notices_a_member_that_vanishes_and_nobody_is_alarmed_for_nothing() 
 
 #[test]
 fn owner_is_told_once_also_when_friends_who_wrote_before_have_stopped() {
-    let mut friends = Friends::new("stopped", 7, &[1, 2, 3]);
+    let mut friends = Friends::new("stopped", NetworkKind::Friends, 7, &[1, 2, 3]);
     friends.writers = [4, 5].into();
     friends.pass(HOUR);
     let off = friends.now();
@@ -57,7 +62,7 @@ fn owner_is_told_once_also_when_friends_who_wrote_before_have_stopped() {
 
 #[test]
 fn lasting_absence_is_told_past_the_daily_limit() {
-    let mut friends = Friends::new("flapping", 5, &[1]);
+    let mut friends = Friends::new("flapping", NetworkKind::Friends, 5, &[1]);
     let start = friends.now();
     for _ in 0..12 {
         friends.switch_off(VICTIM);
@@ -73,7 +78,7 @@ fn lasting_absence_is_told_past_the_daily_limit() {
 
 #[test]
 fn watcher_whose_clock_was_ahead_still_sends_the_all_clear() {
-    let mut friends = Friends::new("ahead", 5, &[1]);
+    let mut friends = Friends::new("ahead", NetworkKind::Friends, 5, &[1]);
     let start = friends.now();
     friends.switch_off(VICTIM);
     for step_ms in [86_400_000, -86_400_000] {
@@ -88,7 +93,7 @@ fn watcher_whose_clock_was_ahead_still_sends_the_all_clear() {
 
 #[test]
 fn members_that_are_gone_for_long_do_not_hide_others() {
-    let mut friends = Friends::new("long gone", 10, &[]);
+    let mut friends = Friends::new("long gone", NetworkKind::Friends, 10, &[]);
     (7..10).for_each(|host| friends.switch_off(host));
     friends.pass(10 * HOUR);
     let off = friends.now();
@@ -101,16 +106,18 @@ fn members_that_are_gone_for_long_do_not_hide_others() {
 
 #[test]
 fn two_of_four_that_vanish_at_once_are_missed_after_a_while() {
-    let mut friends = Friends::new("two of four", 4, &[]);
-    let off = friends.now();
-    [0, 1].into_iter().for_each(|host| friends.switch_off(host));
-    friends.pass(4 * 60);
-    assert_eq!(friends.called_away(0, off).len(), 2, "a street without power");
+    for kind in NetworkKind::BOTH {
+        let mut friends = Friends::new("two of four", kind, 4, &[]);
+        let off = friends.now();
+        [0, 1].into_iter().for_each(|host| friends.switch_off(host));
+        friends.pass(4 * 60);
+        assert_eq!(friends.called_away(0, off).len(), 2, "a street without power");
+    }
 }
 
 #[test]
 fn hostile_member_cannot_have_a_member_called_away_that_is_there() {
-    let mut friends = Friends::new("searches", 25, &[]);
+    let mut friends = Friends::new("searches", NetworkKind::Coin, 25, &[]);
     let (start, member) = (friends.now(), friends.key(VICTIM).public());
     for _ in 0..10 {
         let ahead = friends.wall(HOSTILE).plus(55_000);
@@ -127,7 +134,7 @@ fn hostile_member_cannot_have_a_member_called_away_that_is_there() {
 /// than a minute ahead of the victim's.
 #[test]
 fn member_whose_clock_is_behind_answers_a_search_that_is_dated_ahead() {
-    let mut friends = Friends::new("searches", 25, &[]);
+    let mut friends = Friends::new("searches", NetworkKind::Friends, 25, &[]);
     let (start, member) = (friends.now(), friends.key(VICTIM).public());
     // In the end the clock is 25 s behind. Then the victim's first answers look older than the
     // loss.
@@ -142,7 +149,7 @@ fn member_whose_clock_is_behind_answers_a_search_that_is_dated_ahead() {
 
 #[test]
 fn hostile_member_cannot_have_the_owner_told_three_times() {
-    let mut friends = Friends::new("told", 5, &[1, 2, 4]);
+    let mut friends = Friends::new("told", NetworkKind::Friends, 5, &[1, 2, 4]);
     let (off, member) = (friends.now(), friends.key(VICTIM).public());
     friends.switch_off(VICTIM);
     for _ in 0..20 {
@@ -155,40 +162,48 @@ fn hostile_member_cannot_have_the_owner_told_three_times() {
 
 #[test]
 fn hostile_member_cannot_have_many_messages_written_for_it() {
-    let mut friends = Friends::new("limit", 5, &[1]);
-    let (start, watcher) = (friends.now(), friends.key(1).public());
-    for number in 0..60 {
-        let contact = Contact::parse(&format!("mailto:victim{number}@example.org")).ok();
-        let tested_at = friends.wall(HOSTILE);
-        friends.say(HOSTILE, WatchMessage::Entrust(Entrusted::default()));
-        let order =
-            Entrusted { contact, watchers: vec![watcher], muted_until: Timestamp(0), tested_at };
-        friends.say(HOSTILE, WatchMessage::Entrust(order));
-        friends.pass(10);
+    for kind in NetworkKind::BOTH {
+        let mut friends = Friends::new("limit", kind, 5, &[1]);
+        let (start, watcher) = (friends.now(), friends.key(1).public());
+        for number in 0..60 {
+            let contact = Contact::parse(&format!("mailto:victim{number}@example.org")).ok();
+            let tested_at = friends.wall(HOSTILE);
+            friends.say(HOSTILE, WatchMessage::Entrust(Entrusted::default()));
+            let order = Entrusted {
+                contact,
+                watchers: vec![watcher],
+                muted_until: Timestamp(0),
+                tested_at,
+            };
+            friends.say(HOSTILE, WatchMessage::Entrust(order));
+            friends.pass(10);
+        }
+        assert_eq!(friends.mails(HOSTILE, start).len(), 20, "as many as in a day at most");
     }
-    assert_eq!(friends.mails(HOSTILE, start).len(), 20, "as many as in a day at most");
 }
 
 #[test]
 fn hostile_member_cannot_keep_disks_and_lines_of_others_busy() {
-    let mut friends = Friends::new("busy", 5, &[]);
-    let (before, watcher) = (friends.effort(), friends.key(1).public());
-    let contact = Contact::parse("mailto:victim@example.org").ok();
-    for number in 0..600_u64 {
-        let muted_until = Timestamp(number);
-        let (contact, watchers) = (contact.clone(), vec![watcher]);
-        let order = Entrusted { contact, watchers, muted_until, tested_at: Timestamp(0) };
-        friends.say(HOSTILE, WatchMessage::Entrust(order));
-        let mut nobody = [7; 32];
-        nobody[..8].copy_from_slice(&number.to_be_bytes());
-        let at = friends.wall(HOSTILE);
-        friends.say_told(HOSTILE, PublicKey(nobody), Occasion::Away, at);
-        friends.say_told(HOSTILE, watcher, Occasion::Away, at);
-        friends.pass(1);
+    for kind in NetworkKind::BOTH {
+        let mut friends = Friends::new("busy", kind, 5, &[]);
+        let (before, watcher) = (friends.effort(), friends.key(1).public());
+        let contact = Contact::parse("mailto:victim@example.org").ok();
+        for number in 0..600_u64 {
+            let muted_until = Timestamp(number);
+            let (contact, watchers) = (contact.clone(), vec![watcher]);
+            let order = Entrusted { contact, watchers, muted_until, tested_at: Timestamp(0) };
+            friends.say(HOSTILE, WatchMessage::Entrust(order));
+            let mut nobody = [7; 32];
+            nobody[..8].copy_from_slice(&number.to_be_bytes());
+            let at = friends.wall(HOSTILE);
+            friends.say_told(HOSTILE, PublicKey(nobody), Occasion::Away, at);
+            friends.say_told(HOSTILE, watcher, Occasion::Away, at);
+            friends.pass(1);
+        }
+        let after = friends.effort();
+        let (writes, frames) = (after.0 - before.0, after.1 - before.1);
+        assert!(writes <= 30, "{writes} writes to disks in ten minutes");
+        // The attacker's own frames are not counted, and each of its first 32 messages is relayed once.
+        assert!(frames <= 1_000, "{frames} frames in ten minutes");
     }
-    let after = friends.effort();
-    let (writes, frames) = (after.0 - before.0, after.1 - before.1);
-    assert!(writes <= 30, "{writes} writes to disks in ten minutes");
-    // The attacker's own frames are not counted, and each of its first 32 messages is relayed once.
-    assert!(frames <= 1_000, "{frames} frames in ten minutes");
 }

@@ -14,7 +14,7 @@ use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::message::Message;
 
 use crate::checks::Violation;
-use crate::participants::Participants;
+use crate::participants::{NetworkKind, Participants};
 use crate::scenario::runner::{self, Observations};
 use crate::script::{Script, ScriptContext, drop_sends};
 
@@ -150,8 +150,8 @@ impl Script for HeaderSender {
 
 /// Runs ten members, nine of which have one slot each in round 1. Every third slot belongs to an
 /// attacker, who announces only headers. The attackers are fewer than a third of the voters.
-pub fn bodyless(seed: &str, bait: Bait) -> Bodyless {
-    let spec = runner::short_slot_spec(10, 9);
+pub fn bodyless(seed: &str, kind: NetworkKind, bait: Bait) -> Bodyless {
+    let spec = runner::short_slot_spec(10, 9).with_kind(kind);
     let participants = runner::find_participants(seed, &spec, |_| true);
     let (mut world, notes) = runner::observed_world(seed, participants.clone(), 0);
     let shown = AnnouncedHashes::default();
@@ -192,7 +192,7 @@ pub fn bodyless(seed: &str, bait: Bait) -> Bodyless {
         let behind = why.is_some_and(|why| why.name() == "behind");
         behind && *round == ATTACK_ROUND && world.hosts[*host].honest
     });
-    let end = world.round_start_time(ATTACK_ROUND.0 + 1) - participants.network.clock.slot_ms;
+    let end = world.finish_time(ATTACK_ROUND.0);
     let index = runner::honest_seals(&world)
         .iter()
         .find(|it| it.closes(ATTACK_ROUND))

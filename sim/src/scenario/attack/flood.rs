@@ -18,6 +18,7 @@ use hypernode_core::types::tx::{Body, Subject, Tx, TxKey};
 
 use crate::checks::Violation;
 use crate::honest_network::{honest_network, small_spec};
+use crate::participants::NetworkKind;
 use crate::script::{Script, ScriptContext};
 
 /// For how many rounds after an offence blocks may include evidence of it.
@@ -104,8 +105,8 @@ impl Script for Flooder {
 
 /// Runs a network in which the first `attackers` members send all their evidence in the seal slot
 /// before a round.
-pub fn flood(seed: &str, nodes: usize, attackers: usize) -> Flood {
-    let mut spec = small_spec(nodes);
+pub fn flood(seed: &str, kind: NetworkKind, nodes: usize, attackers: usize) -> Flood {
+    let mut spec = small_spec(nodes).with_kind(kind);
     (spec.slots, spec.slot_seconds, spec.messages_max) = (5, 20, MESSAGES_PER_BLOCK_MAX);
     let mut world = honest_network(seed, &spec);
     world.limits = Limits { messages: MEMPOOL_CAPACITY, ..Limits::default() };

@@ -15,6 +15,7 @@ use hypernode_core::types::seal::Step;
 use hypernode_core::types::tx::Tx;
 
 use crate::checks::Violation;
+use crate::participants::NetworkKind;
 use crate::scenario::runner::{self, Observations};
 use crate::script::{Script, ScriptContext, drop_sends};
 
@@ -147,8 +148,8 @@ impl Script for Withholder {
 
 /// Runs seven members. The last forger of round 0 withholds each block that it forges in a last
 /// slot, until the round is sealed without it.
-pub fn late_block(seed: &str, publish_when: Moment) -> LateBlocks {
-    let spec = runner::short_slot_spec(7, 7);
+pub fn late_block(seed: &str, kind: NetworkKind, publish_when: Moment) -> LateBlocks {
+    let spec = runner::short_slot_spec(7, 7).with_kind(kind);
     let participants = runner::find_participants(seed, &spec, |_| true);
     let last = Slot(participants.network.clock.slots - 1);
     let plan = participants.round_plan_from_genesis(Round(0));

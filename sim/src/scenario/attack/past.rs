@@ -15,7 +15,7 @@ use hypernode_core::types::network::Listed;
 use hypernode_core::types::seal::{Quorum, Seal, Step, Vote};
 
 use crate::checks::Violation;
-use crate::participants::Participants;
+use crate::participants::{NetworkKind, Participants};
 use crate::scenario::runner;
 use crate::script::{Script, ScriptContext};
 use crate::world::World;
@@ -116,7 +116,10 @@ fn false_seals(participants: &Participants, of: &[Checkpoint]) -> Vec<Seal> {
         let height = Height(2 * index);
         let block = BlockHash(hash("another past", &[&index.to_be_bytes()]));
         let state = hash("another state", &[&index.to_be_bytes()]);
-        let checkpoint = Checkpoint { round: Round(index - 1), height, block, state, ..old };
+        // The false past keeps the founders, so that no seal has to bring a coin's registry.
+        let registry = of[0].registry;
+        let checkpoint =
+            Checkpoint { round: Round(index - 1), height, block, state, registry, ..old };
         let votes = (0..).zip(electorate.voters()).filter_map(|(at, voter)| {
             let key = &participants.keys[participants.host_of(&voter.public_key)?];
             let step = (index, 0, Step::Commit);
@@ -159,8 +162,8 @@ fn set_newcomer_isolated(world: &mut World, alone: bool) {
 }
 
 /// Runs eight members, one of which has obtained the old keys of all.
-pub fn old_keys(seed: &str, newcomer: Newcomer) -> Past {
-    let mut spec = runner::short_slot_spec(8, 3);
+pub fn old_keys(seed: &str, kind: NetworkKind, newcomer: Newcomer) -> Past {
+    let mut spec = runner::short_slot_spec(8, 3).with_kind(kind);
     (spec.slot_seconds, spec.activity_rounds) = (6, 1_000);
     let participants = runner::find_participants(seed, &spec, |_| true);
     let (mut world, notes) = runner::observed_world(seed, participants.clone(), NEWCOMER + 1);
@@ -168,7 +171,7 @@ pub fn old_keys(seed: &str, newcomer: Newcomer) -> Past {
     world.hosts[NEWCOMER].honest = false;
     world.checks.mark_dishonest(&participants.keys[NEWCOMER].public());
     world.checks.seals.may_break_agreement = newcomer != Newcomer::Nobody;
-    world.run_until(world.round_start_time(ROUNDS_BEFORE_ATTACK));
+    world.run_until(world.settled_start_time(ROUNDS_BEFORE_ATTACK));
     let past = runner::honest_seals(&world);
     let (seals, answered) = (false_seals(&participants, &past), Rc::new(Cell::new((0, 0))));
     let forger = FalseSealServer {

@@ -15,7 +15,7 @@ use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::{Proposal, Step, Vote};
 
 use crate::checks::Violation;
-use crate::participants::Participants;
+use crate::participants::{NetworkKind, Participants};
 use crate::scenario::runner::{self, Observations};
 use crate::script::{Script, ScriptContext};
 
@@ -171,8 +171,8 @@ impl Script for PrivateProposer {
 
 /// Seven members, each forging one block of a round. The first proposer keeps its blocks to itself,
 /// while at least two others forge beside each, and proposes them when it is its turn.
-pub fn private_block(seed: &str) -> PrivateBlocks {
-    let spec = runner::short_slot_spec(7, 7);
+pub fn private_block(seed: &str, kind: NetworkKind) -> PrivateBlocks {
+    let spec = runner::short_slot_spec(7, 7).with_kind(kind);
     let participants = runner::find_participants(seed, &spec, |participants| {
         let attacker = participants.address(runner::first_proposer(participants));
         let plan = participants.round_plan_from_genesis(Round(0));

@@ -6,12 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables;
+use hypernode_core::internal::compact::CompactMessage;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::message::Message;
 use hypernode_core::types::tx::{Statement, TxKey};
 
 use crate::checks::Violation;
 use crate::honest_network::{all_sealed_round, honest_network, small_spec};
+use crate::participants::NetworkKind;
 use crate::script::{Script, ScriptContext};
 
 /// The result of [`crowded`].
@@ -30,20 +32,22 @@ pub struct Crowded {
 
 /// Runs five members, one of which writes `orders` records before each round. Its quota is larger
 /// than all blocks of a round, and than a mempool.
-pub fn crowded(seed: &str, orders: usize) -> Crowded {
+pub fn crowded(seed: &str, kind: NetworkKind, orders: usize) -> Crowded {
     const NODES: usize = 5;
-    let mut spec = small_spec(NODES);
+    let mut spec = small_spec(NODES).with_kind(kind);
     (spec.slots, spec.messages_max, spec.record_bytes) = (3, 16, 8_000);
     let mut world = honest_network(seed, &spec);
     world.net.set_latency(30);
     world.limits = Limits { messages: 40, ..Limits::default() };
+    // Only long records use up the quota of friends, which is a mebibyte.
+    let padded_bytes = if kind == NetworkKind::Friends { 16_000 } else { 0 };
     let (rounds, mut are_seals_prompt) = (1..5, true);
     for round in rounds.clone() {
-        world.run_until(world.round_start_time(round) - 10_000);
-        world.write_texts(0, Round(round - 1), orders);
+        world.run_until(world.now.max(world.round_start_time(round) - 10_000));
+        (0..orders).for_each(|_| world.write_padded(0, Round(round - 1), padded_bytes));
         world.run_until(world.round_start_time(round) + 30_000);
-        world.vote_on_a_name(1, Round(round), 2);
-        world.run_until(world.end_of_forging(round) + 2_000);
+        world.vote_on_a_detail(1, Round(round), 2);
+        world.run_until(world.finish_time(round) + 2_000);
         are_seals_prompt &= all_sealed_round(&world, 0..NODES, round);
     }
     let chain = world.checks.oracle.chain(&world.checks.tips[1].hash);
@@ -88,15 +92,26 @@ impl Script for Censor {
             let is_known = tip.seal.index == 0 || tables::seal(disk, tip.seal.index).is_some();
             return is_known && !network.clock.is_finished(tip.round, context.view.now.wall);
         }
-        matches!(message, Message::Have(_) | Message::NewBlock { .. })
+        // A writer pushes its records unasked.
+        matches!(message, Message::Have(_) | Message::Messages(_) | Message::NewBlock { .. })
+    }
+
+    fn hides_compact(
+        &mut self,
+        from: PeerId,
+        message: &CompactMessage,
+        context: &ScriptContext,
+    ) -> bool {
+        matches!(message, CompactMessage::Have(..))
+            && context.view.net.remote_host(from) >= self.attacker_count
     }
 }
 
 /// Runs a network in which just under a third of the members censor. The last member writes a
 /// record in the middle of each round.
-pub fn censored(seed: &str, nodes: usize, slots: u32, rounds: u64) -> Censored {
+pub fn censored(seed: &str, kind: NetworkKind, nodes: usize, slots: u32, rounds: u64) -> Censored {
     let (attacker_count, victim) = ((nodes - 1) / 3, nodes - 1);
-    let mut spec = small_spec(nodes);
+    let mut spec = small_spec(nodes).with_kind(kind);
     (spec.slots, spec.slot_seconds, spec.record_bytes) = (slots, 10, 65_536);
     let mut world = honest_network(seed, &spec);
     (0..attacker_count)

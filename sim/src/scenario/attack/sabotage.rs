@@ -8,6 +8,7 @@ use hypernode_core::types::message::Message;
 
 use crate::checks::Violation;
 use crate::honest_network::{all_sealed_round, honest_network, run_while, small_spec};
+use crate::participants::NetworkKind;
 use crate::script::{Script, ScriptContext};
 
 /// How the attackers sabotage every second seal.
@@ -26,7 +27,7 @@ pub struct Sabotage {
     /// Rounds that all honest members had sealed before the forging slots of the next one were half
     /// over.
     pub sealed: u64,
-    /// The longest time from the end of a round's forging slots until all honest members had sealed
+    /// The longest time from the moment at which a round is finished until all honest members had sealed
     /// it.
     pub slowest_ms: u64,
     pub slot_ms: u64,
@@ -57,11 +58,12 @@ impl Script for Saboteur {
 /// Runs a network in which the first `attackers` members sabotage every second seal.
 pub fn sabotage(
     seed: &str,
+    kind: NetworkKind,
     trick: Trick,
     (nodes, attackers): (usize, usize),
     rounds: u64,
 ) -> Sabotage {
-    let mut world = honest_network(seed, &small_spec(nodes));
+    let mut world = honest_network(seed, &small_spec(nodes).with_kind(kind));
     for host in 0..attackers {
         let own_key = world.hosts[host].public_key();
         world.make_attacker(host, Box::new(Saboteur { trick, own_key }));
@@ -69,9 +71,9 @@ pub fn sabotage(
     let slot_ms = world.participants.network.clock.slot_ms;
     let (mut sealed, mut slowest_ms) = (0, 0);
     for round in 0..rounds {
-        let end = world.end_of_forging(round);
+        let end = world.finish_time(round);
         world.run_until(end);
-        let late = world.round_start_time(round + 1) + (end - world.round_start_time(round)) / 2;
+        let late = world.round_start_time(round + 1).midpoint(world.end_of_forging(round + 1));
         let goes_on = |world: &_| !all_sealed_round(world, attackers..nodes, round);
         sealed += u64::from(run_while(&mut world, late, 500, goes_on));
         slowest_ms = slowest_ms.max(world.now - end);

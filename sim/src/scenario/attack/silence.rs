@@ -6,17 +6,20 @@
 //! use announcements, which cost them nothing, to have honest nodes wait for bodies that never
 //! come.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use hypernode_core::contract::event::step::Output;
 use hypernode_core::contract::event::{Effect, PeerId};
 use hypernode_core::contract::note::Note;
+use hypernode_core::internal::compact::{CompactMessage, Series};
 use hypernode_core::types::hash::{TxId, hash};
 use hypernode_core::types::message::{IDS_MAX, Message};
 
 use crate::checks::Violation;
 use crate::honest_network::{self, vote_and_slot_percent};
+use crate::participants::NetworkKind;
 use crate::script::{ObservedEvent, Script, ScriptContext};
 use crate::world::World;
 
@@ -49,6 +52,8 @@ pub struct Silence {
     pub hosts: u64,
     /// How often a heartbeat did not reach an honest node within a round.
     pub missed: u64,
+    /// How often an honest node has asked an attacker for a message, and waited in vain.
+    pub baited: u64,
     /// The longest time that a heartbeat took to reach a node.
     pub slowest_ms: u64,
     /// The attackers' share of the voters in percent, before and after the attack.
@@ -67,9 +72,22 @@ struct Silencer {
     next_flood_at: BTreeMap<PeerId, u64>,
     fake_id_counter: u64,
     announced: BTreeSet<TxId>,
+    /// The same for the messages that a coin's network names by number.
+    announced_numbers: BTreeSet<(Series, u16)>,
+    baited: Rc<Cell<u64>>,
 }
 
 impl Silencer {
+    fn victims(&self, context: &ScriptContext) -> Vec<PeerId> {
+        let is_victim = |peer: &PeerId| context.view.net.remote_host(*peer) >= self.attacker_count;
+        context.ready.iter().copied().filter(is_victim).collect()
+    }
+
+    fn count_request(&self, from: PeerId, context: &ScriptContext) {
+        let is_victim = context.view.net.remote_host(from) >= self.attacker_count;
+        self.baited.set(self.baited.get() + u64::from(is_victim));
+    }
+
     fn announce_fake_ids(&mut self) -> Rc<Message> {
         let ids = (0..IDS_MAX).map(|_| {
             self.fake_id_counter += 1;
@@ -105,8 +123,10 @@ impl Script for Silencer {
         if now < self.starts_at {
             return;
         }
-        let is_victim = |peer: &PeerId| context.view.net.remote_host(*peer) >= self.attacker_count;
-        let victims: Vec<PeerId> = context.ready.iter().copied().filter(is_victim).collect();
+        if let Some((peer, Message::Want(_))) = context.received {
+            self.count_request(peer, context);
+        }
+        let victims = self.victims(context);
         if self.trick == Trick::MadeUp {
             self.flood(&victims, now, effects);
             return;
@@ -123,22 +143,62 @@ impl Script for Silencer {
             effects.push(Effect::Send { peers: vec![peer], message });
         }
     }
+
+    fn hides_compact(
+        &mut self,
+        _: PeerId,
+        message: &CompactMessage,
+        context: &ScriptContext,
+    ) -> bool {
+        context.view.time >= self.starts_at
+            && matches!(message, CompactMessage::Have(..) | CompactMessage::Want(..))
+    }
+
+    fn tamper_with_compact(
+        &mut self,
+        outputs: &mut Vec<Output>,
+        received: Option<&(PeerId, CompactMessage)>,
+        context: &ScriptContext,
+    ) {
+        match received.filter(|_| context.view.time >= self.starts_at) {
+            Some((_, have @ CompactMessage::Have(series, positions)))
+                if self.trick != Trick::MadeUp =>
+            {
+                let known = self.announced_numbers.len();
+                self.announced_numbers.extend(positions.iter().map(|at| (*series, at)));
+                if self.announced_numbers.len() > known {
+                    let message = Rc::new(have.to_frame());
+                    outputs.push(Output::Send { peers: self.victims(context), message });
+                }
+            }
+            Some((peer, CompactMessage::Want(..))) => {
+                self.count_request(*peer, context);
+                if self.trick == Trick::Empty {
+                    let message = Rc::new(Message::Messages(Vec::new()));
+                    outputs.push(Effect::Send { peers: vec![*peer], message }.into());
+                }
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Runs a network in which the first `attackers` members try to silence the others. Each node dials
 /// `dials` peers.
 pub fn silence(
     seed: &str,
+    kind: NetworkKind,
     trick: Trick,
     (nodes, attackers, dials): (usize, usize, u32),
     rounds: u64,
 ) -> Silence {
-    let mut spec = honest_network::small_spec(nodes);
+    let mut spec = honest_network::small_spec(nodes).with_kind(kind);
     (spec.slots, spec.slot_seconds, spec.dial_count) = (3, 20, dials);
     // Whoever is not heard for two rounds has no vote any more.
     (spec.activity_rounds, spec.voting_rounds) = (1, 2);
     let mut world = honest_network::honest_network(seed, &spec);
     let starts_at = world.round_start_time(FIRST_ATTACK_ROUND) - 5_000;
+    let baited = Rc::new(Cell::new(0));
     for host in 0..attackers {
         let (next_flood_at, announced, fake_id_counter) =
             (BTreeMap::new(), BTreeSet::new(), (host as u64) << 40);
@@ -151,6 +211,8 @@ pub fn silence(
                 next_flood_at,
                 fake_id_counter,
                 announced,
+                announced_numbers: BTreeSet::new(),
+                baited: baited.clone(),
             }),
         );
     }
@@ -174,6 +236,7 @@ pub fn silence(
         heartbeats: 0,
         hosts: honest as u64 - 1,
         missed: 0,
+        baited: baited.get(),
         slowest_ms: 0,
         votes: [before, votes(&world)],
         violations: world.checks.violations.clone(),

@@ -17,7 +17,7 @@ use hypernode_core::types::message::{HEADERS_MAX, Message, Tip};
 use hypernode_core::types::point::{Point, SealRef};
 
 use crate::checks::Violation;
-use crate::participants::Participants;
+use crate::participants::{NetworkKind, Participants};
 use crate::scenario::runner::{self, Observations};
 use crate::script::{Script, ScriptContext, drop_sends};
 use crate::world::World;
@@ -231,8 +231,11 @@ fn honest_anchors(world: &World, round: Round) -> BTreeSet<SealRef> {
 
 /// One in five members forges in private, as many withhold their votes for 200 rounds; then the
 /// private chain is shown.
+///
+/// The network has rules 1, because today's rules allow no chain this long without a seal. The
+/// tests in `outage` show private chains under those.
 pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
-    let mut spec = runner::short_slot_spec(nodes, 4);
+    let mut spec = runner::short_slot_spec(nodes, 4).with_kind(NetworkKind::Rules1);
     // Short slots keep 200 rounds fast. The long activity window keeps the private forgers in the
     // draw.
     (spec.slot_seconds, spec.activity_rounds) = (4, 1_000);
@@ -244,7 +247,7 @@ pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
     let until = world.round_start_time(back + PUBLISH_TO_RESUME_ROUNDS);
     let shown = PublishedChain::default();
     for host in 0..fifth {
-        let vote_withholder = VoteWithholder { from: world.round_start_time(STALL_ROUND), until };
+        let vote_withholder = VoteWithholder { from: world.settled_start_time(STALL_ROUND), until };
         let (chain, tip_announced_to) = (shown.clone(), BTreeSet::new());
         let server = ChainServer { vote_withholder, chain, tip_announced_to };
         world.make_attacker(host, Box::new(server));

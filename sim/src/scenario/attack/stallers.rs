@@ -12,6 +12,7 @@ use hypernode_core::types::message::{ByeReason, Message};
 
 use crate::checks::Violation;
 use crate::honest_network;
+use crate::participants::NetworkKind;
 use crate::scenario::runner;
 use crate::script::{Script, ScriptContext};
 
@@ -190,9 +191,14 @@ impl Script for Staller {
 }
 
 /// Runs a network in which one node starts late and attackers stall its requests.
-pub fn stallers(seed: &str, strategy: Stalling, attackers: Attackers) -> Stalled {
+pub fn stallers(
+    seed: &str,
+    kind: NetworkKind,
+    strategy: Stalling,
+    attackers: Attackers,
+) -> Stalled {
     let Attackers { members, strangers, returns } = attackers;
-    let mut spec = runner::short_slot_spec(NODES, 4);
+    let mut spec = runner::short_slot_spec(NODES, 4).with_kind(kind);
     spec.strangers = strangers;
     let participants = runner::find_participants(seed, &spec, |_| true);
     let (mut world, _) = runner::observed_world(seed, participants, LATE_HOST + 1);

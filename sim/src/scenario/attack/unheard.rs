@@ -9,13 +9,17 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use hypernode_core::contract::event::step::Output;
 use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::internal::compact::CompactMessage;
 use hypernode_core::types::message::Message;
+use hypernode_core::types::tx::TxKey;
 
 use crate::checks::Violation;
 use crate::honest_network::{
     adopted_seal_index, honest_network, small_spec, state_of, vote_and_slot_percent,
 };
+use crate::participants::NetworkKind;
 use crate::script::{Script, ScriptContext, drop_sends};
 use crate::world::World;
 
@@ -31,6 +35,8 @@ pub struct Unheard {
     pub tickets: [u64; 2],
     /// Victims that vote at the end of the attack, and once they have been heard again.
     pub victims: [usize; 2],
+    /// The victims' messages that others have put into a block during the attack.
+    pub leaked: usize,
     /// Seals that an honest member has adopted.
     pub sealed: u64,
     pub violations: Vec<Violation>,
@@ -42,6 +48,18 @@ struct Victim;
 impl Script for Victim {
     fn tamper(&mut self, effects: &mut Vec<Effect>, _: &ScriptContext) {
         drop_sends(effects, |message| matches!(message, Message::Have(_)));
+    }
+
+    fn tamper_with_compact(
+        &mut self,
+        outputs: &mut Vec<Output>,
+        _: Option<&(PeerId, CompactMessage)>,
+        _: &ScriptContext,
+    ) {
+        outputs.retain(|output| {
+            let Output::Send { message, .. } = output else { return true };
+            !matches!(CompactMessage::from_frame(message), Some(CompactMessage::Have(..)))
+        });
     }
 }
 
@@ -55,12 +73,29 @@ impl Script for Attacker {
         matches!(message, Message::Have(_))
             && !self.coalition.contains(&context.view.net.remote_host(from))
     }
+
+    fn hides_compact(
+        &mut self,
+        from: PeerId,
+        message: &CompactMessage,
+        context: &ScriptContext,
+    ) -> bool {
+        matches!(message, CompactMessage::Have(..))
+            && !self.coalition.contains(&context.view.net.remote_host(from))
+    }
 }
 
 /// Runs a network in which the first `attackers` members silence the last `victims` members for
 /// `rounds` rounds, from round 2 on.
-pub fn unheard(seed: &str, nodes: usize, attackers: usize, victims: usize, rounds: u64) -> Unheard {
-    let mut spec = small_spec(nodes);
+pub fn unheard(
+    seed: &str,
+    kind: NetworkKind,
+    nodes: usize,
+    attackers: usize,
+    victims: usize,
+    rounds: u64,
+) -> Unheard {
+    let mut spec = small_spec(nodes).with_kind(kind);
     (spec.slots, spec.slot_seconds, spec.voting_rounds) = (3, 20, 20);
     let mut world = honest_network(seed, &spec);
     let coalition: Rc<BTreeSet<usize>> = Rc::new((0..attackers).collect());
@@ -82,6 +117,7 @@ pub fn unheard(seed: &str, nodes: usize, attackers: usize, victims: usize, round
         }
         world.run_until(world.round_start_time(round + 1) - 1_000);
     }
+    let leaked = count_leaked(&world, nodes - victims);
     let sealed = adopted_seal_index(&world, nodes - 1);
     let voting = |world: &World| {
         let voters = state_of(world, nodes - 1).map_or(Vec::new(), |state| state.voters);
@@ -92,5 +128,16 @@ pub fn unheard(seed: &str, nodes: usize, attackers: usize, victims: usize, round
     world.hosts.iter_mut().for_each(|host| host.script = None);
     world.run_until(world.round_start_time(2 + rounds + ROUNDS_AFTER_ATTACK) - 1_000);
     let victims = [silenced, voting(&world)];
-    Unheard { votes, tickets, victims, sealed, violations: world.checks.violations }
+    Unheard { votes, tickets, victims, leaked, sealed, violations: world.checks.violations }
+}
+
+/// Counts the messages that the hosts from `first_victim` on have signed in the attack, and that
+/// another host has put into a block.
+fn count_leaked(world: &World, first_victim: usize) -> usize {
+    let chain = world.checks.oracle.chain(&world.checks.tips[first_victim].hash);
+    let is_victim = |key| world.participants.host_of(&key) >= Some(first_victim);
+
+    let others = chain.iter().filter(|block| !is_victim(block.forger));
+    let said = others.flat_map(|block| &block.keys).filter_map(TxKey::statement);
+    said.filter(|it| it.round.0 >= 2 && is_victim(it.sender)).count()
 }

@@ -7,6 +7,7 @@ use hypernode_core::types::clock::Round;
 
 use crate::checks::Violation;
 use crate::honest_network::{honest_network, round_ms, small_spec};
+use crate::participants::NetworkKind;
 use crate::world::World;
 
 /// The host whose clock is wrong.
@@ -39,8 +40,8 @@ pub struct Ahead {
 }
 
 /// The host starts with a clock that is ahead, which is set right within a round.
-pub fn ahead(seed: &str, nodes: usize, company: Company) -> Ahead {
-    let mut world = honest_network(seed, &small_spec(nodes));
+pub fn ahead(seed: &str, kind: NetworkKind, nodes: usize, company: Company) -> Ahead {
+    let mut world = honest_network(seed, &small_spec(nodes).with_kind(kind));
     let from = world.round_start_time(CLOCK_JUMP_ROUND);
     world.run_until(from);
     let sides: Vec<_> = (0..nodes).map(|host| usize::from(host == WRONG_CLOCK_HOST)).collect();
@@ -153,7 +154,7 @@ mod tests {
         let (trigger, down_ms) = (CrashTrigger::Locking, round_ms(&world));
         let crash = ScheduledCrash {
             trigger,
-            effects_left: 1,
+            effects_left: 3,
             until,
             down_ms,
             power: true,

@@ -8,6 +8,7 @@ use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
 use crate::honest_network::{all_sealed_round, honest_network, round_ms, small_spec};
+use crate::participants::NetworkKind;
 
 const NODES: usize = 4;
 
@@ -24,8 +25,8 @@ pub struct Away {
 }
 
 /// Runs four members for `rounds` rounds. Each is away once, for `absence` rounds.
-pub fn away(seed: &str, rounds: u64, absence: u64) -> Away {
-    let mut spec = small_spec(NODES);
+pub fn away(seed: &str, kind: NetworkKind, rounds: u64, absence: u64) -> Away {
+    let mut spec = small_spec(NODES).with_kind(kind);
     (spec.slots, spec.slot_seconds) = (3, 20);
     // An absence is long enough to lose the vote.
     (spec.activity_rounds, spec.voting_rounds) = (1, u32::try_from(absence / 2).unwrap_or(1));

@@ -5,6 +5,7 @@ use hypernode_core::types::seal::Step;
 
 use crate::checks::Violation;
 use crate::honest_network::{all_sealed, honest_network, run_while, seal_of, small_spec};
+use crate::participants::NetworkKind;
 
 /// The number of hosts.
 pub const NODES: usize = 12;
@@ -45,9 +46,9 @@ pub struct Cut {
 }
 
 /// Runs a network that loses the votes of `step` once `voted` voters have sent theirs.
-pub fn cut(seed: &str, how: How, step: Step, voted: usize) -> Cut {
-    let mut world = honest_network(seed, &small_spec(NODES));
-    let end = world.end_of_forging(TARGET_ROUND);
+pub fn cut(seed: &str, kind: NetworkKind, how: How, step: Step, voted: usize) -> Cut {
+    let mut world = honest_network(seed, &small_spec(NODES).with_kind(kind));
+    let end = world.finish_time(TARGET_ROUND);
     world.run_until(end - 1_000);
     let base_ms = world.participants.network.clock.slot_ms / 12;
     let (sides, lasts_ms) = match how {

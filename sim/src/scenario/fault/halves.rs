@@ -11,6 +11,7 @@ use crate::checks::Violation;
 use crate::honest_network::{
     adopted_seal_index, all_sealed, honest_network, round_ms, run_while, seal_of, small_spec,
 };
+use crate::participants::NetworkKind;
 use crate::world::World;
 
 /// The number of hosts. The first half learns the seal at once.
@@ -48,10 +49,10 @@ pub struct Halves {
 }
 
 /// Runs a network whose second half misses a seal and is then cut off for `slots` slots.
-pub fn halves(seed: &str, slots: u64) -> Halves {
-    let mut world = honest_network(seed, &small_spec(NODES));
+pub fn halves(seed: &str, kind: NetworkKind, slots: u64) -> Halves {
+    let mut world = honest_network(seed, &small_spec(NODES).with_kind(kind));
     let slot_ms = world.participants.network.clock.slot_ms;
-    let end = world.end_of_forging(TARGET_ROUND);
+    let end = world.finish_time(TARGET_ROUND);
     world.run_until(end - 1_000);
     let is_second = |host: usize| host >= NODES / 2;
     let (to, for_ms) = ((0..NODES).map(is_second).collect(), slot_ms / 2);
@@ -79,8 +80,8 @@ pub fn halves(seed: &str, slots: u64) -> Halves {
     let agreed = run_while(&mut world, late, 200, differ);
     let agreed_ms = agreed.then_some(world.now - healed_at);
     let last_round = healed_at / round_ms(&world) + 2;
-    // The end of a seal slot, two rounds later.
-    world.run_until(world.end_of_forging(last_round) + slot_ms * 9 / 10);
+    // Two rounds later, when that round has had time for its seal.
+    world.run_until(world.finish_time(last_round) + slot_ms * 9 / 10);
     world.check_agreement(Round(last_round));
     world.check_seals(Round(last_round));
     world.check_disks();

@@ -13,6 +13,7 @@ use hypernode_core::types::rng::Rng;
 use crate::checks::Violation;
 use crate::honest_network::{honest_network, round_ms, small_spec};
 use crate::host::{CrashTrigger, ScheduledCrash};
+use crate::participants::NetworkKind;
 use crate::world::World;
 
 /// The most hosts that stay. The network begins with twice as many, and the other half is switched
@@ -27,10 +28,10 @@ const RECOVERY_ROUNDS: u64 = 4;
 
 /// Half of the voters leave. The others go through outages and partitions, and then list a
 /// checkpoint. Returns the violations.
-pub fn after_mishaps(seed: &str) -> Vec<Violation> {
+pub fn after_mishaps(seed: &str, kind: NetworkKind) -> Vec<Violation> {
     let mut rng = Rng::from_text(seed).fork("listing");
     let stay = 1 + rng.index(REMAINING_HOSTS_MAX);
-    let mut world = honest_network(seed, &small_spec(2 * stay));
+    let mut world = honest_network(seed, &small_spec(2 * stay).with_kind(kind));
     world.run_until(world.round_start_time(LEAVE_ROUND) + rng.below(round_ms(&world)));
     (stay..2 * stay).for_each(|host| world.switch_off(host));
     world.run_until(world.round_start_time(LEAVE_ROUND + 2));
@@ -44,7 +45,7 @@ pub fn after_mishaps(seed: &str) -> Vec<Violation> {
         restart(&mut world, host, &listed, &mut rng);
     }
     let last = current_round(&world) + RECOVERY_ROUNDS;
-    world.run_until(world.end_of_forging(last) + round_ms(&world) / 16);
+    world.run_until(world.finish_time(last) + round_ms(&world) / 16);
     // The checks ask nothing of hosts that are not honest.
     (stay..2 * stay).for_each(|host| world.hosts[host].honest = false);
     world.check_agreement(Round(last));

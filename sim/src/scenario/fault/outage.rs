@@ -6,7 +6,7 @@ use crate::checks::Violation;
 use crate::honest_network::{
     adopted_seal_index, all_sealed, honest_network, round_ms, run_while, seal_of, state_of,
 };
-use crate::participants::NetworkSpec;
+use crate::participants::{NetworkKind, NetworkSpec};
 use crate::world::World;
 
 /// The number of hosts that keep running.
@@ -50,12 +50,12 @@ pub struct Outage {
 }
 
 /// Runs a network in which all but three hosts are away for four rounds.
-pub fn outage(seed: &str, nodes: usize, away: Away) -> Outage {
-    let mut spec = NetworkSpec::new(nodes);
+pub fn outage(seed: &str, kind: NetworkKind, nodes: usize, away: Away) -> Outage {
+    let mut spec = NetworkSpec::new(nodes).with_kind(kind);
     // Make the outage long enough for absent members to lose their vote.
     spec.voting_rounds = spec.activity_rounds;
     let mut world = honest_network(seed, &spec);
-    let from = world.round_start_time(ROUNDS_BEFORE_OUTAGE);
+    let from = world.settled_start_time(ROUNDS_BEFORE_OUTAGE);
     world.run_until(from);
     let before = state_of(&world, 0).map(|state| state.voters).unwrap_or_default();
     let first = adopted_seal_index(&world, 0);

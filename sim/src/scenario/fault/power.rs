@@ -7,6 +7,7 @@ use hypernode_core::types::sign::Lock;
 use crate::checks::Violation;
 use crate::honest_network::{all_sealed, honest_network, round_ms, run_while, seal_of, small_spec};
 use crate::host::{CrashTrigger, ScheduledCrash};
+use crate::participants::NetworkKind;
 use crate::world::World;
 
 /// The number of hosts.
@@ -50,10 +51,10 @@ pub struct Power {
 
 /// Cuts the power of voters after `effects_left` effects, counted from the event in which each
 /// stores its prepare quorum.
-pub fn power(seed: &str, cut: Cut, effects_left: u64) -> Power {
-    let mut world = honest_network(seed, &small_spec(NODES));
+pub fn power(seed: &str, kind: NetworkKind, cut: Cut, effects_left: u64) -> Power {
+    let mut world = honest_network(seed, &small_spec(NODES).with_kind(kind));
     let slot_ms = world.participants.network.clock.slot_ms;
-    let (end, round_ms) = (world.end_of_forging(TARGET_ROUND), round_ms(&world));
+    let (end, round_ms) = (world.finish_time(TARGET_ROUND), round_ms(&world));
     world.run_until(end - 1_000);
     let (struck, down_ms) = match cut {
         Cut::All => (0..NODES, slot_ms / 2),
@@ -104,10 +105,10 @@ pub fn power(seed: &str, cut: Cut, effects_left: u64) -> Power {
     }
 }
 
-/// The last round with a block on a host's chain whose forging slots are over.
+/// The last round with a block on a host's chain that is finished.
 fn finished_round(world: &World, host: usize) -> u64 {
     let mut chain = world.checks.oracle.ancestors(&world.checks.tips[host].hash);
-    let finished = chain.find(|block| world.end_of_forging(block.round.0) < world.now);
+    let finished = chain.find(|block| world.finish_time(block.round.0) < world.now);
     finished.map_or(0, |block| block.round.0)
 }
 

@@ -12,6 +12,7 @@ use crate::honest_network::{
     adopted_seal_index, all_sealed, honest_network, round_ms, run_while, seal_of, small_spec,
     state_of,
 };
+use crate::participants::NetworkKind;
 use crate::world::World;
 
 /// The number of hosts that stay. The last of them gets the new network file late.
@@ -75,16 +76,16 @@ pub struct OldVoters {
 
 /// Runs a recovery in which all remaining hosts restart with the new network file, one after the
 /// other.
-pub fn recovery(seed: &str) -> Recovery {
-    let (mut world, listed, mut recovery) = run_until_checkpoint(seed);
+pub fn recovery(seed: &str, kind: NetworkKind) -> Recovery {
+    let (mut world, listed, mut recovery) = run_until_checkpoint(seed, kind);
     restart(&mut world, &listed, STAY, &mut recovery);
     finish(&mut world, STAY, recovery)
 }
 
 /// Runs a recovery in which one host keeps the old network file. The old voters return, and certify
 /// another checkpoint for the listed index with it.
-pub fn old_voters(seed: &str) -> OldVoters {
-    let (mut world, listed, mut recovery) = run_until_checkpoint(seed);
+pub fn old_voters(seed: &str, kind: NetworkKind) -> OldVoters {
+    let (mut world, listed, mut recovery) = run_until_checkpoint(seed, kind);
     let index = listed.checkpoint.index;
     restart(&mut world, &listed, LATE_HOST, &mut recovery);
     let mut sealed = [adopted_seal_index(&world, 0); 3];
@@ -146,17 +147,18 @@ fn wipe_and_restart(world: &mut World, host: usize, listed: &Listed) {
 
 /// Runs until most voters have left, sealing has stalled, and the others have made a checkpoint to
 /// list.
-fn run_until_checkpoint(seed: &str) -> (World, Listed, Recovery) {
-    let mut world = honest_network(seed, &small_spec(NODES));
-    world.run_until(world.round_start_time(LEAVE_ROUND));
+fn run_until_checkpoint(seed: &str, kind: NetworkKind) -> (World, Listed, Recovery) {
+    let mut world = honest_network(seed, &small_spec(NODES).with_kind(kind));
+    world.run_until(world.settled_start_time(LEAVE_ROUND));
     let before = adopted_seal_index(&world, 0);
     (STAY..NODES).for_each(|host| world.switch_off(host));
     // In the middle of the round after the one whose last block is listed.
-    world.run_until(world.end_of_forging(CHECKPOINT_ROUND) + round_ms(&world) / 2);
+    world.run_until(world.finish_time(CHECKPOINT_ROUND) + round_ms(&world) / 2);
     let stalled = [before, adopted_seal_index(&world, 0)];
     let host = &world.hosts[0];
     let node = host.node().expect("who stays runs");
-    let listed = node.listing(Round(CHECKPOINT_ROUND), Round(LEAVE_ROUND), &[], &host.disk);
+    // Those who have left may still have sent a heartbeat in that round.
+    let listed = node.listing(Round(CHECKPOINT_ROUND), Round(LEAVE_ROUND + 1), &[], &host.disk);
     let listed = listed.expect("those who stay were seen, and have made blocks");
     let is_right = world.checks.oracle.add_listed_checkpoint(&listed) == Some(listed.checkpoint);
     let lost_blocks = world.checks.tips[0].height.0 - listed.checkpoint.height.0;
@@ -196,11 +198,11 @@ fn restart(world: &mut World, listed: &Listed, hosts: usize, recovery: &mut Reco
 fn finish(world: &mut World, hosts: usize, recovery: Recovery) -> Recovery {
     let last_round = world.now / round_ms(world) + 2;
     let slot_ms = world.participants.network.clock.slot_ms;
-    world.run_until(world.end_of_forging(last_round) + slot_ms * 9 / 10);
+    world.run_until(world.finish_time(last_round) + slot_ms * 9 / 10);
     world.check_disks();
     let tip = world.checks.tips[0];
     let chain = world.checks.oracle.ancestors(&tip.hash);
-    let last_blocks = chain.take_while(|block| block.round.0 == last_round).count();
+    let last_blocks = chain.filter(|block| block.round.0 == last_round).count();
     let sealed = world.checks.seals.newest_adopted(0);
     Recovery {
         sealed: sealed.map_or(0, |seal| seal.index),

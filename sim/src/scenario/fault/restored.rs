@@ -9,6 +9,7 @@ use hypernode_core::types::sign::{ProtectionState, SignState};
 
 use crate::checks::Violation;
 use crate::host::{CrashTrigger, ScheduledCrash};
+use crate::participants::NetworkKind;
 use crate::scenario::runner;
 
 const NODES: usize = 7;
@@ -42,9 +43,16 @@ fn last_vote(signed: &SignState) -> Option<(u64, u32, Step)> {
 /// Cuts a host's power `effects` effects into a vote, and restores its backup. The restored sign
 /// state gets `protection`. With `Proven`, only the sign state is restored, as if its file were
 /// overwritten in place.
-pub fn restored(seed: &str, effects: u64, protection: ProtectionState) -> Restored {
+pub fn restored(
+    seed: &str,
+    kind: NetworkKind,
+    effects: u64,
+    protection: ProtectionState,
+) -> Restored {
     let participants =
-        runner::find_participants(seed, &runner::short_slot_spec(NODES, 5), |_| true);
+        runner::find_participants(seed, &runner::short_slot_spec(NODES, 5).with_kind(kind), |_| {
+            true
+        });
     let (mut world, _) = runner::observed_world(seed, participants, 0);
     let round_ms = world.round_start_time(1) - world.round_start_time(0);
     world.run_until(world.round_start_time(BACKUP_ROUND) + round_ms / 2);

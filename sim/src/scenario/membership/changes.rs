@@ -100,12 +100,13 @@ fn maybe_vote_on_voiding(world: &mut World, round: u64, rng: &mut Rng) {
     }
 }
 
-/// Runs one to eight members whose registrations on the ledger change at random.
+/// Runs one to eight members whose registrations on the ledger change at random. Only a coin
+/// has a ledger.
 pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
     let mut rng = Rng::from_text(seed);
     let nodes = 1 + rng.index(8);
     let mut spec = small_spec(nodes);
-    (spec.slots, spec.slot_seconds, spec.ledger) = (3, 20, true);
+    (spec.slots, spec.slot_seconds) = (3, 20);
     (spec.activity_rounds, spec.voting_rounds, spec.forge_peers_min) = (1, 4, 2);
     let mut world = start_hosts(&spec, 0..nodes, &mut rng);
     let participants = world.participants.clone();

@@ -5,15 +5,21 @@
 //! All hosts are founders, so that their nodes run from the start. Up to a third of the weight
 //! votes for what it likes; the others agree on something in most rounds.
 
-use hypernode_core::types::clock::Round;
+use std::collections::BTreeSet;
+
+use hypernode_core::internal::network::genesis_rules;
+use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Parameter, Setting};
 use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
-use crate::honest_network::{all_sealed_round, small_spec, start_hosts, state_of};
-use crate::participants::Participants;
+use crate::honest_network::{
+    adopted_seal_index, all_sealed_round, small_spec, start_hosts, state_of,
+};
+use crate::participants::{NetworkKind, Participants};
+use crate::world::World;
 
 /// The result of [`decisions`].
 #[derive(Debug)]
@@ -30,16 +36,17 @@ pub struct Decisions {
     pub electorates: usize,
     /// How often a seal changed the parameters.
     pub parameters: usize,
-    /// Whether all hosts had the same registry, voters and parameters at the end.
+    /// Whether all members had the same registry, voters and parameters at the end.
     pub agreed: bool,
     pub violations: Vec<Violation>,
 }
 
-/// Runs one to eight members that vote on a random decision in each round.
-pub fn decisions(seed: &str, rounds: u64) -> Decisions {
+/// Runs one to eight members that vote on a random decision in each round. The members of a coin
+/// cannot admit or drop each other, so `kind` must have no ledger.
+pub fn decisions(seed: &str, kind: NetworkKind, rounds: u64) -> Decisions {
     let mut rng = Rng::from_text(seed);
     let nodes = 1 + rng.index(8);
-    let mut spec = small_spec(nodes);
+    let mut spec = small_spec(nodes).with_kind(kind);
     (spec.slots, spec.slot_seconds) = (3, 2);
     (spec.activity_rounds, spec.voting_rounds) = (1, 4);
     let mut world = start_hosts(&spec, 0..nodes, &mut rng);
@@ -47,6 +54,7 @@ pub fn decisions(seed: &str, rounds: u64) -> Decisions {
     let stubborn = nodes.saturating_sub(1) / 3;
     let (mut sealed, mut registries, mut electorates, mut parameters) = (0, 0, 0, 0);
     let mut before = participants.anchor.state.clone();
+    let mut shut_out = BTreeSet::new();
     for round in 0..rounds {
         world.run_until(
             world.round_start_time(round) + rng.below(participants.network.clock.round_ms() / 2),
@@ -58,9 +66,11 @@ pub fn decisions(seed: &str, rounds: u64) -> Decisions {
             let is_for = rng.below(10) > 0;
             world.vote(host, Round(round), own, is_for);
         }
-        world.run_until(world.end_of_forging(round) + participants.network.clock.round_ms() / 2);
-        sealed += u64::from(all_sealed_round(&world, 0..nodes, round));
-        if let Some(state) = state_of(&world, 0) {
+        world.run_until(world.finish_time(round) + participants.network.clock.round_ms() / 2);
+        let following = followers(&world);
+        shut_out.extend((0..nodes).filter(|host| !following.contains(host)));
+        sealed += u64::from(all_sealed_round(&world, following, round));
+        if let Some(state) = state_of(&world, foremost_host(&world)) {
             registries += usize::from(state.registry != before.registry);
             electorates += usize::from(state.voters != before.voters);
             parameters += usize::from(state.parameters != before.parameters);
@@ -75,21 +85,53 @@ pub fn decisions(seed: &str, rounds: u64) -> Decisions {
                 && it.parameters == before.parameters
         })
     };
-    let agreed = (0..nodes).all(same);
+    let agreed = followers(&world).into_iter().all(same);
     world.check_disks();
-    let chain = world.checks.oracle.ancestors(&world.checks.tips[0].hash);
-    let blocks = chain.filter(|block| block.round.0 < rounds).count() as u64;
     Decisions {
         nodes,
         rounds,
         sealed,
-        empty_slots: rounds * u64::from(spec.slots) - blocks,
+        empty_slots: count_empty_slots(&mut world, rounds, &shut_out),
         registries,
         electorates,
         parameters,
         agreed,
         violations: world.checks.violations,
     }
+}
+
+/// A host that has the newest seal.
+fn foremost_host(world: &World) -> usize {
+    let hosts = 0..world.hosts.len();
+    hosts.max_by_key(|host| adopted_seal_index(world, *host)).expect("there is a founder")
+}
+
+/// Counts the forging slots without a block. A private network serves a dropped member no blocks,
+/// so the slots of those that were `shut_out` do not count.
+fn count_empty_slots(world: &mut World, rounds: u64, shut_out: &BTreeSet<usize>) -> u64 {
+    let tip = world.checks.tips[foremost_host(world)].hash;
+    let oracle = &mut world.checks.oracle;
+    let filled: BTreeSet<_> = oracle.ancestors(&tip).map(|it| (it.round, it.slot)).collect();
+    let excused: Vec<_> = shut_out.iter().map(|host| world.participants.address(*host)).collect();
+
+    let mut empty = 0;
+    for round in (0..rounds).map(Round) {
+        let draw = oracle.draw(&tip, round).expect("its anchor is sealed");
+        for (slot, juror) in (0..world.participants.network.clock.slots).zip(&draw.jurors) {
+            empty += u64::from(!filled.contains(&(round, Slot(slot))) && !excused.contains(juror));
+        }
+    }
+    empty
+}
+
+/// The hosts that can follow the chain: on a private network the members by the newest seal, and on
+/// any other all.
+fn followers(world: &World) -> Vec<usize> {
+    let is_private = genesis_rules(&world.participants.network).is_some_and(|it| it.is_private());
+    let state = state_of(world, foremost_host(world));
+    let state = state.as_ref().unwrap_or(&world.participants.anchor.state);
+    let is_member = |host: &usize| state.member(&world.participants.address(*host)).is_some();
+    (0..world.hosts.len()).filter(|host| !is_private || is_member(host)).collect()
 }
 
 /// Draws a decision: to admit, drop or rename a member, or to set a parameter, perhaps out of

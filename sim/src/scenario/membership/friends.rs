@@ -14,6 +14,7 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::watch::{Notice, Occasion, Told, WatchCall, WatchMessage};
 
 use crate::honest_network::{honest_network, small_spec};
+use crate::participants::{NetworkKind, NetworkSpec};
 use crate::script::ObservedEvent;
 use crate::world::World;
 
@@ -66,8 +67,9 @@ impl AlertLog {
 
 impl Friends {
     /// Creates a network in which `writers` send alerts, and runs it for an hour.
-    pub fn new(seed: &str, nodes: usize, writers: &[usize]) -> Friends {
-        let mut world = honest_network(seed, &small_spec(nodes));
+    pub fn new(seed: &str, kind: NetworkKind, nodes: usize, writers: &[usize]) -> Friends {
+        let spec = NetworkSpec { kind, beats_every_round: false, ..small_spec(nodes) };
+        let mut world = honest_network(seed, &spec);
         let alert_log: Rc<RefCell<AlertLog>> = Rc::default();
         let taken = alert_log.clone();
         world.event_observer = Some(Box::new(move |event| taken.borrow_mut().record(event)));

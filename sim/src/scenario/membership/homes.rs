@@ -15,7 +15,7 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::peer_record::{AddressMessage, PeerRecord, PortState};
 
 use crate::honest_network::honest_network;
-use crate::participants::NetworkSpec;
+use crate::participants::{NetworkKind, NetworkSpec};
 use crate::router::Router;
 use crate::script::{Script, ScriptContext};
 use crate::traffic::Traffic;
@@ -56,10 +56,10 @@ impl Script for Liar {
 
 impl Homes {
     /// Creates a network whose hosts are about to start. A round has `slots` forging slots.
-    pub fn new(nodes: usize, (slots, slot_seconds): (u32, u64)) -> Homes {
+    pub fn new(kind: NetworkKind, nodes: usize, (slots, slot_seconds): (u32, u64)) -> Homes {
         let mut world = honest_network(
             "homes",
-            &NetworkSpec { slots, slot_seconds, ..NetworkSpec::new(nodes) },
+            &NetworkSpec { kind, slots, slot_seconds, ..NetworkSpec::new(nodes) },
         );
         let founder_dns_name: HostPort =
             "anna.example.org:6969".parse().expect("it is a name with a port");

@@ -21,17 +21,18 @@ use hypernode_core::types::invitation::{JoinRequest, OpenInvitation};
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::name::Name;
-use hypernode_core::types::network::{Network, Profile};
+use hypernode_core::types::network::Network;
 
 use crate::honest_network::{honest_network, run_while};
-use crate::participants::NetworkSpec;
+use crate::participants::{NetworkKind, NetworkSpec};
 use crate::router::Router;
 use crate::world::World;
 
 const SECOND_MS: u64 = 1_000;
 const ROUND_MS: u64 = 60_000;
 
-/// A network whose first hosts are the founders. The others have not asked to join yet.
+/// A network whose first hosts are the founders. The others have not asked to join yet. They are
+/// friends, since one joins a coin on its ledger.
 struct JoiningNetwork {
     world: World,
 }
@@ -40,6 +41,7 @@ impl JoiningNetwork {
     /// Creates the network, and runs it until shortly before the first round.
     fn new(seed: &str, founders: usize, newcomers: usize) -> JoiningNetwork {
         let spec = NetworkSpec {
+            kind: NetworkKind::Friends,
             strangers: newcomers,
             slot_seconds: 10,
             slots: 5,
@@ -48,16 +50,9 @@ impl JoiningNetwork {
             activity_rounds: 1,
             voting_rounds: 20,
             tests_per_slot: 2,
-            record_bytes: 65_536,
             ..NetworkSpec::new(founders)
         };
         let mut world = honest_network(seed, &spec);
-        let mut network = Network::clone(&world.participants.network);
-        network.profile = Some(Profile::Friends);
-        let network = Rc::new(network);
-        for host in &mut world.hosts[..founders] {
-            host.network = Some(network.clone());
-        }
         for host in founders..founders + newcomers {
             world.hosts[host].byzantine = None;
             world.start_at(host, 25 * SECOND_MS);
@@ -153,7 +148,7 @@ fn name(host: usize) -> Name {
 }
 
 #[test]
-fn three_friends_of_a_new_network_are_in_when_they_were_told_and_vote_after_six_rounds() {
+fn three_friends_of_a_new_network_are_in_when_they_were_told_and_vote_after_five_rounds() {
     for seed in ["a", "b", "c"] {
         let mut village = JoiningNetwork::new(seed, 1, 3);
         for host in 1..4 {
@@ -168,7 +163,7 @@ fn three_friends_of_a_new_network_are_in_when_they_were_told_and_vote_after_six_
             village.assert_admitted_on_time(host, &told);
             assert!(village.world.status(host).unwrap().rules.unwrap().private);
         }
-        assert_eq!(village.wait_for_voter_count(4), Round(5), "seed {seed}");
+        assert_eq!(village.wait_for_voter_count(4), Round(4), "seed {seed}");
     }
 }
 

@@ -14,7 +14,7 @@ use hypernode_core::types::message::Message;
 
 use crate::checks::Violation;
 use crate::honest_network::{honest_network, state_of};
-use crate::participants::NetworkSpec;
+use crate::participants::{NetworkKind, NetworkSpec};
 use crate::script::{ObservedEvent, Script, ScriptContext};
 use crate::world::World;
 
@@ -90,10 +90,17 @@ impl Script for Behaviour {
 }
 
 /// Runs six rounds in which members test each other. Links take 30 to 36 ms one way.
-pub fn tested(seed: &str, behaviour: Behaviour, (slots, tests_per_slot): (u32, u32)) -> Tested {
+pub fn tested(
+    seed: &str,
+    kind: NetworkKind,
+    behaviour: Behaviour,
+    (slots, tests_per_slot): (u32, u32),
+) -> Tested {
     let spec = NetworkSpec {
+        kind,
         slots,
         slot_seconds: 10,
+        beats_every_round: true,
         dial_count: 3,
         tests_per_slot,
         ..NetworkSpec::new(NODES)

@@ -12,6 +12,7 @@ use hypernode_core::types::network::{Network, Setting};
 const UNKNOWN_PARAMETER: u16 = 60;
 use crate::checks::Violation;
 use crate::honest_network::{all_sealed_round, honest_network, round_ms, small_spec};
+use crate::participants::NetworkKind;
 use crate::world::World;
 
 const HOSTS: usize = 5;
@@ -42,8 +43,8 @@ pub struct Outdated {
 }
 
 /// A network of five, of which one is not updated in time.
-pub fn outdated(seed: &str) -> Outdated {
-    let mut world = honest_network(seed, &small_spec(HOSTS));
+pub fn outdated(seed: &str, kind: NetworkKind) -> Outdated {
+    let mut world = honest_network(seed, &small_spec(HOSTS).with_kind(kind));
     let mut newer = Network::clone(&world.participants.network);
     newer.parameters_known = UNKNOWN_PARAMETER + 1;
     let newer = Rc::new(newer);
@@ -57,9 +58,13 @@ pub fn outdated(seed: &str) -> Outdated {
     run_to_middle(&mut world, FIRST_ROUND - 1);
     let starts = world.participants.network.clock.start_of(Round(FIRST_ROUND), Default::default());
     let said = world.status(OLD_HOST).expect("it runs").update.and_then(|update| update.since);
-    let warned = said == Some(starts) && old_host_messages_since(&world, FIRST_ROUND - 1) > 0;
+    let has_sent = old_host_messages_since(&world, FIRST_ROUND - 1) > 0;
     world.run_until(world.round_start_time(FIRST_ROUND));
     let before = world.hosts[OLD_HOST].disk.signed;
+    // On a coin's network a heartbeat earns shares, so it stops with the warning. Blocks go on.
+    let has_forged = before.block.is_some_and(|block| block.round.0 == FIRST_ROUND - 1);
+    let goes_on = if kind == NetworkKind::Coin { has_forged } else { has_sent };
+    let warned = said == Some(starts) && goes_on;
 
     run_to_middle(&mut world, UPDATE_ROUND);
     let after = world.hosts[OLD_HOST].disk.signed;
@@ -70,7 +75,7 @@ pub fn outdated(seed: &str) -> Outdated {
 
     world.hosts[OLD_HOST].network = Some(newer);
     world.restart(OLD_HOST, 3_000);
-    world.run_until(world.end_of_forging(LAST_ROUND) + round_ms(&world) / 2);
+    world.run_until(world.finish_time(LAST_ROUND) + round_ms(&world) / 2);
     let went_on = all_sealed_round(&world, 0..HOSTS, LAST_ROUND)
         && old_host_messages_since(&world, LAST_ROUND) > 0;
     world.check_disks();

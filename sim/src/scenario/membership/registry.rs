@@ -9,6 +9,7 @@ use crate::honest_network::{
     adopted_seal_index, all_sealed_round, small_spec, start_hosts, state_of,
 };
 use crate::ledger::LedgerView;
+use crate::participants::NetworkKind;
 
 /// The number of members, chosen so that each tested percentage is a whole number of hosts.
 const NODES: usize = 20;
@@ -41,10 +42,14 @@ pub struct LateRegistry {
 }
 
 /// Runs a network in which `unknowing_percent` of the hosts have no ledger, and `dropped` founders
-/// are not registered on it.
-pub fn late_registry(seed: &str, unknowing_percent: usize, dropped: usize) -> LateRegistry {
-    let mut spec = small_spec(NODES);
-    spec.ledger = true;
+/// are not registered on it. `kind` must be one of a coin.
+pub fn late_registry(
+    seed: &str,
+    kind: NetworkKind,
+    unknowing_percent: usize,
+    dropped: usize,
+) -> LateRegistry {
+    let spec = small_spec(NODES).with_kind(kind);
     let mut rng = Rng::from_text(seed);
     let mut world = start_hosts(&spec, OFFLINE_MEMBERS..NODES, &mut rng);
     let participants = world.participants.clone();

@@ -9,6 +9,7 @@ use hypernode_core::contract::note::Note;
 
 use crate::checks::Violation;
 use crate::honest_network::{honest_network, small_spec};
+use crate::participants::{NetworkKind, NetworkSpec};
 
 const MINUTE_MS: u64 = 60_000;
 /// The host that loses its power.
@@ -39,8 +40,9 @@ struct PresenceReport {
 
 /// Runs a network through an hour without outages, a power cut and a partition. Each host loses
 /// `loss` of 1,000 packets.
-pub fn vanish(seed: &str, nodes: usize, loss: u64) -> Vanished {
-    let mut world = honest_network(seed, &small_spec(nodes));
+pub fn vanish(seed: &str, kind: NetworkKind, nodes: usize, loss: u64) -> Vanished {
+    let spec = NetworkSpec { kind, beats_every_round: false, ..small_spec(nodes) };
+    let mut world = honest_network(seed, &spec);
     let seen: Rc<RefCell<Vec<PresenceReport>>> = Rc::default();
     let (noted, victim) = (seen.clone(), world.participants.keys[VICTIM].public());
     world.event_observer = Some(Box::new(move |event| {

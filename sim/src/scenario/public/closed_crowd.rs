@@ -7,7 +7,6 @@ use hypernode_core::contract::event::Effect;
 use hypernode_core::contract::note::Note;
 use hypernode_core::internal::report::health::Health;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::{ProtectionState, SignState};
 
@@ -31,8 +30,6 @@ pub(super) fn launch(seed: &str, members: usize, open: usize, forge_peers_min: u
         slot_seconds: SLOT_MS / 1_000,
         tests_per_slot: 1,
         forge_peers_min,
-        ledger: true,
-        profile: Some(Profile::Ledger),
         ..NetworkSpec::new(SERVERS)
     };
     let participants = Participants::new(&spec, &mut rng).into_public(members, &READERS);

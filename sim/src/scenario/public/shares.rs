@@ -11,7 +11,6 @@ use hypernode_core::internal::report::holder::HolderStatus;
 use hypernode_core::rules::figures::Figures;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::message::Message;
-use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
 use super::stage::{HOSTS, NEWCOMER, READERS, SERVERS, Stage, WITNESS};
@@ -41,8 +40,6 @@ impl Stage {
             slots: 5,
             slot_seconds: 15,
             tests_per_slot: rng.one_in(4).into(),
-            ledger: true,
-            profile: Some(Profile::Ledger),
             ..NetworkSpec::new(SERVERS)
         };
         let beats = ("beat_rounds = 1", format!("beat_rounds = {beat_rounds}"));

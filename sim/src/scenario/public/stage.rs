@@ -9,12 +9,11 @@ use hypernode_core::node::{Node, RestartRefusal};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::extension::restart::Restart;
-use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
 use crate::honest_network::{START_WINDOW_MS, WARM_UP_MS, adopted_seal_index, seal_of, state_of};
 use crate::ledger::LedgerView;
-use crate::participants::{NetworkSpec, Participants, restart_keys};
+use crate::participants::{NetworkKind, NetworkSpec, Participants, restart_keys};
 use crate::world::World;
 
 /// The first hosts are the servers, then come the boards, and last is a board that joins later.
@@ -158,13 +157,13 @@ impl Stage {
 }
 
 pub(super) fn participants(hosts: usize, rng: &mut Rng) -> Participants {
+    let is_older = NetworkKind::draw_is_older(rng);
     let spec = NetworkSpec {
         strangers: hosts - SERVERS,
         slots: 5,
         slot_seconds: 30,
         tests_per_slot: 1,
-        ledger: true,
-        profile: rng.one_in(2).then_some(Profile::Ledger),
+        kind: if is_older { NetworkKind::CoinOfRules1 } else { NetworkKind::Coin },
         ..NetworkSpec::new(SERVERS)
     };
     Participants::new(&spec, rng).into_public(hosts, &READERS)

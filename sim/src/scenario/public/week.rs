@@ -1,7 +1,6 @@
 //! Bismuth's worst week: 87 % of the weight is away for 168 rounds, and returns. Nobody restarts the
 //! network. A round has the slots of the main network, but they are shorter.
 
-use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
 use super::stage::{READERS, SERVERS, Stage};
@@ -23,8 +22,6 @@ fn seals_resume_after_most_of_the_weight_was_away_for_a_week() {
         strangers: MEMBERS - SERVERS,
         slot_seconds: 15,
         forge_peers_min: 1,
-        ledger: true,
-        profile: Some(Profile::Ledger),
         ..NetworkSpec::new(SERVERS)
     };
     let participants = Participants::new(&spec, &mut rng).into_public(MEMBERS, &READERS);

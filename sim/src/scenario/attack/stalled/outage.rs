@@ -3,10 +3,9 @@
 //! are kept apart.
 
 use hypernode_core::types::hash::hash;
-use hypernode_core::types::network::{BEAT_ROUNDS, Setting};
 
 use super::*;
-use crate::honest_network::{all_sealed_round, honest_network};
+use crate::honest_network::{all_sealed_round, honest_network, small_spec};
 use crate::participants::NetworkSpec;
 
 const NODES: usize = 7;
@@ -55,14 +54,9 @@ fn chain_with_other_roots(
 }
 
 /// The rounds after the outage until all honest members have sealed its last round.
-fn rounds_to_resume(seed: &str, settings: &[Setting]) -> Option<u64> {
-    let spec =
-        NetworkSpec { slots: 5, slot_seconds: 10, forge_peers_min: 0, ..NetworkSpec::new(NODES) };
+fn rounds_to_resume(seed: &str, kind: NetworkKind) -> Option<u64> {
+    let spec = NetworkSpec { kind, slots: 5, slot_seconds: 10, ..small_spec(NODES) };
     let mut world = honest_network(seed, &spec);
-    world.run_until(world.round_start_time(1));
-    for (host, setting) in (0..NODES).flat_map(|host| settings.iter().map(move |it| (host, *it))) {
-        world.vote_on_setting(host, Round(1), setting);
-    }
     world.run_until(world.round_start_time(OUTAGE_START_ROUND));
     let (root, shown) = (world.checks.tips[0], PublishedChain::default());
     let header = |block: &_| tables::header(&world.hosts[0].disk, block).unwrap().header;
@@ -95,19 +89,20 @@ fn rounds_to_resume(seed: &str, settings: &[Setting]) -> Option<u64> {
     resumed.map(|slots| slots / 6 + 1)
 }
 
-fn assert_resumes(settings: &[Setting]) {
-    let rounds = ["1", "2"].map(|seed| rounds_to_resume(seed, settings));
+fn assert_resumes(kinds: [NetworkKind; 2]) {
+    let rounds =
+        [("1", kinds[0]), ("2", kinds[1])].map(|(seed, kind)| rounds_to_resume(seed, kind));
     println!("rounds until sealing has caught up: {rounds:?}");
     assert!(rounds.iter().all(Option::is_some));
 }
 
 #[test]
 fn seals_resume_beside_hostile_jurors_under_rules_1() {
-    assert_resumes(&[]);
+    assert_resumes([NetworkKind::Rules1; 2]);
 }
 
 /// This test also passes with `tests/mutants/no-special-cases-for-long-forks.patch`.
 #[test]
-fn seals_resume_beside_hostile_jurors_under_rules_2() {
-    assert_resumes(&[Setting { parameter: BEAT_ROUNDS, value: 1 }]);
+fn seals_resume_beside_hostile_jurors_under_todays_rules() {
+    assert_resumes(NetworkKind::BOTH);
 }
