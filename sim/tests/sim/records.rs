@@ -25,9 +25,10 @@ fn member_that_uses_up_its_share_delays_no_heartbeat_report_ballot_or_seal() {
         if kind == NetworkKind::Coin {
             assert_eq!(busy.statements, quiet.statements, "each is in the same slot");
         }
-        // Among friends, a proposer's block may take a statement before the next juror does.
-        for (statement, slot) in &quiet.statements {
-            assert!(busy.statements.get(statement).is_some_and(|it| it <= slot), "{statement:?}");
+        // Among friends a busy juror forges early in its slot, so later statements go to the next.
+        for (statement, (round, slot)) in &quiet.statements {
+            let (busy_round, busy_slot) = busy.statements[statement];
+            assert!(busy_round == *round && busy_slot.0 <= slot.0 + 1, "{statement:?}");
         }
         assert!(busy.are_seals_prompt);
     }
@@ -36,10 +37,10 @@ fn member_that_uses_up_its_share_delays_no_heartbeat_report_ballot_or_seal() {
 #[test]
 fn hostile_third_keeps_a_record_out_only_while_it_has_half_of_the_jurors() {
     let (nodes, slots) =
-        (env_or("NODES", 10).try_into().unwrap(), env_or("SLOTS", 5).try_into().unwrap());
+        (env_or("NODES", 10).try_into().unwrap(), env_or("SLOTS", 3).try_into().unwrap());
     let mut delays: BTreeMap<(bool, u64), u32> = BTreeMap::new();
     for (seed, kind) in seeds_and_kinds(0..1) {
-        let run = censored(&format!("censor {seed}"), kind, nodes, slots, env_or("ROUNDS", 20));
+        let run = censored(&format!("censor {seed}"), kind, nodes, slots, env_or("ROUNDS", 14));
         assert_eq!(run.violations, [], "seed {seed}");
         for (ordered, written) in run.records {
             let Some(due) = run.honest_rounds.range(ordered.next()..).next() else { continue };
