@@ -22,7 +22,8 @@ fn three_members_alone_in_an_outage_do_not_become_the_committee() {
         assert!(it.blocks.iter().all(|blocks| 2 * blocks < it.slots), "and no round is full");
         assert_eq!(it.sealed, [4, 4], "they seal nothing");
         assert!(it.resumed_ms.is_some_and(|ms| ms <= 2 * it.round_ms), "sealing goes on");
-        assert!(it.rounds.first() >= Some(&it.last_round), "and takes in all that was missed");
+        // The voting that was open in the outage has reached a late view, which seals only one block.
+        assert!(it.rounds.get(1) >= Some(&it.last_round), "and then takes in all that was missed");
         assert_eq!(it.voters, [30; 3]);
         assert!(it.voters_kept);
     }

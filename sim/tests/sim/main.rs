@@ -47,10 +47,11 @@ fn every_slot_has_a_block_without_faults() {
         let kind = NetworkKind::alternating(case);
         let report = run_on(kind, &options);
         assert!(report.violations.is_empty(), "{nodes} nodes: {:?}", report.violations);
-        // Among friends, proposers forge further blocks for the records, each with a quick seal.
+        // Among friends, the records get further blocks, each with a quick seal.
         assert_eq!(report.quick_seals > 0, kind == NetworkKind::Friends, "{nodes} nodes");
         assert!((57..=57 + report.quick_seals).contains(&report.blocks), "{report:?}");
-        assert_eq!(report.forged, 57, "{nodes} nodes");
+        assert!((57..=report.blocks).contains(&report.forged), "{report:?}");
+        assert!(report.missed.is_empty(), "{nodes} nodes: {:?}", report.missed);
     }
 }
 
