@@ -182,6 +182,7 @@ mod tests {
 
     use super::*;
     use crate::honest_network::{adopted_seal_index, honest_network, round_ms, small_spec};
+    use crate::participants::NetworkKind;
 
     /// A network of one member in round 5, whose database has lost `seals` seals after the second
     /// one.
@@ -226,19 +227,21 @@ mod tests {
 
     #[test]
     fn lone_founder_seals_again_when_a_stranger_has_the_lost_seal_and_there_is_no_block_to_list() {
-        let report = crate::run(&crate::Options::drawn("95619".to_owned()));
+        let report = crate::run_on(NetworkKind::Rules1, &crate::Options::drawn("95619".to_owned()));
         assert_eq!(report.violations, []);
     }
 
     #[test]
     fn two_members_seal_again_after_the_only_certificate_was_lost() {
-        let report = crate::run(&crate::Options::drawn("112647".to_owned()));
+        let report =
+            crate::run_on(NetworkKind::Rules1, &crate::Options::drawn("112647".to_owned()));
         assert_eq!(report.violations, []);
     }
 
     #[test]
     fn two_members_seal_again_after_the_only_prepare_quorum_was_lost() {
-        let mut world = honest_network("two", &small_spec(2));
+        // With today's rules, these steps do not stop the seals.
+        let mut world = honest_network("two", &small_spec(2).with_kind(NetworkKind::Rules1));
         world.run_until(world.end_of_forging(2) - 5_000);
         world.hosts[0].disk.back_up();
         // Only host 0 sees both prepares, and locks the checkpoint.
