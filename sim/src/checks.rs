@@ -420,10 +420,10 @@ impl InvariantChecker {
         if !self.registered.contains(&sender) {
             self.blame(time, index, format!("takes a message of a stranger: {key:?}"));
         }
-        // A host whose clock is ahead dates its own records by the clocks of its peers.
-        let truly = clock.at(host.clock.true_time(time)).filter(|_| sender == host.key.public());
-        let earliest = truly.map_or(now, |(round, _)| round.min(now));
-        if round.next() < earliest || round > now.next() {
+        // A host dates its own records by its peers' clocks if those are behind, even if its own is
+        // right. Such a record is signed again later.
+        let is_own_record = sender == host.key.public() && matches!(key, TxKey::Record { .. });
+        if round.next() < now && !is_own_record || round > now.next() {
             let what = format!("takes a message out of its time: {key:?} in round {now}");
             self.blame(time, index, what);
         }

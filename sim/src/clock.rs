@@ -71,11 +71,6 @@ impl HostClock {
         }
     }
 
-    /// What a perfect clock shows at a virtual time.
-    pub(crate) fn true_time(&self, time: u64) -> Timestamp {
-        self.wall_at_time_zero.plus(time)
-    }
-
     /// What the host's clocks show at a virtual time.
     pub(crate) fn now(&self, time: u64) -> Now {
         let perfect = self.wall_at_time_zero.0 + apply_drift(time, self.wall_ppm);

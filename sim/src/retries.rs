@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::tables;
+use hypernode_core::contract::tables::Table;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
@@ -178,7 +179,9 @@ impl Run {
             }
             _ => "power_cuts",
         };
-        facts.may_be_recovering |= disk.restore_count > restores_before;
+        // A node that has voted before its first block cannot tell its database from a lost one.
+        let looks_lost = disk.signed.vote.is_some() && disk.rows(Table::Headers).next().is_none();
+        facts.may_be_recovering |= disk.restore_count > restores_before || looks_lost;
         self.world.set_internet_down(host, self.rng.one_in(2));
         self.world.hosts[host].should_run = true;
         self.world.start_node(host, self.world.hosts[host].incarnation);
