@@ -21,10 +21,9 @@ use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::network::Source;
-use hypernode_http::event_loop::{self, Timer};
-use smol::LocalExecutor;
 use smol::channel::{Receiver, Sender};
 use smol::future::{FutureExt, yield_now};
+use smol::{LocalExecutor, Timer};
 
 use super::apps::{AppFrame, Apps, FallbackWorker};
 use super::disk::carried_evidence::CarriedEvidence;
@@ -146,7 +145,7 @@ pub(crate) fn run_node(launch: Launch, reload: Reload) -> Result<AfterStop, RunE
     // As a task, the driver takes turns with the connections inside the executor. As the main
     // future, it would make a system call for each turn.
     let driver = executor.spawn(drive_node(launch, reload, Rc::clone(&executor), control));
-    event_loop::run(&executor, driver)
+    smol::block_on(executor.run(driver))
 }
 
 /// Runs a node on an executor until `control` asks it to stop or is closed.
@@ -484,7 +483,10 @@ impl Driver {
         };
         let wake = async {
             // A tick wakes the core too, which then learns what tasks have changed in the engine.
-            Timer::after(wait).or(self.api.service.handle.ticker.due()).await;
+            let core_is_due = async {
+                Timer::after(wait).await;
+            };
+            core_is_due.or(self.api.service.handle.ticker.due()).await;
             LoopEvent::Input(Event::Wake.into())
         };
         let ledger = async {

@@ -9,12 +9,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypernode_http::event_loop::Timer;
 use hypernode_kv::{LeaseAction, LeaseTimers, Reader};
 use hypernode_runner::http::within;
 use hypernode_runner::{Error, Space};
-use smol::LocalExecutor;
 use smol::future::FutureExt;
+use smol::{LocalExecutor, Timer};
 
 /// The pause between two scans of the leases.
 const SCAN_INTERVAL: Duration = Duration::from_millis(250);

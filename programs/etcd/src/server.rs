@@ -15,7 +15,6 @@ use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
-use hypernode_http::event_loop::{HyperTimer, Socket};
 use hypernode_http::server::{accept_or_refuse, serve_http1};
 use hypernode_http::{RequestSender, timeout};
 use hypernode_kv::{Code, Refusal};
@@ -27,7 +26,7 @@ use smol::io::{AsyncRead, AsyncWrite};
 use smol::lock::{Semaphore, SemaphoreGuardArc};
 use smol::net::unix::UnixListener;
 use smol::net::{TcpListener, TcpStream};
-use smol_hyper::rt::FuturesIo;
+use smol_hyper::rt::{FuturesIo, SmolTimer};
 
 use crate::authority::AnyAuthority;
 use crate::chunk::Watchdog;
@@ -132,8 +131,7 @@ pub async fn serve_with_limits(
         executor.spawn(accept(limits.connections, next, serve_tcp, tasks.clone()))
     });
     let socket = listeners.socket.map(|socket| {
-        let socket = Socket::<std::os::unix::net::UnixListener>::adopt(socket);
-        let next = async move || socket.accept().await;
+        let next = async move || Ok(socket.accept().await?.0);
         let serve = |it, tasks| answer_http1(it, None, tasks);
         executor.spawn(accept(SOCKET_CONNECTIONS_MAX, next, serve, tasks.clone()))
     });
@@ -166,14 +164,13 @@ async fn serve_tcp(stream: TcpStream, tasks: ServerContext) -> ConnectionResult 
     // HTTP/2 begins with `PRI`, and no HTTP/1 method that we serve begins with `PR`.
     let mut start = [0; 2];
     timeout(CLIENT_TIMEOUT, stream.peek(&mut start)).await.ok_or("timed out")??;
-    let stream = Socket::<std::net::TcpStream>::adopt(stream);
     if start != *b"PR" {
         return answer_http1(stream, ends, tasks).await;
     }
     let mut http = http2::Builder::new(tasks.clone());
     // A client would let a call beyond this limit wait. Ours is reached first, and refuses it.
     let streams_max = u32::try_from(tasks.limits.requests()).unwrap_or(u32::MAX).saturating_add(64);
-    http.timer(HyperTimer).max_concurrent_streams(streams_max);
+    http.timer(SmolTimer::new()).max_concurrent_streams(streams_max);
     // A date would enter the table of headers that both ends keep, once a second. Without it the
     // table stays the same, as with etcd, and a client survives a proxy that has dropped an answer.
     http.auto_date_header(false);

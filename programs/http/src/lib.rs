@@ -3,12 +3,11 @@
 //! The node's API, the store, the gateway and the EVM all answer through [`server`], each with its
 //! own limits, and check with [`RequestSender`] where a request comes from. Commands and UPnP ask through
 //! [`client`]. [`json`] is the JSON form of protobuf messages. Their tasks wake each other with
-//! [`signal`], and their threads wait in an [`event_loop`].
+//! [`signal`].
 
 #![warn(unreachable_pub)]
 
 pub mod client;
-pub mod event_loop;
 pub mod json;
 pub mod server;
 pub mod signal;
@@ -16,11 +15,10 @@ mod source;
 
 use std::time::Duration;
 
-use event_loop::Timer;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::{Bytes, Incoming};
 use smol::future::FutureExt;
-use smol::io;
+use smol::{Timer, io};
 pub use source::RequestSender;
 
 /// Reads a whole body. One of more than `bytes_max` fails with [`io::ErrorKind::FileTooLarge`].

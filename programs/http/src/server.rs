@@ -16,10 +16,8 @@ use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use smol::io::{AsyncRead, AsyncWrite};
 use smol::lock::Semaphore;
-use smol::{LocalExecutor, Task};
-use smol_hyper::rt::FuturesIo;
-
-use crate::event_loop::{HyperTimer, Timer};
+use smol::{LocalExecutor, Task, Timer};
+use smol_hyper::rt::{FuturesIo, SmolTimer};
 
 /// A connection younger than this is not evicted, so a burst of clients only waits a moment.
 const EVICTION_GRACE: Duration = Duration::from_millis(250);
@@ -229,7 +227,7 @@ async fn serve_erased<'a, D: Buf + 'static>(
     respond: &dyn Fn(Request<Incoming>) -> AnyResponse<'a, D>,
 ) -> hyper::Result<()> {
     let mut http = http1::Builder::new();
-    configure(http.timer(HyperTimer).header_read_timeout(head_timeout));
+    configure(http.timer(SmolTimer::new()).header_read_timeout(head_timeout));
     http.serve_connection(FuturesIo::new(stream), service_fn(respond)).await
 }
 

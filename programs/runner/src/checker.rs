@@ -15,7 +15,7 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::time::Duration;
 
-use hypernode_http::event_loop::Timer;
+use smol::Timer;
 use smol::channel::{self, Sender};
 use smol::future::FutureExt;
 

@@ -13,12 +13,11 @@ use hyper::body::{Body, Bytes, Incoming};
 use hyper::client::conn::http1;
 use hyper::http::request::Builder;
 use hyper::{Response, StatusCode};
-use hypernode_http::event_loop::Socket;
 use hypernode_http::{read_body, timeout};
 use smol::future::FutureExt;
 use smol::io::{AsyncRead, AsyncWrite};
 use smol::net::TcpStream;
-use smol::net::unix::UnixListener;
+use smol::net::unix::{UnixListener, UnixStream};
 use smol_hyper::rt::FuturesIo;
 
 use crate::error::Error;
@@ -103,9 +102,10 @@ impl Server {
 
     async fn connect(&self) -> io::Result<Box<dyn Stream>> {
         Ok(match self {
-            Server::Socket(path) => Box::new(Socket::connect(path)?),
+            Server::Socket(path) => Box::new(UnixStream::connect(path).await?),
             Server::Space(dir) => {
-                Box::new(Socket::connect(short_socket_path(&File::open(dir)?).as_ref())?)
+                let dir = File::open(dir)?;
+                Box::new(UnixStream::connect(short_socket_path(&dir)).await?)
             }
             Server::Tcp(host, _) => {
                 let stream = TcpStream::connect(host).await?;

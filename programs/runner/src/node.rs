@@ -8,10 +8,10 @@ use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
 use hyper::http::request::Builder;
 use hyper::{Request, Response, StatusCode};
-use hypernode_http::event_loop::Timer;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use smol::Timer;
 use smol::future::poll_once;
 
 use crate::error::Error;

@@ -7,8 +7,8 @@
 
 use std::time::{Duration, Instant};
 
-use hypernode_http::event_loop::Timer;
 use hypernode_http::timeout;
+use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
 use smol::future::FutureExt;
 

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use hypernode_http::event_loop;
 use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
 use smol::lock::Semaphore;
@@ -438,7 +437,7 @@ impl<L: Log> NodeThread<L> {
             executor.spawn(self.quorum_checker.run(log)),
             executor.spawn(checker.run()),
         ];
-        event_loop::run(&executor, executor_ended.recv()).unwrap_or_default();
+        smol::block_on(executor.run(executor_ended.recv())).unwrap_or_default();
         drop((tasks, executor));
         for queue in [&calls.1, &self.urgent_calls, long_calls] {
             queue.close();

@@ -7,7 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use hypernode_http::event_loop::Timer;
+use smol::Timer;
 use smol::channel::{Receiver, Sender};
 
 use crate::batch::{Batch, Entry};

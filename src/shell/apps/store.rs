@@ -14,11 +14,11 @@ use hyper::http::request::Parts;
 use hyper::{Method, Request};
 use hypernode_core::records::index::RecordIndex;
 use hypernode_core::types::clock::Monotonic;
-use hypernode_http::event_loop::Timer;
 use hypernode_http::timeout;
 use hypernode_kv::{Store, write_timeout};
 use hypernode_runner::http::{self, Server};
 use hypernode_runner::{CALL_BYTES_MAX, Phase, Program};
+use smol::Timer;
 use smol::channel::{Receiver, Sender};
 use smol::lock::{Mutex, Semaphore};
 

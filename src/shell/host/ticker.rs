@@ -10,8 +10,8 @@ use std::future::poll_fn;
 use std::time::Duration;
 
 use hypernode_core::types::clock::Monotonic;
-use hypernode_http::event_loop::Timer;
 use hypernode_http::signal::Signal;
+use smol::Timer;
 use smol::future::FutureExt;
 
 use super::idle_pace::IdlePace;
@@ -75,6 +75,8 @@ impl Ticker {
     /// Waits until a tick is due. Only one task may wait here.
     pub(crate) async fn due(&self) {
         poll_fn(|context| self.timer.borrow_mut().poll(context)).await;
+        // A timer fires only once, but the tick stays due until `turn` has made it.
+        self.timer.borrow_mut().set_after(Duration::ZERO);
     }
 
     /// Makes a tick if it is time for one, and says whether it did.
@@ -129,6 +131,16 @@ mod tests {
     #[test]
     fn changes_of_one_second_share_a_tick() {
         assert_eq!(ticks(&[1_200, 1_900, 2_000], 0), [0, 2_000, 3_000, 5_000, 10_000]);
+    }
+
+    #[test]
+    fn tick_stays_due_until_it_is_made() {
+        let ticker = Ticker::new(IdlePace::BRISK);
+        let is_due = || smol::block_on(smol::future::poll_once(ticker.due())).is_some();
+        assert!(is_due() && is_due());
+
+        ticker.turn(Monotonic(0));
+        assert!(!is_due());
     }
 
     #[test]

@@ -21,7 +21,6 @@ use hypernode_core::contract::event::{Answer, PeerId, Request};
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::Message;
-use hypernode_http::event_loop::Socket;
 use hypernode_http::server::{Connection, Connections};
 use rustix::net::sockopt;
 use smol::channel::Sender;
@@ -194,9 +193,8 @@ impl Api {
     }
 
     fn serve_socket(&mut self, listener: UnixListener) {
-        let listener = Socket::<std::os::unix::net::UnixListener>::adopt(listener);
         let next = async move || {
-            let stream = listener.accept().await?;
+            let (stream, _) = listener.accept().await?;
             let user = sockopt::socket_peercred(&stream).map_or(0, |it| it.uid.as_raw());
             Ok(((stream, Listener::Socket), user))
         };
@@ -223,7 +221,7 @@ impl Api {
             let _ = sockopt::set_socket_send_buffer_size(&stream, SEND_BUFFER_BYTES);
             let own = stream.local_addr().map_or(port.at.ip, |own| own.ip());
             let via = Listener::Port { port: Rc::clone(&port), client: client.ip(), own };
-            Ok(((Socket::<std::net::TcpStream>::adopt(stream), via), client_id(client.ip())))
+            Ok(((stream, via), client_id(client.ip())))
         };
         self.port.accepting = Some(self.accept(Job::Page, &self.port.connections, next));
     }

@@ -6,18 +6,20 @@
 //!
 //! An idle connection holds no buffer, since a board among hundreds has many of them.
 
+use std::io;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_net::TcpStream;
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Event, Fault, PeerId};
 use hypernode_core::types::message::{Message, QUORUM_BYTES_MAX};
-use hypernode_http::event_loop;
 use hypernode_http::timeout;
-use rustix::net::Shutdown;
+use rustix::buffer::spare_capacity;
+use rustix::net::{RecvFlags, SendFlags, Shutdown};
 use smol::channel::{Receiver, Sender};
-use smol::{LocalExecutor, Task};
+use smol::{Async, LocalExecutor, Task};
 
 use super::byte_count;
 use super::frame::{DecodedFrame, FrameDecoder, Owed};
@@ -54,7 +56,7 @@ pub(super) struct Inbox<T> {
     pub convert: fn(Input) -> Option<T>,
 }
 
-type Socket = event_loop::Socket<std::net::TcpStream>;
+type Socket = Async<std::net::TcpStream>;
 
 /// The driver's end of a connection. Dropping it closes at once.
 pub struct Connection {
@@ -62,7 +64,7 @@ pub struct Connection {
     queued_bytes: Rc<QueuedBytes>,
     expected_responses: Owed,
     rate_limit: Rc<ReadRateLimit>,
-    stream: Rc<Socket>,
+    stream: Arc<Socket>,
     reader: Task<()>,
     writer: Task<()>,
 }
@@ -115,14 +117,14 @@ impl Connection {
         waiting: QueuedBytes,
         rate_limit: ReadRateLimit,
     ) -> Connection {
-        let (stream, inbox) = (Rc::new(Socket::adopt(stream)), Rc::new(inbox));
+        let (stream, inbox) = (Arc::<Socket>::from(stream), Rc::new(inbox));
         let (sender, frames) = smol::channel::unbounded();
         let (waiting, rate_limit) = (Rc::new(waiting), Rc::new(rate_limit));
         let owed = Owed::default();
         let Channel { sealer, opener, hash: _ } = channel;
 
         let reader = {
-            let (stream, inbox, owed) = (Rc::clone(&stream), Rc::clone(&inbox), owed.clone());
+            let (stream, inbox, owed) = (Arc::clone(&stream), Rc::clone(&inbox), owed.clone());
             let rate_limit = Rc::clone(&rate_limit);
             executor.spawn(async move {
                 let decoder = FrameDecoder::new(owed);
@@ -132,7 +134,7 @@ impl Connection {
         };
 
         let writer = {
-            let (stream, waiting) = (Rc::clone(&stream), Rc::clone(&waiting));
+            let (stream, waiting) = (Arc::clone(&stream), Rc::clone(&waiting));
             executor.spawn(async move {
                 if let Err(fault) = write_loop(&stream, sealer, frames, &waiting).await {
                     inbox.report_disconnect(fault).await;
@@ -208,7 +210,7 @@ impl Connection {
             writer.await;
             // Closing with unread bytes makes a reset, which would overtake what we just sent.
             let _ = rustix::net::shutdown(&stream, Shutdown::Write);
-            while stream.receive(READ_BUFFER_BYTES).await.is_ok_and(|it| !it.is_empty()) {}
+            while receive(&stream).await.is_ok_and(|it| !it.is_empty()) {}
         };
         timeout(CLOSE_TIMEOUT, last).await;
     }
@@ -265,11 +267,21 @@ async fn read_loop<T>(
         rate_limit.pay(opener.records() - records_before, messages).await;
 
         // A failed read ends the connection in the same way as the end of the stream.
-        bytes = stream.receive(READ_BUFFER_BYTES).await.unwrap_or_default();
+        bytes = receive(stream).await.unwrap_or_default();
         if byte_count::count_received(bytes.len()) == 0 {
             return Fault::None;
         }
     }
+}
+
+/// Reads what has arrived, or nothing at the end of the stream. It holds no buffer while it waits.
+async fn receive(stream: &Socket) -> io::Result<Vec<u8>> {
+    let read = |socket: &std::net::TcpStream| {
+        let mut bytes = Vec::with_capacity(READ_BUFFER_BYTES);
+        rustix::net::recv(socket, spare_capacity(&mut bytes), RecvFlags::empty())?;
+        Ok(bytes)
+    };
+    stream.read_with(read).await
 }
 
 /// Encrypts one record at a time, so that a long frame for many peers is not copied for each.
@@ -312,7 +324,8 @@ async fn write_loop(
 
 async fn write_all(stream: &Socket, mut rest: &[u8]) -> Result<(), Fault> {
     while !rest.is_empty() {
-        match timeout(WRITE_STALL_TIMEOUT, stream.send(rest)).await.unwrap_or(Ok(0)) {
+        let send = stream.write_with(|it| Ok(rustix::net::send(it, rest, SendFlags::NOSIGNAL)?));
+        match timeout(WRITE_STALL_TIMEOUT, send).await.unwrap_or(Ok(0)) {
             Ok(0) => return Err(Fault::Stuck),
             Ok(count) => rest = &rest[byte_count::count_sent(count)..],
             Err(_) => return Err(Fault::None),

@@ -134,7 +134,7 @@ impl Drop for Discoverer {
     /// seconds at most.
     fn drop(&mut self) {
         if let Some(forwarding) = self.permanent_port_mapping.take() {
-            hypernode_http::event_loop::block_on(forwarding.release());
+            smol::block_on(forwarding.release());
         }
     }
 }

@@ -22,8 +22,8 @@ use std::time::Duration;
 
 use hypernode_core::p2p::peers::MemberAddresses;
 use hypernode_core::types::endpoint::subnet;
-use hypernode_http::event_loop::Timer;
 use hypernode_http::signal::WakeSignal;
+use smol::Timer;
 use smol::channel::Sender;
 
 use super::token_bucket::{Rate, TokenBucket, now};

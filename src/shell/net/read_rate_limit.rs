@@ -25,8 +25,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use hypernode_http::event_loop::Timer;
 use hypernode_http::signal::WakeSignal;
+use smol::Timer;
 use smol::future::FutureExt;
 
 use super::token_bucket::{Rate, TokenBucket, now};
@@ -135,7 +135,9 @@ impl ReadRateLimit {
     /// Charges for a read and its records and messages, and waits until the bucket is out of debt.
     pub async fn pay(&self, records: u64, messages: u32) {
         if let Some(until) = self.charge(now(), records, messages) {
-            let earned = Timer::at(until);
+            let earned = async {
+                Timer::at(until).await;
+            };
             earned.or(self.became_member_signal.wait()).await;
         }
     }

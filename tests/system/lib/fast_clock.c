@@ -4,7 +4,7 @@
 // writes its deadline into the shared memory, and then sleeps without a time limit. When the clock has reached the
 // deadline, fast_clock.py interrupts that sleep with SIGURG, as often as it takes.
 //
-// The program's two reactors wait with raw system calls, which no library can replace. A seccomp filter turns those
+// The program's reactors wait with raw system calls, which no library can replace. A seccomp filter turns those
 // calls into a signal.
 
 #define _GNU_SOURCE
@@ -226,7 +226,8 @@ static void set_timer(const struct itimerspec *timer) {
     place = duration > 0 ? add_sleeper(deadline_of_timer(duration)) : -1;
 }
 
-// The node's own reactor gives its time limit to epoll. Returns what the kernel would.
+// Release 0.7.0, which tests of updates run, has a second reactor that gives its time limit to epoll. Returns what the
+// kernel would.
 static long wait_for_events(long epoll, long events, long count, int ms) {
     int saved_errno = errno;
     int64_t deadline = deadline_of_timer(ms * (SECOND / 1000));

@@ -130,7 +130,7 @@ impl Serve {
                 "start it again; a node does that by itself for its own store",
             ))
         };
-        hypernode_http::event_loop::block_on(stopped.or(wait_for_stop_signal()))
+        smol::block_on(stopped.or(wait_for_stop_signal()))
     }
 }
 

@@ -8,11 +8,10 @@
 use std::time::Duration;
 
 use hypernode_core::types::endpoint::is_public;
-use hypernode_http::event_loop::Timer;
 use hypernode_http::timeout;
 use hypernode_monitors::definition::{Definition, MonitorId};
 use hypernode_monitors::file::Change;
-use smol::LocalExecutor;
+use smol::{LocalExecutor, Timer};
 
 use super::MonitorsApp;
 use super::changes::{commit, own_monitor};

@@ -10,9 +10,8 @@ use hypernode_core::internal::homes::line::{LineState, ProbeEvidence};
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::key::PublicKey;
-use hypernode_http::event_loop::Timer;
 use hypernode_monitors::{Line, LineEvidence};
-use smol::{LocalExecutor, Task};
+use smol::{LocalExecutor, Task, Timer};
 
 use super::MonitorsApp;
 use super::files::MonitorFiles;

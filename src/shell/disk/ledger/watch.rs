@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use hypernode_core::contract::event::Event;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::internal::registry::ledger::{LedgerFollower, SUMMARY_BYTES_MAX};
-use hypernode_http::event_loop::Timer;
+use smol::Timer;
 
 use super::{LedgerFile, now};
 use crate::shell::disk::directory;

@@ -13,8 +13,8 @@ use hyper::header::{
 };
 use hyper::{Method, Request, StatusCode};
 use hypernode_core::types::clock::Monotonic;
-use hypernode_http::event_loop::Timer;
 use hypernode_http::server::{self, Connection, FullResponse};
+use smol::Timer;
 use smol::future::FutureExt;
 use smol::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use smol::lock::{Semaphore, SemaphoreGuard};

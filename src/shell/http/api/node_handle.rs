@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hypernode_core::internal::report::health::Reason;
 use hypernode_core::types::clock::Now;
-use hypernode_http::event_loop::Timer;
+use smol::Timer;
 use smol::lock::Mutex;
 
 use super::ApiContext;

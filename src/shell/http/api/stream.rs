@@ -17,7 +17,7 @@ use hypernode_core::node::Node;
 use hypernode_core::records::filter::Filter;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
-use hypernode_http::event_loop::Timer;
+use smol::Timer;
 use smol::future::FutureExt;
 
 use super::access::{self, Access, AuthorizedClient};

@@ -15,10 +15,10 @@ use hypernode_core::node::Node;
 use hypernode_core::records::own_records;
 use hypernode_core::types::clock::{Slot, words};
 use hypernode_core::types::hash::{Hash, hash};
-use hypernode_http::event_loop::Timer;
 use hypernode_http::timeout;
 use hypernode_runner::URGENT_KEY_PREFIX;
 use serde_json::Value;
+use smol::Timer;
 
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::{ApiRequest, Query};

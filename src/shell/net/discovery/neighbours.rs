@@ -11,11 +11,10 @@ use std::time::Duration;
 use hypernode_core::contract::discovery::Discovery;
 use hypernode_core::types::endpoint::{Endpoint, Family, subnet};
 use hypernode_core::types::hash::{Hash, hash};
-use hypernode_http::event_loop::Timer;
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
-use smol::Async;
 use smol::channel::Sender;
+use smol::{Async, Timer};
 
 use super::route::local_ip;
 
