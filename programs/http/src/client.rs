@@ -1,119 +1,138 @@
-//! The HTTP client for one request and its whole response. The caller brings the connection.
-//!
-//! It does not use hyper, for two reasons. Commands block on their socket, and start no reactor.
-//! And hyper changes the case of headers, while some routers know only the spelling `SOAPAction`.
+//! Sends one HTTP/1 request with hyper's client. The caller brings the connection.
 
+use std::error::Error;
 use std::io::{self, ErrorKind};
+use std::pin::Pin;
+use std::task::{Context, Poll};
 
-use httparse::Status;
+use http_body_util::Full;
+use hyper::body::{Body, Bytes, Incoming};
+use hyper::client::conn::http1;
+use hyper::{Request, Response, StatusCode};
+use smol::future::FutureExt;
+use smol::io::{AsyncRead, AsyncWrite};
+use smol_hyper::rt::FuturesIo;
 
-/// The most headers in a response.
-pub const HEADERS_MAX: usize = 100;
+use crate::read_body;
 
-/// How a server marks the end of its response.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Framing {
-    /// As a node does: it speaks HTTP/1.1, sends exactly `Content-Length` bytes, and closes.
-    Exact,
-    /// By length, chunks or closing. The connection may stay open, as with some routers.
-    Any,
+/// Sends a request, and passes the response to `read` while the connection is open.
+pub async fn exchange<T>(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    http: &http1::Builder,
+    request: Request<impl Body<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + 'static>,
+    read: impl AsyncFnOnce(Response<Incoming>) -> T,
+) -> hyper::Result<T> {
+    let (mut sender, connection) = http.handshake(FuturesIo::new(stream)).await?;
+
+    let exchange = async { Ok(read(sender.send_request(request).await?).await) };
+    let connection = async {
+        // An error of the connection also fails the exchange, which reports it.
+        let _ = connection.await;
+        smol::future::pending().await
+    };
+    exchange.or(connection).await
 }
 
-/// Encodes a request, which is a POST if it has a body and otherwise a GET.
-pub fn encode_request(path: &str, headers: &[(&str, &str)], body: Option<&[u8]>) -> Vec<u8> {
-    let method = if body.is_some() { "POST" } else { "GET" };
-    let mut head = format!("{method} {path} HTTP/1.1\r\n");
-    head.extend(headers.iter().flat_map(|(name, value)| [*name, ": ", value, "\r\n"]));
-    [head.as_bytes(), b"\r\n", body.unwrap_or_default()].concat()
-}
-
-/// Reads a response, and returns its status and body. Fails with [`ErrorKind::FileTooLarge`]
-/// beyond `bytes_max`, and with [`ErrorKind::InvalidData`] if it is cut off or is not HTTP.
-pub async fn read_response(
-    mut read: impl AsyncFnMut(&mut [u8]) -> io::Result<usize>,
-    framing: Framing,
+/// Sends a request, and returns the status and the whole body of the response. Fails with
+/// [`ErrorKind::FileTooLarge`] beyond `bytes_max`, and with [`ErrorKind::InvalidData`] if the
+/// response is cut off or is not HTTP.
+pub async fn fetch(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: Request<Bytes>,
     bytes_max: usize,
-) -> io::Result<(u16, Vec<u8>)> {
-    let (mut bytes, mut piece) = (Vec::new(), vec![0; 16 * 1024]);
-    loop {
-        let length = match read(&mut piece).await {
-            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-            // A server that refuses a request unread resets the connection after its response.
-            Err(_) if framing == Framing::Exact && !bytes.is_empty() => 0,
-            length => length?,
-        };
-        bytes.extend_from_slice(&piece[..length]);
-        if bytes.len() > bytes_max {
-            return Err(ErrorKind::FileTooLarge.into());
+) -> io::Result<(StatusCode, Bytes)> {
+    let read = async |response: Response<Incoming>| {
+        let status = response.status();
+        match read_body(response.into_body(), bytes_max).await {
+            Ok(body) => Ok((status, body)),
+            Err(error) if error.kind() == ErrorKind::FileTooLarge => Err(error),
+            Err(error) => Err(io::Error::new(ErrorKind::InvalidData, error)),
         }
-        let response = parse_response(&bytes, framing, length == 0);
-        if response.is_some() || length == 0 {
-            return response.ok_or(ErrorKind::InvalidData.into());
+    };
+
+    let (stream, http) = (IgnoreWriteErrors(stream), http1::Builder::new());
+    exchange(stream, &http, request.map(Full::new), read).await.map_err(|error| {
+        match error.source().and_then(|it| it.downcast_ref::<io::Error>()) {
+            Some(cause) => io::Error::new(cause.kind(), cause.to_string()),
+            None => io::Error::new(ErrorKind::InvalidData, error),
         }
+    })?
+}
+
+/// A server that refuses a request closes without reading its body. hyper would report the failed
+/// write, and not the response that says why. A connection that is really lost fails the read too.
+struct IgnoreWriteErrors<S>(S);
+
+impl<S: AsyncRead + Unpin> AsyncRead for IgnoreWriteErrors<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_read(context, buffer)
     }
 }
 
-/// The value of a header, whose name may have any case.
-pub fn header<'a>(answer: &httparse::Response<'_, 'a>, name: &str) -> Option<&'a str> {
-    let found = answer.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
-    std::str::from_utf8(found.value).ok().map(str::trim)
-}
+impl<S: AsyncWrite + Unpin> AsyncWrite for IgnoreWriteErrors<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(context, bytes).map(|it| it.or(Ok(bytes.len())))
+    }
 
-/// Returns `None` unless the bytes hold a whole response.
-fn parse_response(bytes: &[u8], framing: Framing, is_closed: bool) -> Option<(u16, Vec<u8>)> {
-    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-    let mut head = httparse::Response::new(&mut headers);
-    let Status::Complete(start) = head.parse(bytes).ok()? else { return None };
-    let rest = &bytes[start..];
-    let body = match (header(&head, "transfer-encoding"), header(&head, "content-length")) {
-        (_, length) if framing == Framing::Exact => {
-            let is_whole = is_closed && length?.parse() == Ok(rest.len());
-            (is_whole && head.version == Some(1)).then(|| rest.to_vec())?
-        }
-        (Some(coding), _) if coding.eq_ignore_ascii_case("chunked") => decode_chunked_body(rest)?,
-        (_, Some(length)) => rest.get(..length.parse().ok()?)?.to_vec(),
-        (_, None) => is_closed.then(|| rest.to_vec())?,
-    };
-    Some((head.code?, body))
-}
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(context)
+    }
 
-fn decode_chunked_body(mut rest: &[u8]) -> Option<Vec<u8>> {
-    let mut body = Vec::new();
-    loop {
-        let Status::Complete((start, size)) = httparse::parse_chunk_size(rest).ok()? else {
-            return None;
-        };
-        if size == 0 {
-            return Some(body);
-        }
-        let (chunk, after) = rest[start..].split_at_checked(size.try_into().ok()?)?;
-        body.extend_from_slice(chunk);
-        rest = after.strip_prefix(b"\r\n")?;
+    fn poll_close(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_close(context)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::net::Shutdown;
+
+    use smol::future::zip;
+    use smol::io::AsyncWriteExt;
+    use smol::net::unix::UnixStream;
+
     use super::*;
 
+    /// Posts to a server that takes no byte of the request, and sends `response`.
+    fn post_unread(response: &str) -> Result<(u16, Bytes), ErrorKind> {
+        let (client, mut server) = UnixStream::pair().unwrap();
+        server.shutdown(Shutdown::Read).unwrap();
+        let request = Request::post("/").body(Bytes::from("text")).unwrap();
+        let answer = async move { server.write_all(response.as_bytes()).await };
+
+        let (fetched, _) = smol::block_on(zip(fetch(client, request, 4), answer));
+        fetched.map(|(status, body)| (status.as_u16(), body)).map_err(|error| error.kind())
+    }
+
     #[test]
-    fn truncated_answer_is_an_error() {
-        let status =
-            |text: &str| parse_response(text.as_bytes(), Framing::Exact, true).map(|it| it.0);
-        assert_eq!(status("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"), Some(200));
-        assert_eq!(
-            status("HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n"),
-            Some(503)
-        );
-        for bad in [
+    fn refusal_is_read_although_the_request_could_not_be_sent() {
+        let refusal = "HTTP/1.1 401 Unauthorized\r\nContent-Length: 2\r\n\r\nno";
+        assert_eq!(post_unread(refusal), Ok((401, Bytes::from("no"))));
+    }
+
+    #[test]
+    fn response_that_is_cut_off_or_not_http_is_invalid() {
+        for response in [
             "",
             "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nok",
-            "HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\nok",
-            "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
             "HTTP/1.1 2\r\nContent-Length: 0\r\n\r\n",
             "SSH-2.0-OpenSSH\r\n",
         ] {
-            assert_eq!(status(bad), None, "{bad:?}");
+            assert_eq!(post_unread(response), Err(ErrorKind::InvalidData), "{response:?}");
         }
+    }
+
+    #[test]
+    fn response_beyond_the_limit_is_too_large() {
+        let response = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello";
+        assert_eq!(post_unread(response), Err(ErrorKind::FileTooLarge));
     }
 }

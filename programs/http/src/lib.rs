@@ -1,7 +1,7 @@
 //! Internal to hypernode: this package promises nothing, and may change with any version.
 //!
 //! The node's API, the store, the gateway and the EVM all answer through [`server`], each with its
-//! own limits, and check with [`RequestSender`] where a request comes from. Commands and UPnP ask through
+//! own limits, and check with [`RequestSender`] where a request comes from. Commands and programs ask through
 //! [`client`]. [`json`] is the JSON form of protobuf messages. Their tasks wake each other with
 //! [`signal`].
 

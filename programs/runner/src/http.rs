@@ -13,12 +13,10 @@ use hyper::body::{Body, Bytes, Incoming};
 use hyper::client::conn::http1;
 use hyper::http::request::Builder;
 use hyper::{Response, StatusCode};
-use hypernode_http::{read_body, timeout};
-use smol::future::FutureExt;
+use hypernode_http::{client, read_body, timeout};
 use smol::io::{AsyncRead, AsyncWrite};
 use smol::net::TcpStream;
 use smol::net::unix::{UnixListener, UnixStream};
-use smol_hyper::rt::FuturesIo;
 
 use crate::error::Error;
 
@@ -70,8 +68,6 @@ impl Server {
     ) -> Result<T, Error> {
         let stream =
             self.connect().await.map_err(|error| unavailable(format_args!("{self}: {error}")))?;
-        let (mut sender, connection) =
-            http.handshake(FuturesIo::new(stream)).await.map_err(unavailable)?;
         let request = match self {
             Server::Tcp(host, Some(token)) => {
                 request.header("host", host).header("authorization", format!("Bearer {token}"))
@@ -80,14 +76,7 @@ impl Server {
             Server::Socket(_) | Server::Space(_) => request.header("host", "localhost"),
         };
         let request = request.body(body).map_err(unavailable)?;
-        let exchange =
-            async { read(sender.send_request(request).await.map_err(unavailable)?).await };
-        let connection = async {
-            // An error of the connection also fails the exchange, which reports it.
-            let _ = connection.await;
-            smol::future::pending().await
-        };
-        exchange.or(connection).await
+        client::exchange(stream, http, request, read).await.map_err(unavailable)?
     }
 
     /// Sends a request, and returns the status and the whole body of the response.

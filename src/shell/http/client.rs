@@ -1,17 +1,22 @@
-//! Connects commands to a node's socket or port. Requests block, so that a command starts at once.
+//! Connects commands to a node's socket or port. Each request blocks until it is answered.
 
 use std::fmt;
-use std::io::{self, Read, Write};
+use std::io::{self, ErrorKind};
 use std::net::{TcpStream, ToSocketAddrs};
-use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use hypernode_http::client::{Framing, encode_request, read_response};
+use hyper::body::Bytes;
+use hyper::http::request::Builder;
+use hyper::{Method, Request};
+use hypernode_http::client::fetch;
+use hypernode_http::timeout;
 use rustix::net::sockopt::{self, Timeout};
 use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 use rustix::process::Pid;
+use smol::Async;
+use smol::io::{AsyncRead, AsyncWrite};
 
 /// The longest answer that a command reads. 512 headers take 0.5 MiB.
 pub const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -73,7 +78,8 @@ pub(crate) fn send_request(
     time: Duration,
 ) -> Result<Answer, ClientError> {
     let deadline = Instant::now() + time;
-    exchange(connect(socket, time)?, &[("Host", "hypernode")], path, key, body, deadline)
+    let stream = Async::new(connect(socket, time)?)?;
+    exchange(stream, Request::builder().header("host", "hypernode"), path, key, body, deadline)
 }
 
 /// The HTTP port of a node.
@@ -101,15 +107,17 @@ impl RemoteNode {
         time: Duration,
     ) -> Result<Answer, ClientError> {
         let (deadline, place) = (Instant::now() + time, self.host_and_port());
-        let mut stream = Err(io::ErrorKind::NotFound.into());
+        let mut stream = Err(ErrorKind::NotFound.into());
         for address in place.to_socket_addrs().map_err(ClientError::Io)? {
             stream = stream
                 .or_else(|_: io::Error| TcpStream::connect_timeout(&address, DEFAULT_TIMEOUT / 2));
         }
-        let bearer = self.token.as_ref().map(|it| format!("Bearer {it}"));
-        let mut headers = vec![("Host", self.host.as_str())];
-        headers.extend(bearer.as_deref().map(|it| ("Authorization", it)));
-        exchange(stream?, &headers, path, key, body, deadline)
+
+        let mut request = Request::builder().header("host", &self.host);
+        if let Some(token) = &self.token {
+            request = request.header("authorization", format!("Bearer {token}"));
+        }
+        exchange(Async::new(stream?)?, request, path, key, body, deadline)
     }
 }
 
@@ -121,34 +129,28 @@ impl fmt::Debug for RemoteNode {
 
 #[allow(clippy::disallowed_methods, reason = "a deadline is kept by a clock")]
 fn exchange(
-    mut stream: impl Read + Write + AsFd,
-    headers: &[(&str, &str)],
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    mut request: Builder,
     path: &str,
     key: Option<&str>,
     body: Option<&[u8]>,
     deadline: Instant,
 ) -> Result<Answer, ClientError> {
-    let length = body.unwrap_or_default().len().to_string();
-    let mut headers = headers.to_vec();
-    headers.extend(key.map(|key| ("Idempotency-Key", key)));
-    headers.extend([("Connection", "close"), ("Content-Length", &length)]);
+    if let Some(key) = key {
+        request = request.header("idempotency-key", key);
+    }
+    let method = if body.is_some() { Method::POST } else { Method::GET };
+    let body = Bytes::copy_from_slice(body.unwrap_or_default());
+    let request = request.method(method).uri(path).header("content-length", body.len());
+    let request = request.header("connection", "close").body(body).map_err(io::Error::other)?;
 
-    // A server may answer and close before it has read a body that is too long: the answer counts.
-    let written = stream.write_all(&encode_request(path, &headers, body));
-
-    let read = async |piece: &mut [u8]| {
-        let left = deadline.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Err(io::ErrorKind::TimedOut.into());
-        }
-        sockopt::set_socket_timeout(&stream, Timeout::Recv, Some(left))?;
-        stream.read(piece)
-    };
-    match smol::future::block_on(read_response(read, Framing::Exact, ANSWER_BYTES_MAX)) {
-        Ok((status, body)) => Ok(Answer { status, body }),
-        Err(error) if error.kind() == io::ErrorKind::FileTooLarge => Err(ClientError::TooLong),
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(ClientError::Malformed),
-        Err(error) => Err(written.err().unwrap_or(error).into()),
+    let left = deadline.saturating_duration_since(Instant::now());
+    let fetched = smol::block_on(timeout(left, fetch(stream, request, ANSWER_BYTES_MAX)));
+    match fetched.ok_or(ClientError::Timeout)? {
+        Ok((status, body)) => Ok(Answer { status: status.as_u16(), body: body.into() }),
+        Err(error) if error.kind() == ErrorKind::FileTooLarge => Err(ClientError::TooLong),
+        Err(error) if error.kind() == ErrorKind::InvalidData => Err(ClientError::Malformed),
+        Err(error) => Err(error.into()),
     }
 }
 
@@ -171,9 +173,9 @@ fn connect(socket: &Path, time: Duration) -> io::Result<UnixStream> {
 impl From<io::Error> for ClientError {
     fn from(error: io::Error) -> ClientError {
         match error.kind() {
-            io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => ClientError::NotRunning,
-            io::ErrorKind::PermissionDenied => ClientError::Permission,
-            io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => ClientError::Timeout,
+            ErrorKind::NotFound | ErrorKind::ConnectionRefused => ClientError::NotRunning,
+            ErrorKind::PermissionDenied => ClientError::Permission,
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => ClientError::Timeout,
             _ => ClientError::Io(error),
         }
     }

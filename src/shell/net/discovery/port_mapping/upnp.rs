@@ -9,6 +9,7 @@
 //! This file chooses the port and the lease.
 
 mod http;
+mod http_message;
 mod search;
 mod service;
 mod xml;

@@ -4,11 +4,11 @@ use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-use hypernode_http::client::{Framing, encode_request, read_response};
 use smol::future::FutureExt;
-use smol::io::{AsyncReadExt, AsyncWriteExt};
+use smol::io::AsyncWriteExt;
 use smol::{Async, Timer};
 
+use super::http_message::{encode_request, read_response};
 use crate::shell::net::tcp::begin_connecting;
 
 /// The time limit of one request, from connecting to the last byte.
@@ -93,8 +93,7 @@ impl GatewayUrl {
         let exchange = async {
             let mut stream = connect(local, self.server).await.ok()?;
             stream.write_all(&encode_request(&self.path, &headers, body)).await.ok()?;
-            let read = async |piece: &mut [u8]| stream.read(piece).await;
-            read_response(read, Framing::Any, ANSWER_BYTES_MAX).await.ok()
+            read_response(stream, ANSWER_BYTES_MAX).await
         };
         let (status, body) = with_timeout(REQUEST_TIMEOUT, exchange).await?;
         // All that we read is ASCII, but the router's name may be in any encoding.

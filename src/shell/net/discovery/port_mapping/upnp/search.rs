@@ -5,10 +5,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use hypernode_core::types::endpoint::is_public;
-use hypernode_http::client::{HEADERS_MAX, header};
 use smol::Async;
 
 use super::http::{GatewayUrl, with_timeout};
+use super::http_message::{HEADERS_MAX, header};
 
 /// Where devices listen for searches.
 pub(crate) const SSDP_PORT: u16 = 1900;
