@@ -2,8 +2,11 @@
 
 use hypernode_core::types::clock::Timestamp;
 pub(crate) use hypernode_monitors::format_time as format_in_words;
-use time::OffsetDateTime;
-use time::macros::format_description;
+use jiff::SignedDuration;
+use jiff::civil::{Date, DateTime};
+
+/// We count from here, since `jiff::Timestamp` lacks 9999-12-31, on which many certificates end.
+const UNIX_EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 
 /// Formats a time as in `2026-12-17`.
 pub(crate) fn format_day(at: Timestamp) -> String {
@@ -12,31 +15,58 @@ pub(crate) fn format_day(at: Timestamp) -> String {
 
 /// Formats a time as in `2026-12-17 14:02:09Z`.
 pub(crate) fn format_to_second(at: Timestamp) -> String {
-    let form = format_description!("[year]-[month]-[day] [hour]:[minute]:[second]Z");
-    date_time(at).format(form).unwrap_or_default()
+    date_time(at).strftime("%F %TZ").to_string()
 }
 
 /// Formats a time as in the log: `2026-12-17T14:02:09.250Z`.
 pub(crate) fn format_to_millisecond(at: Timestamp) -> String {
-    format!("{}.{:03}Z", format_to_second(at).trim_end_matches('Z').replace(' ', "T"), at.0 % 1000)
+    format!("{:.3}Z", date_time(at))
 }
 
 /// Parses a day such as `2026-12-17` into its start and end in Unix seconds. If the text has a time
 /// of day, start and end are equal.
 pub(crate) fn parse_unix_range(text: &str) -> Option<(u64, u64)> {
-    let seconds = |text: String| {
-        let moment = humantime::parse_rfc3339_weak(&text).ok()?;
-        moment.duration_since(std::time::UNIX_EPOCH).ok().map(|it| it.as_secs())
+    let text = text.trim().trim_end_matches("+00:00").trim_end_matches('Z').replace('T', " ");
+    let (parsed, length) = match text.matches(':').count() {
+        0 => (Date::strptime("%F", &text).map(DateTime::from), 86_400),
+        1 => (DateTime::strptime("%F %H:%M", &text), 0),
+        _ => (DateTime::strptime("%F %T%.f", &text), 0),
     };
-    let text = text.trim().trim_end_matches("+00:00").trim_end_matches('Z');
-    match text.matches(':').count() {
-        0 => seconds(format!("{text} 00:00:00")).map(|start| (start, start + 86_400)),
-        1 => seconds(format!("{text}:00")).map(|at| (at, at)),
-        _ => seconds(text.to_owned()).map(|at| (at, at)),
-    }
+
+    let start = timestamp(parsed.ok()?)?.0 / 1000;
+    Some((start, start + length))
 }
 
-pub(crate) fn date_time(at: Timestamp) -> OffsetDateTime {
-    let seconds = i64::try_from(at.0 / 1000).unwrap_or(i64::MAX);
-    OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH)
+/// The date and time in UTC. A time beyond the year 9999 becomes the last one of that year.
+pub(crate) fn date_time(at: Timestamp) -> DateTime {
+    let ms = i64::try_from(at.0).unwrap_or(i64::MAX);
+    UNIX_EPOCH.saturating_add(SignedDuration::from_millis(ms))
+}
+
+/// The moment of a date and time in UTC, or `None` before 1970.
+pub(crate) fn timestamp(utc: DateTime) -> Option<Timestamp> {
+    u64::try_from(utc.duration_since(UNIX_EPOCH).as_millis()).ok().map(Timestamp)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_is_formatted_with_all_its_digits() {
+        let at = Timestamp(1_796_115_609_050);
+        assert_eq!(format_day(at), "2026-12-01");
+        assert_eq!(format_to_second(at), "2026-12-01 09:00:09Z");
+        assert_eq!(format_to_millisecond(at), "2026-12-01T09:00:09.050Z");
+        assert_eq!(format_to_millisecond(Timestamp(0)), "1970-01-01T00:00:00.000Z");
+        assert_eq!(format_day(Timestamp(u64::MAX)), "9999-12-31");
+    }
+
+    #[test]
+    fn date_in_another_zone_or_order_is_refused() {
+        for text in ["2026-12-01 18:00+01:00", "2026-12-01T18:00:00-0500", "01-12-26", "2026-02-30"]
+        {
+            assert_eq!(parse_unix_range(text), None, "{text}");
+        }
+    }
 }

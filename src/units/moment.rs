@@ -1,7 +1,7 @@
 //! Reads the start or the end of a period: a duration, a day, or a time as the program prints it.
 
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
-use time::{Date, Month};
+use jiff::civil::Date;
 
 use super::number::parse_unsigned;
 use super::{date, duration};
@@ -54,11 +54,9 @@ fn parse_date(text: &str) -> Option<(u64, u64)> {
 fn words_to_digits(text: &str) -> Option<String> {
     let (day, time) = text.split_once(" at ").unwrap_or((text, ""));
     let [day, name, year] = Vec::from_iter(day.split_whitespace())[..] else { return None };
-    let mut months = (1..=12_u8).filter_map(|it| Month::try_from(it).ok());
-    let month =
-        months.find(|it| name.len() >= 3 && it.to_string().to_lowercase().starts_with(name))?;
-    let date = Date::from_calendar_date(year.parse().ok()?, month, day.parse().ok()?).ok()?;
-    Some(format!("{date} {time}"))
+    let date = Date::strptime("%d %b %Y", format!("{day} {} {year}", name.get(..3)?)).ok()?;
+    let is_month = date.strftime("%B").to_string().to_lowercase().starts_with(name);
+    is_month.then(|| format!("{date} {time}"))
 }
 
 /// The last or the next moment at which clocks in UTC show this time.

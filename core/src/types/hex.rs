@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use ct_codecs::{Decoder, Encoder, Hex};
+
 /// Why a text cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HexError {
@@ -29,26 +31,14 @@ impl std::error::Error for HexError {}
 
 /// Bytes as text, two digits for each.
 pub fn encode(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let mut text = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        text.push(char::from(DIGITS[usize::from(byte >> 4)]));
-        text.push(char::from(DIGITS[usize::from(byte & 15)]));
-    }
-    text
+    Hex::encode_to_string(bytes).expect("twice the length of a slice is a valid length")
 }
 
 /// Bytes of a text of hex digits, upper or lower case.
 pub fn decode(text: &str) -> Result<Vec<u8>, HexError> {
-    let mut digits = Vec::with_capacity(text.len());
-    for (at, character) in text.chars().enumerate() {
-        let digit = character.to_digit(16).ok_or(HexError::Digit(at))?;
-        digits.push(u8::try_from(digit).expect("a hex digit is below 16"));
-    }
-    if digits.len() % 2 == 1 {
-        return Err(HexError::Odd);
-    }
-    Ok(digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect())
+    Hex::decode_to_vec(text, None).map_err(|_| {
+        text.chars().position(|it| !it.is_ascii_hexdigit()).map_or(HexError::Odd, HexError::Digit)
+    })
 }
 
 /// Decodes a text that must hold exactly `N` bytes.

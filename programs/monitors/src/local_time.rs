@@ -1,12 +1,8 @@
-//! Writes times for messages. It does so by hand, since `strftime` would add all its formats to
-//! the program.
+//! Writes times for messages.
 
 use hypernode_core::types::clock::Timestamp;
 use jiff::ZonedDateTime;
 use jiff::tz::TimeZone;
-
-const MONTHS: &str =
-    "January February March April May June July August September October November December";
 
 /// What the clocks of a zone show at some moment, in the parts of which sentences are made.
 pub struct LocalTime {
@@ -22,11 +18,10 @@ pub struct LocalTime {
 impl LocalTime {
     pub fn new(at: Timestamp, zone: &TimeZone) -> LocalTime {
         let local = to_zoned(at, zone);
-        let month = MONTHS.split(' ').nth(usize::from(local.month().unsigned_abs()) - 1);
         LocalTime {
             year: local.year(),
-            day: format!("{} {}", local.day(), month.unwrap_or_default()),
-            time: format!("{:02}:{:02}", local.hour(), local.minute()),
+            day: local.strftime("%-d %B").to_string(),
+            time: local.strftime("%H:%M").to_string(),
             zone: zone.to_offset_info(local.timestamp()).abbreviation().to_owned(),
         }
     }

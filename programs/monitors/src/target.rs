@@ -321,17 +321,7 @@ fn parse_url(scheme: Option<&str>, rest: &str) -> Result<ParsedTarget, RequestEr
 
 /// The header of HTTP's basic authentication for the `USER[:PASSWORD]` of a URL.
 fn login_header(login: &str) -> String {
-    let mut bytes = Vec::new();
-    let mut rest = login.as_bytes();
-    while let [first, tail @ ..] = rest {
-        let digit = |index: usize| u8::try_from(char::from(*tail.get(index)?).to_digit(16)?).ok();
-        let (byte, used) = match (first, digit(0), digit(1)) {
-            (b'%', Some(high), Some(low)) => (high * 16 + low, 2),
-            _ => (*first, 0),
-        };
-        bytes.push(byte);
-        rest = &tail[used..];
-    }
+    let mut bytes = Vec::from_iter(percent_encoding::percent_decode_str(login));
     if !login.contains(':') {
         bytes.push(b':');
     }

@@ -6,6 +6,7 @@
 use std::ops::RangeInclusive;
 
 use hypernode_core::types::clock::Timestamp;
+use jiff::civil::DateTime;
 
 use crate::units::date;
 
@@ -59,16 +60,8 @@ pub(super) fn first_end(certificates: &[Certificate], now: Timestamp) -> Option<
 
 /// Parses a date as curl prints it with OpenSSL, or with its other TLS libraries.
 fn parse_date(text: &str) -> Option<Timestamp> {
-    let numeric = match text.split_whitespace().collect::<Vec<_>>()[..] {
-        [month, day, time, year, "GMT"] => {
-            let month = "JanFebMarAprMayJunJulAugSepOctNovDec".find(month)? / 3 + 1;
-            format!("{year}-{month:02}-{day:0>2} {time}")
-        }
-        [day, time, "GMT"] => format!("{day} {time}"),
-        _ => return None,
-    };
-    let (seconds, _) = numeric.is_ascii().then(|| date::parse_unix_range(&numeric))??;
-    Some(Timestamp::from_secs(seconds))
+    let parse = |form| DateTime::strptime(form, text.trim());
+    date::timestamp(parse("%b %d %T %Y GMT").or_else(|_| parse("%F %T GMT")).ok()?)
 }
 
 #[cfg(test)]
@@ -91,6 +84,12 @@ mod tests {
     fn intermediate_that_ends_first_counts_until_it_proves_needless() {
         assert_eq!(reported(&[31, 20], 10), Some(20));
         assert_eq!(reported(&[31, 20], 21), Some(31));
+    }
+
+    #[test]
+    fn certificate_without_an_end_has_the_last_date() {
+        let end = Timestamp::from_secs(253_402_300_799);
+        assert_eq!(parse_date("Dec 31 23:59:59 9999 GMT"), Some(end));
     }
 
     #[test]

@@ -20,6 +20,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::text::output::print_stderr;
 use crate::shell::host::clock::milliseconds;
+use crate::units::date;
 use crate::units::duration::words;
 
 /// How many bridges one command follows. The timer follows one in each run.
@@ -275,6 +276,5 @@ fn not_now(release: &Release, why: &str) -> String {
 }
 
 fn end_of_last_day(release: &Release) -> Timestamp {
-    let midnight = release.expires.midnight().assume_utc().unix_timestamp();
-    Timestamp::from_secs(u64::try_from(midnight).unwrap_or(0)).plus(DAY_MS)
+    date::timestamp(release.expires.into()).unwrap_or_default().plus(DAY_MS)
 }

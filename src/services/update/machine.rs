@@ -1,7 +1,8 @@
 //! Whether a release is for this machine: newer, in time, for its processor, and with a way back.
 
 use hypernode_core::types::clock::Timestamp;
-use time::{Duration, OffsetDateTime};
+use jiff::SignedDuration;
+use jiff::civil::Date;
 
 use super::release::{Package, Refusal, Release};
 use super::version::Version;
@@ -10,7 +11,7 @@ use crate::shell::disk::sign_state_file::page;
 use crate::units::date::date_time;
 
 /// A release counts for half a year, and a bridge for twenty.
-const BRIDGE_VALIDITY_MIN: Duration = Duration::days(10 * 365);
+const BRIDGE_VALIDITY_MIN: SignedDuration = SignedDuration::from_hours(10 * 365 * 24);
 
 /// The facts about this machine that decide whether it can install a release.
 #[derive(Debug)]
@@ -18,9 +19,9 @@ pub(crate) struct Machine {
     /// The version that a release would replace.
     pub version: Version,
     channel: String,
-    /// The current time, which may be wrong. A board without a battery starts in the past, so no
+    /// The current day, which may be wrong. A board without a battery starts in the past, so no
     /// release has expired for it and it still gets updates.
-    now: OffsetDateTime,
+    today: Date,
     /// The highest sequence that was installed here.
     installed_release_sequence: u64,
 }
@@ -33,7 +34,7 @@ impl Machine {
         installed_release_sequence: u64,
     ) -> Machine {
         let version = Version::of_this_program();
-        Machine { version, channel, now: date_time(now), installed_release_sequence }
+        Machine { version, channel, today: date_time(now).date(), installed_release_sequence }
     }
 
     /// Refuses a release that may be an old copy, or was not meant for this machine.
@@ -44,7 +45,7 @@ impl Machine {
         }
         // Expiry is checked even for our own version, or a stale mirror would look like "there is
         // nothing newer".
-        if release.is_expired(self.now) {
+        if release.is_expired(self.today) {
             return Err(Refusal::Expired(release.expires));
         }
         if release.sequence < self.installed_release_sequence {
@@ -88,7 +89,8 @@ impl Machine {
 
     /// Whether a release is the last one of its address by its date, and we are past it already.
     pub(super) fn has_outlived(&self, release: &Release) -> bool {
-        release.version < self.version && release.expires - self.now.date() > BRIDGE_VALIDITY_MIN
+        release.version < self.version
+            && release.expires.duration_since(self.today) > BRIDGE_VALIDITY_MIN
     }
 }
 
@@ -143,7 +145,7 @@ blake2b = """#,
     fn only_an_older_release_with_a_distant_expiry_is_taken_for_a_bridge() {
         let machine = Machine::local("stable".to_owned(), Timestamp(20_819 * 86_400_000), 0);
         let is_bridge = |version: Version, year| {
-            let expires = release().expires.replace_year(year).unwrap();
+            let expires = Date::new(year, 1, 1).unwrap();
             machine.has_outlived(&Release { version, expires, ..release() })
         };
         let older = "0.1.0".parse().unwrap();

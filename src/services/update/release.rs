@@ -12,9 +12,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use jiff::civil::Date;
 use minisign_verify::{PublicKey, Signature};
 use serde::{Deserialize, Serialize};
-use time::{Date, Month, OffsetDateTime};
 use toml::value::Datetime;
 
 use super::version::Version;
@@ -159,8 +159,8 @@ impl Release {
     }
 
     /// Whether the last day for installing the release has passed.
-    pub fn is_expired(&self, now: OffsetDateTime) -> bool {
-        now.date() > self.expires
+    pub fn is_expired(&self, today: Date) -> bool {
+        today > self.expires
     }
 }
 
@@ -200,10 +200,7 @@ pub fn signers(text: &str, signatures: &str, keys: &[PublicKey]) -> usize {
 fn day<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Date, D::Error> {
     let written = Datetime::deserialize(from)?;
     let date = match written {
-        Datetime { date: Some(date), time: None, offset: None } => {
-            let month = Month::try_from(date.month).ok();
-            month.and_then(|it| Date::from_calendar_date(i32::from(date.year), it, date.day).ok())
-        }
+        Datetime { date: Some(date), time: None, offset: None } => date.to_string().parse().ok(),
         Datetime { .. } => None,
     };
     date.ok_or_else(|| serde::de::Error::custom(format!("{written} is no day such as 2027-03-01")))

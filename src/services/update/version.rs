@@ -5,8 +5,6 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::units::number::parse_unsigned;
-
 /// A version such as 0.2.0, ordered by major, minor and patch number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -31,8 +29,9 @@ impl FromStr for Version {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Version, String> {
-        let parts: Result<Vec<u64>, String> = text.splitn(4, '.').map(parse_unsigned).collect();
-        let numbers = parts.ok().and_then(|parts| parts.try_into().ok());
+        let plain = semver::Version::parse(text).ok();
+        let plain = plain.filter(|it| it.pre.is_empty() && it.build.is_empty());
+        let numbers = plain.map(|it| [it.major, it.minor, it.patch]);
         numbers.map(Version).ok_or_else(|| format!("{text:?} is no version such as 0.2.0"))
     }
 }
@@ -68,7 +67,8 @@ mod tests {
         assert!(version("0.10.0") > version("0.9.9"));
         assert!(version("1.0.0") > version("0.99.0"));
         assert_eq!(version("0.2.0").map(|version| version.to_string()), Ok("0.2.0".to_owned()));
-        for bad in ["", "1", "1.2", "1.2.3.4", "1.2.x", "1.-2.3", "1.2.3 ", "v1.2.3"] {
+        for bad in ["", "1", "1.2", "1.2.3.4", "1.2.x", "1.-2.3", "1.2.3 ", "v1.2.3", "1.2.3-rc.1"]
+        {
             assert!(version(bad).is_err(), "{bad:?}");
         }
     }

@@ -4,14 +4,15 @@
 
 use std::fs;
 
-use hypernode_core::types::clock::Timestamp;
-use time::{Date, Duration, OffsetDateTime};
+use hypernode_core::types::clock::{DAY_MS, Timestamp};
+
+use crate::units::date;
 
 /// The advice to the owner of a machine whose updates end soon.
 pub(crate) const OS_UPGRADE_ADVICE: &str =
     "upgrade the system, or move the node to a new card as the manual says under \"Moving a node\"";
 /// How long before the end of support the warning appears.
-const WARN_BEFORE_SUPPORT_ENDS: Duration = Duration::days(365);
+const WARN_BEFORE_SUPPORT_ENDS_MS: u64 = 365 * DAY_MS;
 
 /// A system such as `Debian 13`, and its last day in the form 2028-08-09.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,11 +45,8 @@ impl OsSupport {
 
     /// Whether support ends within a year, or has ended.
     pub(crate) fn ends_soon(&self, now: Timestamp) -> bool {
-        let seconds = i64::try_from(now.0 / 1000).unwrap_or(i64::MAX);
-        let today =
-            OffsetDateTime::from_unix_timestamp(seconds).map_or(Date::MAX, |now| now.date());
         // ISO dates can be compared as strings.
-        self.until <= today.saturating_add(WARN_BEFORE_SUPPORT_ENDS).to_string()
+        self.until <= date::format_day(now.plus(WARN_BEFORE_SUPPORT_ENDS_MS))
     }
 
     pub(crate) fn sentence(&self) -> String {
@@ -64,8 +62,6 @@ fn os_release_value<'a>(text: &'a str, key: &str) -> Option<&'a str> {
 
 #[cfg(test)]
 mod tests {
-    use time::Month;
-
     use super::*;
 
     const RELEASES: &str = "version,codename,series,created,release,eol,eol-lts
@@ -83,11 +79,7 @@ mod tests {
     fn end_of_security_updates_is_told_a_year_before() {
         let support = debian("13").expect("it is in the table");
         assert_eq!(support.sentence(), "the last security updates of Debian 13 come on 2030-06-30");
-        let june = |year, day| {
-            let date = Date::from_calendar_date(year, Month::June, day).expect("a day");
-            let seconds = date.midnight().assume_utc().unix_timestamp();
-            Timestamp::from_secs(u64::try_from(seconds).expect("after 1970"))
-        };
+        let june = |year, day| date::timestamp(jiff::civil::date(year, 6, day).into()).unwrap();
         assert!(!support.ends_soon(june(2029, 29)));
         assert!(support.ends_soon(june(2029, 30)));
         assert!(support.ends_soon(june(2031, 1)));

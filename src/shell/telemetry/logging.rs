@@ -17,7 +17,6 @@ use hypernode_core::types::point::Point;
 use hypernode_core::types::sign::{ProtectionState, SignRecord};
 use hypernode_core::types::text::plain;
 use log::{Level, LevelFilter, Log, Metadata, Record};
-use simplelog::{ConfigBuilder, WriteLogger, format_description};
 
 use super::log_throttle::LogThrottle;
 use super::nonblocking_writer::{LineWriter, NonblockingWriter};
@@ -28,11 +27,12 @@ static IS_LOSING_LINES: AtomicBool = AtomicBool::new(false);
 /// Installs the global logger. Fails if called twice in a process.
 pub fn start(level: LevelFilter) -> io::Result<()> {
     let writer = NonblockingWriter::new(io::stderr())?;
-    let logger: Box<dyn Log> = match is_stderr_journal() {
-        true => Box::new(JournalLog(Mutex::new(LogWriter(LineWriter::new(writer, "<4>"))))),
-        false => timestamped_logger(LogWriter(LineWriter::new(writer, ""))),
+    let (prefix, format): (_, LineFormat) = match is_stderr_journal() {
+        true => ("<4>", journal_line),
+        false => ("", timestamped_line),
     };
-    log::set_boxed_logger(Box::new(EscapingLog(logger))).map_err(io::Error::other)?;
+    let writer = Mutex::new(LogWriter(LineWriter::new(writer, prefix)));
+    log::set_boxed_logger(Box::new(Logger { writer, format })).map_err(io::Error::other)?;
     set_level(level);
     Ok(())
 }
@@ -70,19 +70,6 @@ impl Write for LogWriter {
     }
 }
 
-fn timestamped_logger(lines: LogWriter) -> Box<dyn Log> {
-    let config = ConfigBuilder::new()
-        .set_time_format_custom(format_description!(
-            "[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:3]Z"
-        ))
-        .set_thread_level(LevelFilter::Off)
-        .set_target_level(LevelFilter::Off)
-        .set_location_level(LevelFilter::Off)
-        .add_filter_allow_str("hypernode")
-        .build();
-    WriteLogger::new(LevelFilter::Trace, config, lines)
-}
-
 /// Whether stderr goes to systemd's journal, whose stream is named in `JOURNAL_STREAM`.
 #[allow(
     clippy::disallowed_methods,
@@ -94,43 +81,25 @@ fn is_stderr_journal() -> bool {
     matches!((named, stderr), (Some(named), Some(stderr)) if named == format!("{}:{}", stderr.st_dev, stderr.st_ino))
 }
 
-/// A logger that filters by level and escapes control characters, since lines may hold paths and
-/// the output of other programs.
-struct EscapingLog(Box<dyn Log>);
+/// Makes a line of a record's level and text.
+type LineFormat = fn(Level, &str) -> String;
 
-impl Log for EscapingLog {
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.level() <= LogLevels::current().level_for(metadata.target())
-            && self.0.enabled(metadata)
-    }
-
-    fn log(&self, record: &Record<'_>) {
-        if !self.enabled(record.metadata()) {
-            return;
-        }
-        let (line, metadata) = (record.args().to_string(), record.metadata().clone());
-        self.0.log(
-            &Record::builder().metadata(metadata).args(format_args!("{}", plain(&line))).build(),
-        );
-    }
-
-    fn flush(&self) {
-        self.0.flush();
-    }
+/// Filters by level and escapes control characters, since lines may hold paths and the output of
+/// other programs.
+struct Logger {
+    writer: Mutex<LogWriter>,
+    format: LineFormat,
 }
 
-/// A logger for systemd's journal. Each line starts with its priority `<N>`, and the journal adds
-/// the time.
-struct JournalLog(Mutex<LogWriter>);
-
-impl Log for JournalLog {
+impl Log for Logger {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.level() <= log::max_level() && metadata.target().starts_with("hypernode")
+        metadata.level() <= LogLevels::current().level_for(metadata.target())
+            && metadata.target().starts_with("hypernode")
     }
 
     fn log(&self, record: &Record<'_>) {
         if self.enabled(record.metadata()) {
-            let line = format!("{}\n", journal_line(record));
+            let line = (self.format)(record.level(), &plain(&record.args().to_string())) + "\n";
             // This write never fails: a line that cannot be written is counted as dropped.
             let _ = self.lock_writer().write_all(line.as_bytes());
         }
@@ -141,21 +110,26 @@ impl Log for JournalLog {
     }
 }
 
-impl JournalLog {
+impl Logger {
     fn lock_writer(&self) -> MutexGuard<'_, LogWriter> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn journal_line(record: &Record<'_>) -> String {
-    let priority = match record.level() {
+fn timestamped_line(level: Level, text: &str) -> String {
+    format!("{:.3} [{level}] {text}", jiff::Timestamp::now())
+}
+
+/// A line for systemd's journal, which starts with its priority `<N>`. The journal adds the time.
+fn journal_line(level: Level, text: &str) -> String {
+    let priority = match level {
         Level::Error => 3,
         Level::Warn => 4,
         Level::Info => 6,
         Level::Debug | Level::Trace => 7,
     };
     // A line end would start an entry of the default priority.
-    format!("<{priority}>{}", record.args()).replace('\n', " ")
+    format!("<{priority}>{text}").replace('\n', " ")
 }
 
 /// Logs a note of the core. Notes that peers can trigger at will are throttled.
@@ -440,10 +414,7 @@ mod tests {
 
     #[test]
     fn journal_entry_is_one_line_with_priority() {
-        let line = |level, text: &str| {
-            journal_line(&Record::builder().level(level).args(format_args!("{text}")).build())
-        };
-        assert_eq!(line(Level::Warn, "two\nlines"), "<4>two lines");
-        assert_eq!(line(Level::Info, "a fact"), "<6>a fact");
+        assert_eq!(journal_line(Level::Warn, "two\nlines"), "<4>two lines");
+        assert_eq!(journal_line(Level::Info, "a fact"), "<6>a fact");
     }
 }

@@ -13,7 +13,6 @@ use super::fault::{Fault, Source};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{file, toml_text};
-use crate::base::text::spelling::edit_distance;
 use crate::settings::SettingKey;
 use crate::settings::row::Form;
 
@@ -215,7 +214,7 @@ pub(crate) fn drop_in_files(beside: &Path) -> Result<Vec<PathBuf>, Failure> {
 /// The name most similar to `text`. Substring matches come first, then edit distance decides.
 fn most_similar_name<'a>(text: &str, names: &[&'a str]) -> &'a str {
     let apart = |name: &str| !name.contains(text) && !text.contains(name);
-    let nearest = names.iter().min_by_key(|name| (apart(name), edit_distance(text, name)));
+    let nearest = names.iter().min_by_key(|name| (apart(name), strsim::osa_distance(text, name)));
     nearest.copied().unwrap_or_default()
 }
 

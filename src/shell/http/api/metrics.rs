@@ -294,11 +294,9 @@ impl MetricsWriter {
         let help = "Decisions that some members are for.";
         self.write_value("open_decisions", help, document.decisions.len());
 
-        let parts = |version: &str| {
-            version.split('.').map(|it| it.parse().unwrap_or(0)).collect::<Vec<u64>>()
-        };
+        let parse = |version| semver::Version::parse(version).ok();
         let versions = members.iter().filter_map(|it| it.version.as_deref());
-        let newer = versions.filter(|it| parts(it) > parts(env!("CARGO_PKG_VERSION"))).count();
+        let newer = versions.filter(|it| parse(it) > parse(env!("CARGO_PKG_VERSION"))).count();
         self.write_value(
             "update_newer_members",
             "Connected members that run a newer version.",
