@@ -21,7 +21,7 @@ pub mod store {
 pub(crate) mod shell {
     pub use crate::shell::disk::{
         directory, file_permissions, key_file, ledger, mount, sign_state_file, sign_state_mirror,
-        store, text_encoding,
+        store,
     };
     pub use crate::shell::host::{clock, crash, process, service_manager};
     pub use crate::shell::http::{api, client, document};

@@ -18,4 +18,4 @@ pub(crate) mod period;
 mod python_node;
 pub(crate) mod secret;
 pub(crate) mod sign_state;
-pub(crate) mod toml_text;
+pub(crate) mod stored_toml;

@@ -35,10 +35,11 @@ use toml::{Table, Value};
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::{config, file, toml_text};
+use crate::base::input::{config, file, stored_toml};
 use crate::base::text::output::print_stderr;
 use crate::settings;
 use crate::shell::disk::directory::folder_of;
+use crate::shell::disk::toml_error;
 use crate::shell::http::login::LoginFile;
 use section::{Accounts, ParsedSection, SSHD_CONFIG_FILE};
 
@@ -52,6 +53,7 @@ mod tests;
 pub(crate) mod wish;
 pub(crate) mod wish_files;
 mod wlan;
+mod word_processor;
 
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The report for the owner, which is written beside the preseed file.
@@ -203,17 +205,17 @@ impl Preseed {
     /// Reads the file, or says in one line why it cannot be read.
     fn sections(&self) -> Result<Table, String> {
         let text =
-            toml_text::read(&self.file, FILE_BYTES_MAX, "file").map_err(|failure| match failure
-                .exit()
-            {
-                Exit::Missing => format!(
-                    "there is no {}; on a card, rpi-preseed.example.toml shows how to write it",
-                    self.file.display()
-                ),
-                _ => format!("{}; save it as plain text in UTF-8", failure.message()),
-            })?;
-        let text = toml_text::repair_pasted_text(&text);
-        text.parse().map_err(|error| toml_text::describe_parse_error(&text, &error))
+            stored_toml::read(&self.file, FILE_BYTES_MAX, "file").map_err(
+                |failure| match failure.exit() {
+                    Exit::Missing => format!(
+                        "there is no {}; on a card, rpi-preseed.example.toml shows how to write it",
+                        self.file.display()
+                    ),
+                    _ => format!("{}; save it as plain text in UTF-8", failure.message()),
+                },
+            )?;
+        let text = word_processor::repair(&text);
+        text.parse().map_err(|error| toml_error::describe(&text, &error))
     }
 
     /// The text of the report, which the owner reads when he puts the card into his computer.

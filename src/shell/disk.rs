@@ -31,9 +31,9 @@ pub mod sign_state_mirror;
 pub(crate) mod small_file;
 pub(crate) mod snapshot_file;
 pub(crate) mod status_history;
-pub mod text_encoding;
+pub(crate) mod stored_text;
 pub(crate) mod tokens;
-pub(crate) mod toml_syntax;
+pub(crate) mod toml_error;
 pub(crate) mod update_status;
 pub(crate) mod way_back;
 

@@ -375,7 +375,7 @@ fn node_says_why_it_does_not_start() {
         ("lives_with = -1", "lives_with: "),
         ("log = true", "log: the value must be a text in quotes"),
         ("datadir = \"x\"", "\"data_dir\""),
-        ("listen = \"127.0.0.1:+1\"", "there twice"),
+        ("listen = \"127.0.0.1:+1\"", "duplicate key"),
     ] {
         write(&node(line));
         let error = bad(78, &run);

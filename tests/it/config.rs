@@ -95,7 +95,7 @@ fn all_configuration_errors_are_reported_at_once_with_their_lines() {
         (3, "error: "),
         (4, "error: map_size: \"big\" is neither auto nor a size such as 512MiB or 1GiB; "),
         (5, "error: data_dir: the value must be a text in quotes; "),
-        (6, "error: this key or section is there twice"),
+        (6, "error: duplicate key"),
         (7, "error: network: network file "),
     ] {
         let found =

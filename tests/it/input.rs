@@ -37,8 +37,8 @@ fn network_file_keeps_its_id_however_it_is_written() {
     for (from, to, list, words) in [
         ("1835460000", "20270101", "warnings", "1970"),
         ("1835460000", "2028-02-29T18:00:00", "errors", "zone"),
-        ("slots = 3", "slots = \"3\"", "errors", "without quotes"),
-        ("\"n\"", "“n”", "errors", "curly quotes"),
+        ("slots = 3", "slots = \"3\"", "errors", "expected u"),
+        ("\"n\"", "“n”", "errors", "must be quoted"),
     ] {
         let said = check(clean.replace(from, to).as_bytes())[list].to_string();
         assert!(said.contains(words), "{to}: {said}");
@@ -60,7 +60,7 @@ fn configuration_is_read_however_it_is_saved_or_its_mistake_is_named() {
     }
     for (text, words) in [
         (&b"port = 6970"[..], "\"listen\""),
-        ("peers = “a.example.org”".as_bytes(), "curly quotes"),
+        ("peers = “a.example.org”".as_bytes(), "must be quoted"),
         (b"data_dir = \"/srv/J\xfcrgen\"", "line 1 that is not saved in UTF-8"),
         (br#"data_dir = "a\temp""#, "single quotes"),
         (b"data_dir = \"~ben/chain\"", "whole path"),
@@ -87,12 +87,12 @@ fn file_on_a_card_is_called_right_only_if_it_can_work() {
     let hash = format!("password = \"{}\"\npassword_encrypted = true", "a".repeat(64));
     for (text, words) in [
         ("[wlan]\nssid = \"home\\net\"", "single quotes"),
-        ("[wlan]\nssid = \"home\\office\"", "single quotes"),
+        ("[wlan]\nssid = \"home\\office\"", "line 2: missing escaped value"),
         ("[wlan]\nssid = \"x\"\ncountry = \"EN\"", "two letters of a country"),
         ("[wlan]\nssid = \"x\"\nkey_mgmt = \"sae\"", "password is missing"),
         (&format!("[wlan]\nssid = \"x\"\nkey_mgmt = \"sae\"\n{hash}"), "password itself"),
         ("[user]\nname = \"nobody\"", "no account for a person"),
-        ("[user]\nname = anna", "line 2: a text has to be in quotes"),
+        ("[user]\nname = anna", "line 2: string values must be quoted"),
         ("[hypernode]\nnetwork = \"v\"\nname = \"Jürgen\"", "write juergen"),
         ("[hypernode]\nnetwork = \"v\"\ncontact = \"anna\"", "contact: "),
         ("[update]\nsource = \"/x\"\nkeys = []\nwindow = \"2:05-2:14\"", "never open"),

@@ -151,7 +151,7 @@ fn settings_name_publishers_and_a_place() {
         (format!("source = \"/\"\nkeys = [{key:?}, {other:?}]"), "is listed twice"),
         ("source = \"/\"\nkeys = [\"RWQ…\", \"RWT…\"]".to_owned(), "no public key of minisign"),
         (format!("source = \"ftp://x\"\nkeys = [{key:?}]"), "https://"),
-        (format!("source = \"/\"\nkey = [{key:?}]"), "unknown key"),
+        (format!("source = \"/\"\nkey = [{key:?}]"), "unknown field"),
     ] {
         place.settings(&text);
         let said = bad(78, &words(&place.arguments("check")));

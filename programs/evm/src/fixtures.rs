@@ -40,9 +40,8 @@ enum CaseResult {
 pub(crate) fn run(dir: &Path, out: &mut impl Write) -> io::Result<bool> {
     let (scratch, mut counts) = (tempfile::tempdir()?, BTreeMap::<(&str, CaseResult), u32>::new());
     for file in list_json_files(dir)? {
-        let text = std::fs::read_to_string(&file);
-        let tests: Value = text
-            .and_then(|text| Ok(serde_json::from_str(text.trim_start_matches('\u{feff}'))?))
+        let tests: Value = std::fs::read(&file)
+            .and_then(|bytes| Ok(serde_json::from_str(&hypernode_http::text::decode(&bytes)?)?))
             .map_err(|error| io::Error::other(format!("{file:?}: {error}")))?;
         for (name, test) in tests.as_object().into_iter().flatten() {
             let states = test["post"]["Cancun"].as_array().into_iter().flatten().map(|case| {

@@ -162,9 +162,9 @@ impl RpcServer {
 
     async fn answer_text(&self, body: &[u8], batch: &BatchContext<'_>) -> String {
         let executor = LocalExecutor::new();
-        let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
         let fail = |code, message: &str| response(&Value::Null, Err(RpcError::new(code, message)));
-        let mut requests = match serde_json::from_slice(body) {
+        let text = hypernode_http::text::decode(body);
+        let mut requests = match text.and_then(|it| Ok(serde_json::from_str::<Value>(&it)?)) {
             Err(error) => return fail(Code::ParseError, &format!("parse error: {error}")),
             Ok(Value::Array(list)) if list.is_empty() => {
                 return fail(Code::InvalidRequest, "invalid request: the batch is empty");

@@ -2,8 +2,8 @@
 //!
 //! The node's API, the store, the gateway and the EVM all answer through [`server`], each with its
 //! own limits, and check with [`RequestSender`] where a request comes from. Commands and programs ask through
-//! [`client`]. [`json`] is the JSON form of protobuf messages. Their tasks wake each other with
-//! [`signal`].
+//! [`client`]. [`json`] is the JSON form of protobuf messages, and [`text`] decodes bodies and files.
+//! Tasks wake each other with [`signal`].
 
 #![warn(unreachable_pub)]
 
@@ -12,6 +12,7 @@ pub mod json;
 pub mod server;
 pub mod signal;
 mod source;
+pub mod text;
 
 use std::time::Duration;
 

@@ -7,13 +7,15 @@ use hypernode_core::types::hex;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::{Network, NetworkError};
+use hypernode_core::types::text::is_invisible;
 use serde::Deserialize;
 use toml::Spanned;
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::{file, secret, toml_text};
-use crate::shell::disk::cold_key_file;
+use crate::base::input::stored_toml::CURLY_QUOTES;
+use crate::base::input::{file, secret};
+use crate::shell::disk::{cold_key_file, toml_error};
 
 const FILE_KIND: &str = "cold key file";
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -55,18 +57,18 @@ impl ColdKeyFile {
             Failure::new(Exit::Configuration, "key_format", message)
                 .action("give the whole file that `hypernode key cold` has made")
         };
-        let text = file::read_any_encoding(path, FILE_BYTES_MAX, FILE_KIND)?;
+        let text = file::read_stored(path, FILE_BYTES_MAX, FILE_KIND)?;
         ColdKeyFile::parse_pasted(&text).map_err(|why| wrong(&why))
     }
 
     /// Parses a file that may have gone through a mail or a word processor.
     pub(crate) fn parse_pasted(text: &str) -> Result<ColdKeyFile, String> {
-        ColdKeyFile::parse(text).or_else(|_| ColdKeyFile::parse(&toml_text::repair_own_file(text)))
+        ColdKeyFile::parse(text).or_else(|_| ColdKeyFile::parse(&repair_pasted(text)))
     }
 
     /// An error names the line, but nothing that is in it.
     fn parse(text: &str) -> Result<ColdKeyFile, String> {
-        let line = |at: usize| toml_text::line_of(text, at);
+        let line = |at: usize| toml_error::line_of(text, at);
         let RawColdKeyFile { secret, public_key, peers, network } =
             toml::from_str(text).map_err(|error: toml::de::Error| {
                 match error.message().strip_prefix("missing field ") {
@@ -96,6 +98,39 @@ impl ColdKeyFile {
         })?;
         Ok(ColdKeyFile { key, peers, network })
     }
+}
+
+/// Puts right what a word processor or a mail has done to the file that holds a cold key:
+/// curly quotes, Unicode spaces, the `>` of a reply, and wrapped lines. In that file each line is
+/// a comment, a section, `key = …` or the end of a long text. Any other line must therefore be the
+/// rest of the line before it.
+fn repair_pasted(text: &str) -> String {
+    let text: String = text.chars().filter(|it| !is_invisible(*it) || it.is_whitespace()).collect();
+    let text = text.replace(['‘', '’'], "'").replace(CURLY_QUOTES, "\"");
+    let mut lines: Vec<String> = Vec::new();
+    let mut last_whole = 0;
+    for line in text.lines() {
+        let line = line.replace(char::is_whitespace, " ");
+        let line = line.trim_start_matches(['>', ' ']).trim_end();
+        // Chats put such a fence around code.
+        let line = if line.starts_with("```") { "" } else { line };
+        let is_key =
+            |key: &str| key.trim_end().chars().all(|it| it.is_ascii_lowercase() || it == '_');
+        let is_whole = line.starts_with(['#', '['])
+            || ["\"\"\"", "'''"].contains(&line)
+            || line.split_once('=').is_some_and(|(key, _)| is_key(key));
+        match lines.get_mut(last_whole) {
+            Some(before) if !is_whole || before.ends_with('=') => {
+                before.push_str(line);
+                lines.push(String::new());
+            }
+            _ => {
+                last_whole = lines.len();
+                lines.push(line.to_owned());
+            }
+        }
+    }
+    lines.join("\n") + "\n"
 }
 
 /// The error for a member whose cold keys have signed the maximum number of orders.

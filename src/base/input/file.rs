@@ -5,20 +5,22 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use hypernode_http::text;
+
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::shell::disk::draft::Draft;
 use crate::shell::disk::file_io::read_up_to;
-use crate::shell::disk::{directory, file_permissions, text_encoding};
+use crate::shell::disk::{directory, file_permissions, stored_text};
 
 /// Reads a text file of at most `most` bytes. `what` names the file in error messages.
 pub(crate) fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
-    read_as(path, most, what, text_encoding::decode)
+    read_as(path, most, what, |bytes| Ok(text::decode(&bytes)?.into_owned()))
 }
 
-/// Like [`read`], but accepts any encoding. It is for files in which only ASCII matters.
-pub(crate) fn read_any_encoding(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
-    read_as(path, most, what, |bytes| Ok(text_encoding::decode_leniently(&bytes)))
+/// Like [`read`], for a file that an owner keeps for years, and in which only ASCII matters.
+pub(crate) fn read_stored(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
+    read_as(path, most, what, |bytes| Ok(stored_text::decode_leniently(&bytes)))
 }
 
 fn read_as(
@@ -58,7 +60,8 @@ pub(crate) fn exists(path: &Path) -> Result<bool, Failure> {
 
 /// Reads at most `most` bytes of text from standard input.
 pub(crate) fn read_stdin(most: u64) -> Result<String, Failure> {
-    text_encoding::decode(read_stdin_bytes(most)?).map_err(|error| stdin_failure(&error))
+    let bytes = read_stdin_bytes(most)?;
+    text::decode(&bytes).map(String::from).map_err(|error| stdin_failure(&error))
 }
 
 /// Reads standard input, and fails if it has more than `most` bytes.

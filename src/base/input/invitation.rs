@@ -13,7 +13,6 @@ use super::file;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::documents::pasted;
-use crate::shell::disk::text_encoding;
 
 pub(crate) use crate::documents::{ENDPOINTS_MAX, Invitation, one_time_key};
 
@@ -34,7 +33,7 @@ impl Invitation {
     /// The invitation in standard input, or `None` if that is empty.
     pub(crate) fn piped() -> Result<Option<Invitation>, Failure> {
         let bytes = file::read_stdin_bytes(SEARCHED_TEXT_BYTES_MAX)?;
-        let parse = || Invitation::parse(&text_encoding::decode_leniently(&bytes));
+        let parse = || Invitation::parse(&encoding_rs::UTF_8.decode(&bytes).0);
         (!bytes.is_empty()).then(parse).transpose()
     }
 

@@ -5,13 +5,14 @@ use std::io::{self, IsTerminal};
 use std::path::Path;
 
 use hypernode_core::types::network::Network;
+use hypernode_core::types::text::is_invisible;
 
 use super::invitation::Invitation;
-use super::{file, network_file, python_node, toml_text};
+use super::stored_toml::CURLY_QUOTES;
+use super::{file, network_file, python_node};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::documents::join_line::{self, LineError};
-use crate::shell::disk::text_encoding;
 
 /// A text in which a line begins with one of these is meant as a network file, even if it is cut.
 const NETWORK_FILE_MARKS: [&str; 4] = ["slot_seconds", "seal_slots", "[ledger]", "[[founders]]"];
@@ -30,7 +31,7 @@ impl JoinTarget {
         match words {
             [] if !io::stdin().is_terminal() => {
                 let bytes = file::read_stdin_bytes(network_file::FILE_BYTES_MAX)?;
-                JoinTarget::parse(&text_encoding::decode_leniently(&bytes))
+                JoinTarget::parse(&encoding_rs::UTF_8.decode(&bytes).0)
             }
             [word] if Path::new(word).exists() || is_like_path(word) => {
                 JoinTarget::read(Path::new(word))
@@ -41,7 +42,7 @@ impl JoinTarget {
 
     /// Reads a network file, or a file into which a line or an invitation was saved.
     pub(crate) fn read(path: &Path) -> Result<JoinTarget, Failure> {
-        let text = file::read_any_encoding(path, network_file::FILE_BYTES_MAX, "network file")?;
+        let text = file::read_stored(path, network_file::FILE_BYTES_MAX, "network file")?;
         JoinTarget::parse(&text)
     }
 
@@ -50,7 +51,7 @@ impl JoinTarget {
         if python_node::recognise(text).is_some() {
             return Err(unrecognised(text));
         }
-        let unquoted = toml_text::unquote_pasted_file(text);
+        let unquoted = unquote_pasted_file(text);
         let has_mark = |line: &str| NETWORK_FILE_MARKS.iter().any(|it| line.starts_with(it));
         let network = if unquoted.lines().any(has_mark) && !is_formatted(text) {
             network_file::parse(&unquoted).map_err(|error| {
@@ -78,6 +79,20 @@ impl JoinTarget {
             JoinTarget::Invited(invitation) => invitation.to_text(),
             JoinTarget::Public(network) => network.to_toml(),
         }
+    }
+}
+
+/// Takes a file out of the message in which it was pasted: out of a chat's code block, and without
+/// the `>` of a reply, curly quotes and Unicode spaces. No value may hold any of these.
+fn unquote_pasted_file(text: &str) -> String {
+    let text = text.replace(is_invisible, "").replace(CURLY_QUOTES, "\"");
+    let unquote = |line: &str| {
+        line.replace(char::is_whitespace, " ").trim_start_matches(['>', ' ']).to_owned()
+    };
+    let lines: Vec<String> = text.lines().map(unquote).collect();
+    match lines.split(|line| line.starts_with("```")).collect::<Vec<_>>()[..] {
+        [_, code, _] => code.join("\n"),
+        _ => lines.join("\n"),
     }
 }
 

@@ -7,11 +7,12 @@ use hypernode_core::internal::trust::{ListMark, list_number};
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::{Network, NetworkError};
 
-use super::toml_text;
+use super::stored_toml;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::text::output::escape_path;
 use crate::documents::ListingDocument;
+use crate::shell::disk::toml_error;
 
 /// The largest network file in bytes. 4,096 founders and 400 sets of parameters take 1 MiB.
 pub(crate) const FILE_BYTES_MAX: u64 = 2 * 1024 * 1024;
@@ -37,7 +38,7 @@ pub(crate) fn load_file(path: &Path) -> Result<Network, Failure> {
 }
 
 pub(crate) fn read(path: &Path) -> Result<String, Failure> {
-    toml_text::read(path, FILE_BYTES_MAX, "network file")
+    stored_toml::read(path, FILE_BYTES_MAX, "network file")
 }
 
 /// The text of a network file with a checkpoint added, unless the file has it.
@@ -54,18 +55,17 @@ pub(crate) fn with_checkpoint(path: &Path, listing: &ListingDocument) -> Result<
     Ok(text)
 }
 
-/// Parses the text of a network file, and explains syntax errors in plain words.
+/// Parses the text of a network file, and says where a misplaced key belongs.
 pub(crate) fn parse(text: &str) -> Result<Network, NetworkError> {
     Network::parse(text).map_err(|error| match error {
         NetworkError::Syntax { line, why } => {
-            let line = line.map(|line| toml_text::error_line_to_report(text, line));
             let why = match why.strip_prefix("unknown field `").and_then(|it| it.split('`').next())
             {
                 Some("revision") => "the key \"revision\" belongs in the table [rules]".to_owned(),
                 Some(key @ ("peers" | "readers" | "restart_keys")) if !why.contains("`origin`") => {
                     format!("the key {key:?} belongs at the top of the file, above all tables")
                 }
-                Some(_) | None => toml_text::explain_parse_error(text, line.unwrap_or(1), &why),
+                Some(_) | None => toml_error::without_value(&why),
             };
             NetworkError::Syntax { line, why }
         }

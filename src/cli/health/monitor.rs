@@ -20,7 +20,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
-use crate::base::input::{file, toml_text};
+use crate::base::input::file;
 use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::global_options::GlobalOptions;
 use crate::cli::maintain::token::NO_HTTP_PORT_ADVICE;
@@ -241,7 +241,7 @@ fn import(
 ) -> Result<(), Failure> {
     let text = match &import.file {
         None => file::read_stdin(FILE_BYTES_MAX)?,
-        Some(path) => toml_text::read(path, FILE_BYTES_MAX, FILE_NOUN)?,
+        Some(path) => file::read(path, FILE_BYTES_MAX, FILE_NOUN)?,
     };
 
     let request = MonitorImportRequest { text, remove_others: import.remove_others };

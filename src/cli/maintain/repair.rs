@@ -65,7 +65,7 @@ impl Repair {
         backup: Option<&Path>,
     ) -> Result<String, Failure> {
         let open = |path| {
-            let text = file::read_any_encoding(path, WISH_BYTES_MAX, "backup file")?;
+            let text = file::read_stored(path, WISH_BYTES_MAX, "backup file")?;
             chosen.open_backup(&text, &read_password()?)
         };
         let opened = backup.map(open).transpose()?;

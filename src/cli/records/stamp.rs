@@ -183,7 +183,7 @@ pub(crate) fn read(path: &Path) -> Result<Proof, Failure> {
 
 /// Reads the proof in a file, and returns whether the file holds nothing else.
 fn find_proof_in_file(path: &Path) -> Result<(Proof, bool), Failure> {
-    let text = file::read_any_encoding(path, PROOF_BYTES_MAX as u64, "proof")?;
+    let text = file::read_stored(path, PROOF_BYTES_MAX as u64, "proof")?;
     Proof::find(&text).map_err(|error| invalid_proof_failure(&escape_path(path), &error))
 }
 

@@ -13,7 +13,6 @@ use crate::base::input::{file, secret};
 use crate::base::text::output::{Output, print_stderr};
 use crate::cli::global_options::GlobalOptions;
 use crate::documents::{NewRecord, is_built_in_topic};
-use crate::shell::disk::text_encoding;
 use crate::units::number::parse_positive;
 
 /// The most bytes that are read from standard input. In UTF-16, a CRLF takes four bytes for one of
@@ -96,13 +95,9 @@ fn read_stdin_text() -> Result<String, Failure> {
     let bytes = file::read_stdin_bytes(STDIN_BYTES_MAX)
         .map_err(|it| if it.has_code("too_long") { too_long() } else { it })?;
 
-    if text_encoding::is_compressed(&bytes) {
-        let failure = Failure::new(Exit::Usage, "input", "standard input is compressed");
-        return Err(failure.action("unpack it first, such as with `zcat`; write bytes in base64"));
-    }
-    let text = text_encoding::decode(bytes).map_err(|_| {
-        Failure::new(Exit::Usage, "input", "standard input is no text in UTF-8").action(
-            "convert it, such as with `iconv -f windows-1252`; write bytes in hex or base64",
+    let text = hypernode_http::text::decode(&bytes).map_err(|error| {
+        Failure::new(Exit::Usage, "input", "standard input cannot be read").with_cause(&error).action(
+            "convert it, such as with `iconv -f windows-1252` or `zcat`; write bytes in hex or base64",
         )
     })?;
 

@@ -25,7 +25,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::raw::Raw;
 use crate::base::input::config::{self, CONFIG_FILE_NAME, Layers};
-use crate::base::input::{file, network_file, secret, toml_text};
+use crate::base::input::{file, network_file, secret, stored_toml};
 use crate::base::text::output::print_stderr;
 use crate::services::first_boot::wish_files::{Progress, WishFiles};
 use crate::services::new_node::DATA_DIR_NAME;
@@ -37,6 +37,7 @@ use crate::shell::disk::file_io::{if_found, read_small};
 use crate::shell::disk::settings::{self, SettingsFile};
 use crate::shell::disk::sign_state_file;
 use crate::shell::disk::small_file::{COPY_EXTENSION, SmallFile};
+use crate::shell::disk::toml_error;
 use crate::shell::disk::{carried_evidence, key_copy, last_record_file, way_back};
 use crate::shell::http::api::node_change::MEMBERS_TO_DROP_FILE;
 
@@ -222,7 +223,7 @@ fn new_configuration(
     let key = read_new_key(next)?;
     let made = Raw::read(&next.join(CONFIG_FILE_NAME))?;
     let peers = made.get(SettingKey::Peers).and_then(|it| parse_peers(&it.text).ok());
-    let old_text = toml_text::read(&config, TEXT_BYTES_MAX, "configuration")?;
+    let old_text = stored_toml::read(&config, TEXT_BYTES_MAX, "configuration")?;
     let text = with_new_network(&old_text, &peers.unwrap_or_default());
     Ok(vec![(layers.key(), key), (beside, network), (config, text)])
 }
@@ -236,7 +237,7 @@ fn read_new_key(next: &NextFolder) -> Result<String, Failure> {
 fn with_new_network(text: &str, peers: &[HostPort]) -> String {
     let (table, _) = DeTable::parse_recoverable(text);
     let is_replaced = |line: usize| {
-        let line_of = |at| toml_text::line_of(text, at);
+        let line_of = |at| toml_error::line_of(text, at);
         table.get_ref().iter().any(|(name, value)| {
             NETWORK_KEYS.contains(&name.get_ref().as_ref())
                 && (line_of(name.span().start)..=line_of(value.span().end - 1)).contains(&line)

@@ -22,7 +22,7 @@ use super::write_private;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
-use crate::base::input::{file, network_file, toml_text};
+use crate::base::input::{file, network_file, stored_toml};
 use crate::shell::disk::directory::folder_of;
 use crate::shell::disk::small_file::identify;
 
@@ -187,7 +187,7 @@ fn is_mere_beginning(text: &str, whole: &str) -> bool {
 }
 
 fn read_text(path: &Path) -> Result<String, Failure> {
-    toml_text::read(path, FILE_BYTES_MAX, "configuration")
+    stored_toml::read(path, FILE_BYTES_MAX, "configuration")
 }
 
 #[cfg(test)]

@@ -16,8 +16,9 @@ use super::change::SystemChange;
 use super::wish::Wish;
 use super::wlan::Wlan;
 use super::{join, ssh_key};
-use crate::base::input::toml_text;
+use crate::base::input::stored_toml;
 use crate::services::update::settings::{self, Settings};
+use crate::shell::disk::toml_error;
 
 /// The known sections, in the order in which they are applied. A user must exist before its SSH key
 /// is added.
@@ -125,7 +126,7 @@ pub(crate) fn parse(
     if let Some((key, _)) =
         values.find(|(_, value)| KNOWN_SECTIONS.contains(&name) && has_code(value))
     {
-        return Err(format!("{key}: {}", toml_text::BACKSLASH_ERROR));
+        return Err(format!("{key}: {}", stored_toml::BACKSLASH_ERROR));
     }
     let changes = match name {
         "system" => read::<SystemSection>(section)?.changes(),
@@ -148,7 +149,7 @@ fn read<T: DeserializeOwned>(section: Value) -> Result<T, String> {
     };
     let is_of_type = |error: &str| error.starts_with("invalid type");
     if !is_of_type(&error) {
-        return Err(toml_text::simplify_error_message(&error));
+        return Err(toml_error::without_value(&error));
     }
     // That message shows the value, and it may be a password without its quotes. So we try each key
     // alone, to name the wrong one.

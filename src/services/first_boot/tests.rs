@@ -86,7 +86,7 @@ fn secrets_are_in_no_arguments_and_in_no_file_that_others_may_read() {
 #[test]
 fn mistake_is_named_with_its_section_and_what_is_due() {
     let cases = [
-        ("[system]\nhostnme = \"a\"", "[system] unknown key \"hostnme\", expected \"hostname\""),
+        ("[system]\nhostnme = \"a\"", "[system] unknown field \"hostnme\", expected \"hostname\""),
         ("[system]\nhostname = \"a b\"", "[system] hostname: \"a b\" has to be of letters"),
         ("[locale]\ntimezone = \"../../../etc/passwd\"", "[locale] timezone: there is no"),
         ("[user]\nname = \"Anna\"", "[user] name: \"Anna\" has to be of small letters"),
@@ -100,7 +100,7 @@ fn mistake_is_named_with_its_section_and_what_is_due() {
             "[user]\nname = \"anna\"\n[ssh]\npassword_authentication = true",
             "[ssh] authorized_keys: there is no whole public key",
         ),
-        ("[locale]\ntimezone = \"UTC\"\njoin = \"hn1abc\"", "[locale] unknown key \"join\""),
+        ("[locale]\ntimezone = \"UTC\"\njoin = \"hn1abc\"", "[locale] unknown field \"join\""),
         ("[wlan]\nssid = 1234\npassword = 12345678", "[wlan] password: a text has to be in quotes"),
         ("[wlan]\nssid = \"home\"\npassword = 'secret\"#1'", "[wlan] password: one with both"),
         (
@@ -125,7 +125,7 @@ fn mistake_is_named_with_its_section_and_what_is_due() {
         ("[hypernode]\njoin = \"hn1abc\"", "[hypernode] join: this is no invitation: a character"),
         ("[hypernode]\nreset_password = \"yes\"", "[hypernode] reset_password: has to be true or"),
         ("[hypernode]\nreset_password = true\nname = \"a\"", "[hypernode] needs join"),
-        ("[update]\nsource = \"/stick\"", "[update] missing key \"keys\""),
+        ("[update]\nsource = \"/stick\"", "[update] missing field `keys`"),
         ("[update]\nsource = \"/stick\"\nkeys = [\"a\"]", "[update] keys: \"a\" is no public key"),
         ("[hypernod]\njoin = \"hn1abc\"", "[hypernod] is no section: there are system, locale"),
     ];

@@ -21,7 +21,7 @@ use super::source::{FETCH_DIR, Source};
 use super::version::Version;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::{file, toml_text};
+use crate::base::input::{file, stored_toml};
 use crate::base::text::output::print_stderr;
 use crate::shell::disk::publishers::{FILE_BYTES_MAX, PACKAGED_FILE};
 
@@ -42,7 +42,7 @@ impl Whereabouts {
 }
 
 fn read(path: &str) -> Option<String> {
-    toml_text::read(Path::new(path), FILE_BYTES_MAX, "publishers").ok()
+    stored_toml::read(Path::new(path), FILE_BYTES_MAX, "publishers").ok()
 }
 
 /// `None` if the settings cannot be read.

@@ -6,7 +6,7 @@ use super::settings::{self, Settings};
 use super::{source, status};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::{file, toml_text};
+use crate::base::input::{file, stored_toml};
 use crate::shell::disk::publishers::{FILE_BYTES_MAX, PACKAGED_FILE, Publishers};
 
 const HEADER: &str =
@@ -44,7 +44,7 @@ fn packaged_settings(path: &Path) -> Result<String, Failure> {
         return Err(none("only the Debian package updates itself, and it is not installed here")
             .action("update this program in the way that you installed it"));
     }
-    let text = toml_text::read(path, FILE_BYTES_MAX, "publishers")?;
+    let text = stored_toml::read(path, FILE_BYTES_MAX, "publishers")?;
     let is_setting = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with('#');
     // The replaced publishers follow in tables, which older versions would refuse.
     let own = text.lines().take_while(|line| !line.trim().starts_with("[["));

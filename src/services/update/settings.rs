@@ -15,10 +15,11 @@ use serde::{Deserialize, Serialize};
 use super::source::Source;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::toml_text;
+use crate::base::input::stored_toml;
 use crate::shell::disk::publishers::{
     FILE_BYTES_MAX, Publishers, PublishersState, TRUSTED_FILE, is_secret_key,
 };
+use crate::shell::disk::toml_error;
 use crate::units::duration;
 use crate::units::number::parse_unsigned;
 
@@ -139,7 +140,7 @@ impl Settings {
     /// Reads the settings from `path`, or from [`FILE`] by default.
     pub fn read(path: Option<&Path>) -> Result<Settings, Failure> {
         let path = path.unwrap_or(Path::new(FILE));
-        let text = toml_text::read(path, FILE_BYTES_MAX, "settings").map_err(|failure| {
+        let text = stored_toml::read(path, FILE_BYTES_MAX, "settings").map_err(|failure| {
             match failure.exit() {
                 Exit::Missing => {
                     let name = path.display();
@@ -162,7 +163,7 @@ impl Settings {
     /// Parses the text of a settings file, or describes the mistake in it.
     pub fn parse(text: &str) -> Result<Settings, String> {
         let written: RawSettings =
-            toml::from_str(text).map_err(|error| toml_text::describe_parse_error(text, &error))?;
+            toml::from_str(text).map_err(|error| toml_error::describe(text, &error))?;
         let RawSettings { source, keys, names, channel, policy, window, trial, .. } = written;
 
         let trial = trial.map_or(Ok(TRIAL), |trial| duration::parse(&trial));

@@ -403,7 +403,7 @@ impl Memory {
 
 /// Whether a file holds something other than a state, which must not be overwritten.
 fn is_foreign(path: &Path) -> Result<bool, Failure> {
-    let text = match file::read_any_encoding(path, FILE_BYTES_MAX, "the memory of `watch`") {
+    let text = match file::read_stored(path, FILE_BYTES_MAX, "the memory of `watch`") {
         Err(failure) if failure.exit() == Exit::Missing => return Ok(false),
         text => text?,
     };

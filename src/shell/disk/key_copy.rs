@@ -16,7 +16,7 @@ use hypernode_core::types::key::SecretKey;
 
 use super::file_io::{read_small, read_with_metadata};
 use super::small_file::SecondCopy;
-use super::{directory, text_encoding};
+use super::{directory, stored_text};
 use crate::settings::Settings;
 
 /// The file's name in the directory of the sign state.
@@ -131,7 +131,7 @@ impl KeyFiles {
 }
 
 fn parse(bytes: Vec<u8>) -> Option<SecretKey> {
-    SecretKey::from_pem(&text_encoding::decode(bytes).ok()?).ok()
+    SecretKey::from_pem(&stored_text::decode(&bytes)?).ok()
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use hypernode_core::types::key::{PemError, SecretKey};
 
-use super::{file_permissions, text_encoding};
+use super::{file_permissions, stored_text};
 use crate::shell::disk::file_io::read_up_to;
 
 /// The most bytes that are read of a key file. A valid one has about 120.
@@ -40,7 +40,7 @@ pub fn read_key(path: &Path) -> Result<SecretKey, KeyError> {
         return Err(KeyError::Wide { path: path.to_owned(), mode });
     }
     let bytes = read_up_to(file, KEY_FILE_BYTES_MAX).map_err(failed)?;
-    text_encoding::decode(bytes)
+    stored_text::decode(&bytes)
         .map_or(Err(PemError::Damaged), |text| SecretKey::from_pem(&text))
         .map_err(|error| KeyError::Format { path: path.to_owned(), error })
 }
@@ -86,6 +86,20 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+
+    #[test]
+    fn stored_key_opens_in_each_encoding_that_was_ever_read() {
+        let key = SecretKey::from_seed([5; 32]);
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for text in [key.to_pem(), format!("\u{feff}{}", key.to_pem().replace('\n', "\r\n"))] {
+            let wide = |order: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(order).collect();
+            for bytes in [text.clone().into_bytes(), wide(u16::to_le_bytes), wide(u16::to_be_bytes)]
+            {
+                fs::write(&file, bytes).unwrap();
+                assert_eq!(read_key(file.path()).unwrap().public(), key.public());
+            }
+        }
+    }
 
     #[test]
     fn key_file_that_others_may_access_is_refused() {

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::file_io::read_up_to;
-use super::text_encoding;
+use super::stored_text;
 
 /// The updater's settings.
 pub(crate) const TRUSTED_FILE: &str = "/etc/hypernode-update.toml";
@@ -99,7 +99,7 @@ pub(crate) fn is_secret_key(key: &str) -> bool {
 /// `None` if the file cannot be read. The updater reports why.
 fn read_listed(path: &Path) -> Option<Listed> {
     let bytes = read_up_to(File::open(path).ok()?, FILE_BYTES_MAX).ok()?;
-    let listed: Listed = toml::from_str(&text_encoding::decode(bytes).ok()?).ok()?;
+    let listed: Listed = toml::from_str(&stored_text::decode(&bytes)?).ok()?;
     (!listed.keys.iter().any(|it| is_secret_key(it))).then_some(listed)
 }
 

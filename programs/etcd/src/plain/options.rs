@@ -99,10 +99,9 @@ impl RequestOptions {
 
 /// Parses a body as a JSON object, and ignores a byte order mark.
 fn parse_object(body: &[u8]) -> Result<Map<String, Value>, Refusal> {
-    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-    serde_json::from_slice(body).map_err(|error| {
-        invalid_argument_error(format!("expected a JSON object in UTF-8: {error}"))
-    })
+    let invalid = |why| invalid_argument_error(format!("expected a JSON object in UTF-8: {why}"));
+    let text = hypernode_http::text::decode(body).map_err(|error| invalid(error.to_string()))?;
+    serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))
 }
 
 fn quote_name(name: &str) -> String {

@@ -12,9 +12,10 @@ use toml::de::{DeTable, DeValue};
 use super::fault::{Fault, Source};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::{file, toml_text};
+use crate::base::input::{file, stored_toml};
 use crate::settings::SettingKey;
 use crate::settings::row::Form;
+use crate::shell::disk::toml_error;
 
 /// The largest configuration file that is read, in bytes.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
@@ -98,21 +99,21 @@ impl Raw {
     }
 
     fn read_file(&mut self, path: &Path) -> Result<(), Failure> {
-        let text =
-            toml_text::read(path, FILE_BYTES_MAX, "configuration").map_err(
-                |failure| match failure.exit() {
-                    Exit::Missing => failure
-                        .action("name another with --config, or make it with `hypernode init`"),
-                    _ => failure,
-                },
-            )?;
+        let text = stored_toml::read(path, FILE_BYTES_MAX, "configuration").map_err(|failure| {
+            match failure.exit() {
+                Exit::Missing => {
+                    failure.action("name another with --config, or make it with `hypernode init`")
+                }
+                _ => failure,
+            }
+        })?;
         self.read_text(path, &text);
         Ok(())
     }
 
     /// Applies the contents of one file. Errors are collected in [`Raw::faults`].
     pub fn read_text(&mut self, path: &Path, text: &str) {
-        let line = |start: usize| toml_text::line_of(text, start);
+        let line = |start: usize| toml_error::line_of(text, start);
         let (table, errors) = DeTable::parse_recoverable(text);
 
         let mut faults: BTreeMap<usize, Fault> = BTreeMap::new();
@@ -120,14 +121,14 @@ impl Raw {
             let at = error.span().map_or(1, |span| line(span.start));
             let source = Source::Line(path.to_owned(), at);
             // The first error of a line is the cause of those behind it.
-            let why = || toml_text::explain_parse_error(text, at, error.message());
             if faults.len() < ERRORS_PER_FILE_MAX {
-                faults.entry(at).or_insert_with(|| Fault::syntax(source, &why()));
+                faults.entry(at).or_insert_with(|| Fault::syntax(source, error.message()));
             }
         }
-        for (at, _) in (1..).zip(text.lines()).filter(|(_, it)| toml_text::has_control_escape(it)) {
+        for (at, _) in (1..).zip(text.lines()).filter(|(_, it)| stored_toml::has_control_escape(it))
+        {
             let source = Source::Line(path.to_owned(), at);
-            faults.entry(at).or_insert_with(|| Fault::syntax(source, toml_text::BACKSLASH_ERROR));
+            faults.entry(at).or_insert_with(|| Fault::syntax(source, stored_toml::BACKSLASH_ERROR));
         }
 
         for (name, value) in table.get_ref() {

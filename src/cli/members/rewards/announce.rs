@@ -226,7 +226,7 @@ fn find_corrected(
 
 impl Published {
     fn read(path: &Path) -> Result<Published, Failure> {
-        let text = file::read_any_encoding(path, FILE_BYTES_MAX, "the payout")?;
+        let text = file::read(path, FILE_BYTES_MAX, "the payout")?;
         serde_json::from_str(&text).map_err(|_| not_a_payout(path))
     }
 

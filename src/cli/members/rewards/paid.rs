@@ -201,7 +201,7 @@ pub(super) fn find(directory: &Path) -> Result<Payouts, Failure> {
 
 /// Reads the payouts in a record.
 pub(super) fn read_record(path: &Path) -> Result<Vec<Payout>, Failure> {
-    let text = file::read_any_encoding(path, FILE_BYTES_MAX, "the record of payouts")?;
+    let text = file::read_stored(path, FILE_BYTES_MAX, "the record of payouts")?;
     let text = text.replace("\r\n", "\n");
     let mut payouts = Vec::new();
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
@@ -293,7 +293,7 @@ fn read_content(path: &Path, name: &str) -> Result<Content, Failure> {
         return Ok(Content::Unrelated);
     }
 
-    let text = file::read_any_encoding(path, FILE_BYTES_MAX, "the file")?.to_ascii_lowercase();
+    let text = file::read_stored(path, FILE_BYTES_MAX, "the file")?.to_ascii_lowercase();
     // The output of `rewards --csv` is no payout.
     if !text.contains("reward_address") || text.starts_with("name,address,") {
         return Ok(Content::Unrelated);

@@ -10,7 +10,7 @@ use toml::de::DeTable;
 
 use super::changes::{commit, own_monitor, request_context};
 use super::{MonitorsApp, placement};
-use crate::shell::disk::toml_syntax::{describe_parse_error, with_plain_spaces};
+use crate::shell::disk::toml_error;
 use crate::shell::http::api::{ApiError, ApiRequest, ApiResult, ok};
 
 pub(super) fn export(request: &ApiRequest<'_>) -> ApiResult {
@@ -56,15 +56,14 @@ fn plan(request: &ApiRequest<'_>) -> Result<ImportPlan, ApiError> {
         ApiError::bad_request("bad_monitor", message).with_advice(&advice)
     };
     let order: MonitorImportRequest = request.parse_json_body("bad_monitor")?;
-    let text = with_plain_spaces(&order.text);
-    let file = DeTable::parse(&text).map_err(|error| {
+    let file = DeTable::parse(&order.text).map_err(|error| {
         refuse(
-            describe_parse_error(&text, &error),
+            toml_error::describe(&order.text, &error),
             "correct the file, which must be TOML as from an export",
         )
     })?;
     let (present, context) = (own_monitors(request)?, request_context(request.handle)?);
-    read_sections(&text, file.get_ref())
+    read_sections(&order.text, file.get_ref())
         .and_then(|sections| plan_import(&sections, &present, order.remove_others, &context))
         .map_err(|error| refuse(error.to_string(), &error.1.action))
 }

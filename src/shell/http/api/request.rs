@@ -14,7 +14,6 @@ use super::service::ApiState;
 use super::{ApiContext, ApiError, NodeHandle};
 use crate::documents::payout_book::PayoutBook;
 use crate::shell::disk::restore_file::LastBackup;
-use crate::shell::disk::text_encoding;
 use crate::shell::engine::Engine;
 
 /// The most characters of an unknown option's name that an error repeats.
@@ -82,14 +81,14 @@ impl ApiRequest<'_> {
         self.service.mark_long_lived(self.connection)
     }
 
-    /// Parses the body as JSON, which may be UTF-16 or have a byte order mark. `code` is the error
-    /// code for an invalid body.
+    /// Parses the body as JSON, which may have a byte order mark, also that of UTF-16. `code` is the
+    /// error code for an invalid body.
     pub(crate) fn parse_json_body<T: DeserializeOwned>(
         &self,
         code: &'static str,
     ) -> Result<T, ApiError> {
         let bad = |why: &dyn std::fmt::Display| ApiError::bad_request(code, why.to_string());
-        let text = text_encoding::decode(self.body.to_vec()).map_err(|error| bad(&error))?;
+        let text = hypernode_http::text::decode(&self.body).map_err(|error| bad(&error))?;
         serde_json::from_slice(text.as_bytes()).map_err(|error| bad(&error))
     }
 }

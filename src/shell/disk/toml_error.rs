@@ -1,0 +1,56 @@
+//! The errors of the `toml` crate with their line, and without the value, which may be a password.
+
+/// The most characters of a message, which may hold a key of any length.
+const MESSAGE_CHARS_MAX: usize = 300;
+
+/// The line number of a byte offset. An offset at the end of the text belongs to the last line.
+pub(crate) fn line_of(text: &str, at: usize) -> usize {
+    let before = text.as_bytes().get(..at).unwrap_or_default();
+    (before.iter().filter(|byte| **byte == b'\n').count() + 1).min(text.lines().count().max(1))
+}
+
+/// An error as `line 3: what is wrong`.
+pub(crate) fn describe(text: &str, error: &toml::de::Error) -> String {
+    let cause = without_value(error.message());
+    match error.span().filter(|span| span.end > 0) {
+        Some(span) => format!("line {}: {cause}", line_of(text, span.start)),
+        None => cause,
+    }
+}
+
+/// A message on one line, without the value that serde quotes if its type is wrong.
+pub(crate) fn without_value(message: &str) -> String {
+    let message = match message.rsplit_once(", expected ") {
+        Some((found, wanted)) if found.starts_with("invalid type") => {
+            format!("invalid type, expected {wanted}")
+        }
+        _ => message.split_whitespace().collect::<Vec<_>>().join(" "),
+    };
+    message.chars().take(MESSAGE_CHARS_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn mistake_is_named_with_its_line_and_without_the_value() {
+        for (line, words) in [
+            ("a = “secret”", "must be quoted"),
+            ("a = secret word", "must be quoted"),
+            ("a = \"secret", "expected `\"`"),
+            ("a = \"secret\\word\"", "escape"),
+            ("a: \"secret\"", "expected `=`"),
+            ("a\u{a0}= \"secret\"", "key"),
+            ("first = \"secret\"", "duplicate key"),
+            ("a = \"secret\"", "invalid type, expected u8"),
+        ] {
+            let text = format!("first = 1\n{line}\n");
+            let said = describe(&text, &toml::from_str::<BTreeMap<String, u8>>(&text).unwrap_err());
+            assert!(said.starts_with("line 2: ") && said.contains(words), "{line}: {said}");
+            assert!(!said.contains("secret"), "{said}");
+        }
+    }
+}
