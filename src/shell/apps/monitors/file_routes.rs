@@ -59,7 +59,7 @@ fn plan(request: &ApiRequest<'_>) -> Result<ImportPlan, ApiError> {
     let file = DeTable::parse(&order.text).map_err(|error| {
         refuse(
             toml_error::describe(&order.text, &error),
-            "correct the file, which must be TOML as from an export",
+            "correct the file, which must be TOML as from an export, with straight quotes and plain spaces",
         )
     })?;
     let (present, context) = (own_monitors(request)?, request_context(request.handle)?);
