@@ -27,7 +27,7 @@ jobs:
         run: find /unused -mindepth 2 -delete
       - uses: actions/checkout@v4
         with:
-          # The tests build earlier releases from their commits.
+          # The tests build the newest release from its commit.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-node@v4

@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use super::folder::{Folder, copy};
 
-/// The oldest first.
-pub const RELEASES: [&str; 7] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
+/// The release whose commands, flags and JSON keys must keep working.
+pub const NEWEST: &str = "0.7.0";
 /// The files of a public network whose network file has the older form, without `[rules]`.
 pub const PUBLIC_0_4_0: &str = "0.4.0/public";
 /// The files of a public network with `[rules]` and a trust list.
@@ -68,7 +68,7 @@ pub fn read_json(path: &Path) -> Value {
 /// The lines that a release has given, where today's code gives `found`.
 pub fn listed(release: &str, name: &str, found: &[String]) -> Vec<String> {
     let path = kept(release).join(name);
-    if checkout().is_some() && RELEASES.last().is_some_and(|newest| release.starts_with(newest)) {
+    if checkout().is_some() && release.starts_with(NEWEST) {
         fs::write(&path, found.join("\n") + "\n").unwrap();
     }
     fs::read_to_string(path).unwrap().lines().map(str::to_owned).collect()

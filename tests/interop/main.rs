@@ -1,5 +1,4 @@
-//! Pruning and archives beside other programs: MinIO, and release 0.1.0. `tests/interop/run`
-//! provides them, and runs this.
+//! Archives in a real MinIO. `tests/interop/run` provides that, and runs this.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
 #![allow(
@@ -16,7 +15,6 @@ use harness::mesh::Mesh;
 
 #[path = "../harness/lib.rs"]
 mod harness;
-mod release;
 mod s3;
 
 const PATIENCE: Duration = Duration::from_secs(180);
@@ -39,10 +37,7 @@ fn json(output: &Output) -> Value {
         .unwrap_or_else(|_| json!(String::from_utf8_lossy(&output.stderr)))
 }
 
-fn status(mesh: &Mesh, node: usize) -> Value {
-    mesh.get(node, "/v1/status").map(|(_, status)| status).unwrap_or_default()
-}
-
 fn seal(mesh: &Mesh, node: usize) -> u64 {
-    status(mesh, node)["seal"]["adopted"].as_u64().unwrap_or(0)
+    let status = mesh.get(node, "/v1/status").map(|(_, status)| status).unwrap_or_default();
+    status["seal"]["adopted"].as_u64().unwrap_or(0)
 }

@@ -353,7 +353,7 @@ def test_mistyped_edit_stays_and_the_page_names_its_line(network):
 
 
 def test_last_release_opens_the_directory_after_a_rollback(network):
-    card, programs = lone_board(network), [released_program(""), network.program]
+    card, programs = lone_board(network), [released_program(), network.program]
     key = card.do("/v1/status")["public_key"]
     for program in programs:
         # A kill leaves the mark of a crash behind.

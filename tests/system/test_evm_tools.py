@@ -3,7 +3,6 @@
   ignition  Hardhat Ignition deploys a module
   forge     forge script deploys with CREATE2, beside --size transactions a second (100)
   confirm   ethers, viem, web3.js, web3.py and cast wait for confirmations on an idle chain, by HTTP and by WebSocket
-  release   a member with release 0.2.0 gets the same chain, and the same root
   schemas   every served method fits ethereum/execution-apis, of which EXECUTION_APIS must name a checkout
 
 Needs node and npm.
@@ -17,8 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from lib import counter, ethereum
-from lib.cluster import Cluster
-from lib.commands import released_program, run
+from lib.commands import run
 from lib.ethereum import CAST, KEY, OWNER
 from lib.ethereum_schemas import Specification
 from lib.waiting import wait, wait_until
@@ -168,24 +166,6 @@ def test_libraries_get_their_confirmations(network):
     # A client that waits for the time gets it, long after the last transaction.
     wait_until(time.time() + 45)
     assert int(two.ask("eth_getBlockByNumber", "latest", False)["timestamp"], 16) > time.time() - 30
-
-
-def test_member_of_the_release_has_the_same_new_chain(network):
-    net = Cluster(network, 4)
-    net[4].program = released_program("0.2.0")
-    # With this profile, members compare their roots often.
-    net.found("devnet")
-    net.start()
-    old_evm = released_program("--evm", "0.2.0")
-    one, *_, old = ethereum.begin(net, chain_id=CHAIN_ID, programs={net[4]: old_evm})[0]
-    sent = one.ask("eth_sendRawTransaction", counter.transaction(b"", counter.DEPLOY))
-    # A client waits, but there are no empty blocks before the switch.
-    end = time.time() + 8
-    wait("eight seconds of polls", 60, lambda: one.newest() != 3 or time.time() > end)
-    assert old.ask("eth_getTransactionReceipt", sent) == one.ask("eth_getTransactionReceipt", sent)
-    assert [one.newest(), old.newest()] == [3, 3]
-    assert len(old.ask("eth_getCode", "0xcA11bde05977b3631167028862bE2a173976CA11", "latest")) > 7_000
-    wait("one root", 180, lambda: len((net[1].status()["spaces"][0]["root"] or {}).get("agree", [])) == 4)
 
 
 @pytest.mark.skipif(

@@ -5,8 +5,8 @@ from datetime import datetime
 from zoneinfo import ZoneInfo
 
 from lib.cluster import Cluster
-from lib.commands import attempt, released_program, run
-from lib.targets import IPV4, KEYWORD, PRIVATE, Targets, start_members
+from lib.commands import attempt, run
+from lib.targets import PRIVATE, Targets, start_members
 from lib.waiting import wait
 
 NAMES = ["Plex (LAN)", "Modem / Wifi", 'Gran\'s "NAS"', "C:\\ 100% #1?", "Box+ & co", "सर्वर", "เซิร์ฟเวอร์", "☁️", "=1+1"]
@@ -92,20 +92,3 @@ def test_import_that_exceeds_the_quota_takes_several_rounds(network):
     assert "quota" in done.stderr
     assert done.stdout.count(" is added") == 50
     assert node.run("monitor", "export", "--secrets").count("secret = ") == 50
-
-
-def test_member_on_the_release_pauses_a_monitor_while_it_has_newer_settings(network):
-    Targets(network)
-    new, old = cluster = Cluster(network, 2)
-    old.program = released_program("0.3.0")
-    cluster.found("friends", own_machines=True)
-    cluster.start()
-    new.run("monitor", "add", "site", f"http://{IPV4}")
-    for option, value, state in [("--absent", KEYWORD, "down"), ("--down-after", "5m", "up")]:
-        wait_for_state(old, "site", "up")
-        new.run("monitor", "change", "site", option, value)
-        wait_for_state(old, "site", "paused")
-        wait_for_state(new, "site", state)
-        new.run("monitor", "change", "site", option, "")
-    old.run("monitor", "add", "job", "--job", "1d", program=new.program)
-    assert "too old" in old.run("monitor", "export", program=new.program, fails=True)

@@ -385,7 +385,7 @@ def test_other_members_contact_cannot_lead_to_our_router(network):
 
 
 def test_member_on_the_release_is_not_disturbed(network):
-    story = Story(network, old_program=released_program("0.2.0"))
+    story = Story(network, old_program=released_program())
     dora, began = story.boards["dora"], time.time()
     clouds = [story.services.add(board, "cloud") for board in story.new_boards]
     story.wait_until_all_are_up()
@@ -397,22 +397,20 @@ def test_member_on_the_release_is_not_disturbed(network):
         [anna] = [it for it in dora.ask("peers")["peers"] if it["name"] == "anna"]
         assert anna["connected_ms"] / 1000 >= seconds, "it has lost its connection"
         assert dora.run("write", "--wait", "rain").returncode == 0
-        # Behind a closed port, the release doubts its own line now and then.
         wait("its health", network.rounds(3), lambda: dora.fetch("/health")[0] == 200)
-        to_dora = [it for it in story.messages if it.owner == "dora" and it.at > began]
-        assert not [it for it in to_dora if "This node reaches" not in it.text]
+        assert not [it for it in story.messages if it.owner == "dora" and it.at > began]
     story.finish()
 
 
-def test_update_keeps_history_and_old_member_keeps_quiet(network):
-    services, release = Services(network), released_program("0.3.0")
+def test_update_and_rollback_keep_the_history(network):
+    services, release = Services(network), released_program()
     anna, ben = (network.add_home(name, program=release) for name in ("anna", "ben"))
     anna.forward_port()
     anna.found()
     ben.join(anna.invite("--address", anna.public_address))
     anna.admit(ben)
     wait("watchers", 180, lambda: all(it.ask("status")["alerts"]["watchers"] for it in (anna, ben)))
-    cloud, mail = services.add(anna, "cloud"), services.add(anna, "mail")
+    cloud = services.add(anna, "cloud")
     job = {"action": "add", "name": "anna-backup", "kind": "job", "every_seconds": 3600, "grace_seconds": 1}
     ping(ben, call(anna, "/v1/monitors", job)["ping_path"])
     incident = services.fail(cloud, REFUSES)
@@ -435,13 +433,6 @@ def test_update_keeps_history_and_old_member_keeps_quiet(network):
     # An update, its rollback, and the update again.
     for program in (network.program, release, network.program):
         switch_to(program)
-    anna.ask("monitor", "change", mail.name, "--down-after", "1h")
-    anna.ask("monitor", "add", "anna-sync", "--job", "30s", "--grace", "1s", "--down-after", "1h")
-    services.fail(mail, REFUSES)
     services.restore(incident)
     wait("the all-clear", 120, lambda: services.told(incident, "up"))
-    wait("anna to decide without ben", 90, lambda: monitors(anna)[mail.name]["state"] == "down")
-    anna.cut_power()
-    wait_until(time.time() + 90)
-    assert {monitors(ben)[it]["state"] for it in (mail.name, "anna-sync")} == {"paused"}
     assert [it["name"] for message in network.ntfy.messages for it in statements(message)] == [cloud.name] * 2

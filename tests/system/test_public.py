@@ -4,8 +4,7 @@
 
 --size is the number of boards in `by_the_page`, and of all nodes in `memory`. `lib/public.py` has the stage.
 
-The story `memory` allows a board 20 MiB among 40 nodes, and needs the optimised program. For the story `release`,
-`HYPERNODE_0_3_0` names that program if it is built already.
+The story `memory` allows a board 20 MiB among 40 nodes, and needs the optimised program.
 
 Run one story at a time on a small machine. Nodes that get too little CPU miss their short slots and stop sealing, and
 the test reports that as faults.
@@ -13,7 +12,6 @@ the test reports that as faults.
 
 import contextlib
 import itertools
-import os
 import re
 import time
 from pathlib import Path
@@ -22,7 +20,6 @@ import pytest
 from lib import holder
 from lib.boards import HTTP_PORT
 from lib.coin import COLLATERAL, Registration
-from lib.commands import released_program
 from lib.ntfy import Ntfy
 from lib.phone import Phone, claim
 from lib.public import Stage
@@ -289,26 +286,6 @@ def test_power_cuts_alert_only_owners_and_followers(network, open_phone):
         # It may have been a member for some of the rounds before it was first heard.
         assert 0 < heard[heard.index(True) :].count(False) <= week["missed_rounds"] <= heard.count(False), week
         stage.payout()
-
-
-def test_release_0_3_0_works_beside_new_nodes(network):
-    program = os.environ.get("HYPERNODE_0_3_0") or released_program("0.3.0")
-    with Stage(network) as stage:
-        stage.launch(boards=6, for_old_releases=True)
-        old = [stage.add_old_node(f"old{number}", program, has_ledger=number == 1) for number in (1, 2)]
-        for board in old:
-            stage.register(board)
-        stage.settle("beside the release", rounds=12)
-        stage.register(stage.add_holder("newcomer"))
-        stage.sell(stage.holders[1])
-        stage.settle("after a join and a sale beside the release", rounds=12)
-        [seal, *_] = stage.seals(stage.sealed_round())
-        for board in old:
-            theirs = wait("the seal", network.rounds(2), lambda it=board: it.get(f"/v1/seals/{seal['index']}"))
-            assert theirs["id"] == seal["id"]
-            wait(f"{board} to be healthy", network.rounds(5), lambda it=board: it.fetch("/health")[0] == 200)
-        assert not [it for it in stage.running() if it.ask("peers")["banned"]]
-        assert {stage.facts[it].registration.reward for it in old} <= set(stage.payout())
 
 
 def test_memory_of_a_board_among_forty(network, size):

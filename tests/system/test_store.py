@@ -1,4 +1,4 @@
-"""The store on real boards: leases on bad days, little memory, and the update from release 0.2.0.
+"""The store on real boards: leases on bad days, little memory, and the update from the newest release.
 
     tests/system/run test_store.py                        with short slots
     tests/system/run test_store.py --defaults -k leases   five minutes of leases, with the slots that users get
@@ -145,10 +145,10 @@ class Gateway:
 
 
 class UpdatingNetwork:
-    """Four members that begin with release 0.2.0, each with the store and the EVM, and what they must contain."""
+    """Four members that begin with the newest release, each with the store and the EVM, and what they must contain."""
 
     def __init__(self, network):
-        self.network, old, old_evm = network, released_program("0.2.0"), released_program("--evm", "0.2.0")
+        self.network, old, old_evm = network, released_program(), released_program("--evm")
         self.new_evm = os.environ["HYPERNODE_EVM"]
         self.boards = [network.add_home(name, program=old) for name in NAMES]
         for board in self.boards:
@@ -231,7 +231,7 @@ class UpdatingNetwork:
         return ["starts from the snapshot" in self.log_of(name) for name in (board.name, f"{board}-evm")]
 
 
-def test_data_of_the_release_goes_through_the_update_and_the_switch(network):
+def test_data_of_the_release_goes_through_the_update(network):
     village = UpdatingNetwork(network)
     anna, ben, cleo, dora = village.boards
     waiting, never_updated = Gateway(anna, "waiting", 3001), Gateway(ben, "never-updated", 3002)
@@ -253,18 +253,10 @@ def test_data_of_the_release_goes_through_the_update_and_the_switch(network):
         wait(f"a fresh read at {board}", network.rounds(6), lambda it=board: Etcd(it).range("key/"))
         village.write([board, dora])
         network.log(f"{board} is updated")
-    village.compare("while dora runs 0.2.0")
+    village.compare("while dora runs the release")
 
     Etcd(dora).ask("lease/grant", {"ID": 2, "TTL": 2 * network.round_seconds})
     Etcd(dora).put("leased/short", "", lease=2)
-    before = anna.ask("status")["switch"]
-    assert (before["height"], before["waits_for"], before["voted"]) == (None, ["dora"], False)
-    for board in (anna, ben, cleo):
-        board.ask("members", "upgrade", "--force")
-    height = wait("the switch", network.rounds(8), lambda: anna.ask("status")["switch"]["height"])
-    network.log(f"the switch is at block {height}")
-    village.write([anna, ben, cleo])
-    wait("dora to ask for an update", network.rounds(4), lambda: "have decided on a parameter" in dora.say("status"))
     village.stop(dora)
     village.start_new_release(dora)
 
@@ -272,7 +264,7 @@ def test_data_of_the_release_goes_through_the_update_and_the_switch(network):
     for gateway in (waiting, never_updated):
         gateway.append()
     wait("the short lease to end", network.rounds(4), lambda: list(Etcd(anna).values("leased/")) == ["leased/long"])
-    village.compare("after the switch")
+    village.compare("after the update of all")
 
     for topic in (STORE, EVM):
         wait(f"a snapshot of {topic}", network.rounds(8), lambda it=topic: space(ben, it)["snapshot"])
@@ -294,7 +286,6 @@ def test_data_of_the_release_goes_through_the_update_and_the_switch(network):
     assert Etcd(cleo).ask("lease/keepalive", {"ID": 1})["result"]["TTL"] == "3600"
     Etcd(ben).ask("lease/revoke", {"ID": 1})
     for board in village.boards:
-        assert board.ask("status")["switch"]["height"] == height
         assert Etcd(board).values("leased/") == {}
         for gateway in (waiting, never_updated):
             assert list(Etcd(board).values(f"records/{gateway.name}#").values()) == gateway.texts

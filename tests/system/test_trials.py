@@ -13,8 +13,6 @@ from lib.paced_coins import PacedBismuth, address_of
 
 # With four founders, the seals go on while one of them does not vote.
 FOUNDERS = "one", "two", "three", "four"
-# A trial of 0.6.0 and the way back fit into this. It has no common divisor with the 60 minutes of a round.
-TURN_MINUTES = 23
 
 
 def launch_coin(world, package, *, has_timers=False):
@@ -28,33 +26,6 @@ def launch_coin(world, package, *, has_timers=False):
     launch = Launch(world, PacedBismuth(world), founders, "--start", "1h")
     world.clock.run_until(launch.start_of(1))
     return launch
-
-
-def test_updater_of_0_6_0_keeps_this_version_in_each_minute_of_a_round(network):
-    world = World(network, int(time.time()) + MINUTE)
-    old, new = world.make_package(released_program("0.6.0")), world.make_package(network.program)
-    launch = launch_coin(world, old)
-    world.publish(new)
-
-    def update_again_and_again(board, first_minute):
-        for turn in range(15):
-            yield launch.start_of(1) + (first_minute + turn * TURN_MINUTES) * MINUTE
-            minutes.add(int(60 * launch.round_at(world.clock.now) + 0.5) % 60)
-            yield from board.update("hypernode", "update", "apply")
-            assert board.trials[-1][1] == 0, board.trials[-1]
-
-            code, said = yield from board.execute("dpkg", "--install", old)
-            assert code == 0, said
-
-    # Each board begins with the minute that would come next for the one before.
-    minutes = set()
-    for number, board in enumerate(launch.founders):
-        world.clock.start(update_again_and_again(board, 15 * number * TURN_MINUTES % 60))
-    world.clock.run_until(launch.start_of(1) + 15 * TURN_MINUTES * MINUTE + HOUR)
-
-    assert minutes == set(range(60))
-    assert [len(board.trials) for board in launch.founders] == [15] * 4
-    assert network.ntfy.messages == []
 
 
 def test_holders_keep_this_version_and_are_asked_once_for_a_new_contact(network):

@@ -1,16 +1,8 @@
-"""Four nodes of a release are updated one by one while all of them write, and switch to rules 2.
+"""Four nodes of the newest release are updated one by one while all write, and upgrade their network of rules 1.
 
-    [RELEASE=0.1.0] tests/system/run test_upgrade.py
-
-From the newest release, or any other since 0.3.0, two are updated and two are not, so that each seal needs both kinds.
-They make both switches together, and share the key-value store. Then the others are updated, and one goes back with
-what the new program has stored. That one is updated last.
-
-From 0.2.0, the one that has gone back is off while the others make the switch to the rules of 0.3, and returns with the
-old program.
-
-From 0.1.0, which has no rules 2, one votes for the switch and is taken back. Another is off during the switch, returns
-with the old program, and is updated last.
+Two are updated and two are not, so that each seal needs both kinds. They make both switches together, and share the
+key-value store. Then the others are updated, and one goes back with what the new program has stored. That one is
+updated last.
 
 Nobody may be banned or sign twice. At the end every node must have every record that was acknowledged, a proof that the
 release has made must verify and renew, and no two seals may have been more than two rounds apart.
@@ -19,7 +11,6 @@ release has made must verify and renew, and no two seals may have been more than
 import itertools
 import json
 import operator
-import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -115,9 +106,9 @@ def check_proof(net, contract, old, new):
     print("the old proof verifies and renews; both programs verify the new one, and one with a quick seal")
 
 
-def vote(node, *options):
-    """The answer to a vote for rules 2."""
-    return json.loads(node.attempt("members", "--json", "upgrade", *options).stdout)
+def vote(node):
+    """The answer to a vote for the next rules."""
+    return json.loads(node.attempt("members", "--json", "upgrade").stdout)
 
 
 def check_peace(net):
@@ -125,52 +116,6 @@ def check_peace(net):
         status = node.request("/v1/status")
         assert (status["peers"]["banned"], status["evidence_count"], status["refused_signature"]) == (0, 0, 0), status
         assert not status["halt"], status
-
-
-def go_back(net, old, new):
-    """The old program withdraws the vote that the new one has cast."""
-    assert vote(net[2])["error"]["code"] == "left_behind"
-    assert vote(net[2], "--force")["rules"]["upgrade"]["voted"]
-    wait("the vote of node 2 in a seal", 4 * net.round_seconds, lambda: net[1].ask("members")["decisions"])
-    replace(net[2], old)
-    wait("the end of that vote", 4 * net.round_seconds, lambda: not net[1].ask("members")["decisions"])
-    assert net[1].request("/v1/status")["rules"]["upgrade"]["waits_for_count"] == 2
-    replace(net[2], new)
-
-
-def return_with_old_program(net, node, other):
-    """Starts a node that has missed a switch. It must ask for an update, while the others go on sealing."""
-    node.start()
-
-    def asks_for_update():
-        status = node.status()
-        return status["update"] and status["update"]["since"] and status["peers"]["masternodes"] == 3
-
-    wait("the old program to ask for an update", 4 * net.round_seconds, asks_for_update)
-    since = newest_seal(other)
-    wait("a round seal beside it", 3 * net.round_seconds, lambda: newest_seal(other) > since)
-    check_peace(net)
-
-
-def switch(net, new):
-    """Node 4 still has the old program."""
-    check_peace(net)
-    net[4].stop()
-    for node in net[1], net[3]:
-        vote(node, "--force")
-    wait("a quick seal", 8 * net.round_seconds, lambda: net[1].status()["seal"]["quick"])
-    return_with_old_program(net, net[4], net[1])
-    print("rules 2 hold, and the old program asks for an update")
-    replace(net[4], new)
-    wait("node 4 to vote", 4 * net.round_seconds, lambda: net[4].status()["health"] == "healthy")
-    check_peace(net)
-
-
-def from_rules_1(net, old, new):
-    for node in net[1], net[2], net[3]:
-        replace(node, new)
-    go_back(net, old, new)
-    switch(net, new)
 
 
 def check_mixed(net, value):
@@ -205,17 +150,6 @@ def wait_for_proposers(net):
     wait("a proposer's block", 4 * net.round_seconds, lambda: has_proposers_block(net[2], height))
 
 
-def switch_to_proposers(net, new):
-    """Node 1 still has the old program."""
-    net[1].stop()
-    for node in net[2], net[3], net[4]:
-        assert "error" not in vote(node, "--force"), f"{node} does not vote for the switch"
-    wait_for_proposers(net)
-    return_with_old_program(net, net[1], net[2])
-    print("proposers forge, and the old program asks for an update")
-    replace(net[1], new)
-
-
 def mix_under_rules_2(net, new):
     for node in net[1], net[2]:
         replace(node, new)
@@ -231,14 +165,7 @@ def update_the_rest_and_take_one_back(net, old, new):
     check_mixed(net, "second")
 
 
-def from_rules_2(net, old, new):
-    mix_under_rules_2(net, new)
-    update_the_rest_and_take_one_back(net, old, new)
-    switch_to_proposers(net, new)
-    check_mixed(net, "third")
-
-
-def from_todays_rules(net, old, new):
+def upgrade_and_update(net, old, new):
     mix_under_rules_2(net, new)
     for node in net:
         assert "error" not in vote(node), f"{node} does not vote for the switch"
@@ -249,8 +176,7 @@ def from_todays_rules(net, old, new):
 
 
 def test_nodes_are_updated_one_by_one_while_all_write(network):
-    old, new = released_program(os.environ.get("RELEASE", "")), network.program
-    steps = {"0.1.0": from_rules_1, "0.2.0": from_rules_2}.get(version_of(old), from_todays_rules)
+    old, new = released_program(), network.program
     net = Cluster(network, NODES)
     for node in net:
         node.program = old
@@ -266,7 +192,7 @@ def test_nodes_are_updated_one_by_one_while_all_write(network):
             pause = pool.submit(longest_pause, net, is_over)
             writers = {node: pool.submit(write, node, is_over) for node in net}
             net[1].run("stamp", contract, seconds=30)
-            steps(net, old, new)
+            upgrade_and_update(net, old, new)
         finally:
             is_over.set()
     check_records(net, {node: writer.result() for node, writer in writers.items()})

@@ -76,7 +76,7 @@ def random_ports_and_long_stop(network):
 
 
 def beside_the_release(network):
-    village = Village(network, random_ports=False, old_program=released_program("0.2.0"))
+    village = Village(network, random_ports=False, old_program=released_program())
     village.found()
     village.measure_idle_costs(3)
     village.outage("dora", OFF)

@@ -1,6 +1,5 @@
-"""A coin's network over the years: its maintainers lose servers and keys, and its nodes are of several releases."""
+"""A coin's network over the years: its maintainers lose servers and keys, and its nodes are of two releases."""
 
-import os
 import shutil
 
 from lib.commands import released_program, run
@@ -64,17 +63,15 @@ def test_three_years_pass_and_nobody_touches_a_board(network):
         stage.coin.close()
 
 
-def test_network_of_release_0_4_0_goes_on_beside_its_nodes(network):
-    program = os.environ.get("HYPERNODE_0_4_0") or released_program("0.4.0")
+def test_network_goes_on_beside_nodes_of_the_release(network):
+    program = released_program()
     with Stage(network) as stage:
-        stage.launch(boards=2, for_old_releases=True)
-        old = [stage.add_old_node(f"old{number}", program, has_ledger=number == 1) for number in (1, 2)]
+        stage.launch(boards=2)
+        old = [stage.add_released_node(f"old{number}", program, has_ledger=number == 1) for number in (1, 2)]
         for board in old:
             stage.register(board)
         stage.settle("beside the release", rounds=12)
         assert len({it.ask("seal", "1")["id"] for it in stage.running()}) == 1
-        assert "older form" in stage.servers[0].say("status")
-        assert "older form" not in stage.holders[0].say("status")
 
         stage.replace_restart_key(0, "later.pem")
         wait_for_seals(stage, stage.running(), 2)

@@ -57,8 +57,8 @@ length_changed period payout_without_mark new_wallet server_lost
 period all_paid period timer eviction_for_good older_coin_unlocked timer late_miner
 period all_paid period kill_while_sending server_lost coins_added timer late_miner
 period all_paid period timer eviction_for_good final_blocks timer late_miner
-strangers_dust period strangers_gift final_blocks kill_after_sending pay_with_0_6_0
-period kill_after_sending pay_with_0_6_0 length_changed
+strangers_dust period strangers_gift final_blocks kill_after_sending
+period kill_after_sending length_changed
 period all_paid standstill two_rounds timer blocks_without_seals
 two_rounds early_payout eviction period timer late_miner
 period all_paid fees_soar period timer timer timer timer

@@ -80,7 +80,7 @@ class TimerFlags(unittest.TestCase):
             self.assertEqual(read_autopay(parse_command_line(words), Network.read(LINE)), tried)
 
     def test_released_timer_takes_a_plain_plan_and_tells_the_node_of_any_other(self):
-        cli, folder = released.load("cli", "0.7.0"), self.enterContext(tempfile.TemporaryDirectory())
+        cli, folder = released.load("cli"), self.enterContext(tempfile.TemporaryDirectory())
 
         def parse(flags):
             words = ["autopay", "--payouts", folder, *list_autopay_words(self.read_timer(flags)), "--first-round", "0"]

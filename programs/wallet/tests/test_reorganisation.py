@@ -92,7 +92,7 @@ class OnBitcoin(unittest.TestCase):
     def test_released_timer_reads_the_notes_and_sees_an_undone_payout_as_open(self):
         events.deep_reorganisation(self.world)
         self.world.run_timer()
-        with released.load("payout_store", "0.7.0").open_store(self.world.state / "signed.db", create=False) as store:
+        with released.load("payout_store").open_store(self.world.state / "signed.db", create=False) as store:
             self.assertEqual([(it.first, it.last) for it in store.read_notes(NETWORK_ID).settled], [(0, 3)])
 
     def test_payouts_that_were_closed_without_a_receipt_get_one(self):

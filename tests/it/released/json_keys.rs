@@ -1,4 +1,4 @@
-//! Every JSON key of each release is still written under its name.
+//! Every JSON key of the newest release is still written under its name.
 //!
 //! `tests/live/released/answers.rs` sees only the keys of one quiet node.
 //! Others appear when a node has halted, or
@@ -7,7 +7,7 @@
 
 use std::path::Path;
 
-use crate::harness::released::{RELEASES, checkout, listed};
+use crate::harness::released::{NEWEST, checkout, listed};
 use crate::tidy::source::{Source, repository_at};
 
 /// What changes the name of a key, or whether it is written.
@@ -70,22 +70,20 @@ fn names(line: &str) -> impl Iterator<Item = String> {
 }
 
 #[test]
-fn json_keys_of_each_release_keep_their_names() {
+fn json_keys_of_the_newest_release_keep_their_names() {
     let root = checkout().unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).to_owned());
     let mut files = repository_at(&root);
     files.push(crate::shapes::page_settings());
     let mut today: Vec<String> = files.iter().filter(|it| it.is_shipped()).flat_map(keys).collect();
     today.sort();
-    for release in RELEASES {
-        let (released, mut left) = (listed(release, "json-keys.txt", &today), today.clone());
-        assert!(released.len() > 1_000, "only {} keys", released.len());
-        // Several types have the same name, so each key counts as often as it is listed.
-        let mut take =
-            |key: &&String| left.iter().position(|it| it == *key).map(|at| left.remove(at));
-        let written = released.iter().filter(|key| !key.ends_with("(skip)"));
-        let gone: Vec<&String> = written.filter(|key| take(key).is_none()).collect();
-        assert!(gone.is_empty(), "renamed or removed since {release}: {gone:#?}");
-    }
+
+    let (released, mut left) = (listed(NEWEST, "json-keys.txt", &today), today.clone());
+    assert!(released.len() > 1_000, "only {} keys", released.len());
+    // Several types have the same name, so each key counts as often as it is listed.
+    let mut take = |key: &&String| left.iter().position(|it| it == *key).map(|at| left.remove(at));
+    let written = released.iter().filter(|key| !key.ends_with("(skip)"));
+    let gone: Vec<&String> = written.filter(|key| take(key).is_none()).collect();
+    assert!(gone.is_empty(), "renamed or removed since {NEWEST}: {gone:#?}");
 }
 
 #[test]

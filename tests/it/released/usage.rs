@@ -1,9 +1,9 @@
-//! Every command, flag and exit code of each release still exists, and no command needs more than it did.
+//! Every command, flag and exit code of the newest release still exists, and no command needs more than it did.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
-use crate::harness::released::{RELEASES, listed, program};
+use crate::harness::released::{NEWEST, listed, program};
 
 fn output(words: &[&str]) -> String {
     String::from_utf8(Command::new(program()).args(words).output().unwrap().stdout).unwrap()
@@ -71,9 +71,7 @@ fn assert_is_kept(released: &[String], today: &[String]) {
 }
 
 #[test]
-fn commands_flags_and_exit_codes_of_each_release_exist() {
+fn commands_flags_and_exit_codes_of_the_newest_release_exist() {
     let today = interface();
-    for release in RELEASES {
-        assert_is_kept(&listed(release, "usage.txt", &today), &today);
-    }
+    assert_is_kept(&listed(NEWEST, "usage.txt", &today), &today);
 }

@@ -28,7 +28,7 @@ from pathlib import Path
 
 from . import internet
 from .cluster import Cluster
-from .commands import REPOSITORY, attempt, released_program, run
+from .commands import REPOSITORY, attempt, run
 from .namespaces import CLONE_NEWNET, LIBC, PORT
 from .ntfy import Ntfy
 from .records import Api
@@ -217,24 +217,12 @@ class Board:
         """Puts the board's files on a disk of their own, so that `costs` can count what is written there."""
         self.network.mount_ext4(self.directory, 4096)
 
-    def found(self, *options, for_old_releases=False):
+    def found(self, *options):
         short = ["--slot", f"{SHORT_SLOT_SECONDS}s", "--slots", str(SHORT_SLOTS), "--start", "10s"]
         # The machine of a test may have no time server.
         words = ["network", "new", "--for", "friends", "--name", "village", "--as", self.name, "--clock", "local"]
         words += [*([] if self.network.has_defaults else short), *options]
-        if for_old_releases:
-            self.make_older_network(*words, "--contact", self.contact, "--no-start")
-            self.start()
-        else:
-            self._set_up(*words)
-
-    def make_older_network(self, *words):
-        """Runs `network new` of release 0.4.0, the last whose network file older releases can read."""
-        self.write_settings()
-        own, self.program = self.program, released_program("0.4.0")
-        made = self.ask(*words, "--dir", self.directory)
-        self.program = own
-        return made
+        self._set_up(*words)
 
     def start_empty(self):
         """Starts as a new card does, and waits for its owner on its page. Call `start_watch` once it is set up."""

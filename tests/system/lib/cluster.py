@@ -43,8 +43,7 @@ table inet closed_ports {
 
 
 def has_switched(status):
-    """Whether a node has made the switch. That counts as done for release 0.2.0, which has none."""
-    return "switch" not in status or (status["switch"] or {}).get("height") is not None
+    return (status["switch"] or {}).get("height") is not None
 
 
 class Node:
@@ -81,7 +80,7 @@ class Node:
     # What happens to a node
 
     def start(self, *options, **streams):
-        # Release 0.1.0 has no HTTP port. It runs only on machines of their own, where no test needs that port.
+        # No test needs the HTTP port of a node that has a machine of its own.
         settings = {"listen": f"{self.ip}:{PORT}"} | ({} if self.machine else {"http": self.http})
         variables = [f"HYPERNODE_{key.upper()}={value}" for key, value in (settings | self.cluster.settings).items()]
         words = ["env", *variables, self.program, "run", "--config", self.config, *options]

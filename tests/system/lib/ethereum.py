@@ -98,20 +98,17 @@ class Rpc:
             return False
 
 
-def serve(node, *options, program=None):
+def serve(node, *options):
     """Runs the chain beside a node."""
     words = ["--api", node.socket, "--listen", str(8540 + node.number), *options]
-    return node.spawn("evm", program or os.environ["HYPERNODE_EVM"], *words)
+    return node.spawn("evm", os.environ["HYPERNODE_EVM"], *words)
 
 
-def begin(net, *options, chain_id=CHAIN_ID, programs=None):
-    """Begins a chain on a cluster, and returns its servers and their processes.
-
-    `programs` maps a node to another build of `hypernode-evm`.
-    """
+def begin(net, *options, chain_id=CHAIN_ID):
+    """Begins a chain on a cluster, and returns its servers and their processes."""
     new = ["new", "default", "--chain-id", str(chain_id), "--fund", f"{OWNER}=10000ether"]
     run(os.environ["HYPERNODE_EVM"], *new, "--api", net[1].socket)
-    processes = [serve(it, *options, program=(programs or {}).get(it)) for it in net]
+    processes = [serve(it, *options) for it in net]
     servers = [Rpc(8540 + it.number) for it in net]
     wait("the chain", 180, lambda: all(it.has_begun() for it in servers))
     return servers, processes

@@ -86,14 +86,11 @@ class Stage:
 
     # The truth
 
-    def has_older_form(self):
-        return "rules" not in tomllib.loads(self.file.read_text())
-
     def running(self):
         return [board for board, facts in self.facts.items() if facts.runs]
 
     def viewers(self):
-        """The nodes that must tell the truth. Those of an older release need not."""
+        """The nodes that must tell the truth. Those of the released program need not."""
         return [it for it in self.running() if it.program == self.network.program]
 
     def honest_readers(self):
@@ -117,14 +114,14 @@ class Stage:
 
     # What happens
 
-    def launch(self, boards=9, for_old_releases=False):
+    def launch(self, boards=9):
         """From nothing to three servers and so many boards, all registered and with a vote."""
-        self.found(for_old_releases)
+        self.found()
         for board in [self.add_holder(f"board{number + 1}", is_open=number % 3 == 0) for number in range(boards)]:
             self.register(board)
         self.settle("after the launch", rounds=12)
 
-    def found(self, for_old_releases=False):
+    def found(self):
         """The coin's maintainer makes the network, and registers and starts the three servers."""
         first, *others = self.servers
         ledgers = {it: self.coin.ledger(it.name) for it in self.servers}
@@ -133,8 +130,6 @@ class Stage:
         restart_keys = [self._make_key(it) for it in self.restart_keys]
 
         def ask(*words):
-            if for_old_releases:
-                return first.make_older_network(*words, "--contact", Ntfy.contact(first.name))
             return self._set_up(first, *words)
 
         rounds = short_rounds(self.network.round_seconds // (SHORT_SLOTS + 1), SHORT_SLOTS, start_seconds=25)
@@ -159,8 +154,7 @@ class Stage:
         self._start(board)
         return board
 
-    def add_old_node(self, name, program, *, has_ledger):
-        """A node of a release that knows neither join lines nor readers."""
+    def add_released_node(self, name, program, *, has_ledger):
         board = self.add_empty_board(name, is_open=True, program=program)
         if has_ledger:
             board.settings["ledger"] = str(self.coin.ledger(SERVERS[0]))
@@ -341,9 +335,8 @@ class Stage:
             while more := server.get(f"/v1/blocks?start={len(blocks) + 1}&count=64")["blocks"]:
                 blocks += more
             self.sealed_blocks = blocks[:sealed_height]
-        is_older_form = self.has_older_form()
         for block in blocks:
-            counted = [it for it in block["messages"] if is_older_form or it["kind"] == "heartbeat"]
+            counted = [it for it in block["messages"] if it["kind"] == "heartbeat"]
             heard = rounds.setdefault(block["round"], Counter())
             heard.update({it["sender_address"]: 0 for it in counted} | {block["forger_address"]: 1})
         return {number: heard for number, heard in rounds.items() if number <= last_round}

@@ -80,8 +80,6 @@ def check_reasons(board, stage, answer):
     """Each trouble must be among the reasons of the node's health, and nothing else."""
     facts, spare, codes = stage.facts[board], stage.spare_weight(), {it["code"] for it in answer["reasons"]}
     required, allowed = set(), {"first_vote", "port_closed", "row_refused", "disk", "memory", "system", "temperature"}
-    if board in stage.servers and stage.has_older_form():
-        required.add("older_form")
     if not facts.is_member:
         allowed |= {"observer", "dropped"}
         (allowed if stage.is_list_stuck() else required).add(REGISTRATION_REASONS[facts.stage])

@@ -71,11 +71,11 @@ def one_port_warning(board, truth):
 
 
 def peers(board, truth):
-    """Every two members that run are connected. The released program connects only to open ports."""
+    """Every two members that run are connected."""
     outage = truth.present_outage()
     connected = {peer["name"] for peer in board.ask("peers")["peers"]} & set(truth.members)
     running = set(truth.members) - {board.name, outage and outage.member}
-    assert connected - truth.old == (set() if is_isolated(board, truth) else running - truth.old)
+    assert connected == (set() if is_isolated(board, truth) else running)
 
 
 def members(board, truth):
@@ -154,8 +154,8 @@ def outages(board, truth):
             assert listed["to"] is None, (str(real), listed)
         else:
             assert listed["to"] and abs(listed["to"] / 1000 - real.ended) <= TOLERANCE_SECONDS, (str(real), listed)
-        # Only the member itself can tell a power cut from a dead line, and the released program does not.
-        is_unknown = real.cause != STOPPED and (is_on or real.member in truth.old)
+        # Only the member itself can tell a power cut from a dead line.
+        is_unknown = real.cause != STOPPED and is_on
         assert listed["cause"] == ("unknown" if is_unknown else real.cause), (str(real), listed)
 
 

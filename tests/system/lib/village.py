@@ -58,7 +58,7 @@ class Village(Faults):
         everybody, friends = list(self.boards.values()), [self.boards[name] for name in FRIENDS]
         self.founder.forward_port()
         founded = time.time()
-        self.founder.found(for_old_releases=bool(self.truth.old))
+        self.founder.found()
         for board in friends:
             self._ask_to_join(board)
         self.founder.admit(*friends)
@@ -208,18 +208,9 @@ class Village(Faults):
 
     def _make_cold_key(self, board):
         file = self.network.directory / f"{board}-cold-key.toml"
-
-        def make():
+        with self.checking(f"the cold key of {board}"):
             done = board.run("key", "cold", file, seconds=self.network.rounds(4))
             assert done.returncode == 0, done.stderr
-            return True
-
-        with self.checking(f"the cold key of {board}"):
-            if board.name in self.truth.old:
-                # Release 0.2.0 knows no relays. Among closed ports it often misses the voters, and says to try again.
-                wait("a moment in which it hears the voters", self.network.rounds(4), make, pause=5)
-            else:
-                make()
         board.ask("archive", "push", self.network.directory / f"{board}-archive")
 
     def _begin(self, name, cause, alarms):
@@ -255,8 +246,7 @@ class Village(Faults):
                 if value:
                     before = self._write(board)
                     assert board.say("kv", "get", "door") == value
-                    # Without the released program's answer too few voters may be left, and then a read does write.
-                    assert self._write(board) == before + 1 or (outage and self.truth.old), "`kv get` wrote a record"
+                    assert self._write(board) == before + 1, "`kv get` wrote a record"
                 value = None
                 board.ask("kv", "put", "door", text := f"{board} at {time.time()}")
                 value = text

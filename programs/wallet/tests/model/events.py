@@ -1,15 +1,13 @@
 """What can happen in the model. Each event is a function of the world, and its name is what a story shows."""
 
 import shutil
-from contextlib import suppress
 from dataclasses import replace
 from decimal import Decimal
 
 from hypernode_wallet.plan import Basis, Change, Price
 
-from . import released
 from .judge import follow_advice, pay_all
-from .world import NETWORK_ID, Killed, Payment, Period
+from .world import NETWORK_ID, Payment, Period
 
 EVENTS = {}
 
@@ -234,18 +232,6 @@ def older_coin_unlocked(world):
     if not world.has_lost_attempts():
         world.coin.locked = None
         world.has_unlocked = True
-
-
-@event
-def pay_with_0_6_0(world):
-    """After a rollback, the maintainer finishes the last payout. That release takes no other wallet's payments off."""
-    signed = list(world.payments.values())
-    if signed and signed[-1].transaction.period and not world.has_new_wallet and not world.final_gifts:
-        last = signed[-1]
-        is_alone = all(it.period == last.period or not it.period.overlaps(last.period) for it in signed)
-        if is_alone and (file := world.write_file(last.period, last.rate)):
-            with suppress(Killed):
-                released.pay(world, file)
 
 
 # The maintainer
