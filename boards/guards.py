@@ -162,7 +162,7 @@ def check_origin(served: Served, history: History, bridge: dict[str, Any]) -> No
     if last["channel"] != bridge["channel"]:
         raise Refusal(f"the boards of {old.source} follow the channel {last['channel']}: set CHANNEL to that")
 
-    # Up to 0.6.0, a board moves only by installing the bridge's package.
+    # An old card's updater moves only by installing the bridge's package.
     is_renewal = served.successor is not None and last["packages"] == bridge["packages"]
     if not is_renewal and not is_newer(bridge["version"], last["version"]):
         raise Refusal(

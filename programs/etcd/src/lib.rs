@@ -40,8 +40,6 @@ mod service;
 mod watch;
 mod wire;
 
-#[doc(hidden)]
-pub use backend::BoxFuture as Later;
 pub use backend::{Backend, BoxFuture, Usage};
 pub use local::LocalStore;
 pub use memory::MemoryPermit;

@@ -2,7 +2,7 @@
 //! [`hypernode_kv::messages`].
 
 use hypernode_kv::messages::{
-    Empty, Event, FilterType, KeyValue, ResponseHeader, WatchCancelRequest,
+    Empty, Event, KeyValue, ResponseHeader, WatchCancelRequest, WatchCreateRequest,
 };
 
 hypernode_http::protobuf_enums! {
@@ -20,21 +20,9 @@ hypernode_http::protobuf_messages! {
 
     /// A client's message on a watch stream. One field is set.
     WatchStreamRequest {
-        1 create_request: Option<CreateWatch> = (message, optional),
+        1 create_request: Option<WatchCreateRequest> = (message, optional),
         2 cancel_request: Option<WatchCancelRequest> = (message, optional),
         3 progress_request: Option<Empty> = (message, optional),
-    }
-
-    /// The store's `WatchCreateRequest`, with `fragment`. That type is released, and gets no field.
-    CreateWatch {
-        1 key: Vec<u8> = (bytes = "vec"),
-        2 range_end: Vec<u8> = (bytes = "vec"),
-        3 start_revision: i64 = (int64),
-        4 progress_notify: bool = (bool),
-        5 filters: Vec<i32> = (int32, repeated) [FilterType],
-        6 prev_kv: bool = (bool),
-        7 watch_id: i64 = (int64),
-        8 fragment: bool = (bool),
     }
 
     /// A `WatchResponse` with some of the events. `fragment` says that more follow.
@@ -45,7 +33,7 @@ hypernode_http::protobuf_messages! {
         11 events: Vec<Event> = (message, repeated),
     }
 
-    /// The store's `StatusResponse`, with the fields that etcd has added since.
+    /// The version, size and position of a server.
     ServerStatus {
         1 header: Option<ResponseHeader> = (message, optional),
         2 version: String = (string),

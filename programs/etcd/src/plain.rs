@@ -154,7 +154,7 @@ async fn answer_gateway(
         if CallGroup::has_too_many_calls(body) {
             return Ok(ranges::encode(&ranges::GroupResult::Full));
         }
-        // A gateway of release 0.2.0 sends no signature, and a member of that release ignores it.
+        // A gateway whose journal has no key sends no signature.
         let ran = match ranges::decode(body) {
             Ok((group, signature)) => service.space.call_signed(group, signature),
             Err(_) => service.space.call_numbered(

@@ -14,7 +14,7 @@ use smol::future::{FutureExt, pending};
 use smol::stream::StreamExt;
 
 use crate::backend::{BoxFuture, MemoryPermit};
-use crate::messages::{CreateWatch, WatchFragment, WatchStreamRequest};
+use crate::messages::{WatchFragment, WatchStreamRequest};
 use crate::service::Service;
 use crate::wire::{RequestReader, ResponseWriter};
 
@@ -118,8 +118,8 @@ impl WatchStream<'_> {
         self.send_owed_progress(revision).await
     }
 
-    fn create(&mut self, request: CreateWatch, revision: i64) -> WatchResponse {
-        let CreateWatch { mut key, range_end, start_revision, mut watch_id, .. } = request;
+    fn create(&mut self, request: WatchCreateRequest, revision: i64) -> WatchResponse {
+        let WatchCreateRequest { mut key, range_end, start_revision, mut watch_id, .. } = request;
         if key.is_empty() {
             key = vec![0];
         }
@@ -150,6 +150,8 @@ impl WatchStream<'_> {
             filters: request.filters,
             prev_kv: request.prev_kv,
             watch_id,
+            // The server cuts the answers into fragments, and not the store.
+            fragment: false,
         };
         let watch =
             Watch { query, first_revision: start_revision, wants_fragments: request.fragment };

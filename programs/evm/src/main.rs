@@ -1,7 +1,7 @@
 //! `hypernode-evm`: Ethereum's virtual machine on the order that the members of a network agree on
 //! (`docs/use/evm.md`).
 //!
-//! `chain.rs` is the program. It runs a transaction in `compat/machine.rs`, on the accounts of `world.rs`,
+//! `chain.rs` is the program. It runs a transaction in `machine.rs`, on the accounts of `world.rs`,
 //! and adds it to `blocks.rs`. `rpc.rs` answers wallets.
 //!
 //! The program exits with 2 if its arguments are wrong, and with 1 after any other failure.

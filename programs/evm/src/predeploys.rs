@@ -2,7 +2,7 @@
 //!
 //! Their makers have published signed transactions that deploy them on any chain (see
 //! `predeploys/NOTICE`). Gas is free here, so their senders need no money. A new chain runs them
-//! right after its genesis. That needs no new rule, so members with release 0.2.0 do the same.
+//! right after its genesis. That needs no rule of its own.
 
 use alloy_primitives::{Address, address, hex};
 

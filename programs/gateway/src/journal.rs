@@ -242,7 +242,7 @@ fn create_signing_key(
     Ok(GatewaySigningKey::from_seed(seed))
 }
 
-/// Encodes a row and appends a checksum, since LMDB has none. Older releases ignore it.
+/// Encodes a row and appends a checksum, since LMDB has none.
 fn encode_row(value: &impl Serialize) -> Vec<u8> {
     let mut row = encode(value);
     row.extend(digest::<CHECKSUM_BYTES>(&row));

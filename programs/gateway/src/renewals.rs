@@ -3,7 +3,7 @@
 //! Calls run in the order of the journal, and a large write can take minutes. A lease would end
 //! meanwhile. But it does no harm to renew a lease twice. So a renewal that is held up is also sent
 //! without a number, and its client gets the first of the two answers. If the members do not take
-//! such renewals, as in release 0.3.0, the one in the journal still runs.
+//! it, the one in the journal still runs.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -68,11 +68,13 @@ impl MemberClient {
         Ok(epoch.ranges.get(&range).copied().unwrap_or(0))
     }
 
-    /// The longest call that the members take. One of release 0.2.0 does not say.
+    /// The longest call that the members take.
     pub(crate) async fn fetch_call_bytes_max(&self) -> Result<usize, Error> {
         let document: Value = self.fetch_epoch_document().await?;
         let bytes = document["call_bytes_max"].as_u64().and_then(|it| usize::try_from(it).ok());
-        Ok(bytes.unwrap_or(CALL_BYTES_MAX))
+        bytes.ok_or_else(|| {
+            Error::Unavailable("a member has not said how long a call may be".into())
+        })
     }
 
     async fn fetch_epoch_document<T: DeserializeOwned>(&self) -> Result<T, Error> {

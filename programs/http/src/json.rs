@@ -1,8 +1,7 @@
 //! Messages in the JSON of etcd's gateway: bytes are base64, 64-bit numbers are strings, and what
 //! is zero or empty is left out.
 //!
-//! The store and its server both declare their messages with the macros here. [`Json`] is released as
-//! `hypernode_kv::Json`, so unlike the rest of this package it must not change.
+//! The store and its server both declare their messages with the macros here.
 
 use std::borrow::Cow;
 

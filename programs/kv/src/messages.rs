@@ -199,13 +199,6 @@ hypernode_http::protobuf_messages! {
         2 leases: Vec<LeaseRequest> = (message, repeated),
     }
 
-    /// A client's message on a watch stream. One field is set.
-    WatchRequest {
-        1 create_request: Option<WatchCreateRequest> = (message, optional),
-        2 cancel_request: Option<WatchCancelRequest> = (message, optional),
-        3 progress_request: Option<Empty> = (message, optional),
-    }
-
     /// Asks for the changes of a range.
     WatchCreateRequest {
         1 key: Vec<u8> = (bytes = "vec"),
@@ -215,6 +208,7 @@ hypernode_http::protobuf_messages! {
         5 filters: Vec<i32> = (int32, repeated) [FilterType],
         6 prev_kv: bool = (bool),
         7 watch_id: i64 = (int64),
+        8 fragment: bool = (bool),
     }
 
     /// Ends a watch.
@@ -245,16 +239,6 @@ hypernode_http::protobuf_messages! {
     MemberListResponse {
         1 header: Option<ResponseHeader> = (message, optional),
         2 members: Vec<Member> = (message, repeated),
-    }
-
-    /// The version, size and position of a server.
-    StatusResponse {
-        1 header: Option<ResponseHeader> = (message, optional),
-        2 version: String = (string),
-        3 db_size: i64 = (int64) as "dbSize",
-        4 leader: u64 = (uint64),
-        5 raft_index: u64 = (uint64) as "raftIndex",
-        6 raft_term: u64 = (uint64) as "raftTerm",
     }
 
     /// Logs in.

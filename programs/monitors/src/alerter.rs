@@ -229,10 +229,7 @@ impl Alerter {
     ) -> bool {
         homes.call_roll(now);
         let (owner, own_key) = (&news.owner, homes.own_key);
-        let knows_news = |board: &&PublicKey| {
-            news.announcements.iter().any(|it| it.tracker.is_understood_by(board, homes))
-        };
-        let senders = || [owner].into_iter().chain(&self.watchers).filter(knows_news);
+        let senders = || [owner].into_iter().chain(&self.watchers);
         let before = senders().take_while(|it| **it != own_key).filter_map(|it| homes.offer_of(it));
         let rank = before.filter(|offer| offer.can_alert.contains(owner)).count() as u64;
         let mut others = senders().filter(|it| **it != own_key).filter_map(|it| homes.offer_of(it));

@@ -17,8 +17,6 @@ pub const MONITORS_PER_MEMBER_MAX: usize = 50;
 pub const NAME_CHARS_MAX: usize = 100;
 /// The longest name of a monitor, in bytes.
 pub const NAME_BYTES_MAX: usize = 200;
-/// The longest name that a member of 0.3.0 accepts, in characters.
-const OLD_NAME_CHARS_MAX: usize = 40;
 /// The longest URL in bytes. A whole definition must fit a record of 1,024 bytes.
 pub const URL_BYTES_MAX: usize = 400;
 /// The longest keyword, or expected DNS answer, in bytes.
@@ -188,17 +186,9 @@ impl Definition {
             && (self.is_job() || self.timing.cron.is_none())
     }
 
-    /// Whether the monitor has a setting that a member of 0.3.0 would ignore.
+    /// Whether the monitor has a setting that version 1 of the settings lacks (`record.rs`).
     pub fn has_newer_settings(&self) -> bool {
         !self.timing.is_default() || self.check != self.check.without_newer_settings()
-    }
-
-    /// Whether members of 0.3.0 probe the target and send its alerts.
-    pub fn is_known_to_old_members(&self) -> bool {
-        !self.has_newer_settings()
-            && self.name.starts_with(char::is_alphanumeric)
-            && self.name.chars().count() <= OLD_NAME_CHARS_MAX
-            && self.name.chars().all(|it| it.is_alphanumeric() || " .-_".contains(it))
     }
 
     /// Whether the monitor waits for reports, and is never probed.
@@ -245,8 +235,8 @@ impl Timing {
 }
 
 impl Check {
-    /// Whether secrets that were saved for `other` count for this check. After a rollback, 0.3.0
-    /// saves them without the settings that it does not know.
+    /// Whether secrets that were saved for `other` count for this check. A file of 0.3.0 has them
+    /// without the newer settings.
     pub fn shares_secrets_with(&self, other: &Check) -> bool {
         self.without_newer_settings() == other.without_newer_settings()
     }

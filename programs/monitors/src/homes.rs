@@ -37,8 +37,6 @@ pub(crate) struct Homes {
     pub own_key: PublicKey,
     /// Each owner's helpers. They are saved, since they matter most when the owner is away.
     pub helpers: BTreeMap<PublicKey, Vec<PublicKey>>,
-    /// The members that have ever run a release after 0.3.0, and so must prove a job's reports.
-    pub updated: Vec<PublicKey>,
     pub line: Line,
     /// The newest failure that has waited for a test of our line in the last step.
     pub doubt_at: Option<Timestamp>,
@@ -62,10 +60,8 @@ pub(crate) struct Homes {
 /// One connected member.
 struct Link {
     peer: PeerId,
-    /// `None` until the member speaks, which release 0.2.0 never does.
+    /// `None` until the member speaks.
     offer: Option<Offer>,
-    /// Whether the member runs a release after 0.3.0.
-    is_current: bool,
     unanswered_since: Option<Timestamp>,
     is_silent: bool,
     /// The member's roll call that we have yet to answer.
@@ -84,7 +80,6 @@ impl Homes {
         Homes {
             own_key,
             helpers: BTreeMap::new(),
-            updated: Vec::new(),
             line: Line::untested(now),
             doubt_at: None,
             complete_until: Timestamp(0),
@@ -102,10 +97,9 @@ impl Homes {
 
     /// Begins anew, as after a restart of the board.
     pub(crate) fn restart(&mut self, now: Timestamp) {
-        let Homes { helpers, updated, complete_until, .. } =
+        let Homes { helpers, complete_until, .. } =
             std::mem::replace(self, Homes::new(self.own_key, now));
-        (self.helpers, self.updated, self.complete_until) =
-            (helpers, updated, complete_until.min(now));
+        (self.helpers, self.complete_until) = (helpers, complete_until.min(now));
     }
 
     /// Follows the node's connections, and finds out who has fallen silent.
@@ -117,23 +111,19 @@ impl Homes {
                 link.unanswered_since.is_some_and(|at| now.since(at) >= SILENT_AFTER_MS);
         }
         self.helpers.retain(|owner, _| (node.name_of)(owner).is_some());
-        self.updated.retain(|member| self.helpers.contains_key(member));
         (self.line, self.doubt_at, self.member_count) = (node.line, None, node.member_count);
         let is_online = self.links.keys().any(|member| self.offer_of(member).is_some());
         self.online_since = is_online.then(|| self.online_since.unwrap_or(now));
         if self.online_since.is_some_and(|at| now.since(at) >= SETTLED_MS) {
             self.complete_until = Timestamp(now.0 - SETTLED_MS);
         }
-        // Members of release 0.2.0 answer no roll call, so a connection with one must do.
-        let knows_only_old_members = !self.links.is_empty() && !self.knows_others();
-        self.may_decide_alone = node.member_count <= 2 || knows_only_old_members;
+        self.may_decide_alone = node.member_count <= 2;
     }
 
     fn link(&mut self, member: PublicKey, peer: PeerId) -> &mut Link {
         let new = || Link {
             peer,
             offer: None,
-            is_current: false,
             unanswered_since: None,
             is_silent: false,
             open_call: None,
@@ -145,7 +135,7 @@ impl Homes {
         };
         let link = self.links.entry(member).or_insert_with(new);
         if link.peer != peer {
-            *link = Link { offer: link.offer.take(), is_current: link.is_current, ..new() };
+            *link = Link { offer: link.offer.take(), ..new() };
         }
         link
     }
@@ -158,14 +148,7 @@ impl Homes {
         match item {
             FrameItem::Offer(offer) if is_valid_offer(&member, offer) => {
                 link.is_new_speaker |= link.offer.replace(offer.clone()).is_none();
-                link.is_current = false;
                 self.helpers.insert(member, offer.helpers.clone());
-            }
-            FrameItem::Current => {
-                link.is_current = true;
-                if !self.updated.contains(&member) {
-                    self.updated.push(member);
-                }
             }
             FrameItem::WantUptime(from) => link.wants_uptime_from = Some(*from),
             FrameItem::WantAll => link.wants_greeting = true,
@@ -214,14 +197,18 @@ impl Homes {
         self.links.get(member).filter(|link| !link.is_silent)?.offer.as_ref()
     }
 
-    /// Whether a member is connected, and runs a release after 0.3.0.
-    pub(crate) fn is_current(&self, member: &PublicKey) -> bool {
-        *member == self.own_key || self.links.get(member).is_some_and(|link| link.is_current)
+    /// Whether a member is connected and has made an offer, even if it is silent now.
+    pub(crate) fn has_offered(&self, member: &PublicKey) -> bool {
+        self.links.get(member).is_some_and(|link| link.offer.is_some())
     }
 
-    /// Whether any other member has ever taken part in monitoring.
+    /// The other members that have ever taken part in monitoring.
+    pub(crate) fn others(&self) -> impl Iterator<Item = &PublicKey> {
+        self.helpers.keys().filter(|member| **member != self.own_key)
+    }
+
     fn knows_others(&self) -> bool {
-        self.helpers.keys().any(|member| *member != self.own_key)
+        self.others().next().is_some()
     }
 
     pub(crate) fn connected_count(&self) -> usize {
@@ -335,9 +322,6 @@ impl Homes {
             if let Some(from) = link.wants_uptime_from.take_if(|_| may_send_uptime) {
                 items.extend(uptime(from));
                 link.uptime_sent_at = now;
-            }
-            if !link.is_current {
-                items.iter_mut().for_each(FrameItem::adapt_for_old_member);
             }
             frames.extend(wire::encode(&items).into_iter().map(|frame| (link.peer, frame)));
         }

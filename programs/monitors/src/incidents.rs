@@ -107,11 +107,7 @@ impl IncidentLog {
             let reports = self.unwritten.iter().take(count).cloned().collect();
             (MonitorRecord::Incidents(reports).to_text(), count)
         };
-        // A member of 0.3.0 skips a whole record if it does not know one of its problems.
-        let is_old = |report: &IncidentReport| report.problem == report.problem.for_old_members();
-        let first = self.unwritten.front()?;
-        let alike = self.unwritten.iter().take_while(|it| is_old(it) == is_old(first)).count();
-        (1..=alike).map(record).take_while(|it| it.0.len() <= CONTENT_MAX).last()
+        (1..=self.unwritten.len()).map(record).take_while(|it| it.0.len() <= CONTENT_MAX).last()
     }
 
     /// The incidents of a monitor, the newest first.

@@ -264,7 +264,7 @@ impl Monitors {
             helpers: self.homes.helpers.clone(),
             monitors: states.filter(|(.., state)| *state != LastingState::default()).collect(),
             unwritten: self.incidents.unwritten.clone(),
-            updated: self.homes.updated.clone(),
+            updated: self.homes.others().copied().collect(),
             checkpoint: Rc::clone(&self.checkpoints.last),
         }
     }
@@ -286,8 +286,7 @@ impl Monitors {
         self.clock = now;
         self.match_trackers_with_catalog(now);
         (self.homes.helpers, self.homes.started_at) = (state.helpers, now);
-        (self.homes.updated, self.homes.complete_until) =
-            (state.updated, state.checkpoint.at.min(now));
+        self.homes.complete_until = state.checkpoint.at.min(now);
         for report in state.unwritten {
             self.incidents.insert(self.homes.own_key, &report, Durability::Written);
             self.incidents.unwritten.push_back(report);
@@ -295,7 +294,7 @@ impl Monitors {
         for (id, since, lasting) in state.monitors {
             let Some(tracker) = self.trackers.get_mut(&id) else { continue };
             tracker.lasting = lasting;
-            // Release 0.3.0 saves neither a checkpoint nor who has sent an alarm.
+            // A file that has only its first part says neither when it was saved nor who has alarmed.
             if state.checkpoint.at == Timestamp(0) {
                 let told = &mut tracker.lasting.told;
                 told.alarm_senders.extend(told.alerted.is_down.then_some(tracker.owner));

@@ -58,7 +58,7 @@ impl Tracker {
         let is_lasting_news = match news {
             MonitorNews::Told(claim) => self.on_claim(now, from, claim, homes, alerter),
             MonitorNews::Alerted(alerted) => {
-                // A member of 0.3.0 does not say who has sent the alert, but it is still sending.
+                // This form does not say who has sent the alert, but that member is still sending.
                 let offer = homes.offer_of(&from);
                 let has_sent_alarm = offer.is_some_and(|it| it.is_alerting.contains(&self.owner));
                 let claim = Claim { alerted, has_sent_alarm, is_fresh: false };
@@ -146,11 +146,9 @@ impl Tracker {
         let is_key_coming = match self.owner == homes.own_key {
             // We derive the key in the monitor's first step, unless the secret is lost.
             true => !self.calendar.is_loaded,
-            false => homes.is_current(&self.owner),
+            false => homes.has_offered(&self.owner),
         };
-        *from == self.owner
-            || self.lasting.job.key.is_none() && !is_key_coming
-            || !homes.updated.contains(from) && self.definition.is_known_to_old_members()
+        *from == self.owner || self.lasting.job.key.is_none() && !is_key_coming
     }
 
     fn on_proof(

@@ -3,9 +3,6 @@
 //! A timer is not enough, since the target may have recovered between two probes. So the homes probe
 //! once more when the time is over, and only those results end the wait. Patience delays messages
 //! only: the state, the uptime and the list of incidents show short faults too.
-//!
-//! Members of 0.3.0 have no patience. They still tell short faults of monitors with default
-//! settings.
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;

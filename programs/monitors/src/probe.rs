@@ -165,22 +165,6 @@ pub enum Delivery {
     Failed,
 }
 
-impl Problem {
-    /// The nearest case that release 0.3.0 can read.
-    pub fn for_old_members(self) -> Problem {
-        match self {
-            Problem::KeywordNotInPart | Problem::JsonMissing | Problem::JsonDiffers => {
-                Problem::KeywordMissing
-            }
-            Problem::KeywordPresent | Problem::NotJson | Problem::JsonTooLarge => {
-                Problem::BadAnswer
-            }
-            Problem::Stalled => Problem::Timeout,
-            known => known,
-        }
-    }
-}
-
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::definition::Definition;
 use crate::probe::Problem;
 
-/// The version of the settings that this program knows. Those of 0.3.0 are version 1.
+/// The version of the settings that this program knows. A record without `runs_from` has version 1.
 const SETTINGS_VERSION: u64 = 2;
 
 /// The content of one record.

@@ -72,27 +72,19 @@ pub struct MonitorRequest {
     pub public: Option<bool>,
     /// Whether a job gets a new ping URL in place of its old one.
     pub new_secret: Option<bool>,
-    // A node of 0.3.0 refuses the following keys, even if they are null.
     /// A text that the body must not contain.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub absent: Option<String>,
     /// A value that a JSON answer must have, such as `status=UP`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub json_value: Option<String>,
     /// How long the target must be down before the owner is told, such as `5m`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub down_after: Option<String>,
     /// How long it must be up again before the owner is told.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub up_after: Option<String>,
     /// When a job runs, such as `30 2 * * *`. It takes the place of `every_seconds`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub cron: Option<String>,
     /// A repeating time without alarms, such as `Sun 03:00-04:00` or `0 3 1 * * for 2h`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<String>,
     /// The time zone of `cron` and `maintenance`. An empty text stands for the owner's.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
 }
 

@@ -1,8 +1,8 @@
 //! What the monitors keep on a board's card. It is encoded with postcard, so a change to one of
 //! these types, or to a type within, is a new format.
 //!
-//! An update can be undone, and release 0.3.0 ignores what follows its own data. So each file begins
-//! with the part that 0.3.0 reads and writes, and the rest comes after it.
+//! Each file has two parts. A file of release 0.3.0 has only the first. Later releases write the
+//! first part too, and put the rest after it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -17,6 +17,7 @@ use crate::definition::MonitorId;
 use crate::history::{RecentProbes, Uptime};
 use crate::job::Job;
 use crate::job_reports::JobReports;
+use crate::probe::Problem;
 use crate::record::IncidentReport;
 use crate::told::Told;
 use crate::tracker::{self, Patience};
@@ -30,6 +31,7 @@ pub struct SavedState {
     /// The state of each monitor that has any, with the `since` of its definition.
     pub(crate) monitors: Vec<(MonitorId, Timestamp, tracker::LastingState)>,
     pub(crate) unwritten: VecDeque<IncidentReport>,
+    /// The other members that take part. Only 0.7.0 reads this, after a rollback.
     pub(crate) updated: Vec<PublicKey>,
     pub(crate) checkpoint: Rc<Checkpoint>,
 }
@@ -60,7 +62,7 @@ impl SavedState {
     pub fn encode(&self) -> Vec<u8> {
         let monitors = self.monitors.iter().map(|(id, since, it)| (*id, *since, it.into()));
         let mut unwritten = self.unwritten.clone();
-        unwritten.iter_mut().for_each(|it| it.problem = it.problem.for_old_members());
+        unwritten.iter_mut().for_each(|it| it.problem = in_first_part(it.problem));
         let old: OldSavedState = (self.helpers.clone(), monitors.collect(), unwritten);
         codec::encode(&(old, self))
     }
@@ -95,16 +97,14 @@ impl SavedHistory {
 
 impl From<&tracker::LastingState> for LastingState {
     fn from(state: &tracker::LastingState) -> LastingState {
-        let convert = |it: &OpenIncident| OpenIncident {
-            problem: it.problem.for_old_members(),
-            ..it.clone()
-        };
+        let convert =
+            |it: &OpenIncident| OpenIncident { problem: in_first_part(it.problem), ..it.clone() };
         LastingState {
             incident: state.incident.as_ref().map(convert),
             is_doubtful: state.is_doubtful,
             alerted: state.told.alerted,
             untold: state.untold.as_ref().map(|(incident, to)| (convert(incident), *to)),
-            // That release would take an outdated report for the last one, and raise an alarm.
+            // This part cannot say that a report is outdated.
             reports: if state.job.is_outdated {
                 JobReports::default()
             } else {
@@ -122,5 +122,17 @@ impl From<LastingState> for tracker::LastingState {
         let patience = Patience { is_down: incident.is_some(), ..Patience::default() };
         let told = Told { alerted, ..Told::default() };
         tracker::LastingState { incident, is_doubtful, told, untold, patience, job }
+    }
+}
+
+/// The nearest case that the first part of a file can hold.
+fn in_first_part(problem: Problem) -> Problem {
+    match problem {
+        Problem::KeywordNotInPart | Problem::JsonMissing | Problem::JsonDiffers => {
+            Problem::KeywordMissing
+        }
+        Problem::KeywordPresent | Problem::NotJson | Problem::JsonTooLarge => Problem::BadAnswer,
+        Problem::Stalled => Problem::Timeout,
+        known => known,
     }
 }

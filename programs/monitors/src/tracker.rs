@@ -195,11 +195,6 @@ impl Tracker {
         self.lasting.job.deadline(&self.definition, &self.calendar).0
     }
 
-    /// Whether a member's release can run this monitor.
-    pub(crate) fn is_understood_by(&self, member: &PublicKey, homes: &Homes) -> bool {
-        homes.is_current(member) || self.definition.is_known_to_old_members()
-    }
-
     /// Whether a member is the owner or one of its helpers.
     pub(crate) fn is_in_team(&self, member: &PublicKey, homes: &Homes) -> bool {
         *member == self.owner || homes.helpers_of(&self.owner).contains(member)
@@ -392,8 +387,7 @@ impl Tracker {
                 matches!(heard.observation.outcome, Outcome::Unable(_))
                     && now.since(heard.at) < self.definition.every_ms().min(UNABLE_MS_MAX)
             });
-            let offer =
-                homes.offer_of(home).filter(|_| !is_unable && self.is_understood_by(home, homes));
+            let offer = homes.offer_of(home).filter(|_| !is_unable);
             offer.is_some_and(|it| it.probes_for_others || it.probes_own && *home == self.owner)
         };
         let team = [&self.owner].into_iter().chain(&helpers[first..]).chain(&helpers[..first]);

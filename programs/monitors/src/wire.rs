@@ -12,7 +12,6 @@ use crate::definition::MonitorId;
 use crate::history::Uptime;
 use crate::job_proof::JobProof;
 use crate::job_reports::JobReports;
-use crate::probe::Outcome;
 use crate::verdict::Observation;
 
 /// A frame is closed once it has so many bytes. With one more item it stays below 64 KiB.
@@ -36,7 +35,7 @@ pub(crate) enum FrameItem {
     },
     /// News about the monitor with this id, whose definition has this `since`.
     About(MonitorId, Timestamp, MonitorNews),
-    /// Follows each offer of a member that is newer than 0.3.0.
+    /// Follows each offer. Without it, 0.7.0 would not trust us with all kinds of monitors.
     Current,
     /// Asks for the sums of all monitors from this time on.
     WantUptime(Timestamp),
@@ -66,7 +65,7 @@ pub(crate) enum MonitorNews {
     /// The sender leaves the turn that began at this time to the next home.
     Passed(Timestamp),
     Job(JobReports),
-    /// The form of `Told` that members of 0.3.0 use.
+    /// The form of `Told` in which 0.7.0 greets a member before it has that member's offer.
     Alerted(Alerted),
     Told(Claim),
     /// The key that signs the job's reports.
@@ -100,20 +99,6 @@ pub(crate) struct Alerted {
     pub certificate_warned_at: Timestamp,
     /// How many incidents were announced on the UTC day of `at`.
     pub alarms_that_day: u8,
-}
-
-impl FrameItem {
-    /// Rewrites news that a member of 0.3.0 needs, and would skip in its present form.
-    pub(crate) fn adapt_for_old_member(&mut self) {
-        let FrameItem::About(_, _, news) = self else { return };
-        if let MonitorNews::Told(claim) = news {
-            *news = MonitorNews::Alerted(claim.alerted);
-        } else if let MonitorNews::Observed { observation, .. } = news {
-            if let Outcome::Down(problem) = &mut observation.outcome {
-                *problem = problem.for_old_members();
-            }
-        }
-    }
 }
 
 /// Packs items into as many frames as they need.

@@ -55,8 +55,8 @@ pub struct Part {
 }
 
 impl Entry {
-    /// Whether release 0.2.0 cannot decode this entry. Before the switch we skip a record with such
-    /// an entry, as that release does.
+    /// Whether only the rules after the switch know this entry. Before the switch, a record with such
+    /// an entry is skipped.
     pub(crate) fn needs_rules_switch(&self) -> bool {
         matches!(self, Entry::Signed(..) | Entry::Part(_))
     }

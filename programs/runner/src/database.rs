@@ -70,7 +70,7 @@ pub(crate) struct Head {
     pub cursor: Cursor,
     /// Whether a record above the height of the switch has run.
     pub is_switched: bool,
-    /// The hash of the block at the cursor's height. Snapshots and nodes of 0.2.0 do not give it.
+    /// The hash of the block at the cursor's height. Snapshots do not give it.
     pub block: Option<String>,
 }
 

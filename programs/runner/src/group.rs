@@ -6,15 +6,12 @@ use serde::{Deserialize, Serialize};
 use crate::encoding::{digest, encode};
 use crate::error::Error;
 
-// The two types are declared under their released names, which serde and `Debug` show.
-pub use self::{Numbered as CallGroup, Ran as GroupResult};
-
 /// The most calls in a group.
 pub const GROUP_MAX: usize = 1_024;
 
 /// Consecutive calls of a gateway, numbered from `first` within the gateway's range.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Numbered {
+pub struct CallGroup {
     pub range: u64,
     /// The gateway's id. A range belongs to the owner whose call 0 arrives first.
     pub owner: u64,
@@ -34,7 +31,7 @@ pub enum Outcome {
 
 /// The result of a gateway's group of calls.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ran {
+pub enum GroupResult {
     /// Each call has run, now or before.
     All(Vec<Outcome>),
     /// Nothing has changed: earlier calls are missing.

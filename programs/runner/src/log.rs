@@ -110,8 +110,7 @@ pub struct Quota {
     pub bytes: u64,
     /// How much of it no block has used yet.
     pub bytes_left: u64,
-    /// The size of the member's records that are in no block yet. Release 0.3.0 does not say.
-    #[serde(default)]
+    /// The size of the member's records that are in no block yet.
     pub bytes_waiting: u64,
 }
 

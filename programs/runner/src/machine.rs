@@ -1,6 +1,6 @@
 //! Runs records on the state of a key space. It must be deterministic: no clock, no threads.
 //!
-//! Records up to the height of the switch run as in release 0.2.0. Those above it pay fuel
+//! Records up to the height of the switch run for free. Those above it pay fuel
 //! (`fuel.rs`), are charged for their bytes (`accounts.rs`), and may have entries that are signed
 //! or in parts (`parts.rs`).
 

@@ -40,7 +40,7 @@ pub struct Node {
 struct SpacesResponse {
     data_dir: Option<PathBuf>,
     network_id: String,
-    /// Missing from a node of release 0.2.0, which also lacks the options `chain` and `height`.
+    /// Null while the node's storage has failed.
     final_height: Option<u64>,
     block: Option<String>,
     quota: Option<Quota>,
@@ -111,28 +111,6 @@ impl Node {
         Node { has_expiring_calls: true, ..self }
     }
 
-    /// Writes records and waits for their seal. Returns false if the node does not know `expires`,
-    /// as in release 0.3.0.
-    async fn post_records(
-        &self,
-        list: &[NewRecord<'_>],
-        key: &str,
-        expires: bool,
-    ) -> Result<bool, Error> {
-        // Calls that come during the wait share the next record.
-        let path =
-            if expires { "/v1/records?wait=sealed&expires=1" } else { "/v1/records?wait=sealed" };
-        let (request, body) = build_post_request(path, &list);
-        let read = async |response: Response<Incoming>| match response.status() {
-            StatusCode::BAD_REQUEST if expires => Ok(false),
-            StatusCode::ACCEPTED | StatusCode::GONE if expires => Err(unavailable(Error::GIVEN_UP)),
-            _ => http::whole(error_with_prefix(response, Error::NOT_WRITTEN).await?)
-                .await
-                .map(|_| true),
-        };
-        self.server.ask((request.header("idempotency-key", key), body), read).await
-    }
-
     /// The directory for the key space of a topic, from which this node serves its snapshots.
     pub async fn directory(&self, topic: &str) -> Result<PathBuf, Error> {
         let data_dir = self.fetch_spaces().await?.data_dir;
@@ -168,7 +146,8 @@ impl Node {
         with_chain: bool,
         mut deliver: impl AsyncFnMut(ChainStreamItem),
     ) -> Result<(), Error> {
-        let with_chain = self.fetch_spaces().await?.final_height.is_some() && with_chain;
+        // This fails if the node is in another network by now.
+        self.fetch_spaces().await?;
         let own: Status = self.fetch_json(build_get_request("/v1/status")).await?;
         let start = after.map_or(("from", "1"), |id| ("after", id));
         let query = form_urlencoded::Serializer::new(String::new())
@@ -203,10 +182,19 @@ impl Node {
 impl Log for Node {
     async fn write(&self, topic: &str, key: &str, texts: &[String]) -> Result<(), Error> {
         let list: Vec<_> = texts.iter().map(|content| NewRecord { topic, content }).collect();
-        if !self.post_records(&list, key, self.has_expiring_calls).await? {
-            self.post_records(&list, key, false).await?;
-        }
-        Ok(())
+        let expires = self.has_expiring_calls;
+
+        // Calls that come during the wait share the next record.
+        let path =
+            if expires { "/v1/records?wait=sealed&expires=1" } else { "/v1/records?wait=sealed" };
+        let (request, body) = build_post_request(path, &list);
+        let read = async |response: Response<Incoming>| match response.status() {
+            StatusCode::ACCEPTED | StatusCode::GONE if expires => Err(unavailable(Error::GIVEN_UP)),
+            _ => {
+                http::whole(error_with_prefix(response, Error::NOT_WRITTEN).await?).await.map(drop)
+            }
+        };
+        self.server.ask((request.header("idempotency-key", key), body), read).await
     }
 
     async fn follow(
@@ -239,9 +227,8 @@ impl Log for Node {
     }
 
     async fn locate(&self, height: u64) -> Result<FinalBlockLookup, Error> {
-        if self.fetch_spaces().await?.final_height.is_none() {
-            return Ok(FinalBlockLookup::Unknown);
-        }
+        // This fails if the node is in another network by now.
+        self.fetch_spaces().await?;
         let SpacesResponse { final_height, block, .. } =
             self.fetch_json(build_get_request(&format!("/v1/spaces?height={height}"))).await?;
         Ok(match final_height.filter(|it| *it < height) {

@@ -30,8 +30,6 @@ use crate::state::State;
 
 pub use crate::encoding::{decode, digest, encode};
 pub use crate::group::{CallGroup, GROUP_MAX, GatewaySigningKey, GroupResult, Outcome, Signature};
-#[doc(hidden)]
-pub use crate::group::{Numbered, Ran};
 
 /// How many bytes of a group's results are stored, for a gateway that sends the group again.
 const STORED_RESULT_BYTES_MAX: usize = 64 * 1024;

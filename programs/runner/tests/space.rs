@@ -231,6 +231,6 @@ fn fresh_after(errors: &[&str]) -> Result<Option<u64>, Error> {
 fn read_writes_only_if_the_node_knows_no_other_way() {
     assert_eq!(fresh_after(&[r#","retry_after":1"#; 2]), Ok(Some(7)));
     assert_eq!(fresh_after(&[r#","retry_after":30"#]), Err(Error::Unavailable("why; do".into())));
-    // There is no `retry_after` in a large network, nor from a node of 0.2.0.
+    // There is no `retry_after` in a large network.
     assert_eq!(fresh_after(&[""]), Ok(None));
 }

@@ -213,8 +213,8 @@ class BitcoinPayer:
         return Unavailable(f"{rival.period} may be paid by transaction {rival.txid}; {advice}")
 
     def split(self, account: Account, owed: Amounts) -> list[Part]:
-        """The marks describe just these payments. With the digest of the whole file, release 0.6.0 would take the
-        number of a part for other payees."""
+        """The marks describe just these payments. With the digest of the whole file, the number of a part could
+        stand for other payees."""
         return split_payout(account.period, self.payees.list_payments(owed), account.bill.least)
 
 

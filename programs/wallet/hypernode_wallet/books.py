@@ -65,7 +65,7 @@ def is_covered(period: Period, closed: list[Period]) -> bool:
 
 
 def note_paid_by_hand(payer: Payer, files: list[PayoutFile], period: Period) -> None:
-    """The file beside the payout is for other machines and for release 0.6.0. The store tells the timer."""
+    """The file beside the payout is for other machines. The store tells the timer."""
     file = next((it for it in files if it.period == period), None)
     if not file:
         raise Failure(f"the directory has no payout for {period}")

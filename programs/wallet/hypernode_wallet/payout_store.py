@@ -1,8 +1,7 @@
 """The file that keeps each signed transaction before it is sent, and the notes beside it.
 
-Release 0.6.0 refuses a store with any other table, and must be able to take over after a rollback. So the notes are in
-a file of their own, which the store's lock guards too. The two facts that say how far back a store knows all
-transactions cannot go there: they must be lost with the transactions, and 0.6.0 looks for them in the same table.
+The notes are in a file of their own, which the store's lock guards too. The two facts that say how far back a store
+knows all transactions cannot go there, since they must be lost with the transactions.
 """
 
 import json

@@ -1,6 +1,6 @@
 """The timer's directory. Its files are output, for the maintainer to publish, and say nothing about what is paid.
 
-Release 0.6.0 pays from these files, so after a rollback it must find each period once, and none that overlap.
+A person may pay from these files, so they have each period once, and none that overlap.
 """
 
 import json

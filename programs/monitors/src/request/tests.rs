@@ -203,7 +203,7 @@ fn ordinary_names_are_kept_and_pasted_ones_are_cleaned() {
 }
 
 #[test]
-fn each_newer_setting_pauses_the_monitor_for_old_members_until_it_is_unset() {
+fn monitor_with_a_setting_of_version_2_is_written_as_paused_until_that_is_unset() {
     let job = send(None, json!({"kind": "job", "every_seconds": 86_400})).unwrap();
     let site = add("example.org");
     for (old, key, value) in [
