@@ -11,7 +11,7 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use hypernode::shell::disk::store::Store;
+use hypernode::shell::disk::lmdb::Store;
 use hypernode_core::contract::tables::{self, Batch, Reader, Table};
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::rules::sealed::SealedState;
@@ -71,7 +71,7 @@ fn friends() {
             lowest = lowest.min(mesh.engine(1).read(rows).unwrap());
         }
         let [all, pruned] =
-            [0, 1].map(|node| mesh.engine(node).status(mesh.now()).unwrap().disk.unwrap());
+            [0, 1].map(|node| mesh.engine(node).node_status(mesh.now()).unwrap().disk.unwrap());
         println!(
             "| {day} | {} | {} | {} | {lowest} |",
             mib(all.used_bytes),
@@ -164,7 +164,7 @@ fn hand_over(mesh: &mut Mesh, old: usize) -> usize {
     }
     mesh.pass(rounds);
     assert_eq!(mesh.engine(heir).node().unwrap().sealed_state().voters.len(), 1);
-    assert!(!mesh.engine(old).status(mesh.now()).unwrap().masternode);
+    assert!(!mesh.engine(old).node_status(mesh.now()).unwrap().masternode);
     (heir..heir + 4).chain([old]).for_each(|node| mesh.close(node));
     fs::remove_dir_all(mesh.dir(heir).join("data")).unwrap();
     fs::rename(mesh.dir(old).join("data"), mesh.dir(heir).join("data")).unwrap();

@@ -15,8 +15,8 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use hypernode::shell::disk::lmdb::Store;
 use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::disk::store::Store;
 use hypernode::shell::engine::{Engine, Parts};
 use hypernode::shell::host::clock::SystemClock;
 use hypernode::shell::http::api::{ApiContext, serve};
@@ -100,19 +100,17 @@ fn forge(engine: &mut Engine, ms: &mut u64, blocks: u64) -> Result<()> {
     while engine.node().map_err(|failure| failure.cause.clone())?.sealed_height().0 < blocks {
         let second = *ms / 1000;
         *ms = engine.next_wake().0.max(*ms + 1);
-        engine.handle(at(*ms), Event::Wake);
+        engine.step(at(*ms), Event::Wake.into(), Vec::new());
         if *ms / 1000 > second {
             let topic = if second == 100 { "rare/one" } else { "common" }.to_owned();
             let order = WriteOrder { topic, content: "a note".to_owned(), number: None, key: None };
-            engine.handle(
-                at(*ms),
-                Event::Request { id: RequestId(*ms), request: Request::Write(Box::new(order)) },
-            );
+            let (id, request) = (RequestId(*ms), Request::Write(Box::new(order)));
+            engine.step(at(*ms), Event::Request { id, request }.into(), Vec::new());
         }
     }
     // The index follows the seal.
     *ms += 100;
-    engine.handle(at(*ms), Event::Wake);
+    engine.step(at(*ms), Event::Wake.into(), Vec::new());
     Ok(())
 }
 

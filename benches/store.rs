@@ -17,8 +17,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Instant;
 
+use hypernode::shell::disk::lmdb::Store;
 use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::disk::store::Store;
 use hypernode::shell::memory::MemoryClass;
 use hypernode_core::contract::tables::{Batch, Table, height_key, point_key};
 use hypernode_core::types::clock::{Height, Round, Slot};

@@ -5,6 +5,6 @@
 
 pub(crate) mod check;
 pub(crate) mod exit;
-pub(crate) mod failure;
-pub(crate) mod input;
+pub mod failure;
+pub mod input;
 pub(crate) mod text;

@@ -26,16 +26,13 @@ mod command_line;
 mod fallback;
 mod global_options;
 mod health;
-pub mod input;
+mod input;
 pub mod maintain;
 mod member_names;
 mod members;
 mod records;
 mod start;
 mod tools;
-
-#[doc(hidden)]
-pub use crate::compat::cli::{config, sign_state, update};
 
 /// A proof-of-stake masternode for small boards. Start with `hypernode devnet`: a private network
 /// on this machine.

@@ -69,23 +69,22 @@ pub(crate) mod wallet;
 mod watch;
 
 pub(crate) use bis_link::bis_link;
-pub(crate) use figures::PeriodDocument;
-pub use figures::{FigureDocument, FiguresDocument};
-pub use halt::{Evidence, HaltDocument};
+pub(crate) use figures::{FigureDocument, FiguresDocument};
+pub(crate) use halt::{Evidence, HaltDocument};
 pub(crate) use history::{HistoryDocument, HistoryRow};
-pub use invitation::InvitationDocument;
-pub use invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
+pub(crate) use invitation::InvitationDocument;
+pub(crate) use invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
 pub(crate) use invitation::{EncodedInvitation, EndedInvitations, InvitationChange};
 pub(crate) use line::LineDocument;
 #[cfg(test)]
 pub(crate) use line::VerdictDocument;
-pub use listing::ListingDocument;
+pub(crate) use listing::ListingDocument;
 pub(crate) use listing::RecoveryOrder;
 pub(crate) use masternode::{
     GivenChange, GivenDocument, LedgerDocument, MasternodeDocument, SharesDocument,
 };
-pub(crate) use member_list::{ListedMember, MemberList, MemberOrder, MemberQuery};
-pub use members::{
+pub(crate) use member_list::{MemberOrder, MemberQuery};
+pub(crate) use members::{
     ColdKeyDocument, DecisionDocument, MemberDocument, MemberState, MembersDocument,
     RequestDocument,
 };
@@ -96,12 +95,13 @@ pub(crate) use port::PortDocument;
 pub(crate) use presence::DaysDocument;
 pub(crate) use reconnect::{ReconnectChange, ReconnectDocument};
 pub(crate) use record::WrittenDocument;
-pub use record::{NewRecord, ProofDocument, RecordDocument, RecordsDocument};
-pub(crate) use record_search::{PageRequest, RecordSearch, RecordsPage, is_built_in_topic};
-pub(crate) use round::{RoundWithOutcomes, SlotOutcome, SlotWithOutcome};
-pub use round::{SlotDocument, SlotState};
-pub use seal::{SealDocument, VoterDocument};
-pub use search::{AccountDocument, FoundDocument, SentDocument};
+pub(crate) use record::{NewRecord, ProofDocument, RecordDocument, RecordsDocument};
+pub(crate) use record_search::{PageRequest, RecordSearch, is_built_in_topic};
+#[cfg(test)]
+pub(crate) use round::SlotState;
+pub(crate) use round::{RoundDocument, SlotDocument, SlotOutcome};
+pub(crate) use seal::{SealDocument, VoterDocument};
+pub(crate) use search::{AccountDocument, FoundDocument, MessageStage, SentDocument, TraceStep};
 pub(crate) use search::{scan_message_ids, tip_height};
 pub(crate) use space::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocument};
 pub(crate) use stamp::Verified;
@@ -109,9 +109,9 @@ pub(crate) use status::{StatusDocument, TaskReport};
 pub(crate) use tokens::{NewToken, Token, TokenOrder, TokensDocument};
 pub(crate) use turns::TurnsDocument;
 pub(crate) use vote::find_member;
-pub use vote::{VoteError, VoteOrder, WantedDecision};
-pub use watch::{AwayDocument, NoticeDocument, SentNotice, WatchDocument, WatchOrder};
-pub(crate) use watch::{KnownCauses, OwnerDocument, WatchAnswer};
+pub(crate) use vote::{VoteError, VoteOrder, WantedDecision};
+pub(crate) use watch::{AwayDocument, NoticeDocument, SentNotice, WatchDocument, WatchOrder};
+pub(crate) use watch::{KnownCauses, OwnerDocument};
 
 /// A JSON object with an added key `schema`, which names its format and version.
 #[derive(Debug, Serialize)]
@@ -121,29 +121,18 @@ pub struct Document<T> {
     body: T,
 }
 
-/// A document with the key `reach`, for which the released types have no field.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct WithReachability<T> {
-    #[serde(flatten)]
-    pub document: T,
-    /// What the node knows about reachability. It is empty in the answers of older versions.
-    #[serde(default)]
-    pub reach: MemberConnectivity,
-}
-
 /// The node's current, ended and missing connections (`hypernode.peers/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub struct PeersDocument {
     pub peers: Vec<PeerStatus>,
     /// The last 64 connections that ended and the last 64 that were refused, newest first.
-    #[serde(default)]
     pub ended: Vec<EndedPeer>,
     /// Banned peers, the newest ban first: the last 64.
-    #[serde(default)]
     pub banned: Vec<BannedPeer>,
     /// The members that the node dials and is not connected with.
-    #[serde(default)]
     pub unreached: Vec<UnreachedMember>,
+    /// What the node knows about reachability.
+    pub reach: MemberConnectivity,
 }
 
 /// The messages that wait for a block (`hypernode.mempool/1`).

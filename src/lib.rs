@@ -8,20 +8,15 @@
 
 mod units;
 
-mod settings;
+pub mod settings;
 
-mod documents;
+pub mod documents;
 
 /// The node on a real machine: disk, sockets, clock.
 pub mod shell;
 
-mod base;
-mod services;
+pub mod base;
+pub mod services;
 
 /// The commands.
 pub mod cli;
-
-#[doc(hidden)]
-pub mod internal;
-
-mod compat;

@@ -14,5 +14,5 @@ pub(crate) mod new_node;
 mod prober;
 pub(crate) mod rescue;
 pub(crate) mod setup;
-pub(crate) mod update;
+pub mod update;
 pub(crate) mod watch;

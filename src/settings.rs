@@ -28,7 +28,7 @@ pub(crate) mod saved;
 mod table;
 pub(crate) mod value;
 
-pub(crate) use table::{SettingKey, Settings};
+pub use table::{SettingKey, Settings};
 
 /// The Unix socket of an installed node.
 pub const API_SOCKET: &str = "/run/hypernode/api.sock";
@@ -39,8 +39,15 @@ pub const DATA_DIR: &str = "/var/lib/hypernode";
 /// The sign state of an installed node.
 pub const SIGN_DIR: &str = "/var/lib/hypernode-sign";
 
+/// The settings of `/v1/settings`: each one's key, its description, and whether it is a list.
+pub fn page_settings() -> impl Iterator<Item = (&'static str, &'static str, bool)> {
+    let rows = SettingKey::all().map(SettingKey::row);
+    rows.filter_map(|row| Some((row.name, row.page?.description, row.form == Form::List)))
+}
+
 impl SettingKey {
-    pub(crate) fn name(self) -> &'static str {
+    /// The key's name in files.
+    pub fn name(self) -> &'static str {
         self.row().name
     }
 

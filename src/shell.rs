@@ -15,6 +15,4 @@ pub mod memory;
 pub mod net;
 pub(crate) mod outbound;
 pub mod telemetry;
-
-#[doc(hidden)]
-pub use crate::compat::shell::*;
+pub mod virtual_node;

@@ -12,8 +12,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use heed::EnvOpenOptions;
+use hypernode::shell::disk::lmdb::Store;
 use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::disk::store::Store;
 use hypernode::shell::memory::MemoryClass;
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables::{

@@ -6,8 +6,10 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use hypernode::cli::input::config::Layers;
-use hypernode::cli::input::config::raw::{Key, Raw, Source};
+use hypernode::base::input::config::Layers;
+use hypernode::base::input::config::fault::Source;
+use hypernode::base::input::config::raw::Raw;
+use hypernode::settings::SettingKey;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
@@ -19,30 +21,29 @@ fuzz_target!(|bytes: &[u8]| {
         Source::Line(path, line) => path == file && (1..=lines).contains(line),
         Source::Environment(_) | Source::Flag(_) => false,
     };
-    let settings = Key::ALL.into_iter().filter_map(|key| layers.raw.setting(key));
+    let settings = SettingKey::all().filter_map(|key| layers.raw.get(key));
     assert!(settings.into_iter().all(|setting| is_there(&setting.source)));
     assert!(layers.raw.faults().iter().all(|fault| is_there(&fault.source)));
     // Another network would be a file of this machine.
-    let network = layers.raw.setting(Key::Network);
+    let network = layers.raw.get(SettingKey::Network);
     if network.is_some_and(|setting| !matches!(setting.text.as_str(), "main" | "test")) {
         return;
     }
     let faults = layers.faults();
     assert!(faults.iter().all(|fault| is_there(&fault.source)));
-    assert_eq!(layers.validate().is_ok(), faults.len() == layers.raw.faults().len());
+    assert_eq!(layers.settings().is_ok(), faults.len() == layers.raw.faults().len());
     if !faults.is_empty() {
         return;
     }
     let again = read(Path::new("/elsewhere/other.toml"), &shown(&layers));
     assert_eq!(again.faults(), Vec::new());
-    for key in Key::ALL {
-        assert_eq!(again.effective(key).0, layers.effective(key).0, "{}", key.name());
+    for key in SettingKey::all() {
+        assert_eq!(again.text_and_source(key).0, layers.text_and_source(key).0, "{}", key.name());
     }
     let [before, after] = [&layers, &again].map(|layers| {
-        let config = layers.validate().expect("nothing is wrong");
-        let files = [config.key, config.data_dir, config.sign_dir, config.api_socket];
-        let numbers = (config.listen, config.bounds, config.log, config.lives_with);
-        (config.network.id(), files, config.ledger, numbers)
+        assert!(layers.settings().is_ok());
+        let files = [layers.key(), layers.data_dir(), layers.api_socket().expect("it is valid")];
+        (layers.network().expect("it is valid").id(), files, layers.ledger())
     });
     assert_eq!(before, after);
 });
@@ -56,8 +57,8 @@ fn read(file: &Path, text: &str) -> Layers {
 /// Writes all effective settings as a configuration file.
 fn shown(layers: &Layers) -> String {
     let mut text = String::new();
-    for key in Key::ALL {
-        if let (Some(value), _) = layers.effective(key) {
+    for key in SettingKey::all() {
+        if let (Some(value), _) = layers.text_and_source(key) {
             // Any character may be written as its number.
             let value: String =
                 value.chars().map(|it| format!("\\U{:08X}", u32::from(it))).collect();

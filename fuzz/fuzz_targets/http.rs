@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::disk::store::Store;
+use hypernode::shell::disk::lmdb::Store;
 use hypernode::shell::engine::{Engine, Parts};
 use hypernode::shell::host::clock::SystemClock;
 use hypernode::shell::http::api::{ApiContext, Submission, serve};

@@ -4,7 +4,7 @@
 
 #![no_main]
 
-use hypernode::cli::maintain::update::release::{Release, signers};
+use hypernode::services::update::release::{Release, signers};
 use libfuzzer_sys::fuzz_target;
 use minisign_verify::PublicKey;
 

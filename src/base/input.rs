@@ -5,7 +5,7 @@
 
 pub(crate) mod api;
 pub(crate) mod cold_file;
-pub(crate) mod config;
+pub mod config;
 pub(crate) mod file;
 pub(crate) mod home;
 pub(crate) mod host_name;

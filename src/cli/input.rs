@@ -3,5 +3,3 @@
 //! May import: nothing else of the commands.
 
 pub(super) mod archive_url;
-
-pub use crate::compat::config;

@@ -4,7 +4,7 @@
 //! May import: `global_options`, `command_line`, `input`.
 
 pub(super) mod archive;
-pub mod config;
+pub(super) mod config;
 pub(super) mod db;
 pub(super) mod first_boot;
 pub(super) mod halt;
@@ -14,4 +14,4 @@ pub(super) mod repair;
 pub mod sign_state;
 pub(super) mod token;
 mod transfer;
-pub mod update;
+pub(super) mod update;

@@ -22,8 +22,8 @@ use hypernode_core::types::pow::{AddressForms, PowAddress};
 use serde::{Deserialize, Serialize};
 
 /// The members' statistics over a period of rounds (`hypernode.figures/1`).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FiguresDocument {
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct FiguresDocument {
     /// The first round that is counted. `from` and `to` can differ from the request, because some
     /// rounds are sealed together with the next. Adjacent periods never count a round twice.
     pub from: Round,
@@ -32,25 +32,19 @@ pub struct FiguresDocument {
     pub rounds: u64,
     /// Those who are members at the end of the period, ordered by address.
     pub members: Vec<FigureDocument>,
-}
-
-/// `hypernode.figures/1` with those who have left, so that they can be paid.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct PeriodDocument {
-    #[serde(flatten)]
-    pub figures: FiguresDocument,
-    /// Members that left or changed their reward address in the period, with their figures until
-    /// then.
-    pub left: Vec<FigureDocument>,
+    /// With `left`: members that left or changed their reward address in the period, with their
+    /// figures until then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub left: Option<Vec<FigureDocument>>,
     /// With `left`: whether the period is pruned, and so counted in whole days.
-    #[serde(default)]
-    pub by_days: bool,
-    /// With `left`: the id of the network. Nodes up to release 0.3.0 do not send it.
-    #[serde(default)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub by_days: Option<bool>,
+    /// With `left`: the id of the network.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub network_id: Option<Hash>,
     /// With `left`: whether every `reward` is an address, since the network has no `Bis1` ones.
-    #[serde(default)]
-    pub has_only_hex_addresses: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_only_hex_addresses: Option<bool>,
     /// With `left`, if the network names its coin: the address for each `reward` that is known here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coin_addresses: Option<BTreeMap<String, String>>,
@@ -65,7 +59,7 @@ pub(crate) struct PeriodDocument {
 
 /// The statistics of one member over a period.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FigureDocument {
+pub(crate) struct FigureDocument {
     pub name: Option<Name>,
     pub address: String,
     /// The member's reward address on the PoW ledger; null without a ledger, and for founders.
@@ -91,7 +85,7 @@ pub struct FigureDocument {
 
 impl FiguresDocument {
     /// Reads the figures of a period. Returns `None` if its end is not sealed yet, or it is pruned.
-    pub fn read(
+    pub(crate) fn read(
         db: &dyn Reader,
         (network, state): (&Network, &SealedState),
         (from, to): (Round, Round),
@@ -109,22 +103,26 @@ impl FiguresDocument {
                 ..FigureDocument::new(member, counted.of_member(member, last))
             }
         });
-        Some(FiguresDocument { from, to: last, rounds, members: members.collect() })
+        Some(FiguresDocument {
+            from,
+            to: last,
+            rounds,
+            members: members.collect(),
+            ..FiguresDocument::default()
+        })
     }
-}
 
-impl PeriodDocument {
-    /// The figures of these rounds, with the names and the reward addresses of that time: whoever
-    /// registers a member's address later gets nothing of its rewards. `ledger` knows the texts of
-    /// addresses.
-    pub(crate) fn read(
+    /// The figures of these rounds for a payout: with those who have left, and with the names and the
+    /// reward addresses of that time. Whoever registers a member's address later gets nothing of its
+    /// rewards. `ledger` knows the texts of addresses.
+    pub(crate) fn read_with_leavers(
         db: &dyn Reader,
         network: &Network,
         ledger: &Registry,
         asked_from: Round,
         asked_to: Round,
         departures: &mut Departures,
-    ) -> Option<PeriodDocument> {
+    ) -> Option<FiguresDocument> {
         // Counters are stored only at seals, so `from` and `to` may be later than the rounds asked for.
         // If a seal in between may have been pruned, the period is not exact.
         let (from, to, before, _) = read_counters(db, network, asked_from, asked_to)?;
@@ -168,21 +166,33 @@ impl PeriodDocument {
             });
         }
 
-        Some(PeriodDocument {
-            figures: FiguresDocument { from, to, rounds, members },
-            left,
-            by_days,
+        Some(FiguresDocument {
+            from,
+            to,
+            rounds,
+            members,
+            left: Some(left),
+            by_days: Some(by_days),
             network_id: Some(network.id()),
-            has_only_hex_addresses: network.address_forms() == AddressForms::Hex,
+            has_only_hex_addresses: Some(network.address_forms() == AddressForms::Hex),
             coin_addresses: None,
             earning_rounds: find_earning_rounds(&period, network, from, to),
             rounds_as_member: add_up_memberships(memberships.into_iter()),
         })
     }
 
+    /// Whether the node has counted the period round by round, and has looked for leavers.
+    pub(crate) fn is_exact(&self) -> bool {
+        self.by_days == Some(false)
+    }
+
+    pub(crate) fn members_and_leavers(&self) -> impl Iterator<Item = &FigureDocument> {
+        self.members.iter().chain(self.left.iter().flatten())
+    }
+
     /// Adds the coin's addresses. `reward` stays a hash, since all nodes must write equal payouts.
     pub(crate) fn add_coin_addresses(&mut self, book: &AddressBook) {
-        let hashes = self.figures.members.iter().chain(&self.left).flat_map(|it| &it.reward);
+        let hashes = self.members_and_leavers().flat_map(|it| &it.reward);
         let known = hashes.filter_map(|hash| Some((hash.clone(), book.find(hash)?)));
         self.coin_addresses = Some(known.collect_tree());
     }
@@ -192,8 +202,8 @@ impl PeriodDocument {
     /// one earn no shares, since nobody could be paid for them.
     pub(crate) fn into_payees(self) -> Vec<FigureDocument> {
         let mut payees: BTreeMap<_, FigureDocument> = BTreeMap::new();
-        let left = self.left.into_iter().filter(|it| it.rounds > 0);
-        for part in self.figures.members.into_iter().chain(left) {
+        let left = self.left.into_iter().flatten().filter(|it| it.rounds > 0);
+        for part in self.members.into_iter().chain(left) {
             let bytes = bs58::decode(&part.address).into_vec().unwrap_or_default();
             let add = |sum: &mut FigureDocument| {
                 sum.rounds += part.rounds;
@@ -241,7 +251,7 @@ impl RewardAddresses<'_> {
     }
 }
 
-/// The value of [`PeriodDocument::earning_rounds`].
+/// The value of [`FiguresDocument::earning_rounds`].
 fn find_earning_rounds(
     period: &Period,
     network: &Network,

@@ -11,18 +11,17 @@ use serde::{Deserialize, Serialize};
 
 /// Whether the node has halted, and the evidence (`hypernode.halt/1`).
 #[derive(Debug, Serialize, Deserialize)]
-pub struct HaltDocument {
+pub(crate) struct HaltDocument {
     pub halted: bool,
     /// Null while the node has not halted, and when its record cannot be read.
     pub evidence: Option<Evidence>,
     /// Whether the stored halt record is damaged. The node then does not start.
-    #[serde(default)]
     pub unreadable: bool,
 }
 
 /// What stopped the node.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Evidence {
+pub(crate) struct Evidence {
     pub code: String,
     pub message: String,
     pub at: Timestamp,
@@ -44,13 +43,13 @@ pub struct Evidence {
 
 impl HaltDocument {
     /// Describes a halt record, or with `None` a node that has not halted.
-    pub fn new(record: Option<&HaltRecord>) -> HaltDocument {
+    pub(crate) fn new(record: Option<&HaltRecord>) -> HaltDocument {
         let evidence = record.map(Evidence::new);
         HaltDocument { halted: record.is_some(), evidence, unreadable: false }
     }
 
     /// Describes a node that has halted, but whose halt record cannot be read.
-    pub fn unreadable() -> HaltDocument {
+    pub(crate) fn unreadable() -> HaltDocument {
         HaltDocument { halted: true, evidence: None, unreadable: true }
     }
 }

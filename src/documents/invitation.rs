@@ -13,11 +13,11 @@ use hypernode_core::types::{codec, hex};
 use serde::{Deserialize, Serialize};
 
 /// The most members that an invitation names.
-pub const ENDPOINTS_MAX: usize = 3;
+pub(crate) const ENDPOINTS_MAX: usize = 3;
 
 /// What a friend needs to find a network, to know that it is the right one, and to be let in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Invitation {
+pub(crate) struct Invitation {
     pub network_id: Hash,
     /// The newest seal when the invitation was made. The friend's node refuses chains that do not
     /// contain it.
@@ -42,7 +42,7 @@ pub(crate) struct EncodedInvitation {
 
 /// What a node contributes to an invitation: all but the secret (`hypernode.invitation/1`).
 #[derive(Debug, Serialize, Deserialize)]
-pub struct InvitationDocument {
+pub(crate) struct InvitationDocument {
     pub network_id: Hash,
     /// The newest seal. The newcomer refuses chains that do not contain it.
     pub seal: SealRef,
@@ -89,19 +89,19 @@ impl Invitation {
     pub(crate) const PREFIX: Hrp = Hrp::parse_unchecked("hn");
 
     /// Encodes the invitation as the Bech32m string that people send each other.
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         bech32::encode::<Bech32m>(Invitation::PREFIX, &codec::encode(self))
             .expect("it is short enough")
     }
 
     /// The key that the friend signs his request with.
-    pub fn one_time_key(&self) -> SecretKey {
+    pub(crate) fn one_time_key(&self) -> SecretKey {
         one_time_key(&self.secret)
     }
 }
 
 /// Derives an invitation's one-time key from its secret.
-pub fn one_time_key(secret: &[u8; 16]) -> SecretKey {
+pub(crate) fn one_time_key(secret: &[u8; 16]) -> SecretKey {
     SecretKey::from_seed(hash("invitation", &[secret]).0)
 }
 
@@ -131,7 +131,7 @@ impl InvitationDocument {
     }
 
     /// An invitation for the owner of a one-time key. Nothing if this node may not invite anybody.
-    pub fn new(node: &Node, network_id: Hash, key: &PublicKey, now: Now) -> Option<Self> {
+    pub(crate) fn new(node: &Node, network_id: Hash, key: &PublicKey, now: Now) -> Option<Self> {
         let voucher = node.invite(key, now)?;
         Some(InvitationDocument {
             network_id,
@@ -144,7 +144,7 @@ impl InvitationDocument {
     }
 
     /// Decodes the voucher, or returns `None` if it is malformed.
-    pub fn voucher(&self) -> Option<Voucher> {
+    pub(crate) fn voucher(&self) -> Option<Voucher> {
         codec::decode(&hex::decode(&self.voucher).ok()?, 1024).ok()
     }
 }

@@ -11,7 +11,7 @@ use super::VoterDocument;
 
 /// A checkpoint for the network file (`hypernode.checkpoint/1`): 1.5 MiB with 4,096 voters.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ListingDocument {
+pub(crate) struct ListingDocument {
     pub index: u64,
     /// The checkpoint's hash, by which operators can check that they list the same one.
     pub id: Hash,
@@ -39,7 +39,7 @@ pub(crate) struct RecoveryOrder {
 
 impl ListingDocument {
     /// Describes a listed checkpoint, with the names of its voters.
-    pub fn new(listed: &Listed, names: Names<'_>) -> ListingDocument {
+    pub(crate) fn new(listed: &Listed, names: Names<'_>) -> ListingDocument {
         let Checkpoint { index, round, height, block, history, .. } = listed.checkpoint;
         let Checkpoint { state, registry, signers, voters, .. } = listed.checkpoint;
         let brought = listed.voters.iter().flatten();

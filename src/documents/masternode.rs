@@ -24,7 +24,7 @@ use super::payout_list::IncomeDocument;
 use super::payout_plan::NextPayoutDocument;
 use super::payout_tracker::PayoutTracker;
 use super::wallet::{UNKNOWN_PAYEE, WalletDocument, describe_large_payees, wallet_text};
-use super::{FiguresDocument, PeriodDocument, TurnsDocument, bis_link};
+use super::{FiguresDocument, TurnsDocument, bis_link};
 use crate::units::date::format_in_words;
 use crate::units::number::format_count;
 
@@ -38,20 +38,15 @@ pub(crate) struct MasternodeDocument {
     pub given: GivenDocument,
     pub shares: SharesDocument,
     /// Null where wallets send an operation and data, as Bismuth's does.
-    #[serde(default)]
     pub wallet: Option<WalletDocument>,
     /// A sentence about each reward address with more than a third of the registered weight.
-    #[serde(default)]
     pub large_payees: Vec<String>,
     /// The `bis://` link of `transaction`, or else of `leave`, for Bismuth's wallets. Null on other
     /// coins, and until the owner is given.
-    #[serde(default)]
     pub link: Option<String>,
     /// The change of the registration that is under way, or else one that the node proposes.
-    #[serde(default)]
     pub change: Option<ChangeDocument>,
     /// The members that this node may be meant to replace.
-    #[serde(default)]
     pub old_boards: Vec<OldBoard>,
 }
 
@@ -80,13 +75,10 @@ pub(crate) struct SharesDocument {
     pub today: Option<PeriodShare>,
     pub week: Option<PeriodShare>,
     /// Null until a reader has reported a payout.
-    #[serde(default)]
     pub last_payout: Option<PayoutDocument>,
     /// Null unless a reader has announced a plan.
-    #[serde(default)]
     pub next_payout: Option<NextPayoutDocument>,
     /// The sum of the payouts that `/v1/payouts` lists. Null if the node cannot read its list.
-    #[serde(default)]
     pub income: Option<IncomeDocument>,
 }
 
@@ -234,7 +226,7 @@ pub(super) fn read_days(
     network: &Network,
     days: RangeInclusive<u64>,
     departures: &mut Departures,
-) -> Option<(PeriodDocument, bool)> {
+) -> Option<(FiguresDocument, bool)> {
     let state = node.sealed_state();
     let start_of =
         |day: u64| network.clock.first_round_from(Timestamp(day * DAY_MS)).max(network.first_round);
@@ -247,11 +239,12 @@ pub(super) fn read_days(
         if from > state.round {
             break;
         }
-        let Some(period) = PeriodDocument::read(db, network, ledger, from, state.round, departures)
+        let Some(period) =
+            FiguresDocument::read_with_leavers(db, network, ledger, from, state.round, departures)
         else {
             continue;
         };
-        if period.figures.from <= state.round {
+        if period.from <= state.round {
             return Some((period, from == first));
         }
     }
@@ -259,8 +252,8 @@ pub(super) fn read_days(
 }
 
 impl PeriodShare {
-    fn new(period: PeriodDocument, address: &str) -> PeriodShare {
-        let FiguresDocument { from, to, .. } = period.figures;
+    fn new(period: FiguresDocument, address: &str) -> PeriodShare {
+        let FiguresDocument { from, to, .. } = period;
         let rounds_as_member = period.rounds_as_member.get(address).copied().unwrap_or(0);
 
         let mut share = PeriodShare { from, to, ..PeriodShare::default() };

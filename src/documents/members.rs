@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use hypernode_core::contract::status::RulesStatus;
+use hypernode_core::membership::admission::AdmissionProgress;
 use hypernode_core::membership::join_requests::Invited;
-use hypernode_core::node::Node;
+use hypernode_core::node::{MemberConnectivity, Node};
 use hypernode_core::rules::beats::Beats;
 use hypernode_core::rules::decisions::{Ballots, Decided, Tally, tally};
 use hypernode_core::rules::quorum::is_two_thirds;
@@ -33,35 +34,47 @@ const DECISION_THRESHOLD_PERCENT: u64 = 67;
 /// since a heartbeat may be late. So a lack of new seals makes nobody count as away.
 const ONLINE_WINDOW_ROUNDS: u64 = 2;
 
-/// The members, parameters and open decisions of the network (`hypernode.members/1`).
+/// The members that a client has asked for, and what all are deciding (`hypernode.members/1`).
+///
+/// [`MembersDocument::new`] is cheap, and leaves out what only a list shows. `member_list.rs` adds
+/// that.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct MembersDocument {
+pub(crate) struct MembersDocument {
     pub members: Vec<MemberDocument>,
+    /// Whether the members register on a ledger.
+    pub public: bool,
+    /// How many members there are, and how many of them match the search.
+    pub total: usize,
+    pub matching: usize,
+    /// The names and addresses that the owner follows, and that no member has.
+    pub follow_missing: Vec<String>,
     /// Voters that are no members any more, and whose votes seals still need.
-    #[serde(default)]
     pub leaving: Vec<MemberDocument>,
     /// The network's parameters as of the newest seal.
     pub parameters: Parameters,
     /// The parameters of rules 2 that are decided, by their names.
-    #[serde(default)]
     pub later_parameters: BTreeMap<String, u64>,
-    /// Which rules apply. Null if the node does not know, or is too old to report it.
-    #[serde(default)]
+    /// Which rules apply. Null if the node does not know.
     pub rules: Option<RulesStatus>,
     /// The address of this node.
     pub own: String,
     /// Where connected members can be reached.
-    #[serde(default)]
     pub others: Vec<HostPort>,
     /// Who wants to become a member.
     pub requests: Vec<RequestDocument>,
     /// The open decisions, oldest first.
     pub decisions: Vec<DecisionDocument>,
+    #[serde(default, deserialize_with = "super::status::if_understood")]
+    pub admissions: Vec<AdmissionProgress>,
+    /// The warning that a drop of this node would have.
+    pub leave_warning: Option<String>,
+    /// What the node knows about reachability.
+    pub reach: MemberConnectivity,
 }
 
 /// A member, as the newest seal has it.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct MemberDocument {
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct MemberDocument {
     pub name: Option<Name>,
     pub address: String,
     /// Null until the chain has heard from the member for the first time.
@@ -75,16 +88,31 @@ pub struct MemberDocument {
     /// The version of its software; null if it is not connected to this node.
     pub version: Option<String>,
     /// Its present IP addresses, as far as this node knows them.
-    #[serde(default)]
     pub ips: Vec<IpAddr>,
     /// Null if the member has no cold key, or if this node is still fetching old records.
-    #[serde(default)]
     pub cold_key: Option<ColdKeyDocument>,
+    /// Whether the owner gets alerts about this member. Among friends, that is so for all.
+    // 0.7.0 leaves this and `shown_as` out for a member that is leaving.
+    #[serde(default)]
+    pub followed: bool,
+    /// What screens call it: its name, also one that it had as a founder, or the start of its address.
+    #[serde(default)]
+    pub shown_as: String,
+    /// What the member has registered on the ledger. Null among friends, for founders, and where
+    /// this node knows only a hash of the coin's address.
+    pub owner: Option<String>,
+    pub reward: Option<String>,
+    pub registered_ip: Option<IpAddr>,
+    /// Among friends, the fraction of the known time in which the member was online. On a public
+    /// network, the fraction of its sealed rounds in which it was heard.
+    pub present: Option<f32>,
+    pub blocks: Option<u64>,
+    pub slots: Option<u64>,
 }
 
 /// The key with which the owner of a member can replace the key on its board.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub struct ColdKeyDocument {
+pub(crate) struct ColdKeyDocument {
     pub public_key: PublicKey,
     /// How many orders the member's cold keys have signed.
     pub orders: u64,
@@ -94,7 +122,7 @@ pub struct ColdKeyDocument {
 
 /// Somebody who has asked to join with an invitation.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct RequestDocument {
+pub(crate) struct RequestDocument {
     pub name: Name,
     pub public_key: PublicKey,
     /// The name or address of the member that invited the applicant.
@@ -102,15 +130,15 @@ pub struct RequestDocument {
     /// When the request is forgotten, in Unix seconds.
     pub until: u64,
     /// Whether this node has voted to admit the applicant.
-    #[serde(default)]
     pub voted: bool,
 }
 
 /// Whether a member is online.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum MemberState {
+pub(crate) enum MemberState {
     /// The member has never been heard from.
+    #[default]
     New,
     Up,
     /// The member is offline, or this node cannot tell. `reach.unknown` lists the latter.
@@ -121,7 +149,7 @@ pub enum MemberState {
 
 /// An open decision that has some votes, but is not carried out yet.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct DecisionDocument {
+pub(crate) struct DecisionDocument {
     pub kind: String,
     /// The member (by name or address) or the parameter that the decision is about.
     pub subject: String,
@@ -129,7 +157,6 @@ pub struct DecisionDocument {
     pub name: Option<Name>,
     pub weight: Option<u8>,
     /// The value that the parameter is to have.
-    #[serde(default)]
     pub value: Option<u64>,
     /// The address of the member that has this name now, and would lose its membership.
     pub replaces: Option<String>,
@@ -140,19 +167,16 @@ pub struct DecisionDocument {
     /// The percentage of the weight that the decision needs.
     pub needed: u64,
     /// A warning if the decision would put sealing at risk, otherwise null.
-    #[serde(default)]
     pub warning: Option<String>,
     /// Whether this node has voted for the decision.
-    #[serde(default)]
     pub voted: bool,
     /// What to send in order to vote for it. Null if this node lacks the key or the parameter.
-    #[serde(default)]
     pub decision: Option<WantedDecision>,
 }
 
 impl MembersDocument {
     /// Lists the members as of the newest seal, with the node's current view of votes and peers.
-    pub fn new(node: &Node, network: &Network, now: Now) -> MembersDocument {
+    pub(crate) fn new(node: &Node, network: &Network, now: Now) -> MembersDocument {
         let state = node.sealed_state();
         let ballots = node.ballots(now);
         let open = tally(&ballots, &state.voters, &Decided::from(state), network);
@@ -165,6 +189,10 @@ impl MembersDocument {
         let leaving = state.leaving.iter().filter(|hn| !state.is_void(&hn.address));
         let mut document = MembersDocument {
             members: state.registry.iter().map(listed).collect(),
+            public: network.source == Source::Ledger,
+            total: state.registry.len(),
+            matching: state.registry.len(),
+            follow_missing: Vec::new(),
             leaving: leaving.map(listed).collect(),
             parameters: state.parameters,
             later_parameters: state
@@ -181,6 +209,9 @@ impl MembersDocument {
                 .collect(),
             others: node.other_hosts(),
             decisions: Vec::new(),
+            admissions: Vec::new(),
+            leave_warning: None,
+            reach: MemberConnectivity::default(),
         };
 
         for tally in &open {
@@ -345,6 +376,7 @@ fn member_document(
         votes: voters.contains(&hn.address),
         state: member_state,
         since: since.map(|since| since.0 / 1000),
+        ..MemberDocument::default()
     }
 }
 

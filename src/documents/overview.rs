@@ -20,7 +20,7 @@ use serde::Serialize;
 
 use super::members::{MemberState, MembersDocument};
 use super::names::MemberNames;
-use super::round::{RoundWithOutcomes, SlotOutcome, SlotState};
+use super::round::{RoundDocument, SlotOutcome, SlotState};
 use super::seal::SealDocument;
 
 /// The most members that are shown.
@@ -103,7 +103,7 @@ struct RoundView {
     starts_at: Timestamp,
     forged_until: Timestamp,
     ends_at: Timestamp,
-    voting_starts_at: Option<Timestamp>,
+    voting_starts_at: Timestamp,
     sealed: bool,
     #[serde(rename = "final")]
     is_final: bool,
@@ -200,9 +200,8 @@ impl OverviewDocument {
         let index = status.seal.newest_index();
         let voters = SealDocument::at(db, node.names(), index).map(|seal| seal.voters);
         let signers = voters.iter().flatten().filter(|voter| voter.signed == Some(true));
-        let round = status
-            .round
-            .map(|round| RoundWithOutcomes::describe(db, node, network, now.wall, round));
+        let round =
+            status.round.map(|round| RoundDocument::describe(db, node, network, now.wall, round));
         let seal = &status.seal;
 
         OverviewDocument {
@@ -235,19 +234,16 @@ impl OverviewDocument {
 }
 
 impl RoundView {
-    fn new(judged: RoundWithOutcomes, names: &MemberNames) -> RoundView {
+    fn new(judged: RoundDocument, names: &MemberNames) -> RoundView {
         let slots = judged.slots.into_iter().map(|slot| SlotView {
-            outcome: slot.outcome(),
-            slot: slot.facts.slot,
-            starts_at: slot.facts.starts_at,
-            state: slot.facts.state,
-            juror: slot
-                .facts
-                .juror
-                .map(|address| names.name_or_start(slot.facts.juror_name, &address)),
-            own: slot.facts.own,
-            height: slot.facts.height,
-            messages: slot.facts.messages,
+            outcome: slot.outcome,
+            slot: slot.slot,
+            starts_at: slot.starts_at,
+            state: slot.state,
+            juror: slot.juror.map(|address| names.name_or_start(slot.juror_name, &address)),
+            own: slot.own,
+            height: slot.height,
+            messages: slot.messages,
         });
         RoundView {
             round: judged.round,

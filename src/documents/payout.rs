@@ -16,7 +16,7 @@ use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{AddressForms, PowAddress, coins, units_of_decimal};
 use serde::{Deserialize, Serialize};
 
-use super::{FigureDocument, NewRecord, PeriodDocument};
+use super::{FigureDocument, FiguresDocument, NewRecord};
 use crate::units::number::format_count;
 
 pub(crate) const TOPIC: &str = "payout";
@@ -129,9 +129,10 @@ impl PayoutReport {
         ledger: &Registry,
         departures: &mut Departures,
     ) -> Option<Vec<FigureDocument>> {
-        let period = PeriodDocument::read(db, network, ledger, self.from, self.to, departures)?;
-        let is_exact =
-            !period.by_days && period.figures.from == self.from && period.figures.to == self.to;
+        let period = FiguresDocument::read_with_leavers(
+            db, network, ledger, self.from, self.to, departures,
+        )?;
+        let is_exact = period.is_exact() && period.from == self.from && period.to == self.to;
         is_exact.then(|| period.into_payees())
     }
 
@@ -295,8 +296,15 @@ fn read_shares_after(
     }
 
     let ledger = node.ledger().registry();
-    let period = PeriodDocument::read(db, network, ledger, paid_until.next(), newest, departures)?;
-    if period.by_days {
+    let period = FiguresDocument::read_with_leavers(
+        db,
+        network,
+        ledger,
+        paid_until.next(),
+        newest,
+        departures,
+    )?;
+    if !period.is_exact() {
         return None;
     }
 

@@ -7,7 +7,7 @@ use hypernode_core::internal::registry::leavers::Departures;
 use hypernode_core::node::Node;
 use hypernode_core::types::address::Address;
 
-use super::PeriodDocument;
+use super::FiguresDocument;
 use super::payout::parse_payee;
 use super::payout_plan::ExpectedPeriod;
 use super::payout_tracker::HolderView;
@@ -61,8 +61,15 @@ fn read_shares(
 ) -> Option<Portion> {
     let ledger = view.node.ledger().registry();
     let to = view.node.sealed_state().round.min(period.to);
-    let figures = PeriodDocument::read(view.db, view.network, ledger, period.from, to, departures)?;
-    if figures.figures.from > period.from.max(view.network.first_round) {
+    let figures = FiguresDocument::read_with_leavers(
+        view.db,
+        view.network,
+        ledger,
+        period.from,
+        to,
+        departures,
+    )?;
+    if figures.from > period.from.max(view.network.first_round) {
         return None;
     }
 

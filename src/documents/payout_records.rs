@@ -127,10 +127,10 @@ fn search_newest(
 
         let count = Some(RECORDS_PER_SEARCH.min(count - records.len()));
         let page = search.search_backward(lowest, before, PageRequest { count, skip });
-        position = page.document.older.map(|it| (it, page.skip)).filter(|it| *it != (before, skip));
+        position = page.older.map(|it| (it, page.skip)).filter(|it| *it != (before, skip));
 
-        bytes += page.document.records.iter().map(|it| it.content.len()).sum::<usize>();
-        records.extend(page.document.records);
+        bytes += page.records.iter().map(|it| it.content.len()).sum::<usize>();
+        records.extend(page.records);
     }
     (records, false)
 }

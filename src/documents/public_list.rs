@@ -199,7 +199,7 @@ impl PublicList {
         // Add up each member's shares over the last `DAYS` days, including the day of the seal.
         let days = sealed_at.map(|at| (at.0 / DAY_MS + 1).saturating_sub(DAYS)..=at.0 / DAY_MS);
         let week = days.and_then(|it| read_days(db, node, network, it, departures));
-        let shares_from = week.as_ref().map(|(period, _)| period.figures.from);
+        let shares_from = week.as_ref().map(|(period, _)| period.from);
         let mut shares: BTreeMap<String, u64> = BTreeMap::new();
         for payee in week.into_iter().flat_map(|(period, _)| period.into_payees()) {
             *shares.entry(payee.address).or_default() += payee.shares;

@@ -20,7 +20,7 @@ use super::search::Searched;
 
 /// A record, with its sender and its position in the chain (`hypernode.record/1`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RecordDocument {
+pub(crate) struct RecordDocument {
     pub sender: PublicKey,
     pub sender_address: String,
     pub sender_name: Option<Name>,
@@ -38,9 +38,9 @@ pub struct RecordDocument {
     pub sealed: bool,
 }
 
-/// The result of a search for records (`hypernode.records/1`).
+/// The result of a search for records, which may end within a block (`hypernode.records/1`).
 #[derive(Debug, Serialize, Deserialize)]
-pub struct RecordsDocument {
+pub(crate) struct RecordsDocument {
     /// The matching records, in chain order.
     pub records: Vec<RecordDocument>,
     #[serde(flatten)]
@@ -48,8 +48,16 @@ pub struct RecordsDocument {
     /// Where a client that follows sealed records continues: the first unread or unsealed height.
     pub follow_from: Height,
     /// What to give as `before` to read older blocks; null if none of them has a record.
-    #[serde(default)]
     pub older: Option<Height>,
+    /// What to pass as `skip`, together with `next` or `older`, to get the following page.
+    pub skip: usize,
+    /// Only there with `programs=0`: topics of programs whose records this node has, and leaves
+    /// out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hidden_topics: Option<Vec<String>>,
+    /// Only there with `waiting=1`: the newest 50 records of this node that no block holds yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<Vec<RecordDocument>>,
 }
 
 /// `hypernode.written/1`: the answer to a list of new records.
@@ -63,7 +71,7 @@ pub(crate) struct WrittenDocument {
 
 /// The proof that a record is sealed (`hypernode.proof/1`).
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ProofDocument {
+pub(crate) struct ProofDocument {
     /// The text of a proof, as `hypernode verify` reads it.
     pub proof: String,
 }
@@ -71,7 +79,7 @@ pub struct ProofDocument {
 /// The body of `POST /v1/records`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct NewRecord {
+pub(crate) struct NewRecord {
     #[serde(default)]
     pub topic: String,
     /// At most 60 KiB; under rules 1, at most 1,024 bytes.
@@ -84,7 +92,7 @@ pub struct NewRecord {
 
 impl RecordDocument {
     /// The record of this node with a number, in the chain or on its way there.
-    pub fn own(db: &dyn Reader, node: &Node, number: u64) -> Option<RecordDocument> {
+    pub(crate) fn own(db: &dyn Reader, node: &Node, number: u64) -> Option<RecordDocument> {
         RecordDocument::own_in_block(db, node, number..=number).pop().or_else(|| {
             let (topic, content) = node.ordered_record(number)?.clone();
             Some(RecordDocument::new(

@@ -14,7 +14,6 @@ use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::record::Record;
 use hypernode_runner::access::is_batch;
-use serde::{Deserialize, Serialize};
 
 use super::record::{RecordDocument, RecordsDocument, records_in_block};
 use super::round::tip;
@@ -44,23 +43,6 @@ pub(crate) struct PageRequest {
     pub count: Option<usize>,
     /// How many records of the first block to skip, because the previous page had them.
     pub skip: usize,
-}
-
-/// `hypernode.records/1`, which may end within a block.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct RecordsPage {
-    #[serde(flatten)]
-    pub document: RecordsDocument,
-    /// What to pass as `skip`, together with `next` or `older`, to get the following page.
-    #[serde(default)]
-    pub skip: usize,
-    /// Only there with `programs=0`: topics of programs whose records this node has, and leaves
-    /// out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub hidden_topics: Option<Vec<String>>,
-    /// Only there with `waiting=1`: the newest 50 records of this node that no block holds yet.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub waiting: Option<Vec<RecordDocument>>,
 }
 
 /// Whether only hypernode itself writes under a topic. Others with a colon may be a person's.
@@ -100,7 +82,11 @@ impl<'a> RecordSearch<'a> {
     }
 
     /// The oldest records from a height on.
-    pub(crate) fn search_forward(&self, from: Option<Height>, part: PageRequest) -> RecordsPage {
+    pub(crate) fn search_forward(
+        &self,
+        from: Option<Height>,
+        part: PageRequest,
+    ) -> RecordsDocument {
         let tip = tip(self.db);
         let from = from.unwrap_or_else(|| self.default_start()).max(Height(1));
         let (mut records, mut to) = (Vec::new(), Height(from.0 - 1));
@@ -126,7 +112,7 @@ impl<'a> RecordSearch<'a> {
         lowest: Height,
         limit: Height,
         part: PageRequest,
-    ) -> RecordsPage {
+    ) -> RecordsDocument {
         let limit = limit.clamp(Height(1), tip(self.db).next());
         let (mut records, mut from, lowest) = (Vec::new(), limit, lowest.max(Height(1)));
         let (mut budget, mut skip) = (ScanBudget::new(part.count.is_some()), 0);
@@ -145,8 +131,8 @@ impl<'a> RecordSearch<'a> {
         let searched = Searched { from, to: Height(limit.0 - 1), next: None, pruned_below: None };
         let mut page = self.page(records, searched, skip);
         // Unsealed records may be older than the ones that were wanted.
-        page.document.follow_from = page.document.follow_from.min(self.node.sealed_height().next());
-        page.document.older = page.document.older.filter(|older| *older > lowest);
+        page.follow_from = page.follow_from.min(self.node.sealed_height().next());
+        page.older = page.older.filter(|older| *older > lowest);
         page
     }
 
@@ -211,18 +197,26 @@ impl<'a> RecordSearch<'a> {
     /// The default start of a search, which covers both the recent blocks and the newest records.
     fn default_start(&self) -> Height {
         let part = PageRequest { count: Some(RecordsDocument::DEFAULT_RECORD_COUNT), skip: 0 };
-        let newest = self.search_backward(Height(1), Height(u64::MAX), part).document.records;
+        let newest = self.search_backward(Height(1), Height(u64::MAX), part).records;
         let recent = search::default_start_height(tip(self.db));
         newest.first().and_then(|it| it.height).map_or(recent, |oldest| oldest.min(recent))
     }
 
-    fn page(&self, records: Vec<RecordDocument>, searched: Searched, skip: usize) -> RecordsPage {
+    fn page(
+        &self,
+        records: Vec<RecordDocument>,
+        searched: Searched,
+        skip: usize,
+    ) -> RecordsDocument {
         let follow_from = searched.to.min(self.node.sealed_height()).next().max(searched.from);
         let older = self.index_selection.below(self.db, searched.from).map(|_| searched.from);
         let hidden_topics =
             self.hidden_program_topics.as_ref().map(|it| it.borrow().iter().cloned().collect());
-        RecordsPage {
-            document: RecordsDocument { records, searched, follow_from, older },
+        RecordsDocument {
+            records,
+            searched,
+            follow_from,
+            older,
             skip,
             hidden_topics,
             waiting: None,

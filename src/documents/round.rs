@@ -20,9 +20,9 @@ use hypernode_core::types::network::{Network, TestKind};
 use hypernode_core::types::point::Point;
 use serde::{Deserialize, Serialize};
 
-/// A forging slot.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SlotDocument {
+/// A slot, and what became of it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SlotDocument {
     pub slot: Slot,
     pub starts_at: Timestamp,
     pub state: SlotState,
@@ -39,12 +39,17 @@ pub struct SlotDocument {
     #[serde(with = "miss_name")]
     pub why: Option<MissReason>,
     pub tests: Vec<TestDocument>,
+    pub outcome: SlotOutcome,
+    /// How many blocks the slot has beside its juror's first one.
+    pub further_blocks: u32,
+    /// What the sealed chain says, if this node made a block in the slot or had to.
+    pub turn: Option<PastTurn>,
 }
 
 /// The state of a slot. `missed` is any slot that is over without a block; `outcome` says more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum SlotState {
+pub(crate) enum SlotState {
     /// The best chain has a block in this slot.
     Forged,
     /// The slot has ended without a block, whether one was needed or not.
@@ -55,48 +60,37 @@ pub enum SlotState {
 
 /// A test of one member by another, which is planned for a slot.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TestDocument {
+pub(crate) struct TestDocument {
     pub tester: String,
     pub tested: String,
     pub kind: TestKind,
 }
 
-/// `hypernode.round/1` with the keys that rules 2 need. A node of 0.2.0 answers without them.
+/// The schedule of a round, and the blocks of its slots (`hypernode.round/1`).
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct RoundWithOutcomes {
+pub(crate) struct RoundDocument {
     pub round: Round,
     pub starts_at: Timestamp,
+    /// The end of the round's last forging slot, after which the round is sealed.
     pub forged_until: Timestamp,
     pub ends_at: Timestamp,
+    /// The index of the seal from which jurors and tests are drawn; null if its state is pruned.
     pub drawn_from: Option<u64>,
+    /// Whether a round seal has closed it, so that it gets no more blocks.
     pub sealed: bool,
     pub blocks: u32,
+    /// Slots that needed a block and got none.
     pub missed: u32,
     /// Whether the round is a beat, in which each forging slot needs a block; null if unknown.
     pub beat: Option<bool>,
     /// Whether the round has blocks and all are final, which quick seals achieve before it ends.
-    #[serde(default, rename = "final")]
+    #[serde(rename = "final")]
     pub is_final: bool,
     /// When the vote on the round's seal begins.
-    pub voting_starts_at: Option<Timestamp>,
-    pub slots: Vec<SlotWithOutcome>,
+    pub voting_starts_at: Timestamp,
+    pub slots: Vec<SlotDocument>,
     /// The slots after the forging slots. With a pace they have jurors, who forge only for records.
-    #[serde(default)]
-    pub seal_slots: Vec<SlotWithOutcome>,
-}
-
-/// A slot, and what became of it.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct SlotWithOutcome {
-    #[serde(flatten)]
-    pub facts: SlotDocument,
-    pub outcome: Option<SlotOutcome>,
-    /// How many blocks the slot has beside its juror's first one.
-    #[serde(default)]
-    pub further_blocks: u32,
-    /// What the sealed chain says, if this node made a block in the slot or had to.
-    #[serde(default)]
-    pub turn: Option<PastTurn>,
+    pub seal_slots: Vec<SlotDocument>,
 }
 
 /// What became of a slot.
@@ -144,7 +138,7 @@ struct SlotContext<'a> {
     blocks: &'a [ChainBlock],
 }
 
-impl RoundWithOutcomes {
+impl RoundDocument {
     /// Describes a round at the time `now`, and decides which empty slots were missed.
     pub(crate) fn describe(
         db: &dyn Reader,
@@ -152,9 +146,9 @@ impl RoundWithOutcomes {
         network: &Network,
         now: Timestamp,
         round: Round,
-    ) -> RoundWithOutcomes {
+    ) -> RoundDocument {
         let turns = TurnView { node, line: &HomeLine::default() };
-        RoundWithOutcomes::with_causes(db, &turns, network, now, round)
+        RoundDocument::with_causes(db, &turns, network, now, round)
     }
 
     /// Like `describe`, with the outages that explain the node's own failed turns.
@@ -164,7 +158,7 @@ impl RoundWithOutcomes {
         network: &Network,
         now: Timestamp,
         round: Round,
-    ) -> RoundWithOutcomes {
+    ) -> RoundDocument {
         let node = turns.node;
         let clock = &network.clock;
         let chain = RoundBlocks::read(db, round);
@@ -200,12 +194,11 @@ impl RoundWithOutcomes {
         };
         let slots = context.describe_slots(0..clock.slots);
         let mut seal_slots = context.describe_slots(clock.slots..clock.slots + clock.seal_slots);
-        seal_slots.retain(SlotWithOutcome::has_juror_or_block);
-        let missed =
-            slots.iter().chain(&seal_slots).filter(|it| it.outcome() == SlotOutcome::Missed);
+        seal_slots.retain(SlotDocument::has_juror_or_block);
+        let missed = slots.iter().chain(&seal_slots).filter(|it| it.outcome == SlotOutcome::Missed);
 
         let newest = tables::last_seal(db).ok().flatten();
-        RoundWithOutcomes {
+        RoundDocument {
             round,
             starts_at: clock.start_of(round, Slot(0)),
             forged_until: clock.end_of_forging(round),
@@ -216,7 +209,7 @@ impl RoundWithOutcomes {
             missed: saturating_u32(missed.count()),
             beat: is_beat,
             is_final: chain.blocks.last().is_some_and(|it| it.point.height <= node.sealed_height()),
-            voting_starts_at: Some(node.voting_starts_at(round)),
+            voting_starts_at: node.voting_starts_at(round),
             slots,
             seal_slots,
         }
@@ -228,25 +221,15 @@ impl RoundWithOutcomes {
     }
 
     /// All slots that have a juror or a block, in their order.
-    pub(crate) fn all_slots(&self) -> impl Iterator<Item = &SlotWithOutcome> {
+    pub(crate) fn all_slots(&self) -> impl Iterator<Item = &SlotDocument> {
         self.slots.iter().chain(&self.seal_slots)
     }
 }
 
-impl SlotWithOutcome {
+impl SlotDocument {
     /// Once the draw is pruned, a slot with only proposers' blocks has no known juror.
     fn has_juror_or_block(&self) -> bool {
-        self.facts.juror.is_some() || self.further_blocks > 0
-    }
-
-    /// The slot's outcome. For the answer of a 0.2.0 node, it is derived from the slot's state.
-    pub(crate) fn outcome(&self) -> SlotOutcome {
-        self.outcome.unwrap_or(match self.facts.state {
-            SlotState::Forged => SlotOutcome::Forged,
-            SlotState::Missed => SlotOutcome::Missed,
-            SlotState::Now => SlotOutcome::Now,
-            SlotState::ToCome => SlotOutcome::ToCome,
-        })
+        self.juror.is_some() || self.further_blocks > 0
     }
 }
 
@@ -285,11 +268,11 @@ impl RoundBlocks {
 }
 
 impl SlotContext<'_> {
-    fn describe_slots(&self, slots: Range<u32>) -> Vec<SlotWithOutcome> {
+    fn describe_slots(&self, slots: Range<u32>) -> Vec<SlotDocument> {
         slots.map(|slot| self.describe_slot(Slot(slot))).collect()
     }
 
-    fn describe_slot(&self, slot: Slot) -> SlotWithOutcome {
+    fn describe_slot(&self, slot: Slot) -> SlotDocument {
         let SlotContext { db, node, network, now, round, .. } = *self;
         let clock = &network.clock;
         let blocks = || self.blocks.iter().filter(|it| it.stored.header.header.slot == slot);
@@ -324,7 +307,7 @@ impl SlotContext<'_> {
         };
 
         let body = block.and_then(|it| tables::body(db, &it.point));
-        let facts = SlotDocument {
+        SlotDocument {
             slot,
             starts_at: clock.start_of(round, slot),
             state,
@@ -336,10 +319,7 @@ impl SlotContext<'_> {
             messages: body.map(|it| saturating_u32(it.len())),
             why,
             tests: self.list_tests(slot),
-        };
-        SlotWithOutcome {
-            facts,
-            outcome: Some(outcome),
+            outcome,
             turn: duty.map(|it| self.turns.judge(db, (round, slot), &it)),
             further_blocks: saturating_u32(blocks().count() - usize::from(block.is_some())),
         }
@@ -443,8 +423,8 @@ mod tests {
     #[test]
     fn seal_slot_whose_draw_is_pruned_is_shown_if_it_has_a_block() {
         let json = r#"{"slot": 5, "starts_at": 0, "state": "missed", "own": false, "why": null,
-            "tests": []}"#;
-        let mut slot: SlotWithOutcome = serde_json::from_str(json).expect("it is valid");
+            "tests": [], "outcome": "missed", "further_blocks": 0}"#;
+        let mut slot: SlotDocument = serde_json::from_str(json).expect("it is valid");
         assert!(!slot.has_juror_or_block());
         slot.further_blocks = 1;
         assert!(slot.has_juror_or_block());

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 /// A seal with its voters and the next ones (`hypernode.seal/1`): 1.5 MiB with 4,096 voters.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct SealDocument {
+pub(crate) struct SealDocument {
     /// Seal 0 is genesis.
     pub index: u64,
     /// The hash of the seal's checkpoint, by which blocks refer to it.
@@ -33,11 +33,9 @@ pub struct SealDocument {
     pub signers_digest: Hash,
     pub voters_digest: Hash,
     /// Whether it is a quick seal, which changes no state. Then `state_digest` is no digest.
-    #[serde(default)]
     pub quick: bool,
     /// The time for which the voters of a quick seal vouch, in Unix milliseconds; null if there is
     /// none.
-    #[serde(default)]
     pub time: Option<Timestamp>,
     /// Whether the network file lists this seal, which makes it valid without a certificate.
     pub listed: bool,
@@ -54,7 +52,7 @@ pub struct SealDocument {
 
 /// How much of the voters' weight has signed a seal, and in which view.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct CertificateDocument {
+pub(crate) struct CertificateDocument {
     pub view: u32,
     pub signed_weight: u64,
     pub total_weight: u64,
@@ -64,7 +62,7 @@ pub struct CertificateDocument {
 
 /// A voter of a seal, and whether it has signed.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct VoterDocument {
+pub(crate) struct VoterDocument {
     pub address: String,
     pub name: Option<Name>,
     pub public_key: PublicKey,
@@ -75,7 +73,7 @@ pub struct VoterDocument {
 
 impl SealDocument {
     /// Reads the seal with this index, or returns `None` if the node does not have it.
-    pub fn at(db: &dyn Reader, names: Names<'_>, index: u64) -> Option<SealDocument> {
+    pub(crate) fn at(db: &dyn Reader, names: Names<'_>, index: u64) -> Option<SealDocument> {
         if index == 0 {
             return Some(SealDocument::for_genesis(names));
         }
@@ -107,7 +105,7 @@ impl SealDocument {
     }
 
     /// The index of the newest seal; 0 before the first.
-    pub fn newest(db: &dyn Reader) -> u64 {
+    pub(crate) fn newest(db: &dyn Reader) -> u64 {
         let last = tables::last_seal(db).ok().flatten();
         last.map_or(0, |stored| stored.checkpoint().index)
     }

@@ -6,7 +6,7 @@ use hypernode_core::contract::tables::{self, Reader, Table};
 use hypernode_core::rules::names::Names;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
-use hypernode_core::types::clock::{Height, Round, Slot};
+use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
 use hypernode_core::types::hash::{BlockHash, TxId};
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Network;
@@ -26,7 +26,7 @@ const DEFAULT_LOOKBACK_BLOCKS: u64 = 1_000;
 
 /// The range of blocks that a search has scanned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Searched {
+pub(crate) struct Searched {
     pub from: Height,
     /// The height of the last block that was scanned.
     pub to: Height,
@@ -40,7 +40,7 @@ pub struct Searched {
 
 /// The registration, blocks and messages of one address (`hypernode.account/1`).
 #[derive(Debug, Serialize, Deserialize)]
-pub struct AccountDocument {
+pub(crate) struct AccountDocument {
     pub address: String,
     pub name: Option<Name>,
     /// The address's entry in the registry of the newest seal; null if it has none.
@@ -60,7 +60,7 @@ pub struct AccountDocument {
 
 /// What a registry says of a masternode.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct RegisteredDocument {
+pub(crate) struct RegisteredDocument {
     pub endpoint: String,
     pub weight: u8,
     /// The owner's address on the PoW ledger; all zeros for a founder.
@@ -71,7 +71,7 @@ pub struct RegisteredDocument {
 
 /// A block that the searched address has forged.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ForgedDocument {
+pub(crate) struct ForgedDocument {
     pub height: Height,
     pub hash: BlockHash,
     pub round: Round,
@@ -80,7 +80,7 @@ pub struct ForgedDocument {
 
 /// A message, and the block that holds it.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct SentDocument {
+pub(crate) struct SentDocument {
     /// The height of the message's block; null while it waits for one.
     pub height: Option<Height>,
     #[serde(flatten)]
@@ -89,17 +89,38 @@ pub struct SentDocument {
 
 /// The result of a search for a message by its id (`hypernode.message/1`).
 #[derive(Debug, Serialize, Deserialize)]
-pub struct FoundDocument {
+pub(crate) struct FoundDocument {
     pub id: TxId,
     /// The message; null if it is neither in the scanned blocks nor in the mempool.
     pub found: Option<SentDocument>,
     #[serde(flatten)]
     pub searched: Searched,
+    pub trace: Vec<TraceStep>,
+}
+
+/// What can happen to a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum MessageStage {
+    Accepted,
+    Announced,
+    InBlock,
+    LostInFork,
+    Sealed,
+}
+
+/// One event in the life of a message. `height` is that of its block, and is set for `InBlock`,
+/// `LostInFork` and `Sealed`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TraceStep {
+    pub at: Timestamp,
+    pub step: MessageStage,
+    pub height: Option<Height>,
 }
 
 impl AccountDocument {
     /// Collects an address's blocks and messages from a height on, and its sealed registration.
-    pub fn search(
+    pub(crate) fn search(
         db: &dyn Reader,
         network: &Network,
         (state, round): (&SealedState, Round),
@@ -149,7 +170,8 @@ impl AccountDocument {
 
 impl FoundDocument {
     /// Searches the blocks from a height on for a message. `waiting` is its copy in the mempool.
-    pub fn search(
+    /// The trace is left empty, since only the engine has it.
+    pub(crate) fn search(
         db: &dyn Reader,
         names: Names<'_>,
         waiting: Option<Tx>,
@@ -163,7 +185,7 @@ impl FoundDocument {
             }
             found.is_none()
         });
-        FoundDocument { id, found, searched }
+        FoundDocument { id, found, searched, trace: Vec::new() }
     }
 }
 

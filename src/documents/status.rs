@@ -45,7 +45,7 @@ pub(crate) struct StatusDocument {
     pub tasks: Vec<TaskReport>,
     #[serde(default)]
     pub away: Vec<AwayDocument>,
-    /// What became of the node's turns. Null from versions that do not report it.
+    /// What became of the node's turns. Null if the node cannot read that.
     #[serde(default, deserialize_with = "if_understood")]
     pub turns: Option<TurnsDocument>,
 }

@@ -12,8 +12,7 @@ pub(crate) struct Token {
     pub name: String,
     /// Whether the token may do everything in the member's name: write, vote and invite.
     pub write: bool,
-    /// Whether it may write records and the store, although `write` is false. Release 0.2.0 ignores
-    /// this, so there the token only reads.
+    /// Whether it may write records and the store, although `write` is false.
     #[serde(default)]
     pub write_data: bool,
     pub created: Timestamp,
@@ -28,8 +27,7 @@ pub(crate) enum TokenOrder {
         name: String,
         #[serde(default)]
         write: bool,
-        /// Left out if false, since a node of release 0.2.0 refuses the key.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        #[serde(default)]
         write_data: bool,
     },
     /// Revokes a token.
@@ -49,7 +47,6 @@ pub(crate) enum TokenOrder {
 pub(crate) struct TokensDocument {
     pub tokens: Vec<Token>,
     /// The hash of each token, by the token's name.
-    #[serde(default)]
     pub hashes: BTreeMap<String, String>,
     /// The HTTP port on which the tokens can be used; null if the node has none.
     pub http: Option<Endpoint>,

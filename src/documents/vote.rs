@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// What a client wants this node to vote for.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct VoteOrder {
+pub(crate) struct VoteOrder {
     pub decision: WantedDecision,
     /// True casts the vote, and false withdraws it.
     #[serde(rename = "for", default = "default_true")]
@@ -23,7 +23,7 @@ pub struct VoteOrder {
 /// A decision as a client names it. `member` is a name or an address.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum WantedDecision {
+pub(crate) enum WantedDecision {
     Admit {
         name: Name,
         public_key: PublicKey,
@@ -55,7 +55,7 @@ pub enum WantedDecision {
 
 /// Why a requested vote is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum VoteError {
+pub(crate) enum VoteError {
     /// This is neither name nor address of a member.
     #[error("no member has the name or address {0}")]
     NoMember(String),
@@ -118,7 +118,11 @@ impl WantedDecision {
 
 impl VoteOrder {
     /// Resolves the names in the request, and checks that the decision can be voted for.
-    pub fn decision(&self, state: &SealedState, network: &Network) -> Result<Decision, VoteError> {
+    pub(crate) fn decision(
+        &self,
+        state: &SealedState,
+        network: &Network,
+    ) -> Result<Decision, VoteError> {
         let find = |who: &String| {
             find_member(state.registry.iter(), who).ok_or_else(|| VoteError::NoMember(who.clone()))
         };
@@ -198,7 +202,7 @@ fn why_impossible(decision: &Decision, state: &SealedState, network: &Network) -
 
 impl VoteError {
     /// The error's machine-readable code in the API.
-    pub fn code(&self) -> &'static str {
+    pub(crate) fn code(&self) -> &'static str {
         match self {
             VoteError::NoMember(_) => "no_member",
             VoteError::NameTaken(_) => "name_taken",

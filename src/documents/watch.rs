@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use super::names::display_name;
 
 /// The members that are offline, and the alerts to send (`hypernode.watch/1`).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WatchDocument {
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct WatchDocument {
     /// Where this node's owner wants to get alerts; null if none is configured.
     pub contact: Option<Contact>,
     /// The members that alert our owner when this node is offline. The first that can do so does.
@@ -29,21 +29,11 @@ pub struct WatchDocument {
     pub last_test: Option<TestDocument>,
     /// The alerts that the calling program must send now.
     pub notices: Vec<NoticeDocument>,
-}
-
-/// A [`WatchDocument`], which is released and cannot gain fields, with the keys that are newer.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct WatchAnswer {
-    #[serde(flatten)]
-    pub watch: WatchDocument,
     /// The members that are away unless this node's own line is down.
-    #[serde(default)]
     pub suspected: Vec<AwayDocument>,
     /// In the answer to a POST: our own owner, and for a program that sends alerts also the owners
     /// of the members that we watch.
-    #[serde(default)]
     pub owners: Vec<OwnerDocument>,
-    #[serde(default)]
     pub causes: KnownCauses,
 }
 
@@ -75,7 +65,7 @@ pub(crate) struct OwnerDocument {
 
 /// A member that is away.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AwayDocument {
+pub(crate) struct AwayDocument {
     /// The member's name, or its address if it has none.
     pub member: String,
     pub since: Timestamp,
@@ -85,14 +75,14 @@ pub struct AwayDocument {
 
 /// Who has sent a test alert, and when.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TestDocument {
+pub(crate) struct TestDocument {
     pub by: String,
     pub at: Timestamp,
 }
 
 /// An alert to send to the owner of a member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NoticeDocument {
+pub(crate) struct NoticeDocument {
     pub member: String,
     pub public_key: PublicKey,
     pub contact: Contact,
@@ -100,14 +90,13 @@ pub struct NoticeDocument {
     pub at: Timestamp,
     pub switched_off: bool,
     /// Whether the alert is for our own owner. Only then may the contact be in a private network.
-    #[serde(default)]
     pub own: bool,
 }
 
 /// The request with which the program that sends alerts polls its node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct WatchOrder {
+pub(crate) struct WatchOrder {
     /// Whether the program can send alerts. The node relies on that for three minutes.
     pub can_tell: bool,
     /// The alerts that the program has sent since its last request.
@@ -123,14 +112,14 @@ pub struct WatchOrder {
 
 /// Identifies an alert that has been sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SentNotice {
+pub(crate) struct SentNotice {
     pub public_key: PublicKey,
     pub event: Occasion,
 }
 
 impl WatchOrder {
     /// Converts the request into the core's type.
-    pub fn call(self) -> WatchCall {
+    pub(crate) fn call(self) -> WatchCall {
         WatchCall {
             can_tell: self.can_tell,
             sent: self.sent.into_iter().map(|it| (it.public_key, it.event)).collect(),
@@ -141,8 +130,9 @@ impl WatchOrder {
 }
 
 impl WatchDocument {
-    /// Describes the node's view of who is offline, together with the alerts to send.
-    pub fn new(node: &Node, now: Timestamp, notices: &[Notice]) -> WatchDocument {
+    /// Describes the node's view of who is offline, together with the alerts to send. It has no
+    /// `owners` and `causes`, which the core does not know.
+    pub(crate) fn new(node: &Node, now: Timestamp, notices: &[Notice]) -> WatchDocument {
         let names = node.names();
         let (presence, watchers) = (node.presence(), node.watchers());
         let own = watchers.own_request();
@@ -158,19 +148,10 @@ impl WatchDocument {
                 .last_test()
                 .map(|told| TestDocument { by: display_name(names, &told.by), at: told.at }),
             notices: notices.iter().map(|notice| NoticeDocument::new(notice, node)).collect(),
+            suspected: list_absent(node, &|member| presence.suspected_away(member)),
+            owners: Vec::new(),
+            causes: KnownCauses::default(),
         }
-    }
-}
-
-impl WatchAnswer {
-    pub(crate) fn new(
-        node: &Node,
-        watch: WatchDocument,
-        owners: Vec<OwnerDocument>,
-        causes: KnownCauses,
-    ) -> WatchAnswer {
-        let suspected = list_absent(node, &|member| node.presence().suspected_away(member));
-        WatchAnswer { watch, suspected, owners, causes }
     }
 }
 

@@ -39,7 +39,7 @@ function outcome(slot, overview) {
 function sealing(round, { idle_ms, time }) {
   if (round.sealed) return ["sealed", "sealed"];
   if (idle_ms !== null) return ["idle", "idle"];
-  if (round.voting_starts_at === null || time >= round.voting_starts_at) return ["now", "voting"];
+  if (time >= round.voting_starts_at) return ["now", "voting"];
   return ["to_come", `in ${duration(Math.max(round.voting_starts_at - time, 1000))}`];
 }
 

@@ -63,13 +63,12 @@
  * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, silent: boolean, since: number | null, votes: boolean,
  *   own: boolean, connected: boolean, round_trip_ms: number | null}} Member
  * @typedef {{members: Array<Listed>, public: boolean, total: number, matching: number, follow_missing: Array<string>,
- *   leaving: Array<{name: string | null, address: string, public_key: Hex32 | null, weight: number, votes: boolean,
- *   state: "new" | "up" | "away" | "void", since: number | null, version: string | null, ips: Array<string>, cold_key: {public_key: Hex32,
- *   orders: number, wanted: Hex32 | null} | null}>, parameters: {messages_max: number, activity_rounds: number, voting_rounds: number,
- *   tests_per_slot: number, dial_count: number, record_bytes: number}, later_parameters: Record<string, number>, rules: {version: number,
- *   pace_ms: number | null, private: boolean, upgrade: {waits_for: Array<string>, waits_for_count: number, offered: boolean,
- *   voted: boolean} | null} | null, own: string, others: Array<string>, requests: Array<JoinRequest>, decisions: Array<Decision>,
- *   admissions: Array<Admission>, leave_warning: string | null}} Membership
+ *   leaving: Array<Listed>, parameters: {messages_max: number, activity_rounds: number, voting_rounds: number, tests_per_slot: number,
+ *   dial_count: number, record_bytes: number}, later_parameters: Record<string, number>, rules: {version: number, pace_ms: number | null,
+ *   private: boolean, upgrade: {waits_for: Array<string>, waits_for_count: number, offered: boolean, voted: boolean} | null} | null,
+ *   own: string, others: Array<string>, requests: Array<JoinRequest>, decisions: Array<Decision>, admissions: Array<Admission>,
+ *   leave_warning: string | null, reach: {direct: Array<string>, relayed: Array<{member: string, through: string, peer: number}>,
+ *   unknown: Array<string>, open_ports: Array<string>, silent: Array<string>}}} Membership
  * @typedef {{id: Hex32, kind: string, round: number, sender: Hex32, sender_address: string, sender_name: string | null,
  *   body: Record<string, any>, signature: string}} Message
  * @typedef {MonitorSummary & {own: boolean, target: string, json_value: string | null, maintenance: string | null,
@@ -111,7 +110,7 @@
  * @typedef {{code: string, health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed", text: string,
  *   title: string, advice: string | null, link: [string, string] | null,
  *   kind: "warning" | "task" | "tip" | "progress" | "cause" | "joining" | "rejected" | "silent"}} Reason
- * @typedef {{round: number, starts_at: number, forged_until: number, ends_at: number, voting_starts_at: number | null, sealed: boolean,
+ * @typedef {{round: number, starts_at: number, forged_until: number, ends_at: number, voting_starts_at: number, sealed: boolean,
  *   final: boolean, slots: Array<Slot>}} Round
  * @typedef {{at: number, seconds: number, healthy_seconds: number, cpu_ms: number, memory_bytes: number, database_bytes: number,
  *   disk_free_bytes: number, written_bytes: number, received_bytes: number, sent_bytes: number, seals: number,

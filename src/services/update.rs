@@ -63,13 +63,13 @@ mod partial;
 mod postpone;
 mod publisher_set;
 pub mod release;
-pub mod settings;
+pub(crate) mod settings;
 pub(crate) mod source;
 pub(crate) mod status;
 mod system;
 pub(crate) mod trial;
 mod turn;
-pub mod version;
+pub(crate) mod version;
 
 /// What the owner of this machine should know about updates, one sentence for each thing.
 pub fn news() -> Vec<String> {

@@ -5,7 +5,8 @@ use rustix::system::sysinfo;
 
 pub(crate) const MIB: u64 = 1 << 20;
 /// The size limit of the memory map. A 32-bit process can map about 1 GiB in one piece.
-pub const MAP_MAX_BYTES: u64 = if cfg!(target_pointer_width = "32") { 1 << 30 } else { 1 << 40 };
+pub(crate) const MAP_MAX_BYTES: u64 =
+    if cfg!(target_pointer_width = "32") { 1 << 30 } else { 1 << 40 };
 
 /// The limits on a node's memory and connections, for one class of machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,8 +4,8 @@
 //! against the form that its service documents. And a text may quote a monitored server, so nothing
 //! in it may become markup, mention somebody, or load a preview.
 //!
-//! The address must fit the core's `Contact`, and a member with an older release posts plain text
-//! to it. Addresses are tested in `http/contact.rs`, and requests in `tests/package/tell`.
+//! The address must fit the core's `Contact`. Addresses are tested in `http/contact.rs`, and requests
+//! in `tests/package/tell`.
 //!
 //! An address may name a thread of Discord with `thread_id`, a topic of Telegram with
 //! `message_thread_id`, and a `priority` for Gotify, which is 5 otherwise.
@@ -104,7 +104,7 @@ impl<'a> Webhook<'a> {
     }
 
     /// The address without stray slashes, if it is at a known service. `:` and `@` are
-    /// percent-encoded, since peers of release 0.2.0 ban a node whose contact has them.
+    /// percent-encoded, so that each address has one form.
     pub(crate) fn normal_form(&self) -> Option<String> {
         self.provider()?;
         let mut rest = self.segments.join("/");

@@ -88,12 +88,13 @@ macro_rules! settings {
     ($($(#[$doc:meta])* $key:ident => $field:ident: $type:ty = $parse:expr, $row:expr;)*) => {
         /// Names one setting.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-        pub(crate) enum SettingKey {
+        pub enum SettingKey {
             $($key),*
         }
 
         impl SettingKey {
-            pub(crate) fn all() -> impl Iterator<Item = SettingKey> {
+            /// All settings, in the order of the table.
+            pub fn all() -> impl Iterator<Item = SettingKey> {
                 [$(SettingKey::$key),*].into_iter()
             }
 
@@ -106,10 +107,10 @@ macro_rules! settings {
 
         /// The checked value of each setting.
         #[derive(Debug, Clone)]
-        pub(crate) struct Settings {
+        pub struct Settings {
             /// The network that `network_source` names.
             pub network: Rc<Network>,
-            $($(#[$doc])* pub $field: $type),*
+            $($(#[$doc])* pub(crate) $field: $type),*
         }
 
         impl Settings {

@@ -99,7 +99,7 @@ pub(crate) fn parse_local_page(text: &str) -> Result<Option<HttpPortConfig>, Str
 /// At which age the key-value store compacts its history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CompactAfter {
-    /// Only on a card, and only in key spaces that release 0.2.0 cannot have made.
+    /// Only on a card, and only in key spaces that were first written after the switch.
     Auto,
     Off,
     Age(std::time::Duration),

@@ -15,7 +15,7 @@ pub(crate) mod key_copy;
 pub mod key_file;
 pub(crate) mod last_record_file;
 pub mod ledger;
-pub(crate) mod lmdb;
+pub mod lmdb;
 pub(crate) mod login_file;
 pub mod mount;
 pub(super) mod path;
@@ -36,5 +36,3 @@ pub(crate) mod tokens;
 pub(crate) mod toml_syntax;
 pub(crate) mod update_status;
 pub(crate) mod way_back;
-
-pub use crate::compat::store;

@@ -58,7 +58,6 @@ mod report;
 mod safeguards;
 mod watching;
 
-pub use crate::compat::driver::{RunOptions, drive, run};
 pub use error::RunError;
 pub use reload::{Fresh, Reload};
 

@@ -71,7 +71,6 @@ mod seat;
 pub(crate) mod trace;
 mod turns;
 
-pub use crate::compat::engine::{Outward, Step};
 pub use crate::documents::RecentBlock;
 
 /// How many recent blocks are remembered for the display of forks: a few rounds' worth.
@@ -142,7 +141,7 @@ pub struct Failure {
 
 /// The result of handling one input.
 #[derive(Debug, Default)]
-pub(crate) struct StepOutcome {
+pub struct StepOutcome {
     pub outward: Vec<Output>,
     /// Whether the core has failed or was replaced, so that its connections must be dropped.
     pub is_lost: bool,
@@ -228,7 +227,7 @@ impl Engine {
 
     /// Passes an input and a batch of client requests to the core, performs its writes, and returns
     /// its outputs for peers and clients.
-    pub(crate) fn step(
+    pub fn step(
         &mut self,
         now: Now,
         input: Input,
@@ -485,7 +484,7 @@ impl Engine {
     }
 
     /// The core's status, or the failure that keeps it from running.
-    pub(crate) fn node_status(&self, now: Now) -> Result<NodeStatus, &Failure> {
+    pub fn node_status(&self, now: Now) -> Result<NodeStatus, &Failure> {
         Ok(self.complete_status(NodeStatus::of(self.node()?, now), now))
     }
 

@@ -6,5 +6,4 @@ pub mod api;
 pub mod client;
 pub(crate) mod page;
 
-pub use crate::compat::document;
 pub(crate) use api::login;

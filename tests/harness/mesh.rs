@@ -20,10 +20,10 @@ use std::time::UNIX_EPOCH;
 
 use blake2::digest::consts::U32;
 use blake2::{Blake2b, Digest};
-use hypernode::internal::VirtualNode;
+use hypernode::shell::disk::lmdb::Store;
 use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::disk::store::Store;
 use hypernode::shell::engine::{Engine, Parts};
+use hypernode::shell::virtual_node::VirtualNode;
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Answer, Event, Request, RequestId, WriteOrder};
 use hypernode_core::contract::limits::Limits;
@@ -66,8 +66,6 @@ pub struct Mesh {
     pub network: Rc<Network>,
     /// The node that newcomers dial.
     pub entry: usize,
-    /// Nodes whose commands another program runs.
-    pub programs: BTreeMap<usize, PathBuf>,
     /// The nodes that run in virtual time.
     nodes: BTreeMap<usize, VirtualNode>,
     links: Links,
@@ -128,7 +126,6 @@ impl Mesh {
         let mut mesh = Mesh {
             network: Rc::new(Network::parse(&text).unwrap()),
             entry: 0,
-            programs: BTreeMap::new(),
             nodes: BTreeMap::new(),
             links: Links::new(endpoints),
             ms: 0,
@@ -216,7 +213,7 @@ impl Mesh {
     }
 
     pub fn status(&self, node: usize) -> Status {
-        self.engine(node).status(self.now()).unwrap()
+        self.engine(node).node_status(self.now()).unwrap().into()
     }
 
     pub fn endpoint(&self, node: usize) -> Endpoint {

@@ -8,11 +8,10 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 
+use hypernode::documents::{PeersDocument, RecentBlock, RecentDocument};
 use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::engine::RecentBlock;
 use hypernode::shell::host::crash;
 use hypernode::shell::http::client;
-use hypernode::shell::http::document::{PeersDocument, RecentDocument, StatusDocument};
 use hypernode_core::contract::status::{Duty, Status};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::codec;
@@ -275,7 +274,9 @@ impl TestNode {
     /// The node's status, if it answers.
     pub fn status(&self) -> Option<Status> {
         let answer = client::get(&self.socket(), "/v1/status").ok()?;
-        serde_json::from_slice::<StatusDocument>(&answer.body).unwrap().status
+        let json: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
+        // While the storage has failed, the answer has none of the core's keys.
+        json.get("tip").is_some().then(|| serde_json::from_value(json).unwrap())
     }
 }
 

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use hypernode::shell::disk::lmdb::Store;
 use hypernode::shell::disk::sign_state_file::{SignStateError, SignStateFile};
-use hypernode::shell::disk::store::Store;
 use hypernode::shell::host::crash;
 use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::types::clock::{Round, Slot};

@@ -11,7 +11,7 @@ use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 
-use hypernode::shell::disk::store::{Depth, Flaw, Store, inspect};
+use hypernode::shell::disk::lmdb::{Depth, Flaw, Store, inspect};
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::tables::{
     Batch, DutyRecord, MainRecord, Overlay, Reader, StoredHeader, StoredSeal, Table, duty_key,

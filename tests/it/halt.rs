@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use hypernode::shell::disk::store::Store;
+use hypernode::shell::disk::lmdb::Store;
 use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};

@@ -12,8 +12,8 @@ use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 
+use hypernode::shell::disk::lmdb::Store;
 use hypernode::shell::disk::sign_state_file::{SignStateError, SignStateFile};
-use hypernode::shell::disk::store::Store;
 use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};

@@ -9,8 +9,8 @@ use std::os::unix::net::UnixListener;
 use std::path::PathBuf;
 
 use hypernode::shell::disk::key_file;
+use hypernode::shell::disk::lmdb::Store;
 use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::disk::store::Store;
 use hypernode::shell::telemetry::logging::note_line;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Monotonic, Now, Timestamp};

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use hypernode::shell::disk::lmdb::{Depth, FORMAT, Store, StoreError, inspect};
 use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::disk::store::{Depth, FORMAT, Store, StoreError, inspect};
 use hypernode_core::contract::tables::{Batch, Overlay, Reader, Table};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};

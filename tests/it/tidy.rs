@@ -9,7 +9,6 @@ mod core_word;
 mod document;
 mod import;
 mod layer;
-mod promise;
 pub mod source;
 
 use std::collections::BTreeSet;
@@ -20,10 +19,9 @@ use source::{Source, repository};
 
 type Rule = fn(&[Source]) -> Vec<String>;
 
-const RULES: [(&str, Rule); 18] = [
+const RULES: [(&str, Rule); 17] = [
     ("circles", circle::circles),
     ("layers", layer::layers),
-    ("views", promise::views),
     ("core_words", core_word::core_words),
     ("lines", code::lines),
     ("names", code::names),
@@ -125,7 +123,7 @@ fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
 #[test]
 fn each_rule_fails_on_a_bad_sample_and_only_on_it() {
     let long = "x();\n".repeat(LINES_MAX + 1);
-    let mut shown = BTreeSet::from(["circles", "views", "dependencies", "sections"]);
+    let mut shown = BTreeSet::from(["circles", "dependencies", "sections"]);
     for (name, path, bad, good) in samples(&long) {
         let (_, rule) = RULES.iter().find(|(rule, _)| *rule == name).expect("a rule");
         let run = |text: &str| rule(&[Source::new(path, text)]);

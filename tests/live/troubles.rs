@@ -110,7 +110,7 @@ fn proxy_needs_a_token_and_no_token_speaks_for_the_member_about_a_state() {
         let made = net.ask("anna", &[&["token", "new"], &words[..]].concat());
         format!("Authorization: Bearer {}\r\n", made["token"].as_str().unwrap())
     });
-    // Release 0.2.0 knows only `write`, and lets such a token vote.
+    // `write` would let such a token vote.
     let stored: Value =
         serde_json::from_slice(&fs::read(net.path("anna/data/tokens.json")).unwrap()).unwrap();
     assert_eq!([&stored[0]["write"], &stored[1]["write"]], [false, true]);

@@ -25,8 +25,8 @@ use crate::shell::http::api::SOCKET_PATH_MAX;
 use fault::{Fault, Source};
 use raw::Raw;
 
-pub(crate) mod fault;
-pub(crate) mod raw;
+pub mod fault;
+pub mod raw;
 
 /// The configuration file of an installed node.
 pub const FILE: &str = "/etc/hypernode/hypernode.toml";
@@ -117,7 +117,7 @@ impl Layers {
     }
 
     /// Parses all values, and fails on the first invalid one.
-    pub(crate) fn settings(&self) -> Result<Settings, Failure> {
+    pub fn settings(&self) -> Result<Settings, Failure> {
         let settings = self.parse(&Vec::from_iter(SettingKey::all()))?;
         let network = Rc::new(self.network()?);
         Ok(Settings { network, api_socket: self.api_socket()?, ..settings })
@@ -177,7 +177,7 @@ impl Layers {
     }
 
     /// The text in effect for a key, and its source. A default has no source.
-    pub(crate) fn text_and_source(&self, key: SettingKey) -> (Option<String>, Option<&Source>) {
+    pub fn text_and_source(&self, key: SettingKey) -> (Option<String>, Option<&Source>) {
         let path = |path: PathBuf| path.to_string_lossy().into_owned();
         let text = self.text(key).map(str::to_owned);
         let text = match key {

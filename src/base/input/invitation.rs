@@ -24,7 +24,7 @@ const INVITATION_BYTES_MAX: usize = 1024;
 
 impl Invitation {
     /// The invitation in these arguments, or in standard input if there are none.
-    pub fn given(words: &[String]) -> Result<Invitation, Failure> {
+    pub(crate) fn given(words: &[String]) -> Result<Invitation, Failure> {
         if !words.is_empty() || io::stdin().is_terminal() {
             return Invitation::parse(&words.join(" "));
         }
@@ -39,7 +39,7 @@ impl Invitation {
     }
 
     /// The invitation in a text, such as the mail in which it came.
-    pub fn parse(text: &str) -> Result<Invitation, Failure> {
+    pub(crate) fn parse(text: &str) -> Result<Invitation, Failure> {
         let wrong = |why: &str| {
             Failure::new(Exit::Usage, "invitation", format!("this is no invitation: {why}")).action(
                 "copy the whole line that `hypernode invite` has printed, from hn1 to its end",

@@ -11,9 +11,7 @@ use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::{
-    ADVICE_TO_WRITE, RoundWithOutcomes, SlotDocument, SlotOutcome, SlotWithOutcome, StatusDocument,
-};
+use crate::documents::{ADVICE_TO_WRITE, RoundDocument, SlotDocument, SlotOutcome, StatusDocument};
 use crate::units::date::format_to_second;
 use crate::units::duration::words;
 use crate::units::number::{format_count, parse_unsigned};
@@ -41,7 +39,7 @@ impl Round {
             return api.fetch_and_print(&path, out);
         }
 
-        let document: RoundWithOutcomes = api.fetch_json(&path)?;
+        let document: RoundDocument = api.fetch_json(&path)?;
         let status: StatusDocument = api.fetch_json("/v1/status")?;
 
         let now = status.status.map_or(document.ends_at, |status| status.time);
@@ -72,7 +70,7 @@ impl Round {
         for turn in document.all_slots().filter_map(describe_own_failure) {
             out.line(turn)?;
         }
-        if document.all_slots().any(|slot| slot.outcome() == SlotOutcome::Unknown) {
+        if document.all_slots().any(|slot| slot.outcome == SlotOutcome::Unknown) {
             out.line(
                 "\nunknown: there is no block, and this node did not see whether one was needed",
             )?;
@@ -91,10 +89,10 @@ fn why_no_quorum(api: &ApiClient) -> Option<String> {
 
 /// The first line about a round: its phase, the seal that its jurors were drawn from, and its
 /// result.
-fn headline(document: &RoundWithOutcomes, now: Timestamp) -> String {
-    let RoundWithOutcomes { round, starts_at, forged_until, ends_at, drawn_from, .. } = document;
+fn headline(document: &RoundDocument, now: Timestamp) -> String {
+    let RoundDocument { round, starts_at, ends_at, drawn_from, .. } = document;
     let needs_seal = !document.is_idle() && !document.sealed;
-    let is_voting = needs_seal && now >= document.voting_starts_at.unwrap_or(*forged_until);
+    let is_voting = needs_seal && now >= document.voting_starts_at;
     let phase = match () {
         () if now < *starts_at => format!("begins in {}", words(starts_at.since(now))),
         () if now >= *ends_at => format!("ended {} ago", words(now.since(*ends_at))),
@@ -111,13 +109,13 @@ fn headline(document: &RoundWithOutcomes, now: Timestamp) -> String {
 
 /// The headline of a round that cannot be sealed at present, followed by the reason. A network that
 /// could not seal a write is not called idle.
-fn headline_without_quorum(document: &RoundWithOutcomes, now: Timestamp, why: &str) -> String {
+fn headline_without_quorum(document: &RoundDocument, now: Timestamp, why: &str) -> String {
     format!("{}\n{why}", headline(document, now).replace(IDLE_RESULT, "no blocks"))
 }
 
 /// Describes how many blocks a round has, and whether they are final.
-fn describe_result(document: &RoundWithOutcomes) -> String {
-    let has = |outcome| document.all_slots().any(|slot| slot.outcome() == outcome);
+fn describe_result(document: &RoundDocument) -> String {
+    let has = |outcome| document.all_slots().any(|slot| slot.outcome == outcome);
     if document.blocks == 0 && document.missed == 0 {
         if has(SlotOutcome::Unknown) {
             return "no blocks".to_owned();
@@ -136,13 +134,13 @@ fn describe_result(document: &RoundWithOutcomes) -> String {
     format!("{blocks}, {missed} missed; {sealed}")
 }
 
-fn slots_table(document: &RoundWithOutcomes, out: &Output) -> String {
+fn slots_table(document: &RoundDocument, out: &Output) -> String {
     let no_juror = if document.drawn_from.is_some() { "-" } else { "not kept" };
     let mut table = Table::new(&[">slot", "juror", "", ">height", "block", ">messages", ""]);
     for slot in document.all_slots() {
-        let SlotDocument { juror, juror_name, height, hash, messages, .. } = &slot.facts;
-        let outcome = match slot.outcome() {
-            SlotOutcome::Missed if slot.facts.own && is_lost(slot) => "lost",
+        let SlotDocument { juror, juror_name, height, hash, messages, .. } = slot;
+        let outcome = match slot.outcome {
+            SlotOutcome::Missed if slot.own && is_lost(slot) => "lost",
             SlotOutcome::Forged => "forged",
             SlotOutcome::Missed => "missed",
             SlotOutcome::Idle => "idle",
@@ -152,7 +150,7 @@ fn slots_table(document: &RoundWithOutcomes, out: &Output) -> String {
         };
 
         table.add_row(vec![
-            slot.facts.slot.to_string(),
+            slot.slot.to_string(),
             juror
                 .as_ref()
                 .map_or_else(|| no_juror.to_owned(), |address| out.member(*juror_name, address)),
@@ -167,23 +165,19 @@ fn slots_table(document: &RoundWithOutcomes, out: &Output) -> String {
     table.render_to_width(out.columns())
 }
 
-fn is_lost(slot: &SlotWithOutcome) -> bool {
+fn is_lost(slot: &SlotDocument) -> bool {
     slot.turn.is_some_and(|it| it.outcome == TurnOutcome::Lost)
 }
 
 /// When and why this node has missed a slot, or lost its block.
-fn describe_own_failure(slot: &SlotWithOutcome) -> Option<String> {
-    let cause = slot.turn.map_or(slot.facts.why.map(|it| it.to_string()), |it| it.cause())?;
+fn describe_own_failure(slot: &SlotDocument) -> Option<String> {
+    let cause = slot.turn.map_or(slot.why.map(|it| it.to_string()), |it| it.cause())?;
     let what = if is_lost(slot) { "lost our block of" } else { "missed our" };
-    Some(format!(
-        "{what} slot {} at {}: {cause}",
-        slot.facts.slot,
-        format_to_second(slot.facts.starts_at)
-    ))
+    Some(format!("{what} slot {} at {}: {cause}", slot.slot, format_to_second(slot.starts_at)))
 }
 
-fn slot_notes(slot: &SlotWithOutcome) -> String {
-    let ours = slot.facts.own.then(|| "ours".to_owned());
+fn slot_notes(slot: &SlotDocument) -> String {
+    let ours = slot.own.then(|| "ours".to_owned());
     let further = u64::from(slot.further_blocks);
     let further = (further > 0).then(|| format_count(further, "other block"));
     ours.into_iter().chain(further).collect::<Vec<_>>().join("; ")
@@ -193,10 +187,10 @@ fn slot_notes(slot: &SlotWithOutcome) -> String {
 mod tests {
     use super::*;
 
-    /// A round as a node of 0.2.0 reports it.
-    fn round() -> RoundWithOutcomes {
+    fn round() -> RoundDocument {
         let json = r#"{"round": 7, "starts_at": 10000, "forged_until": 20000, "ends_at": 24000,
-            "drawn_from": 5, "sealed": false, "blocks": 3, "missed": 1, "slots": []}"#;
+            "drawn_from": 5, "sealed": false, "blocks": 3, "missed": 1, "slots": [],
+            "final": false, "voting_starts_at": 20000, "seal_slots": []}"#;
         serde_json::from_str(json).expect("it is valid")
     }
 
@@ -221,7 +215,7 @@ mod tests {
 
     #[test]
     fn idle_round_is_not_being_sealed() {
-        let document = RoundWithOutcomes { beat: Some(false), blocks: 0, missed: 0, ..round() };
+        let document = RoundDocument { beat: Some(false), blocks: 0, missed: 0, ..round() };
         let said = "round 7 ends in 4 s; drawn from seal 5; idle: nothing to forge or seal";
         assert_eq!(headline(&document, Timestamp(20_000)), said);
     }

@@ -13,8 +13,7 @@ use crate::base::text::output::Output;
 use crate::base::text::progress::Progress;
 use crate::base::text::wrap::keep_whole;
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::{FoundDocument, SentDocument};
-use crate::shell::engine::trace::{Stage, TraceStep};
+use crate::documents::{FoundDocument, MessageStage, SentDocument, TraceStep};
 use crate::units::date::format_to_millisecond;
 use crate::units::number::parse_unsigned;
 use crate::units::short_form::ShortForm;
@@ -42,7 +41,6 @@ pub(crate) struct Tx {
 
 #[derive(Serialize, Deserialize)]
 struct Traced {
-    #[serde(default)]
     trace: Vec<TraceStep>,
 }
 
@@ -123,11 +121,11 @@ impl Tx {
         for TraceStep { at, step, height } in traced.trace {
             let block = height.unwrap_or_default();
             let what = match step {
-                Stage::Accepted => "accepted".to_owned(),
-                Stage::Announced => "announced to peers".to_owned(),
-                Stage::InBlock => format!("in block {block}"),
-                Stage::LostInFork => format!("lost in a fork, with block {block}"),
-                Stage::Sealed => format!("sealed, with block {block}"),
+                MessageStage::Accepted => "accepted".to_owned(),
+                MessageStage::Announced => "announced to peers".to_owned(),
+                MessageStage::InBlock => format!("in block {block}"),
+                MessageStage::LostInFork => format!("lost in a fork, with block {block}"),
+                MessageStage::Sealed => format!("sealed, with block {block}"),
             };
             let after = at.0.saturating_sub(first.0);
             out.line(format_args!("{} {after:>+7} ms  {what}", format_to_millisecond(at)))?;

@@ -17,7 +17,7 @@ const SUBJECT: &str = "alerts";
 const NOBODY_TELLS: &str = "nobody would tell you when this board vanishes";
 
 /// Describes which alerts the owner would get. A note is a limit that the owner may intend, and a
-/// warning means that wanted messages would not arrive. An old node reports nothing.
+/// warning means that wanted messages would not arrive.
 pub(crate) fn describe(status: &NodeStatus) -> Vec<Finding> {
     let Some(alerts) = &status.alerts else { return Vec::new() };
     if let Some(why) = alerts.contact.as_ref().and_then(why_unusable) {

@@ -1,7 +1,6 @@
 //! `duties`: the slots of a node: which it will forge, which it forged, lost or missed, and why.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::{Duties as Report, Duty};
 use hypernode_core::internal::report::ages::{idle_ms_until_next_beat, seal_age};
 use hypernode_core::internal::report::signing::why_unsigned;
@@ -17,14 +16,12 @@ use crate::base::text::output::Output;
 use crate::base::text::style::Style;
 use crate::base::text::wrap::{COLUMNS, wrap};
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::{RoundWithOutcomes, SlotOutcome, StatusDocument, TurnsDocument};
+use crate::documents::{RoundDocument, SlotOutcome, StatusDocument, TurnsDocument};
 use crate::units::date::format_to_second;
 use crate::units::duration::words;
 
 mod gap;
 
-/// How many past rounds are searched for slots that the node missed while it was not running.
-const PAST_ROUNDS_SEARCHED: u64 = 2;
 /// A terminal shows this many turns of each kind: to come, failed, and others.
 const SHOWN_OF_A_KIND: usize = 5;
 
@@ -50,8 +47,9 @@ pub(crate) struct Duties {
 struct Schedule {
     status: NodeStatus,
     turns: Option<TurnsDocument>,
-    /// From two rounds ago to the next one; none before the network begins.
-    rounds: Vec<RoundWithOutcomes>,
+    /// From the last round, whose vote may still run, to the next one. Empty before the network
+    /// begins.
+    rounds: Vec<RoundDocument>,
 }
 
 /// A current or future slot of this node.
@@ -78,7 +76,7 @@ struct Answer {
     why_unsigned: Option<String>,
     /// While the network is idle: the time to the next beat.
     idle_ms: Option<u64>,
-    /// What the sealed chain says about the past turns. Null from nodes up to 0.4.0.
+    /// What the sealed chain says about the past turns. Null if the node cannot read it.
     turns: Option<TurnsDocument>,
 }
 
@@ -105,10 +103,6 @@ impl Duties {
         let Report { forged, missed, mut recent, .. } = schedule.status.duties;
 
         let turns = schedule.turns;
-        // A node up to 0.4.0 does not list the slots that it has missed while it was stopped.
-        if turns.is_none() {
-            recent.extend(schedule.rounds.iter().flat_map(missed_while_stopped));
-        }
         recent.compact_sort_by_key(|duty| (duty.round, duty.slot));
         recent.dedup_by_key(|duty| (duty.round, duty.slot));
 
@@ -130,8 +124,7 @@ impl Schedule {
         let StatusDocument { status, turns, .. } = api.fetch_json("/v1/status")?;
         // `ApiClient::status` has the error for a node whose storage has failed.
         let status = status.map_or_else(|| api.status(), Ok)?;
-        let around =
-            |Round(now): Round| now.saturating_sub(PAST_ROUNDS_SEARCHED)..=now.saturating_add(1);
+        let around = |Round(now): Round| now.saturating_sub(1)..=now.saturating_add(1);
         let rounds = status.round.into_iter().flat_map(around).map(Round);
         let document = |round: Round| api.fetch_json(&format!("/v1/round?round={round}"));
         let is_here = |it: &Result<_, Failure>| !it.as_ref().is_err_and(|it| it.has_code("pruned"));
@@ -140,31 +133,18 @@ impl Schedule {
     }
 }
 
-/// Whether a round is a beat. A node of 0.2.0 does not say, so each of its rounds counts as one.
-fn is_beat(round: &RoundWithOutcomes) -> bool {
+/// Whether a round is a beat. If the node does not know, it counts as one.
+fn is_beat(round: &RoundDocument) -> bool {
     round.beat != Some(false)
 }
 
 /// Our forging slots of a round that are not over.
-fn upcoming_slots(document: &RoundWithOutcomes) -> impl Iterator<Item = ToCome> {
+fn upcoming_slots(document: &RoundDocument) -> impl Iterator<Item = ToCome> {
     let (round, beat) = (document.round, is_beat(document));
     let open = document.slots.iter();
-    let open = open.filter(|slot| matches!(slot.outcome(), SlotOutcome::Now | SlotOutcome::ToCome));
-    let ours = open.map(|slot| &slot.facts).filter(|slot| slot.own);
+    let open = open.filter(|slot| matches!(slot.outcome, SlotOutcome::Now | SlotOutcome::ToCome));
+    let ours = open.filter(|slot| slot.own);
     ours.map(move |slot| ToCome { round, slot: slot.slot, starts_at: slot.starts_at, beat })
-}
-
-/// Our slots of a round that needed a block and passed without the node, which has no record of
-/// them.
-fn missed_while_stopped(document: &RoundWithOutcomes) -> impl Iterator<Item = Duty> {
-    let slots = document.all_slots().map(|slot| &slot.facts);
-    let missed = slots.filter(|slot| slot.why == Some(MissReason::NotRunning));
-    missed.map(|slot| Duty {
-        round: document.round,
-        slot: slot.slot,
-        forged: None,
-        missed: slot.why,
-    })
 }
 
 /// Whether the others may have drawn the jurors from a seal that this node lacks.
@@ -172,7 +152,7 @@ pub(super) fn schedule_may_change(status: &NodeStatus) -> bool {
     status.sync.behind || seal_age(status) >= Some(2)
 }
 
-/// How many turns had each outcome. Without `turns`, it is what an older node says of itself.
+/// How many turns had each outcome. Without `turns`, as in a replay, it is the node's own count.
 pub(super) fn describe_counts(duties: &Report, turns: Option<&TurnsDocument>) -> String {
     let Some(TurnsDocument { counts, pending, .. }) = turns else {
         return format!("forged {}, missed {}", duties.forged, duties.missed);
@@ -222,7 +202,7 @@ fn turn_line(turn: &PastTurn, width: usize, style: Style) -> String {
     format!("{place}{gap}{}", paint(style, outcome))
 }
 
-/// What a node up to 0.4.0 did in one of its slots.
+/// What a node did in one of its slots, by its own record.
 fn duty_line(duty: &Duty, style: Style) -> String {
     let Duty { round, slot, forged, missed } = duty;
     let outcome = match (forged, missed) {
@@ -285,6 +265,7 @@ impl Answer {
 
 #[cfg(test)]
 mod tests {
+    use hypernode_core::contract::note::MissReason;
     use hypernode_core::types::hash::{BlockHash, Hash};
 
     use super::*;

@@ -76,7 +76,7 @@ impl Monitor {
             Some(MonitorCommand::Export(it)) => export(global, &api, it, out),
             Some(MonitorCommand::Import(it)) => import(global, &api, it, out),
         };
-        done.map(|()| Exit::Done).map_err(|failure| explain_old_node(&api, failure))
+        done.map(|()| Exit::Done)
     }
 }
 
@@ -223,7 +223,7 @@ fn export(
     out: &mut Output,
 ) -> Result<(), Failure> {
     let path = format!("{FILE_PATH}?secrets={}", u8::from(export.secrets));
-    let answer = retry_while_starting(|| api.fetch_text(&path)).map_err(explain_missing_route)?;
+    let answer = retry_while_starting(|| api.fetch_text(&path))?;
     let MonitorFileDocument { text } = api::parse(&answer)?;
     match &export.file {
         Some(path) => file::create(path, &text, 0o600, FILE_NOUN)?,
@@ -245,8 +245,7 @@ fn import(
     };
 
     let request = MonitorImportRequest { text, remove_others: import.remove_others };
-    let answer =
-        retry_while_starting(|| api.post(FILE_PATH, &request)).map_err(explain_missing_route)?;
+    let answer = retry_while_starting(|| api.post(FILE_PATH, &request))?;
     let mut done: MonitorImportDocument = api::parse(&answer)?;
     finish_postponed(api, &request, &mut done)?;
 
@@ -288,14 +287,6 @@ fn finish_postponed(
             }
         }
     }
-}
-
-fn explain_missing_route(failure: Failure) -> Failure {
-    if !failure.has_code("not_found") {
-        return failure;
-    }
-    Failure::new(Exit::Failed, "update_needed", "this node is too old for files of monitors")
-        .action("update it, and restart it")
 }
 
 /// Prints the command with which a job reports, if the node has shown its secret.
@@ -355,7 +346,7 @@ fn refuse_two_formats(global: &GlobalOptions, csv: bool) -> Result<(), Failure> 
 }
 
 /// What `status` says about this member's monitors, and whether all is well. `None` if there are
-/// none, or if the node cannot list them, as one of version 0.2.0 cannot.
+/// none, or if the node cannot list them.
 pub(super) fn summarise_own(api: &ApiClient) -> Option<(String, bool)> {
     describe::count_own(&api.fetch_json(BRIEF_LIST_PATH).ok()?)
 }
@@ -388,16 +379,6 @@ fn retry_while_starting(ask: impl Fn() -> Result<String, Failure>) -> Result<Str
         }
     }
     ask()
-}
-
-/// An older node answers `not_found` to every route of monitors, which would mislead.
-fn explain_old_node(api: &ApiClient, failure: Failure) -> Failure {
-    let is_missing = |failure: &Failure| failure.has_code("not_found");
-    if is_missing(&failure) && api.fetch_text(BRIEF_LIST_PATH).is_err_and(|it| is_missing(&it)) {
-        return Failure::new(Exit::Failed, "update_needed", "this node is too old for monitors")
-            .action("update it, and restart it");
-    }
-    failure
 }
 
 fn has_headers(monitor: &MonitorDocument) -> bool {

@@ -10,7 +10,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::{PeersDocument, WithReachability};
+use crate::documents::PeersDocument;
 use crate::units::duration::words;
 
 const LEGEND: &str =
@@ -36,8 +36,7 @@ impl Peers {
             return api.fetch_and_print("/v1/peers", out);
         }
 
-        let WithReachability::<PeersDocument> { document: answer, reach } =
-            api.fetch_json("/v1/peers")?;
+        let answer: PeersDocument = api.fetch_json("/v1/peers")?;
 
         let titles = [
             "peer", "", "who", ">height", "tip", "version", ">ms", ">clock", ">owes", ">early",
@@ -62,7 +61,7 @@ impl Peers {
                 (false, _) => "observer".to_owned(),
                 (true, None) => "-".to_owned(),
             };
-            let way = match reach.relayed.iter().find(|it| it.peer == peer.peer) {
+            let way = match answer.reach.relayed.iter().find(|it| it.peer == peer.peer) {
                 Some(relayed) => format!("via {}", plain(&relayed.through)),
                 None => if peer.dialled { "out" } else { "in" }.to_owned(),
             };

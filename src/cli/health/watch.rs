@@ -159,15 +159,12 @@ impl Watch {
             ));
         }
 
-        let mut change = serde_json::json!({
+        let change = serde_json::json!({
             "contact": self.contact,
             "second_contact": self.second_contact,
             "time_zone": self.time_zone,
+            "board_name": self.board_name,
         });
-        // An older node refuses a key that it does not know.
-        if let Some(name) = &self.board_name {
-            change["board_name"] = name.as_str().into();
-        }
 
         let text = api.post("/v1/settings", &change)?;
         if json {

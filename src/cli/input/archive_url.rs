@@ -25,8 +25,7 @@ fn parse_with_env(
     environment: &dyn Fn(&str) -> Option<String>,
 ) -> Result<ObjectStore, Failure> {
     let wrong = || Failure::usage("an archive is in a directory, or at s3://BUCKET/PREFIX");
-    // Release 0.2.0 took blanks and a CR around a directory's name for a part of it. Such an
-    // archive stays in use.
+    // A stored archive may lie in a directory with blanks or a CR around its name.
     let has_head = |dir: &str| Path::new(dir).join(HEAD_OBJECT_NAME).is_file();
     let url = if has_head(url) && !has_head(url.trim()) { url } else { url.trim() };
 

@@ -20,12 +20,12 @@ use crate::services::rescue;
 use crate::settings::SettingKey;
 
 /// An example configuration with every key and its default.
-pub const EXAMPLE: &str = include_str!("../../../config/hypernode.toml");
+pub(crate) const EXAMPLE: &str = include_str!("../../../config/hypernode.toml");
 
 /// Show the configuration that counts, check it, or print an example.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "config")]
-pub struct Config {
+pub(crate) struct Config {
     #[argh(subcommand)]
     pub action: Action,
 }
@@ -33,7 +33,7 @@ pub struct Config {
 /// The subcommands of `config`.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     Show(Show),
     Check(Check),
     Example(Example),
@@ -42,7 +42,7 @@ pub enum Action {
 /// Show every key, the value that counts, and where it comes from. Paths are shown from the root.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "show")]
-pub struct Show {
+pub(crate) struct Show {
     /// configuration; otherwise the installed one, or hypernode.toml in this directory
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -56,7 +56,7 @@ pub struct Show {
 /// is. Keys, ledgers and directories need not exist yet.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "check")]
-pub struct Check {
+pub(crate) struct Check {
     /// configuration; otherwise the installed one, or hypernode.toml in this directory
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -69,7 +69,7 @@ pub struct Check {
 /// Print a configuration of every key with what is built in, and what it is for.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "example")]
-pub struct Example {}
+pub(crate) struct Example {}
 
 #[derive(Serialize)]
 struct ShownConfig<'a> {
@@ -125,16 +125,8 @@ struct Finding {
 }
 
 impl Config {
-    /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub fn json(&self) -> bool {
-        match &self.action {
-            Action::Show(Show { json, .. }) | Action::Check(Check { json, .. }) => *json,
-            Action::Example(Example {}) => false,
-        }
-    }
-
     /// Runs the chosen subcommand.
-    pub fn run(self, out: &mut Output) -> CommandResult {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         match self.action {
             Action::Show(Show { config, json }) => show(out, json, config.as_deref()),
             Action::Check(Check { config, json }) => check(out, json, config.as_deref()),

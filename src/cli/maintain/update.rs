@@ -13,23 +13,20 @@ use crate::services::update::release::{Release, Urgency};
 use crate::services::update::settings::{Policy, Settings};
 use crate::services::update::source::Source;
 use crate::services::update::trial::{HEALTH_CHECKS_MAX, Step, Trial};
-use crate::services::update::{VerifiedRelease, apply, enable, install, status};
+use crate::services::update::{VerifiedRelease, apply, enable, install, settings, status, version};
 use crate::units::duration::words;
-
-pub use crate::services::update::{news, release, settings, version};
 
 /// Get newer versions of hypernode from publishers that you trust, by hand or by themselves.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "update")]
 pub(crate) struct UpdateCommand {
     #[argh(subcommand)]
-    action: Subcommand,
+    action: Action,
 }
 
-/// All subcommands of `update`. [`Action`] is public, and so cannot get new ones.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
-enum Subcommand {
+enum Action {
     Enable(Enable),
     Status(Status),
     Check(Check),
@@ -45,113 +42,92 @@ enum Subcommand {
 #[argh(subcommand, name = "enable")]
 struct Enable {}
 
-/// Get newer versions of hypernode from publishers that you trust already.
-#[derive(FromArgs, ArgsInfo, Debug)]
-#[argh(subcommand, name = "update")]
-pub struct Update {
-    #[argh(subcommand)]
-    pub action: Action,
-}
-
-/// The subcommands of [`Update`].
-#[derive(FromArgs, ArgsInfo, Debug)]
-#[argh(subcommand)]
-pub enum Action {
-    Status(Status),
-    Check(Check),
-    Download(Download),
-    Apply(Apply),
-    Rollback(Rollback),
-    Pause(Pause),
-    Resume(Resume),
-}
-
 /// Say which version runs, whether a newer one waits or is on trial, and which one did not work
 /// here.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "status")]
-pub struct Status {
+struct Status {
     /// file with the publishers' keys; /etc/hypernode-update.toml otherwise
     #[argh(option)]
-    pub config: Option<PathBuf>,
+    config: Option<PathBuf>,
 
     /// print one JSON object
     #[argh(switch)]
-    pub json: bool,
+    json: bool,
 }
 
 /// Say whether there is a newer version, and whether its publishers have signed it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "check")]
-pub struct Check {
+struct Check {
     /// file with the publishers' keys; /etc/hypernode-update.toml otherwise
     #[argh(option)]
-    pub config: Option<PathBuf>,
+    config: Option<PathBuf>,
 
     /// where the release is, instead of the place in that file: https://… or a directory
     #[argh(option)]
-    pub source: Option<Source>,
+    source: Option<Source>,
 
     /// print one JSON object
     #[argh(switch)]
-    pub json: bool,
+    json: bool,
 }
 
 /// Download a newer version for this machine, if its publishers have signed it. The directory is a
 /// release then, too: other machines can take it from there.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "download")]
-pub struct Download {
+struct Download {
     /// file with the publishers' keys; /etc/hypernode-update.toml otherwise
     #[argh(option)]
-    pub config: Option<PathBuf>,
+    config: Option<PathBuf>,
 
     /// where the release is, instead of the place in that file: https://… or a directory
     #[argh(option)]
-    pub source: Option<Source>,
+    source: Option<Source>,
 
     /// directory for the package; the current one otherwise
     #[argh(option, default = "PathBuf::from(\".\")")]
-    pub dir: PathBuf,
+    dir: PathBuf,
 
     /// print one JSON object
     #[argh(switch)]
-    pub json: bool,
+    json: bool,
 }
 
 /// Install a newer version. If the node is still worse with it after half an hour, or no longer votes
 /// or earns on a coin's network, the version from before comes back.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "apply")]
-pub struct Apply {
+struct Apply {
     /// file with the publishers' keys; /etc/hypernode-update.toml otherwise
     #[argh(option)]
-    pub config: Option<PathBuf>,
+    config: Option<PathBuf>,
 
     /// where the release is, instead of the place in that file: https://… or a directory
     #[argh(option)]
-    pub source: Option<Source>,
+    source: Option<Source>,
 
     /// only if the settings allow it and it is this node's turn among the members: what the timer
     /// does
     #[argh(switch)]
-    pub unattended: bool,
+    unattended: bool,
 }
 
 /// Go back to the version before the last update, and do not install that update again.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "rollback")]
-pub struct Rollback {}
+struct Rollback {}
 
 /// Install nothing by itself until `update resume`.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "pause")]
-pub struct Pause {}
+struct Pause {}
 
 /// Install updates by itself again.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "resume")]
-pub struct Resume {}
+struct Resume {}
 
 #[derive(Serialize)]
 struct UpdateReport<'a> {
@@ -176,34 +152,8 @@ struct Described<'a> {
 
 impl UpdateCommand {
     pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let action = match self.action {
-            Subcommand::Enable(_) => return out.line(enable::run()?).map(|()| Exit::Done),
-            Subcommand::Status(it) => Action::Status(it),
-            Subcommand::Check(it) => Action::Check(it),
-            Subcommand::Download(it) => Action::Download(it),
-            Subcommand::Apply(it) => Action::Apply(it),
-            Subcommand::Rollback(it) => Action::Rollback(it),
-            Subcommand::Pause(it) => Action::Pause(it),
-            Subcommand::Resume(it) => Action::Resume(it),
-        };
-        Update { action }.run(out)
-    }
-}
-
-impl Update {
-    /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub fn json(&self) -> bool {
-        match &self.action {
-            Action::Check(Check { json, .. })
-            | Action::Download(Download { json, .. })
-            | Action::Status(Status { json, .. }) => *json,
-            Action::Apply(_) | Action::Rollback(_) | Action::Pause(_) | Action::Resume(_) => false,
-        }
-    }
-
-    /// Runs the chosen subcommand.
-    pub fn run(self, out: &mut Output) -> CommandResult {
         let text = match self.action {
+            Action::Enable(_) => enable::run()?,
             Action::Check(check) => return check.run(out),
             Action::Download(download) => return download.run(out),
             Action::Status(status) => return status.run(out),

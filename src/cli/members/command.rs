@@ -275,7 +275,7 @@ impl Members {
         ballot.cast(vec![decision], !no, out)
     }
 
-    /// The API's path for the list. A node of release 0.3.0 takes it only without options.
+    /// The API's path for the list.
     fn list_path(&self) -> String {
         let mut query = form_urlencoded::Serializer::new(String::new());
         let sort = self.sort.as_deref().or(self.limit.map(|_| "name"));

@@ -30,7 +30,7 @@ use crate::cli::global_options::GlobalOptions;
 use crate::documents::payout::{parse_payee, part_of_seller, split_proportionally};
 use crate::documents::payout_plan::parse_ticker;
 use crate::documents::wallet::UNKNOWN_PAYEE;
-use crate::documents::{FigureDocument, FiguresDocument, MasternodeDocument, PeriodDocument};
+use crate::documents::{FigureDocument, FiguresDocument, MasternodeDocument};
 use crate::shell::host::clock::SystemClock;
 use crate::units::date::format_to_second;
 use crate::units::number::{format_count, parse_unsigned};
@@ -249,13 +249,13 @@ impl Rewards {
         if is_payout {
             check_exact(&period, api)?;
         }
-        if period.by_days {
+        if !period.is_exact() {
             print_stderr(PRUNED_WARNING);
         }
 
         // A period can be empty in two ways. Its rounds were sealed together with earlier ones,
         // which puts `from` above `to`. Or it has no beat, and on a quiet network only beats count.
-        let FiguresDocument { from, to, rounds, .. } = period.figures;
+        let FiguresDocument { from, to, rounds, .. } = period;
         let status = api.status().ok();
         let beats = status.as_ref().and_then(|it| it.beats);
         let is_quiet = beats.is_some_and(|it| it.beat_rounds > 1);
@@ -269,7 +269,7 @@ impl Rewards {
             lost = sellers::wait_for_ledger(&mut period, may_end_earlier, api)?;
         }
 
-        let FiguresDocument { to, rounds, .. } = period.figures;
+        let FiguresDocument { to, rounds, .. } = period;
         let amount = match self.per_round {
             Some(per_round) => amount_for_rounds(per_round, rounds)?,
             None => self.amount.unwrap_or(DEFAULT_AMOUNT),
@@ -351,7 +351,7 @@ impl Rewards {
         &self,
         api: &ApiClient,
         unpaid: Option<Round>,
-    ) -> Result<PeriodDocument, Failure> {
+    ) -> Result<FiguresDocument, Failure> {
         let now = SystemClock::start().now().wall.0 / 1000;
         let first = match (self.from, unpaid) {
             (Some(PeriodBound::Round(round)), _) | (None, Some(Round(round))) => {
@@ -401,8 +401,8 @@ impl Rewards {
 }
 
 /// Fails unless every node that keeps all blocks has the same figures of the period.
-fn check_exact(period: &PeriodDocument, api: &ApiClient) -> Result<(), Failure> {
-    if period.by_days {
+fn check_exact(period: &FiguresDocument, api: &ApiClient) -> Result<(), Failure> {
+    if !period.is_exact() {
         let message = "this node has pruned or skipped some of these rounds, so it cannot compute \
             the exact amounts, and no file is written";
         return Err(Failure::new(Exit::Failed, "pruned", message)
@@ -446,11 +446,12 @@ fn list_sellers(rewards: &[Reward]) -> Result<Vec<String>, Failure> {
 /// again, so that all others get what any node computes.
 fn share(
     amount: u64,
-    mut period: PeriodDocument,
+    mut period: FiguresDocument,
     lost: &LostShares,
 ) -> Result<Vec<Reward>, Failure> {
     let coin_addresses = period.coin_addresses.take().unwrap_or_default();
-    let (may_have_digests, payees) = (!period.has_only_hex_addresses, period.into_payees());
+    let (may_have_digests, payees) =
+        (period.has_only_hex_addresses != Some(true), period.into_payees());
     let shares: Vec<u64> = payees.iter().map(|member| member.shares).collect();
     let all_shares = shares.iter().sum();
     if all_shares == 0 {

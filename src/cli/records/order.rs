@@ -174,7 +174,7 @@ fn is_temporary(failure: &Failure) -> bool {
 impl RecordDocument {
     /// Fails if this is not what was to be written. That is so when somebody asks for a number that
     /// is taken.
-    pub fn check(&self, wanted: &NewRecord) -> Result<(), Failure> {
+    pub(crate) fn check(&self, wanted: &NewRecord) -> Result<(), Failure> {
         if (&self.topic, &self.content) == (&wanted.topic, &wanted.content) {
             return Ok(());
         }

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::records::filter::is_program_topic;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::record::is_topic_of_rules_2;
 use hypernode_core::types::text::plain;
@@ -16,7 +15,7 @@ use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::base::text::wrap::keep_whole;
 use crate::cli::global_options::GlobalOptions;
-use crate::documents::{RecordDocument, RecordsDocument, RecordsPage};
+use crate::documents::{RecordDocument, RecordsDocument};
 use crate::shell::host::clock::sleep;
 use crate::units::date;
 use crate::units::number::{parse_positive, parse_unsigned};
@@ -189,7 +188,7 @@ impl Read {
     ) -> Result<(Vec<Height>, Height), Failure> {
         let (mut heights, mut top, mut progress) = (Vec::new(), Height(0), Progress::new());
         loop {
-            let answer = self.fetch_filtered_page(global, api, "before", before)?.document;
+            let answer = self.fetch_filtered_page(global, api, "before", before)?;
             heights.extend(answer.records.iter().rev().filter_map(|record| record.height));
             top = top.max(answer.searched.to);
             match answer.older.filter(|_| heights.len() < count) {
@@ -207,24 +206,12 @@ impl Read {
         api: &ApiClient,
         direction: &str,
         height: Height,
-    ) -> Result<RecordsPage, Failure> {
+    ) -> Result<RecordsDocument, Failure> {
         let path = self.api_path(direction, height);
         if global.json || self.topic.is_some() || self.prefix.is_some() {
             return self.fetch(api, &path);
         }
-        match self.fetch(api, &format!("{path}&programs=0")) {
-            // A node of 0.2.0 does not know `programs=0`, so filter here.
-            Err(failure) if failure.has_code("bad_query") => {
-                let mut page = self.fetch(api, &path)?;
-                let records = page.document.records.drain(..);
-                let (hidden, shown): (Vec<_>, _) =
-                    records.partition(|it| is_program_topic(&it.topic));
-                page.document.records = shown;
-                page.hidden_topics = Some(hidden.into_iter().map(|it| it.topic).collect());
-                Ok(page)
-            }
-            answer => answer,
-        }
+        self.fetch(api, &format!("{path}&programs=0"))
     }
 
     fn api_path(&self, direction: &str, height: Height) -> String {
@@ -236,7 +223,7 @@ impl Read {
         format!("/v1/records?{}", query.append_pair(direction, &height.to_string()).finish())
     }
 
-    fn fetch(&self, api: &ApiClient, path: &str) -> Result<RecordsPage, Failure> {
+    fn fetch(&self, api: &ApiClient, path: &str) -> Result<RecordsDocument, Failure> {
         let (mut answer, mut progress) = (api.fetch_json(path), Progress::new());
         let is_early = |it: &&Failure| self.follow && it.has_code("fetching_records");
         if let Some(it) = answer.as_ref().err().filter(is_early) {
@@ -258,9 +245,8 @@ impl Read {
         cursor: &mut Cursor,
         out: &mut Output,
     ) -> Result<bool, Failure> {
-        let RecordsPage { document: mut answer, hidden_topics, .. } =
-            self.fetch_filtered_page(global, api, "from", cursor.next)?;
-        cursor.report_hidden_topics(hidden_topics.unwrap_or_default());
+        let mut answer = self.fetch_filtered_page(global, api, "from", cursor.next)?;
+        cursor.report_hidden_topics(answer.hidden_topics.take().unwrap_or_default());
 
         let skip = std::mem::take(&mut cursor.records_to_skip).min(answer.records.len());
         answer.records.drain(..skip);

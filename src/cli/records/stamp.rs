@@ -43,8 +43,7 @@ pub(crate) struct Stamp {
     #[argh(option)]
     pub renew: Option<PathBuf>,
 
-    /// write short lines, for a proof that goes into the text of a mail. Release 0.1.0 cannot read
-    /// those
+    /// write short lines, for a proof that goes into the text of a mail
     #[argh(switch)]
     pub wrap: bool,
 

@@ -120,13 +120,11 @@ impl Invite {
         let change = InvitationChange::Make { key: one_time_key(&secret).public() };
         let answer: InvitationDocument = match api.post("/v1/invitations", &change) {
             Err(refusal) if refusal.has_code("cannot_invite") => {
-                // A public network has a join line instead. Nodes up to 0.3.0 lack its route.
+                // A public network has a join line instead.
                 let query = self.address.as_ref().map(|it| format!("?address={it}"));
                 let path = format!("/v1/join-line{}", query.unwrap_or_default());
                 return match api.fetch_json(&path) {
-                    Err(it) if it.has_code("not_public") || it.has_code("not_found") => {
-                        Err(refusal)
-                    }
+                    Err(it) if it.has_code("not_public") => Err(refusal),
                     document => line::print(&document?, global.json, out),
                 };
             }

@@ -39,7 +39,7 @@ pub(crate) struct LastGood {
     /// The main file and its drop-ins, by their paths from the main file's folder.
     configuration: BTreeMap<String, String>,
     pub network: Option<String>,
-    /// Release 0.5.0 does not know these, so the checksum leaves them out. With a wrong stamp, damage
+    /// A stored copy may lack these, so the checksum leaves them out. With a wrong stamp, damage
     /// would only be taken for an edit.
     #[serde(default)]
     stamps: BTreeMap<String, Stamp>,

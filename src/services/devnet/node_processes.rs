@@ -148,8 +148,7 @@ fn spawn(binary: &Path, member: &DevnetNode, has_etcd: bool) -> std::io::Result<
     }
     // The child exits with us, even if we die while it is still starting.
     parent::make_child_exit_with_us(&mut command);
-    // The HTTP port is set in the environment, because an older version could not read a file with
-    // that key.
+    // A devnet's files name no HTTP port, unless their user has added one.
     let layers = Layers::read(Some(&member.config())).ok();
     let own = layers.as_ref().and_then(|it| it.raw.get(SettingKey::Http));
     if !own.is_some_and(|it| matches!(it.source, Source::Line(..))) {

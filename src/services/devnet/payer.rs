@@ -10,7 +10,7 @@ use hypernode_core::types::pow::{COIN, coins};
 use super::poll::get;
 use crate::documents::payout::{PayoutReport, find_last_rounded_up, sum_by_address};
 use crate::documents::payout_plan::PayoutPlan;
-use crate::documents::{MasternodeDocument, NewRecord, PeriodDocument};
+use crate::documents::{FiguresDocument, MasternodeDocument, NewRecord};
 use crate::shell::disk::ledger::{DummyLedger, Sent};
 use crate::shell::host::clock::sleep;
 use crate::shell::http::client;
@@ -66,8 +66,8 @@ fn find_first_unpaid_round(reader: &Path) -> Option<Round> {
 /// Pays for the sealed rounds that begin at `from`. Returns the first round of the next payout, or
 /// `None` if this one cannot be made yet.
 fn pay(reader: &Path, ledger: &Path, from: Round) -> Option<Round> {
-    let period: PeriodDocument = get(reader, &format!("/v1/figures?from={from}&left=1")).ok()?;
-    let (from, to, rounds) = (period.figures.from, period.figures.to, period.figures.rounds);
+    let period: FiguresDocument = get(reader, &format!("/v1/figures?from={from}&left=1")).ok()?;
+    let (from, to, rounds) = (period.from, period.to, period.rounds);
     let amount = i128::from(rounds * COINS_PER_ROUND) * COIN;
     let payees = period.into_payees();
     let total = amount.try_into().ok()?;

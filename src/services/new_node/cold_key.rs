@@ -44,7 +44,7 @@ pub(super) fn reclaim_membership(
     }
     Err(refusal.unwrap_or_else(|| {
         Failure::new(Exit::Unreachable, "unreachable", "no member has answered").action(
-            "add --peer HOST:PORT with the present address of a member that runs 0.2.0 or later; a lone founder needs a backup of the key",
+            "add --peer HOST:PORT with the present address of a member; a lone founder needs a backup of the key",
         )
     }))
 }

@@ -18,7 +18,7 @@ pub(crate) enum DeadEnd {
     LeadsBack(PublisherSet),
     /// The address serves a bridge that this machine has crossed already.
     CrossedBridge,
-    /// The address serves a bridge that does not say where it leads, as those up to 0.6.0.
+    /// The address serves a bridge that has no table `[moved]` to say where it leads.
     UnmarkedBridge,
 }
 

@@ -46,7 +46,7 @@ fn packaged_settings(path: &Path) -> Result<String, Failure> {
     }
     let text = toml_text::read(path, FILE_BYTES_MAX, "publishers")?;
     let is_setting = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with('#');
-    // The replaced publishers follow in tables, which older versions would refuse.
+    // The replaced publishers follow in tables, which are no settings of this machine.
     let own = text.lines().take_while(|line| !line.trim().starts_with("[["));
     let lines: Vec<&str> = own.filter(is_setting).collect();
     if lines.is_empty() {

@@ -219,13 +219,6 @@ pub(crate) fn roll_back() -> Result<Version, Failure> {
         return Err(Failure::new(Exit::Missing, "no_version_before", message)
             .action("install the package that you want with `apt install`"));
     };
-    if before < Version::FIRST_WITH_RULES_UPGRADE
-        && system::node_status_json()["switch"]["height"].is_u64()
-    {
-        print_stderr(format_args!(
-            "warning: the network has switched to the rules of version 0.3, so with {before} this node takes no part until it is updated again"
-        ));
-    }
 
     let installed = installed.unwrap_or(Version::of_this_program());
     let mut trial = ending::begin_rollback(&mut memory, installed, before);

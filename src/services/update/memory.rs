@@ -64,8 +64,8 @@ pub(crate) struct Memory {
 /// What a bridge has changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Crossing {
-    /// 0.6.0 goes back to the old publishers and their `sequence` when this version is rolled back.
-    /// So we leave it out.
+    /// Only in a crossing that 0.6.0 has stored. Its updater goes back to the old publishers and their
+    /// `sequence` when it rolls this version back.
     pub version: Option<Version>,
     pub sequence: u64,
     pub from: PublisherSet,

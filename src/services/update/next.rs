@@ -34,7 +34,7 @@ pub(super) struct Facts<'a> {
 pub(super) struct Trust {
     pub present: PublisherSet,
     pub is_pinned: bool,
-    /// From the installed package. This is how a bridge leads a board that 0.6.0 has updated.
+    /// From the installed package. It leads a board that has installed a bridge without following it.
     pub packaged: Option<PackagedPublishers>,
 }
 

@@ -10,13 +10,13 @@ use super::release::{Refusal, Release};
 #[derive(Debug, Clone)]
 pub(crate) struct Offer {
     pub release: Release,
-    /// Set in a bridge. Versions up to 0.6.0 ignore it.
+    /// Set in a bridge.
     pub moved: Option<Move>,
 }
 
-/// What [`Release`] leaves out, since a released struct gets no new field.
+/// The table that makes a release a bridge. It is parsed by itself, so that an error names it.
 #[derive(Deserialize)]
-struct LaterKeys {
+struct BridgeTable {
     moved: Option<Move>,
 }
 
@@ -34,7 +34,7 @@ impl Offer {
     fn complete(release: Release, text: &str) -> Result<Offer, Refusal> {
         let malformed = |why: &str| Refusal::Malformed(format!("[moved]: {why}"));
 
-        let LaterKeys { moved } = toml::from_str(text).map_err(|it| malformed(it.message()))?;
+        let BridgeTable { moved } = toml::from_str(text).map_err(|it| malformed(it.message()))?;
         if let Some(moved) = &moved {
             moved.check().map_err(|why| malformed(&why))?;
         }

@@ -23,11 +23,11 @@ use crate::units::duration;
 use crate::units::number::parse_unsigned;
 
 /// How long a trial lasts if the settings do not say it.
-pub const TRIAL: Duration = Duration::from_secs(30 * 60);
+pub(crate) const TRIAL: Duration = Duration::from_secs(30 * 60);
 /// The shortest trial that the settings accept.
 const TRIAL_DURATION_MIN: Duration = Duration::from_secs(1);
 /// The default path of the updater's settings.
-pub const FILE: &str = TRUSTED_FILE;
+pub(crate) const FILE: &str = TRUSTED_FILE;
 /// While this file exists, the machine keeps its publishers.
 pub(super) const PIN_FILE: &str = "/etc/hypernode-update.pin";
 const DAY_MINUTES: u64 = 24 * 60;
@@ -39,7 +39,7 @@ pub(super) const SEE_MANUAL_ADVICE: &str = "see docs/operate/updates.md for how 
 
 /// The validated settings of the updater.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub(crate) struct Settings {
     pub source: Source,
     /// The publishers' public keys. No key appears twice.
     pub keys: Vec<PublicKey>,
@@ -54,7 +54,7 @@ pub struct Settings {
 /// How the board treats a new version when nobody gives a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Policy {
+pub(crate) enum Policy {
     /// Install a new version when it is this node's turn.
     Auto,
     /// Only announce a new version.
@@ -65,7 +65,7 @@ pub enum Policy {
 /// A part of the day, by the clock on the wall: `02:00-05:00`. It may go over midnight.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub struct Window {
+pub(crate) struct Window {
     /// The start of the window as `HHMM`, which never equals `until`.
     from: String,
     until: String,
@@ -118,7 +118,7 @@ impl TryFrom<String> for Window {
 
 impl Window {
     /// Whether a time such as `0215` lies in the window.
-    pub fn has(&self, now: &str) -> bool {
+    pub(crate) fn has(&self, now: &str) -> bool {
         let (from, until) = (self.from.as_str(), self.until.as_str());
         match from <= until {
             true => from <= now && now < until,
@@ -137,7 +137,7 @@ impl Window {
 
 impl Settings {
     /// Reads the settings from `path`, or from [`FILE`] by default.
-    pub fn read(path: Option<&Path>) -> Result<Settings, Failure> {
+    pub(crate) fn read(path: Option<&Path>) -> Result<Settings, Failure> {
         let path = path.unwrap_or(Path::new(FILE));
         let text = toml_text::read(path, FILE_BYTES_MAX, "settings").map_err(|failure| {
             match failure.exit() {
@@ -160,7 +160,7 @@ impl Settings {
     }
 
     /// Parses the text of a settings file, or describes the mistake in it.
-    pub fn parse(text: &str) -> Result<Settings, String> {
+    pub(crate) fn parse(text: &str) -> Result<Settings, String> {
         let written: RawSettings =
             toml::from_str(text).map_err(|error| toml_text::describe_parse_error(text, &error))?;
         let RawSettings { source, keys, names, channel, policy, window, trial, .. } = written;

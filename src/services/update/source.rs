@@ -36,7 +36,7 @@ const DOWNLOAD_BYTES_PER_SEC_MIN: u64 = 8 * 1024;
 /// A place that holds a release.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub enum Source {
+pub(crate) enum Source {
     /// A base URL without a trailing slash.
     Web(String),
     Directory(PathBuf),
@@ -77,7 +77,7 @@ impl fmt::Display for Source {
 
 impl Source {
     /// Reads a text file of the release, of at most `most` bytes.
-    pub fn text(&self, name: &str, most: u64) -> Result<String, Failure> {
+    pub(crate) fn text(&self, name: &str, most: u64) -> Result<String, Failure> {
         let mut text = String::new();
         let read = self.open(name, most)?.take(most).read_to_string(&mut text);
         read.map(|_| text).map_err(|error| self.failure(name, &error))
@@ -85,7 +85,7 @@ impl Source {
 
     /// Opens a file of the release. An attacker may still be writing to it, so read it only once,
     /// and no more than `most` bytes.
-    pub fn open(&self, name: &str, most: u64) -> Result<File, Failure> {
+    pub(crate) fn open(&self, name: &str, most: u64) -> Result<File, Failure> {
         self.open_through(None, name, most)
     }
 

@@ -196,16 +196,12 @@ packages = []"#;
     fn document(own: usize, versions: &[&str]) -> MembersDocument {
         let address = |number: usize| format!("member {number}");
         let member = |(number, version): (usize, &&str)| MemberDocument {
-            ips: Vec::new(),
-            cold_key: None,
-            name: None,
             address: address(number),
-            public_key: None,
             weight: 1,
             votes: true,
             state: MemberState::Up,
-            since: None,
             version: Some((*version).to_owned()),
+            ..MemberDocument::default()
         };
         MembersDocument {
             later_parameters: Default::default(),
@@ -217,6 +213,13 @@ packages = []"#;
             own: address(own),
             requests: Vec::new(),
             decisions: Vec::new(),
+            public: false,
+            total: versions.len(),
+            matching: versions.len(),
+            follow_missing: Vec::new(),
+            admissions: Vec::new(),
+            leave_warning: None,
+            reach: Default::default(),
         }
     }
 

@@ -13,9 +13,6 @@ use crate::units::number::parse_unsigned;
 pub struct Version([u64; 3]);
 
 impl Version {
-    /// The first version that keeps working after a network has switched to the rules of 0.3.
-    pub const FIRST_WITH_RULES_UPGRADE: Version = Version([0, 3, 0]);
-
     #[cfg(test)]
     pub(super) fn new(numbers: [u64; 3]) -> Version {
         Version(numbers)

@@ -25,10 +25,9 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
-use crate::documents::change::ChangeDocument;
 use crate::documents::{
-    AwayDocument, DecisionDocument, KnownCauses, LineDocument, MemberDocument, MemberList,
-    NoticeDocument, OwnerDocument, StatusDocument, WatchAnswer, WatchDocument,
+    AwayDocument, DecisionDocument, KnownCauses, LineDocument, MasternodeDocument, MemberDocument,
+    MembersDocument, NoticeDocument, OwnerDocument, StatusDocument, WatchDocument,
 };
 use crate::services::alerts::message::{Event, Message};
 use crate::services::alerts::wording::{
@@ -84,7 +83,7 @@ pub(crate) struct PollFindings {
     pub conditions: Vec<Condition>,
     /// This node's last finished slots, the oldest first. Earlier polls may have had them too.
     pub slots: Vec<Duty>,
-    /// What the sealed chain says about them. Empty from a node up to 0.4.0.
+    /// What the sealed chain says about them. Empty if the node cannot read it.
     pub turns: Vec<PastTurn>,
     /// The members that are known to be online.
     pub there: Vec<String>,
@@ -120,7 +119,7 @@ pub(crate) struct PollFindings {
     pub has_watchers: bool,
     /// Whether one of our watchers is known to be online.
     pub is_watched: bool,
-    /// The node's verdicts on lines and power. An old node has none.
+    /// The node's verdicts on lines and power.
     pub line: Option<LineDocument>,
     /// The messages that the node wants sent as a watcher.
     pub notices: Vec<NoticeDocument>,
@@ -130,22 +129,6 @@ pub(crate) struct PollFindings {
     /// When another member has last sent a test to our owner.
     pub tested_at: Option<Timestamp>,
     pub time: Timestamp,
-}
-
-/// A node's status, with the answers that it has on a public network.
-#[derive(Deserialize)]
-struct StatusWithHolder {
-    #[serde(flatten)]
-    status: StatusDocument,
-    holder: Option<HolderWithChange>,
-}
-
-#[derive(Deserialize)]
-struct HolderWithChange {
-    #[serde(flatten)]
-    holder: HolderStatus,
-    #[serde(default)]
-    change: Option<ChangeDocument>,
 }
 
 impl Condition {
@@ -189,7 +172,7 @@ impl PollFindings {
     pub(crate) fn gather(
         api: &ApiClient,
         config: Option<&Path>,
-        answer: Result<WatchAnswer, Failure>,
+        answer: Result<WatchDocument, Failure>,
     ) -> PollFindings {
         let is_node_stopped = answer.as_ref().is_err_and(|it| it.exit() == Exit::Unreachable);
         let time = SystemClock::start().now().wall;
@@ -201,22 +184,24 @@ impl PollFindings {
         }));
 
         let status = api.fetch_json("/v1/status");
-        let members = fetch_followed_members(api);
+        let members = api.fetch_json::<MembersDocument>("/v1/members?followed=1&figures=0");
         if let Some(failure) = status.as_ref().ok().and_then(storage_condition) {
             facts.conditions.push(failure);
             return facts;
         }
 
-        if let (Ok(answer), Ok(status), Some(members)) = (answer, status, members) {
+        if let (Ok(answer), Ok(mut status), Ok(members)) = (answer, status, members) {
             facts.is_public = members.public;
-            let StatusWithHolder { status, holder } = status;
+            let holder = status.holder.take();
             facts.line = fetch_line(api);
             let own = status.status.as_ref().map(|it| (it.public_key, it.round_ms));
-            facts.add_node_conditions(&answer.watch, status, &members);
+            facts.add_node_conditions(&answer, status, &members);
             facts.add_absences(answer);
 
             // Only a node on a coin's network reports on its holder.
-            if let Some((HolderWithChange { holder, change }, (key, round_ms))) = holder.zip(own) {
+            if let Some((MasternodeDocument { status: holder, change, .. }, (key, round_ms))) =
+                holder.zip(own)
+            {
                 facts.coin_round_seconds = round_ms / 1000;
                 facts.conditions.retain(|it| {
                     it.event != Event::Trouble || coin::concerns_owner(it.code(), &holder, &key)
@@ -250,7 +235,7 @@ impl PollFindings {
         facts
     }
 
-    /// Looks at the hardware, since a node that is down or old does not report on it.
+    /// Looks at the hardware, since a node that is down does not report on it.
     fn add_hardware_conditions(&mut self, config: Option<&Path>) {
         let data_dir = Layers::read(config).ok().map(|layers| layers.data_dir());
         for reason in find_hardware_problems(data_dir.as_deref()) {
@@ -420,31 +405,24 @@ impl PollFindings {
     }
 
     /// Adds who is away, and who is to be told.
-    pub(super) fn add_absences(&mut self, answer: WatchAnswer) {
-        let WatchAnswer { watch, suspected, owners, causes } = answer;
-        self.causes = causes;
-        self.owners = owners;
+    pub(super) fn add_absences(&mut self, watch: WatchDocument) {
+        self.causes = watch.causes;
+        self.owners = watch.owners;
         self.notices = watch.notices;
         self.muted_until = watch.muted_until;
-        if self.owners.is_empty() {
-            // An old node names only the contact.
-            let contacts = Vec::from_iter(watch.contact);
-            self.owners.push(OwnerDocument { own: true, contacts, ..OwnerDocument::default() });
-        }
 
         self.has_watchers = !watch.watchers.is_empty();
         self.is_watched = watch.watchers.iter().any(|it| watch.there.contains(it));
-        self.tested_at =
-            watch.last_test.filter(|it| it.by != self.owners[0].member).map(|it| it.at);
+        let Some(own) = self.owners.first().cloned() else { return };
+        self.tested_at = watch.last_test.filter(|it| it.by != own.member).map(|it| it.at);
 
         // The `suspected` members are away unless our own line is down. On a public network they are
         // left out: if all strangers fall silent at once, the trouble is ours.
-        let absent = watch.away.iter().chain(suspected.iter().filter(|_| !self.is_public));
+        let absent = watch.away.iter().chain(watch.suspected.iter().filter(|_| !self.is_public));
         let followed = absent.filter(|it| !self.is_public || self.members.contains(&it.member));
         for AwayDocument { member, since, switched_off } in followed {
             let Some(cause) = self.cause_of_absence(member, *switched_off) else { continue };
-            let text =
-                Wording::for_owner(&self.owners[0]).alarm(Board::Other(member), *since, cause);
+            let text = Wording::for_owner(&own).alarm(Board::Other(member), *since, cause);
             self.conditions.push(Condition {
                 since: Some(since.0 / 1000),
                 is_certain: self.time.since(*since) >= ALARM_AFTER_MS,
@@ -465,20 +443,20 @@ impl PollFindings {
         &mut self,
         watch: &WatchDocument,
         status: StatusDocument,
-        members: &MemberList,
+        members: &MembersDocument,
     ) {
         self.node_answered = true;
         self.there.clone_from(&watch.there);
         let title = |member: &MemberDocument| title(member.name, &member.address);
-        self.members = members.iter().map(title).collect();
+        self.members = members.members.iter().map(title).collect();
 
         // A seal needs more than two thirds of the voters' weight, so a missing third prevents it.
-        let others = || members.iter().filter(|it| it.address != members.own);
+        let others = || members.members.iter().filter(|it| it.address != members.own);
         let weight = |it: &MemberDocument| if it.votes { u64::from(it.weight) } else { 0 };
         let missing: u64 =
             others().filter(|it| !watch.there.contains(&title(it))).map(weight).sum();
-        self.lacks_friends =
-            !self.is_public && 3 * missing >= members.iter().map(weight).sum::<u64>().max(1);
+        self.lacks_friends = !self.is_public
+            && 3 * missing >= members.members.iter().map(weight).sum::<u64>().max(1);
 
         let has_others = self.is_public || others().next().is_some();
         if watch.cut_off.is_some() {
@@ -496,8 +474,8 @@ impl PollFindings {
         // Health shows a missing quorum at once. The owner is alerted only if a voter is away or a
         // seal is late, since the others may just be restarting.
         let open_seal = status.status.as_ref().and_then(|it| it.seal.open.as_ref());
-        let may_be_restart =
-            !is_voter_away(&watch.away, members.iter()) && !open_seal.is_some_and(|it| it.late);
+        let may_be_restart = !is_voter_away(&watch.away, members.members.iter())
+            && !open_seal.is_some_and(|it| it.late);
         let told = reasons.iter().filter(|it| it.raises_alert(self.is_public));
         let told = told.filter(|it| !(may_be_restart && it.code == "votes_missing"));
         let told = told.filter(|it| !OUTAGE_REASONS.contains(&it.code.as_str()));
@@ -508,7 +486,7 @@ impl PollFindings {
         self.conditions.extend(told.map(|reason| health_condition(reason, self.is_public)));
 
         if let Some(NodeStatus { duties, disk, uptime_ms, ports, .. }) = status.status {
-            let own = members.iter().find(|it| it.address == members.own);
+            let own = members.members.iter().find(|it| it.address == members.own);
             self.home_ips = own.map(|it| it.ips.clone()).unwrap_or_default();
             self.home_ips.extend(ports.iter().map(|it| it.endpoint.ip));
             self.has_just_started = uptime_ms < SETTLED_AFTER_MS;
@@ -556,17 +534,9 @@ fn fetch_line(api: &ApiClient) -> Option<LineDocument> {
     Some(line)
 }
 
-/// This node and the members that its owner follows. A node of release 0.3.0 can only list all.
-fn fetch_followed_members(api: &ApiClient) -> Option<MemberList> {
-    match api.fetch_json("/v1/members?followed=1&figures=0") {
-        Err(failure) if failure.has_code("bad_query") => api.fetch_json("/v1/members").ok(),
-        answer => answer.ok(),
-    }
-}
-
 /// A node whose storage has failed can tell only its health. Its first reason is the most exact.
-fn storage_condition(answer: &StatusWithHolder) -> Option<Condition> {
-    let reason = answer.status.verdict.reasons.first()?;
+fn storage_condition(answer: &StatusDocument) -> Option<Condition> {
+    let reason = answer.verdict.reasons.first()?;
     (reason.health == Health::StorageFailed).then(|| health_condition(reason, false))
 }
 
@@ -625,8 +595,8 @@ fn format_as_sentence(text: &str) -> String {
 }
 
 /// A condition for each request to join and each decision on which this node has not voted.
-fn open_decisions(document: &MemberList, is_public: bool) -> Vec<Condition> {
-    let own = document.iter().find(|member| member.address == document.own);
+fn open_decisions(document: &MembersDocument, is_public: bool) -> Vec<Condition> {
+    let own = document.members.iter().find(|member| member.address == document.own);
     let Some(own) = own.filter(|own| own.votes) else { return Vec::new() };
     let own = title(own.name, &own.address);
 
@@ -651,7 +621,7 @@ fn open_decisions(document: &MemberList, is_public: bool) -> Vec<Condition> {
 
         // On a public network, the list has only this node and the members that its owner follows.
         let is_about_followed =
-            document.iter().any(|it| title(it.name, &it.address) == decision.subject);
+            document.members.iter().any(|it| title(it.name, &it.address) == decision.subject);
         let is_notable = decision.percent >= NOTABLE_DECISION_PERCENT
             && !matches!(decision.kind.as_str(), "void" | "unvoid");
         let concerns_owner = !is_public || is_about_followed || is_notable;
@@ -710,8 +680,9 @@ mod tests {
     #[test]
     fn member_without_a_vote_does_not_explain_a_missing_quorum() {
         let members = [("anna", true), ("ben", false)].map(|(name, votes)| {
-            let member =
-                json!({"name": name, "address": "a", "weight": 1, "votes": votes, "state": "away"});
+            let member = json!({
+                "name": name, "address": "a", "weight": 1, "votes": votes, "state": "away", "ips": [],
+            });
             from_value(member).unwrap()
         });
         let away =

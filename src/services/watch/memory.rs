@@ -88,7 +88,7 @@ pub(crate) struct Memory {
     excused_until: Timestamp,
     /// Our owner as the node last described them, for alerts while the node is down.
     pub owner: OwnerDocument,
-    /// The first of the owner's contacts, where earlier releases keep it.
+    /// The first of the owner's contacts. A file without `owner` has only this one.
     contact: Option<Contact>,
     pub muted_until: Option<Timestamp>,
     #[serde(flatten)]

@@ -14,7 +14,7 @@ use crate::units::date;
 pub(super) struct DownMonitors(BTreeSet<String>);
 
 impl DownMonitors {
-    /// Asks the node, and returns a message for each change. An old node has no monitors to show.
+    /// Asks the node, and returns a message for each change.
     pub(super) fn poll(&mut self, api: &ApiClient, now: u64) -> Vec<Message> {
         let Ok(MonitorsDocument { mut monitors, .. }) = api.fetch_json("/v1/monitors?history=0")
         else {

@@ -35,8 +35,6 @@ const RESULTS_PER_REQUEST_MAX: usize = 64;
 const BATCH_DELAY: Duration = Duration::from_millis(100);
 /// The pause after the node has not answered.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The pause after an answer from a node that is too old for monitors. It may be updated any time.
-const OLD_NODE_RETRY_DELAY: Duration = Duration::from_secs(10);
 /// The node holds a request for work for eight seconds, and longer if it is busy.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -99,7 +97,6 @@ impl MonitorWorker {
                     work.alerts.into_iter().for_each(|alert| self.queue_alert(alert));
                     continue;
                 }
-                Err(failure) if failure.has_code("not_found") => OLD_NODE_RETRY_DELAY,
                 // The poll loop tells the user that the node is down.
                 Err(_) => RETRY_DELAY,
             };

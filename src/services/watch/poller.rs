@@ -13,7 +13,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
 use crate::base::text::output::print_stderr;
-use crate::documents::{WatchAnswer, WatchOrder};
+use crate::documents::{WatchDocument, WatchOrder};
 use crate::services::alerts::message::Message;
 use crate::services::alerts::queue::describe_failure;
 use crate::services::alerts::sender::Sender;
@@ -110,7 +110,7 @@ impl Poller {
         }
 
         let answer_text = text.as_ref().ok().cloned();
-        let answer = text.and_then(|text| api::parse::<WatchAnswer>(&text));
+        let answer = text.and_then(|text| api::parse::<WatchDocument>(&text));
         let answer = match (self.has_answered.replace(answer.is_ok()), answer) {
             // At the first poll, only a node that is down or whose storage has failed is waited for.
             (None, Err(it)) if !matches!(it.exit(), Exit::Unreachable | Exit::Storage) => {
@@ -126,8 +126,7 @@ impl Poller {
 
         if self.has_unreported_loss && answer.is_ok() {
             let report = self.api.post("/v1/watch?memory_lost=1", &WatchOrder::default());
-            // A node up to 0.4.0 does not know this option.
-            self.has_unreported_loss = report.is_err_and(|it| !it.has_code("bad_query"));
+            self.has_unreported_loss = report.is_err();
         }
 
         let mut facts = PollFindings::gather(&self.api, self.config.as_deref(), answer);

@@ -34,7 +34,7 @@ mod task;
 /// The state that the task and the routes share.
 #[derive(Default)]
 pub(crate) struct ReconnectApp {
-    /// What each connected member has said about its mailbox. Older versions say nothing.
+    /// What each connected member has said about its mailbox.
     choices: RefCell<BTreeMap<PeerId, MailboxChoice>>,
     /// Why the mailbox does not work in the present search.
     error: RefCell<Option<String>>,

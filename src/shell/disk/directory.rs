@@ -4,7 +4,7 @@ use std::fmt;
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, FileExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use rustix::fs::{FlockOperation, flock};
@@ -43,12 +43,6 @@ pub fn replace(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> 
     let mut draft = Draft::create_beside(path)?;
     write(draft.file())?;
     draft.persist(path)
-}
-
-/// The name that release 0.1.0 gave to a draft. Nothing is written there.
-#[doc(hidden)]
-pub fn draft_of(path: &Path) -> PathBuf {
-    path.with_extension("new")
 }
 
 /// A lock file held by this process, until dropped. The kernel lets go of it when the process ends,

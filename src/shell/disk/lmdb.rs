@@ -114,7 +114,7 @@ const CLEAN_SHUTDOWN_KEY: &str = "clean";
 /// The name of the metadata record that mirrors the sign state.
 const SIGN_STATE_MIRROR_KEY: &str = "signed";
 /// The name of the metadata record with the salt of the journal that is in use. After a clean close
-/// there is none, so `db check` of release 0.2.0 finds no record that it does not know.
+/// there is none.
 const JOURNAL_SALT_KEY: &str = "journal";
 
 type Tree = Database<Bytes, Bytes>;
@@ -257,8 +257,6 @@ impl Store {
 
     /// Writes all of a batch or nothing, usually to the journal. Reads see it at once. A power cut
     /// before the next [`Store::flush`] may lose it, together with all later batches.
-    ///
-    /// Release 0.2.0 does not read the journal, so call this only once it cannot use the database.
     pub fn append(&mut self, batch: &Batch) -> Result<(), StoreError> {
         let changes = self.changes_of(batch)?;
         let fits = self.journal_used_bytes() + changes.memory_bytes() <= JOURNAL_BYTES;

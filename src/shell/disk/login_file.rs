@@ -2,9 +2,6 @@
 //! time, or whoever has a certain login link.
 //!
 //! All is in one file, so that a claim sets the password and ends both rights in one step.
-//!
-//! Release 0.2.0 ignores `login.json` and `settings.json`. A node that goes back to it has no
-//! password, and no contact from the page.
 
 use std::io;
 use std::path::{Path, PathBuf};

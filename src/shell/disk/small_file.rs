@@ -4,8 +4,8 @@
 //! either one from the other. The damaged bytes stay beside them, which is how the node's health
 //! learns of the damage, whichever process has found it.
 //!
-//! Releases up to 0.4.0 know only the original, and may rewrite or delete it after a rollback. A
-//! copy must never undo that, since it could bring back an old password. So:
+//! A person, or a program that knows nothing of copies, may rewrite or delete the original. A copy
+//! must never undo that, since it could bring back an old password. So:
 //!
 //! - A valid original outranks its copy, even without a checksum.
 //! - The copy is deleted before the original changes. So a copy without an original means that a

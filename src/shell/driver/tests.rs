@@ -33,7 +33,7 @@ fn key(node: u8) -> SecretKey {
     SecretKey::from_seed([node; 32])
 }
 
-fn options(network: &Network, dir: &Path, node: u8) -> RunOptions {
+fn settings(network: &Network, dir: &Path, node: u8) -> Settings {
     let dir = dir.join(format!("node-{node}"));
     fs::create_dir_all(&dir).expect("the directory is ours");
     let key_file = dir.join("key.pem");
@@ -42,22 +42,20 @@ fn options(network: &Network, dir: &Path, node: u8) -> RunOptions {
     let file = file.create_new(true).write(true).mode(0o600).open(&key_file);
     std::io::Write::write_all(&mut file.expect("it is ours"), key(node).to_pem().as_bytes())
         .expect("it is short");
-    RunOptions {
+    Settings {
         listen: network.founders[usize::from(node) - 1].endpoint.unwrap(),
-        peers: Vec::new(),
-        public: None,
-        discovery: DiscoveryOptions::default(),
-        contact: None,
-        is_metered: false,
-        network: network.clone(),
-        key_file,
+        key: key_file,
         data_dir: dir.join("data"),
         sign_dir: dir.join("sign"),
         api_socket: dir.join("api.sock"),
-        ledger: None,
-        bounds: Bounds { map_bytes: 1 << 20, ..MemoryClass::Small.bounds() },
-        built: Timestamp(0),
-        lives_with: None,
+        memory: MemoryClass::Small,
+        map_bytes: Some(1 << 20),
+        // Nothing may leave this machine.
+        port_mapping: false,
+        local_discovery: false,
+        probes_for_others: false,
+        stun_servers: Vec::new(),
+        ..Settings::defaults(Rc::new(network.clone()))
     }
 }
 
@@ -70,21 +68,21 @@ fn unread() -> Reload {
 fn failed_start_has_exit_code_of_its_reason() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let (network, other) = (network(2, 1), network(3, 1));
-    let good = || options(&network, dir.path(), 1);
+    let good = || settings(&network, dir.path(), 1);
     // The first start creates the database and the sign state.
     assert_eq!(exit_code(good()), None);
-    let missing = RunOptions { key_file: dir.path().join("nowhere"), ..good() };
+    let missing = Settings { key: dir.path().join("nowhere"), ..good() };
     assert_eq!(exit_code(missing), Some(66));
     let wide = good();
-    fs::set_permissions(&wide.key_file, fs::Permissions::from_mode(0o644)).expect("it is ours");
+    fs::set_permissions(&wide.key, fs::Permissions::from_mode(0o644)).expect("it is ours");
     assert_eq!(exit_code(wide), Some(77));
     let unusual = good();
-    fs::write(&unusual.key_file, "no key").expect("it is ours");
+    fs::write(&unusual.key, "no key").expect("it is ours");
     assert_eq!(exit_code(unusual), Some(78));
-    let long = RunOptions { api_socket: dir.path().join("x".repeat(120)), ..good() };
+    let long = Settings { api_socket: dir.path().join("x".repeat(120)), ..good() };
     assert_eq!(exit_code(long), Some(78));
-    assert_eq!(exit_code(RunOptions { network: other, ..good() }), Some(78));
-    let unwritable = RunOptions { data_dir: "/proc/self/none".into(), ..good() };
+    assert_eq!(exit_code(Settings { network: Rc::new(other), ..good() }), Some(78));
+    let unwritable = Settings { data_dir: "/proc/self/none".into(), ..good() };
     assert_eq!(exit_code(unwritable), Some(74));
     let taken = std::net::TcpListener::bind((good().listen.ip, good().listen.port));
     assert_eq!(exit_code(good()), Some(1));
@@ -98,11 +96,12 @@ fn failed_start_has_exit_code_of_its_reason() {
 }
 
 /// The exit code with which a node fails to start, or `None` if it starts.
-fn exit_code(options: RunOptions) -> Option<u8> {
+fn exit_code(settings: Settings) -> Option<u8> {
     let executor = Rc::new(LocalExecutor::new());
     // The control channel is closed, so the node stops at once.
     let (_, control) = smol::channel::bounded(1);
-    let node = drive(options, unread(), Rc::clone(&executor), control);
+    let node =
+        drive_node(Launch::new(settings, Timestamp(0)), unread(), Rc::clone(&executor), control);
     let ended = smol::block_on(executor.run(node));
     let error = ended.err()?;
     assert!(!error.to_string().is_empty() && !error.action().is_empty());

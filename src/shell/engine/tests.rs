@@ -73,8 +73,17 @@ fn failing_persist() -> Effect {
     persist(&[1; 600])
 }
 
-fn perform(engine: &mut Engine, now: Now, effects: Vec<Effect>) -> Step {
-    engine.perform_outputs(now, effects.into_iter().map(Output::Effect).collect()).into()
+fn perform(engine: &mut Engine, now: Now, effects: Vec<Effect>) -> StepOutcome {
+    engine.perform_outputs(now, effects.into_iter().map(Output::Effect).collect())
+}
+
+fn wake(engine: &mut Engine, now: Now) -> StepOutcome {
+    engine.step(now, Event::Wake.into(), Vec::new())
+}
+
+#[track_caller]
+fn assert_core_failed(step: &StepOutcome) {
+    assert!(step.is_lost && step.outward.is_empty() && step.stop.is_none(), "{step:?}");
 }
 
 fn send() -> Effect {
@@ -89,7 +98,10 @@ fn outward_effects_are_returned_in_order() {
     let close = Effect::Close { peer: PeerId(1), reason: ByeReason::Full };
     let step = perform(&mut engine, now(1), vec![record(1, 1), persist(b"k"), send(), close]);
     assert!(!step.is_lost);
-    assert!(matches!(step.outward[..], [Outward::Send { .. }, Outward::Close { .. }]));
+    assert!(matches!(
+        step.outward[..],
+        [Output::Effect(Effect::Send { .. }), Output::Effect(Effect::Close { .. })]
+    ));
     let read = engine.read(|db| db.get(Table::Duties, b"k"));
     assert_eq!(read.expect("the disk is fine"), Some(vec![1]));
 }
@@ -99,12 +111,12 @@ fn failed_write_stops_all_effects_until_core_is_reopened() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut engine = engine(&dir);
     let step = perform(&mut engine, now(1), vec![failing_persist(), persist(b"k"), send()]);
-    assert_eq!(step, StepOutcome::core_failed().into());
+    assert_core_failed(&step);
     assert!(engine.node_status(now(2)).is_err());
     assert_eq!(engine.next_wake(), Monotonic(30_001));
-    engine.handle(now(30_000), Event::Wake);
+    wake(&mut engine, now(30_000));
     assert!(engine.node().is_err(), "too early");
-    engine.handle(now(30_001), Event::Wake);
+    wake(&mut engine, now(30_001));
     assert!(engine.node().is_ok());
     assert_eq!(engine.read(|db| db.get(Table::Duties, b"k")).expect("the disk is fine"), None);
 }
@@ -113,11 +125,11 @@ fn failed_write_stops_all_effects_until_core_is_reopened() {
 fn fail_and_reopen(engine: &mut Engine, ms: u64, meanwhile: impl FnOnce(&mut Engine)) -> Now {
     perform(engine, now(ms), vec![failing_persist()]);
     meanwhile(engine);
-    engine.handle(now(ms + 1), Event::Wake);
+    wake(engine, now(ms + 1));
     assert!(engine.node().is_err());
     let reopened_at = now(engine.next_wake().0);
-    engine.handle(reopened_at, Event::Wake);
-    assert!(!engine.handle(reopened_at, Event::Wake).is_lost);
+    wake(engine, reopened_at);
+    assert!(!wake(engine, reopened_at).is_lost);
     reopened_at
 }
 
@@ -172,7 +184,7 @@ fn every_setting_is_in_force_after_a_storage_failure() {
     };
     apply(&mut engine, 7);
     engine.set_restored_key(Some(RestoredKey::new(5, None)));
-    engine.handle(now(1), Event::Wake);
+    wake(&mut engine, now(1));
     assert_in_force(&engine, now(1), 7);
 
     let at = fail_and_reopen(&mut engine, 2, |_| {});
@@ -216,9 +228,9 @@ fn refused_signature_is_counted_and_never_sent() {
         "the same"
     );
     let step = perform(&mut engine, now(2), vec![record(1, 2), send()]);
-    assert_eq!(step, StepOutcome::core_failed().into());
+    assert_core_failed(&step);
     assert_eq!(engine.refused_signature_count, 1);
-    assert_eq!(engine.handle(now(2), Event::Wake), StepOutcome::core_failed().into());
+    assert_core_failed(&wake(&mut engine, now(2)));
     assert!(engine.node().is_ok(), "a new core knows what was signed");
     perform(&mut engine, now(3), vec![record(1, 2), send()]);
     assert!(engine.node().is_err(), "one that tries again stands still");
@@ -247,7 +259,7 @@ fn older_sign_state_written_over_the_file_itself_is_noticed() {
         }
         // Overwrite in place, as `cp` does, so that the inode stays the same.
         std::fs::write(&file, backup).expect("it is ours");
-        let signs = engine(&dir).status(now(4)).expect("it runs").sign_state;
+        let signs = engine(&dir).node_status(now(4)).expect("it runs").sign_state;
         assert_eq!((signs.reason, signs.vote), (Some(UnprovenReason::Older), Some(vote(2))));
     }
 }
@@ -273,7 +285,7 @@ fn node_whose_map_is_full_goes_on_once_it_may_prune() {
     let (mut engine, mut ms) = (Engine::open(parts, now(0)).unwrap(), 0);
     let mut step = |engine: &mut Engine| {
         ms = engine.next_wake().0.max(ms + 1);
-        engine.handle(now(ms), Event::Wake);
+        wake(engine, now(ms));
         engine.node_status(now(ms)).ok()
     };
     engine.set_keep(Keep::All);

@@ -5,31 +5,12 @@ use std::collections::{BTreeMap, VecDeque};
 use hypernode_core::contract::note::Note;
 use hypernode_core::types::clock::{Height, Timestamp};
 use hypernode_core::types::hash::TxId;
-use serde::{Deserialize, Serialize};
+
+use crate::documents::{MessageStage, TraceStep};
 
 /// How many recent messages, and how many seals, the trace keeps. That takes about a MiB.
 const TRACED_MESSAGES_MAX: usize = 2_048;
 const STEPS_PER_MESSAGE_MAX: usize = 12;
-
-/// What can happen to a message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Stage {
-    Accepted,
-    Announced,
-    InBlock,
-    LostInFork,
-    Sealed,
-}
-
-/// One event in the life of a message. `height` is that of its block, and is set for `InBlock`,
-/// `LostInFork` and `Sealed`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct TraceStep {
-    pub at: Timestamp,
-    pub step: Stage,
-    pub height: Option<Height>,
-}
 
 /// The history of recent messages, from acceptance to seal.
 #[derive(Default)]
@@ -46,10 +27,10 @@ impl MessageTrace {
     /// Records a note of the core, if it says that messages were accepted or moved.
     pub(crate) fn record_note(&mut self, at: Timestamp, note: &Note) {
         if let Note::MessageAccepted { id } = note {
-            self.add(*id, TraceStep { at, step: Stage::Accepted, height: None });
+            self.add(*id, TraceStep { at, step: MessageStage::Accepted, height: None });
         }
         if let Note::MessagesMoved { point, ids, is_undone } = note {
-            let step = if *is_undone { Stage::LostInFork } else { Stage::InBlock };
+            let step = if *is_undone { MessageStage::LostInFork } else { MessageStage::InBlock };
             ids.iter()
                 .for_each(|id| self.add(*id, TraceStep { at, step, height: Some(point.height) }));
         }
@@ -57,8 +38,9 @@ impl MessageTrace {
 
     /// Records that these messages were announced to a peer.
     pub(crate) fn record_announced(&mut self, at: Timestamp, ids: &[TxId]) {
-        ids.iter()
-            .for_each(|id| self.add(*id, TraceStep { at, step: Stage::Announced, height: None }));
+        ids.iter().for_each(|id| {
+            self.add(*id, TraceStep { at, step: MessageStage::Announced, height: None })
+        });
     }
 
     /// Records the time if the sealed height has risen. Called after each event.
@@ -75,12 +57,13 @@ impl MessageTrace {
     pub(crate) fn steps(&self, id: &TxId) -> Vec<TraceStep> {
         let mut steps = self.steps.get(id).cloned().unwrap_or_default();
         let last_move = steps.iter().rfind(|it| it.height.is_some());
-        let height = last_move.filter(|it| it.step == Stage::InBlock).and_then(|it| it.height);
+        let height =
+            last_move.filter(|it| it.step == MessageStage::InBlock).and_then(|it| it.height);
         let seal = self
             .sealed_height_changes
             .iter()
             .find(|(_, from, to)| height.is_some_and(|it| *from < it && it <= *to));
-        steps.extend(seal.map(|it| TraceStep { at: it.0, step: Stage::Sealed, height }));
+        steps.extend(seal.map(|it| TraceStep { at: it.0, step: MessageStage::Sealed, height }));
         steps
     }
 
@@ -123,7 +106,7 @@ mod tests {
         trace.record_note(Timestamp(4), &moved(5, false));
         trace.record_note(Timestamp(5), &moved(5, true));
         trace.record_sealed_height(Timestamp(6), Height(5));
-        assert_eq!(trace.steps(&id).last().unwrap().step, Stage::LostInFork);
+        assert_eq!(trace.steps(&id).last().unwrap().step, MessageStage::LostInFork);
         trace.record_note(Timestamp(7), &moved(6, false));
         trace.record_sealed_height(Timestamp(8), Height(7));
         assert_eq!(

@@ -28,7 +28,7 @@ pub(crate) fn unicode_forms(password: &str) -> Vec<String> {
 }
 
 /// The form in which a new password is used. Only one that mixes both forms is changed, since
-/// releases up to 0.4.0 try nothing but what was typed.
+/// [`unicode_forms`] finds each of the two pure forms again.
 pub(crate) fn form_to_store(password: &str) -> String {
     match DecomposingNormalizerBorrowed::new_nfd().normalize(password) == password {
         true => password.to_owned(),

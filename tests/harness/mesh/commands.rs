@@ -1,6 +1,5 @@
 //! Runs the program in the directories of a mesh.
 
-use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::rc::Rc;
 
@@ -55,8 +54,7 @@ impl Mesh {
 
     /// Builds a command that runs in a node's directory.
     pub fn command(&self, node: usize, arguments: &[&str]) -> Command {
-        let own = PathBuf::from(env!("CARGO_BIN_EXE_hypernode"));
-        let mut command = Command::new(self.programs.get(&node).unwrap_or(&own));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_hypernode"));
         command.current_dir(self.dir(node)).args(arguments).stdin(Stdio::null());
         if arguments[0] != "verify" {
             command.args(["--config", "hypernode.toml"]);

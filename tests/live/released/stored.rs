@@ -6,8 +6,8 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
+use hypernode::shell::disk::lmdb::Store;
 use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::disk::store::Store;
 use hypernode::shell::disk::{key_file, sign_state_mirror};
 use hypernode::shell::host::clock::SystemClock;
 use hypernode::shell::http::client;

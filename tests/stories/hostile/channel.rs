@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use hypernode::shell::http::document::PeersDocument;
+use hypernode::documents::PeersDocument;
 use hypernode_core::types::hash::TxId;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::message::{BODIES_MAX, ByeReason, Hello, Message};

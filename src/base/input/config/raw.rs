@@ -65,7 +65,8 @@ impl Raw {
         &self.faults
     }
 
-    pub(crate) fn get(&self, key: SettingKey) -> Option<&Setting> {
+    /// What is set for a key.
+    pub fn get(&self, key: SettingKey) -> Option<&Setting> {
         self.settings.get(&key)
     }
 

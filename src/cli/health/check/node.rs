@@ -13,7 +13,6 @@ use crate::cli::health::alerts;
 use crate::cli::health::status::{reach, storage};
 use crate::documents::{StatusDocument, TurnsDocument};
 use crate::units::duration::words;
-use crate::units::number::format_count;
 
 /// The health reasons about things that `check` measures by itself.
 const CHECKED_REASONS: [&str; 8] = [
@@ -50,10 +49,7 @@ pub(crate) fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) ->
         findings.extend(database_size_finding(status));
         findings.extend(read_access_finding(status));
         findings.extend(check_clock_offset(status));
-        findings.extend(match &document.turns {
-            Some(turns) => check_turns(turns, status),
-            None => check_duties(status),
-        });
+        findings.extend(document.turns.as_ref().and_then(|it| check_turns(it, status)));
         findings.extend(alerts::describe(status));
     }
     findings
@@ -161,16 +157,4 @@ fn check_turns(turns: &TurnsDocument, status: &NodeStatus) -> Option<Finding> {
     let is_warning = missed.any(|it| status.time.since(it.starts_at) <= status.uptime_ms);
     let level = if is_warning { Level::Warning } else { note.level };
     Some(Finding { level, ..note }.with_action("`hypernode duties` lists the turns"))
-}
-
-/// The same for a node up to 0.4.0, which does not compare its turns with the sealed chain.
-fn check_duties(status: &NodeStatus) -> Option<Finding> {
-    let missed = status.duties.recent.iter().rev().find_map(|duty| {
-        let why = duty.missed?;
-        Some(format!("round {} slot {}: {why}", duty.round, duty.slot))
-    });
-    let last = missed.filter(|_| status.duties.missed > 0)?;
-    let slots = format_count(status.duties.missed, "slot");
-    let message = format!("{slots} missed since start, the last in {last}");
-    Some(Finding::warning("duties", message, "`hypernode duties` lists them"))
 }

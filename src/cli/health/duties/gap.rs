@@ -14,7 +14,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::print_stderr;
-use crate::documents::RoundWithOutcomes;
+use crate::documents::RoundDocument;
 use crate::shell::host::clock::sleep;
 use crate::units::duration::words;
 
@@ -86,7 +86,7 @@ pub(super) fn wait_for_short_gap(
 
 /// The first time from `now` on after which the node has nothing to do for `needed_ms`. A duty takes
 /// only a moment, so the time at which one begins stands for the time just after it.
-fn find_gap(rounds: &[RoundWithOutcomes], now: Timestamp, needed_ms: u64) -> Option<Timestamp> {
+fn find_gap(rounds: &[RoundDocument], now: Timestamp, needed_ms: u64) -> Option<Timestamp> {
     let mut free_from = now;
     let mut duties: Vec<Timestamp> =
         rounds.iter().flat_map(|round| open_duties(round, now)).collect();
@@ -104,24 +104,24 @@ fn find_gap(rounds: &[RoundWithOutcomes], now: Timestamp, needed_ms: u64) -> Opt
 
 /// Whether a slot of ours, or the vote on a seal, runs or begins within half a slot, which is the
 /// time to start again. While the network `is_idle`, only beats have either.
-fn is_duty_imminent(rounds: &[RoundWithOutcomes], now: Timestamp, is_idle: bool) -> bool {
+fn is_duty_imminent(rounds: &[RoundDocument], now: Timestamp, is_idle: bool) -> bool {
     let mut busy_rounds = rounds.iter().filter(|round| !is_idle || is_beat(round));
     busy_rounds.any(|round| open_duties(round, now).any(|at| at.since(now) <= slot_ms(round) / 2))
 }
 
 /// When each of our slots in a round begins that is not over, and the vote on its seal.
-fn open_duties(round: &RoundWithOutcomes, now: Timestamp) -> impl Iterator<Item = Timestamp> {
+fn open_duties(round: &RoundDocument, now: Timestamp) -> impl Iterator<Item = Timestamp> {
     let voting = voting_time(round);
     let vote = (!round.sealed && now < voting.end).then_some(voting.start);
     upcoming_slots(round).map(|slot| slot.starts_at).chain(vote)
 }
 
-fn voting_time(round: &RoundWithOutcomes) -> Range<Timestamp> {
-    let start = round.voting_starts_at.unwrap_or(round.forged_until);
+fn voting_time(round: &RoundDocument) -> Range<Timestamp> {
+    let start = round.voting_starts_at;
     start..start.plus(round.ends_at.since(round.forged_until))
 }
 
-fn slot_ms(round: &RoundWithOutcomes) -> u64 {
+fn slot_ms(round: &RoundDocument) -> u64 {
     let slots = u64::try_from(round.slots.len().max(1)).unwrap_or(u64::MAX);
     round.forged_until.since(round.starts_at) / slots
 }
@@ -131,33 +131,31 @@ mod tests {
     use hypernode_core::types::clock::{Round, Slot};
 
     use super::*;
-    use crate::documents::{SlotDocument, SlotState, SlotWithOutcome};
+    use crate::documents::{SlotDocument, SlotOutcome, SlotState};
 
     /// Round 7, which begins at `starts_at`. It has one seal slot, and we are the juror of `own`.
-    fn round(starts_at: u64, slot_ms: u64, slots: u32, own: &[u32]) -> RoundWithOutcomes {
+    fn round(starts_at: u64, slot_ms: u64, slots: u32, own: &[u32]) -> RoundDocument {
         let start_of = |slot: u32| Timestamp(starts_at + u64::from(slot) * slot_ms);
-        let slot = |index| SlotWithOutcome {
-            facts: SlotDocument {
-                slot: Slot(index),
-                starts_at: start_of(index),
-                own: own.contains(&index),
-                state: SlotState::ToCome,
-                juror: None,
-                juror_name: None,
-                height: None,
-                hash: None,
-                messages: None,
-                why: None,
-                tests: Vec::new(),
-            },
-            outcome: None,
+        let slot = |index| SlotDocument {
+            slot: Slot(index),
+            starts_at: start_of(index),
+            own: own.contains(&index),
+            state: SlotState::ToCome,
+            juror: None,
+            juror_name: None,
+            height: None,
+            hash: None,
+            messages: None,
+            why: None,
+            tests: Vec::new(),
+            outcome: SlotOutcome::ToCome,
             further_blocks: 0,
             turn: None,
         };
-        RoundWithOutcomes {
+        RoundDocument {
             beat: Some(true),
             is_final: false,
-            voting_starts_at: None,
+            voting_starts_at: start_of(slots),
             seal_slots: Vec::new(),
             round: Round(7),
             starts_at: start_of(0),
@@ -193,27 +191,27 @@ mod tests {
     fn gap_for_a_restart_avoids_our_slots_and_votes() {
         let mut round = round(10_000, 2_000, 4, &[1]);
         assert_eq!(slot_ms(&round), 2_000);
-        let busy = |round: &RoundWithOutcomes, now| {
+        let busy = |round: &RoundDocument, now| {
             is_duty_imminent(std::slice::from_ref(round), Timestamp(now), false)
         };
         // Ours is from 12 s on, and half a slot before.
         assert!(!busy(&round, 10_999) && busy(&round, 11_000) && busy(&round, 13_000));
         // Forged or missed, it is over.
-        round.slots[1].facts.state = SlotState::Forged;
+        round.slots[1].outcome = SlotOutcome::Forged;
         assert!(!busy(&round, 12_500) && !busy(&round, 16_999));
         // The vote: from half a slot before the seal slot until the seal, or the end of the round.
         assert!(busy(&round, 17_000) && busy(&round, 19_999) && !busy(&round, 20_000));
         // With a pace the vote comes after the round.
-        round.voting_starts_at = Some(round.ends_at);
+        round.voting_starts_at = round.ends_at;
         assert!(!busy(&round, 18_999) && busy(&round, 21_999) && !busy(&round, 22_000));
         // Between beats an idle network neither votes nor forges.
-        (round.beat, round.slots[3].facts.own) = (Some(false), true);
+        (round.beat, round.slots[3].own) = (Some(false), true);
         assert!(!is_duty_imminent(std::slice::from_ref(&round), Timestamp(20_000), true));
-        (round.beat, round.slots[3].facts.own) = (Some(true), false);
+        (round.beat, round.slots[3].own) = (Some(true), false);
         round.sealed = true;
         assert!(!busy(&round, 18_500));
         // What is not ours is no reason, and neither is a network that has not begun.
-        round.slots[0].facts.state = SlotState::ToCome;
+        round.slots[0].outcome = SlotOutcome::ToCome;
         assert!(!busy(&round, 10_000) && !is_duty_imminent(&[], Timestamp(0), false));
     }
 }

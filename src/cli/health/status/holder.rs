@@ -60,7 +60,7 @@ pub(super) fn add_holder(
 
 /// Adds what the holder has received, and what comes next.
 pub(super) fn add_income(lines: &mut Lines, shares: &SharesDocument) {
-    // An older node knows only the last payout.
+    // A node that cannot read its list of payouts still knows the last one.
     let Some(income) = &shares.income else {
         shares.last_payout.iter().for_each(|it| lines.add("paid", &it.message, true));
         return;

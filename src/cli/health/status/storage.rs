@@ -7,7 +7,7 @@ use hypernode_core::types::clock::{DAY_MS, Height, Timestamp};
 use crate::units::duration::words;
 use crate::units::number::format_bytes;
 
-/// One sentence on the database's size and one on its blocks. Older nodes report neither.
+/// One sentence on the database's size and one on its blocks. A replay knows no size.
 pub(crate) fn describe_storage(status: &NodeStatus) -> Vec<String> {
     let size = status.disk.map(|disk| describe_database_size(&disk, status.time));
     let will_prune = status.disk.map(|disk| disk.will_prune);

@@ -8,7 +8,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
 use crate::base::text::output::{Output, print_stderr};
-use crate::documents::MemberList;
+use crate::documents::MembersDocument;
 use crate::settings::followed::parse_followed;
 use crate::units::short_form::{Purpose, expand_address};
 
@@ -34,13 +34,13 @@ struct FollowSetting {
 
 impl Follow {
     pub(super) fn run(self, api: &ApiClient, json: bool, out: &mut Output) -> CommandResult {
-        let all: MemberList = api.fetch_json("/v1/members?figures=0")?;
+        let all: MembersDocument = api.fetch_json("/v1/members?figures=0")?;
         let mut setting: FollowSetting = api.fetch_json("/v1/settings")?;
 
         // A shortened address may also be that of somebody who is followed, and is no member any
         // more.
         let expand = |who| {
-            let members = all.iter().map(|it| (it.name, it.address.clone()));
+            let members = all.members.iter().map(|it| (it.name, it.address.clone()));
             let followed = setting.follow.iter().filter(|it| Name::parse(it).is_err());
             expand_address(
                 who,
@@ -58,7 +58,10 @@ impl Follow {
         }
 
         let address_of = |who: &str| {
-            all.iter().find(|it| is_called(it.name, &it.address, who)).map(|it| it.address.clone())
+            all.members
+                .iter()
+                .find(|it| is_called(it.name, &it.address, who))
+                .map(|it| it.address.clone())
         };
         for who in &named {
             // A founder loses its name when it registers, so the address is stored.

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use hypernode_core::node::MemberConnectivity;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::name::title;
@@ -15,8 +14,7 @@ use crate::base::text::output::{Output, shell_quote};
 use crate::base::text::rules;
 use crate::base::text::table::Table;
 use crate::documents::{
-    DecisionDocument, ListedMember, MemberDocument, MemberList, MemberState, RequestDocument,
-    WithReachability,
+    DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument,
 };
 use crate::shell::host::clock::SystemClock;
 use crate::units::duration::words;
@@ -34,27 +32,24 @@ pub(crate) fn render_member_list(
     config: Option<&Path>,
     out: &Output,
 ) -> Result<String, Failure> {
-    let WithReachability { document: mut answer, reach } =
-        api::parse::<WithReachability<MemberList>>(json)?;
-    let cold_keys = describe_cold_keys(answer.iter().collect(), out);
+    let mut answer: MembersDocument = api::parse(json)?;
+    let cold_keys = describe_cold_keys(answer.members.iter().collect(), out);
     if !is_sorted {
-        answer.members.compact_sort_by_key(|ListedMember { member, .. }| {
+        answer.members.compact_sort_by_key(|member| {
             let name = out.names().name(member.name, &member.address);
             (name.is_none(), name)
         });
     }
 
-    // A node up to 0.3.0 reports neither a total nor the members' presence. The presence is then
-    // taken from its outages.
-    let month = work::MonthlyMemberStats::read(api, answer.total == 0);
-    let mut text = members_table(&answer, &reach, &month, out);
+    let month = work::MonthlyMemberStats::read(api);
+    let mut text = members_table(&answer, &month, out);
     if answer.matching == 0 && answer.total > 0 {
         text = format!("None of the {} members matches.", answer.total);
     } else if answer.members.len() < answer.total {
         text += &format!("\n\n{} of {} members.", answer.members.len(), answer.total);
     } else if answer.public {
-        let silent: BTreeSet<&String> = reach.silent.iter().collect_tree();
-        let up = answer.iter().filter(|it| it.state == MemberState::Up);
+        let silent: BTreeSet<&String> = answer.reach.silent.iter().collect_tree();
+        let up = answer.members.iter().filter(|it| it.state == MemberState::Up);
         let up = up.filter(|it| !silent.contains(&title(it.name, &it.address))).count();
         text += &format!(
             "\n\nUp: {up} of {}. --search, --followed and --limit list fewer.",
@@ -106,11 +101,11 @@ fn describe_cold_keys(mut list: Vec<&MemberDocument>, out: &Output) -> String {
 }
 
 /// A command for each request that this node has not voted for.
-fn admit_commands(answer: &MemberList, config: Option<&Path>) -> String {
+fn admit_commands(answer: &MembersDocument, config: Option<&Path>) -> String {
     let config = config.map(|path| format!(" --config {}", shell_quote(path))).unwrap_or_default();
     let way = |RequestDocument { name, public_key, .. }: &RequestDocument| {
         let admit = format!("hypernode members{config} admit {name}");
-        let is_taken = answer.iter().any(|member| member.name == Some(*name));
+        let is_taken = answer.members.iter().any(|member| member.name == Some(*name));
         let alike = answer.requests.iter().filter(|other| other.name == *name).count();
         match (is_taken, alike) {
             (true, _) => format!(
@@ -124,8 +119,7 @@ fn admit_commands(answer: &MemberList, config: Option<&Path>) -> String {
 }
 
 fn members_table(
-    answer: &MemberList,
-    reach: &MemberConnectivity,
+    answer: &MembersDocument,
     month: &work::MonthlyMemberStats,
     out: &Output,
 ) -> String {
@@ -133,17 +127,17 @@ fn members_table(
         "name", "address", ">weight", "votes", ">present", ">blocks", ">tests", ">ping", "state",
         "version",
     ];
-    let silent: BTreeSet<&String> = reach.silent.iter().collect_tree();
-    let unknown: BTreeSet<&String> = reach.unknown.iter().collect_tree();
+    let silent: BTreeSet<&String> = answer.reach.silent.iter().collect_tree();
+    let unknown: BTreeSet<&String> = answer.reach.unknown.iter().collect_tree();
 
     let mut table = Table::new(&heads);
-    for ListedMember { member, followed, present, .. } in &answer.members {
+    for member in &answer.members {
         let MemberDocument { name, address, weight, votes, state, since, version, .. } = member;
 
         // A member that has no name in the registry is marked if it is ours, or if we follow it.
         let mark = if answer.public && *address == answer.own {
             Some("(you)")
-        } else if answer.public && *followed {
+        } else if answer.public && member.followed {
             Some("(followed)")
         } else {
             None
@@ -154,7 +148,7 @@ fn members_table(
             (None, mark) => mark.unwrap_or("-").to_owned(),
         };
 
-        let [present, blocks, tests, ping] = month.table_cells(address, *present);
+        let [present, blocks, tests, ping] = month.table_cells(address, member.present);
         let who = title(*name, address);
         let is_silent = *state == MemberState::Up && silent.contains(&who);
 
@@ -234,8 +228,8 @@ pub(crate) fn decisions_table(list: &[DecisionDocument], out: &Output) -> String
 }
 
 /// A line for each address, and a comment for each member of which none is known.
-pub(crate) fn hosts_file(document: &MemberList) -> String {
-    document.iter().flat_map(host_lines).collect::<Vec<_>>().join("\n")
+pub(crate) fn hosts_file(document: &MembersDocument) -> String {
+    document.members.iter().flat_map(host_lines).collect::<Vec<_>>().join("\n")
 }
 
 fn host_lines(member: &MemberDocument) -> Vec<String> {

@@ -23,8 +23,7 @@ use crate::base::input::api::{self, ApiClient};
 use crate::base::input::host_name::parse_name;
 use crate::base::text::output::{Output, print_stderr};
 use crate::documents::{
-    EndedInvitations, InvitationChange, MemberList, MembersDocument, RequestDocument, VoteOrder,
-    WantedDecision,
+    EndedInvitations, InvitationChange, MembersDocument, RequestDocument, VoteOrder, WantedDecision,
 };
 use crate::shell::host::clock::SystemClock;
 use crate::units::short_form::{Purpose, expand_address};
@@ -163,7 +162,7 @@ impl VoteClient<'_> {
             return out.line(last_answer).map(|()| Exit::Done);
         }
 
-        let answer: MemberList = api::parse(&last_answer)?;
+        let answer: MembersDocument = api::parse(&last_answer)?;
         for request in answer.requests.iter().filter(|it| newcomers.contains(&it.public_key)) {
             let RequestDocument { name, public_key, invited_by, .. } = request;
             out.line(format_args!(
@@ -186,8 +185,8 @@ impl VoteClient<'_> {
         Ok(Exit::Done)
     }
 
-    fn describe_outcome(&self, answer: &MemberList, is_for: bool) -> String {
-        let has_vote = answer.iter().any(|it| it.address == answer.own && it.votes);
+    fn describe_outcome(&self, answer: &MembersDocument, is_for: bool) -> String {
+        let has_vote = answer.members.iter().any(|it| it.address == answer.own && it.votes);
         match (is_for, has_vote, self.api.why_no_seal()) {
             (false, _, _) => "Your node does not vote for it. If a block of this round has the vote already, it still counts at the end of \
                               the round."

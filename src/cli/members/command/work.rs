@@ -46,31 +46,20 @@ struct Day {
 pub(crate) struct MonthlyMemberStats {
     /// The sealed figures, by address. Empty before the first seal.
     figures: BTreeMap<String, FigureDocument>,
-    /// The uptime by address. Empty if it is not needed, or the node is too old to keep outages.
-    present: BTreeMap<String, Option<f32>>,
 }
 
 impl MonthlyMemberStats {
-    /// Fetches the figures and outages of the last 30 days from the node.
-    pub(crate) fn read(api: &ApiClient, needs_outages: bool) -> MonthlyMemberStats {
+    /// Fetches the figures of the last 30 days from the node.
+    pub(crate) fn read(api: &ApiClient) -> MonthlyMemberStats {
         let figures = api.status().ok().and_then(|it| fetch_figures(api, &it, DAYS_SHOWN, 0));
         let figures = figures.into_iter().flat_map(|it| it.members);
-        let outages: Option<OutagesDocument> = needs_outages
-            .then(|| api.fetch_json(&outages::api_path(None, Some(A_MONTH_AGO))).ok())
-            .flatten();
-        let uptimes = outages.into_iter().flat_map(|it| it.members);
-        MonthlyMemberStats {
-            figures: figures.map(|it| (it.address.clone(), it)).collect_tree(),
-            present: uptimes.map(|it| (it.address, it.present)).collect_tree(),
-        }
+        MonthlyMemberStats { figures: figures.map(|it| (it.address.clone(), it)).collect_tree() }
     }
 
     /// For the list: how much of the time a member was there, how many of its slots it has used,
     /// how many tests it has passed, and its latency.
     pub(crate) fn table_cells(&self, address: &str, present: Option<f32>) -> [String; 4] {
-        let present = present
-            .or_else(|| *self.present.get(address)?)
-            .map_or_else(|| "-".to_owned(), outages::percent);
+        let present = present.map_or_else(|| "-".to_owned(), outages::percent);
         let Some(member) = self.figures.get(address) else {
             return [present, "-".to_owned(), "-".to_owned(), "-".to_owned()];
         };

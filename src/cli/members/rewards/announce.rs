@@ -20,7 +20,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
 use crate::base::input::file;
 use crate::base::text::output::{Output, escape_path};
-use crate::documents::PeriodDocument;
+use crate::documents::FiguresDocument;
 use crate::documents::payout::{
     PaidShares, PayoutReport, Withdrawal, find_last_rounded_up, parse_payee,
 };
@@ -259,7 +259,7 @@ fn make_report(
     let Published { network_id, from, to, .. } = *published;
     let amount = parse_amount(&published.amount).map_err(|_| not_a_payout(path))?;
 
-    let mut period: PeriodDocument =
+    let mut period: FiguresDocument =
         api.fetch_json(&format!("/v1/figures?from={from}&to={to}&left=1"))?;
     if network_id.is_some_and(|it| Some(it) != period.network_id) {
         return Err(not_a_payout(path));

@@ -4,7 +4,7 @@
 //! wallet's machine, or delete them. If the files alone said what is paid, each of these would pay
 //! rounds again. So the directory also has a *record*, a hidden file with one line for each payout.
 //!
-//! Release 0.4.0 writes no record, and a record can be lost. So any trace of a payout counts, in
+//! Early payouts have no record, and a record can be lost. So any trace of a payout counts, in
 //! all subfolders: a line of a record, the name of a file, or the content of a `.json` file. Coins
 //! cannot be called back, so a trace that cannot be read is an error.
 

@@ -85,8 +85,7 @@ impl PayoutDirectory {
         answer: &Answer,
     ) -> Result<PathBuf, Failure> {
         let network_id = network_id.ok_or_else(|| {
-            Failure::new(Exit::Failed, "old_node", "the node is too old for payout files")
-                .action("update it, and start it again")
+            Failure::new(Exit::Unreachable, "malformed", "the node has not named its network")
         })?;
 
         let network = Some(network_id.to_string().chars().take(ID_DIGITS).collect());

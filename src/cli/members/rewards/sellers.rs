@@ -16,7 +16,7 @@ use crate::cli::members::registry::replay::replay_registrations;
 use crate::documents::registrations::{
     Earner, LedgerSource, LostRounds, RegistrationSpan, RegistrationsDocument,
 };
-use crate::documents::{MasternodeDocument, PeriodDocument};
+use crate::documents::{FiguresDocument, MasternodeDocument};
 use crate::units::date::format_to_second;
 
 /// The shares that are not paid, by member and reward address.
@@ -27,11 +27,11 @@ pub(super) type LostShares = BTreeMap<(String, Option<String>), u64>;
 /// The time of Bitcoin's newest block is an hour behind, so a ledger has seldom passed the newest
 /// seal. If the period `may_end_earlier` and the ledger grows, it ends where the ledger has got to.
 pub(super) fn wait_for_ledger(
-    period: &mut PeriodDocument,
+    period: &mut FiguresDocument,
     may_end_earlier: bool,
     api: &ApiClient,
 ) -> Result<LostShares, Failure> {
-    let (from, to) = (period.figures.from, period.figures.to);
+    let (from, to) = (period.from, period.to);
     let ledger = fetch_registrations(from, to, api)?;
 
     match ledger.seals.last().map(|it| it.round) {
@@ -63,7 +63,7 @@ fn fetch_registrations(
     let (mut seals, mut next) = (Vec::new(), from);
     loop {
         let path = format!("/v1/ledger/registrations?from={next}&to={to}");
-        let mut answer: RegistrationsDocument = api.fetch_json(&path).map_err(blame_old_node)?;
+        let mut answer: RegistrationsDocument = api.fetch_json(&path)?;
         let last = answer.seals.last().map(|it| it.round);
         seals.append(&mut answer.seals);
 
@@ -74,22 +74,12 @@ fn fetch_registrations(
     }
 }
 
-/// A node that has not been restarted since an update lacks the route. Its `not_found` would tell
-/// the timer that the figures are gone.
-fn blame_old_node(failure: Failure) -> Failure {
-    if !failure.has_code("not_found") {
-        return failure;
-    }
-    Failure::new(Exit::Later, "old_node", "the node is too old to say who has sold")
-        .action("update it, and start it again")
-}
-
 fn is_ledger_growing(api: &ApiClient) -> Result<bool, Failure> {
     let holder: MasternodeDocument = api.fetch_json("/v1/masternode")?;
     Ok(holder.status.ledger.fresh == Some(true))
 }
 
-fn fetch_figures(from: Round, to: Round, api: &ApiClient) -> Result<PeriodDocument, Failure> {
+fn fetch_figures(from: Round, to: Round, api: &ApiClient) -> Result<FiguresDocument, Failure> {
     let period = api.fetch_json(&format!("/v1/figures?from={from}&to={to}&left=1"))?;
     super::check_exact(&period, api)?;
     Ok(period)
@@ -97,11 +87,11 @@ fn fetch_figures(from: Round, to: Round, api: &ApiClient) -> Result<PeriodDocume
 
 fn find_lost_rounds(
     mut ledger: RegistrationsDocument,
-    period: &PeriodDocument,
+    period: &FiguresDocument,
 ) -> Result<LostRounds, Failure> {
-    let (from, to) = (period.figures.from, period.figures.to);
+    let (from, to) = (period.from, period.to);
     let mut earners: BTreeMap<String, (Round, Round)> = BTreeMap::new();
-    for member in period.figures.members.iter().chain(&period.left) {
+    for member in period.members_and_leavers() {
         if member.shares > 0 && member.reward.is_some() {
             let rounds = period.earning_rounds.get(&member.address).copied();
             earners.insert(member.address.clone(), rounds.unwrap_or((from, to)));

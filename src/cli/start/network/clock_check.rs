@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const SCRIPT_POLLS: u32 = 12;
 
 /// Returns the clock of the new network. If none was `given` and no time server has set ours, a
-/// person at a terminal is asked. A script gets a warning and its network, as in release 0.2.0.
+/// person at a terminal is asked. A script gets a warning and its network.
 pub(super) fn choose(
     given: Option<ClockSource>,
     may_ask: bool,

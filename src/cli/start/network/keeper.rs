@@ -132,14 +132,14 @@ pub(super) fn holds_list(path: &Path) -> bool {
     serde_json::from_str::<serde_json::Value>(&text).is_ok_and(|it| it["next"].is_object())
 }
 
-/// Has the keeper's node check something. `None` if no node runs, or its version lacks the route.
+/// Has the keeper's node check something. `None` if no node runs.
 pub(super) fn ask_own_node<T: DeserializeOwned>(
     global: &GlobalOptions,
     route: &str,
     body: &impl Serialize,
 ) -> Result<Option<T>, Failure> {
     match global.client().and_then(|node| node.post(route, body)) {
-        Err(failure) if failure.is_not_running() || failure.has_code("not_found") => Ok(None),
+        Err(failure) if failure.is_not_running() => Ok(None),
         answer => api::parse(&answer?).map(Some),
     }
 }

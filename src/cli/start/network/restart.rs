@@ -320,7 +320,7 @@ impl Restart {
 
         match (&report.network_file, &self.file) {
             (Some(path), _) => out.line(format_args!(
-                "It is sent, and all nodes follow by themselves. Once another node shows new seals, publish {} as the new network file: proofs, imports and nodes before version 0.4 need it.",
+                "It is sent, and all nodes follow by themselves. Once another node shows new seals, publish {} as the new network file: proofs and imports need it.",
                 escape_path(path)
             )),
             (None, Some(path)) if report.missing_signatures == 0 => out.line(format_args!(

@@ -205,8 +205,7 @@ impl Trust {
             && self.key.is_empty()
     }
 
-    /// The route with the risks that the keeper has accepted. Older nodes refuse unknown options, so
-    /// only those that are set are sent.
+    /// The route with the risks that the keeper has accepted.
     fn route(&self, purpose: Purpose, path: &str) -> String {
         let options = [
             ("may_halt=1", self.may_halt),

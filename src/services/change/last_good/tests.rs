@@ -174,15 +174,15 @@ fn edit_counts_and_a_mistyped_one_names_its_line() {
 }
 
 #[test]
-fn copy_has_the_checksum_that_release_0_5_0_expects() {
+fn checksum_covers_the_texts_and_not_the_stamps() {
     #[derive(Serialize, Deserialize)]
-    struct Released {
+    struct Texts {
         configuration: BTreeMap<String, String>,
         network: Option<String>,
     }
     with_files(|config, _| {
         let bytes = fs::read(&LastGood::paths(config)[0]).unwrap();
-        let (checksum, copy) = serde_json::from_slice::<(Hash, Released)>(&bytes).unwrap();
+        let (checksum, copy) = serde_json::from_slice::<(Hash, Texts)>(&bytes).unwrap();
         assert_eq!(checksum, hash("last good", &[&serde_json::to_vec(&copy).unwrap()]));
     });
 }

@@ -28,7 +28,7 @@ enum Event {
     DropOldVersions,
     /// They cannot sign a bridge, and begin anew.
     LoseMostKeys,
-    /// They name another key at the same address, as the tools of 0.6.0 allowed.
+    /// They name another key at the same address, which our tools refuse.
     SwapKey,
     /// They sign a bridge back to their first address.
     MoveBack,

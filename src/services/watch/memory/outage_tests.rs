@@ -81,11 +81,12 @@ fn trouble_that_outlasts_the_outage_is_told() {
 fn told_about_ben(causes: &Value, reason: Option<&str>) -> (Vec<String>, Option<String>) {
     let (mut memory, mut to_anna, mut to_ben) = (Memory::default(), Vec::new(), None);
     let answer = json!({
-        "watchers": [], "there": [], "causes": causes,
+        "watchers": [], "there": [], "suspected": [], "causes": causes,
+        "owners": [{"member": "anna", "own": true, "contacts": []}],
         "away": [{"member": "ben", "since": 0, "switched_off": true}],
         "notices": [{
             "member": "ben", "public_key": PublicKey([2; 32]), "contact": "https://ntfy.sh/ben",
-            "event": "away", "at": 0, "switched_off": true,
+            "event": "away", "at": 0, "switched_off": true, "own": false,
         }],
     });
     for now in (0..3_600).step_by(60) {

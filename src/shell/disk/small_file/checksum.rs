@@ -1,7 +1,7 @@
 //! The last line of a small file: 64 bits of its hash, with a space for 0 and a tab for 1.
 //!
-//! Earlier releases must still read the file, and JSON has no comments. A key for the checksum
-//! would not fit into a list, and 0.4.0 would keep it unchanged when it rewrites the settings.
+//! Any parser must still read the file, and JSON has no comments. A key for the checksum would not
+//! fit into a list, and a program that knows nothing of it would keep it when it rewrites the file.
 //! Every parser skips blanks, and no writer keeps them.
 
 use hypernode_core::types::hash::hash;

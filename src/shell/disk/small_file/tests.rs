@@ -1,4 +1,4 @@
-//! Damages small files, and changes them as release 0.4.0 does.
+//! Damages small files, and changes them as a program does that knows nothing of copies.
 
 use super::*;
 
@@ -24,7 +24,7 @@ fn with_file(test: impl FnOnce(SmallFile<'_>)) {
     test(SmallFile::at(&path));
 }
 
-fn write_as_old_release(file: SmallFile<'_>, text: &[u8]) {
+fn write_only_original(file: SmallFile<'_>, text: &[u8]) {
     directory::replace(file.path, |it| it.write_all(text)).unwrap();
 }
 
@@ -43,9 +43,9 @@ fn original_and_copy_repair_each_other() {
 }
 
 #[test]
-fn file_of_an_old_release_outranks_the_copy_and_gets_a_new_one() {
+fn file_without_checksum_outranks_the_copy_and_gets_a_new_one() {
     with_file(|file| {
-        write_as_old_release(file, b"[3]");
+        write_only_original(file, b"[3]");
         assert_eq!(file.read(parse).unwrap(), Contents::Valid(vec![3]));
         assert!(!Damage::Repaired.remains_of(file.path).exists());
         damage(file.path, Vec::clear);
@@ -56,7 +56,7 @@ fn file_of_an_old_release_outranks_the_copy_and_gets_a_new_one() {
 #[test]
 fn copy_never_brings_back_what_was_replaced_or_deleted() {
     let changes: [fn(SmallFile<'_>); 2] =
-        [|it| write_as_old_release(it, b"[3]"), |it| it.overwrite(b"[3]".to_vec()).unwrap()];
+        [|it| write_only_original(it, b"[3]"), |it| it.overwrite(b"[3]".to_vec()).unwrap()];
     for change in changes {
         with_file(|file| {
             change(file);

@@ -13,7 +13,7 @@ use hypernode_core::types::key::PublicKey;
 use crate::documents::{KnownCauses, display_name};
 
 /// A node that starts over sends this before its goodbye, in a frame for verdicts about its line.
-/// It is no valid list of verdicts, so earlier releases ignore it.
+/// It is no valid list of verdicts, so it cannot be taken for one.
 const STARTING_OVER: &[u8] = b"starting over";
 /// The announcement explains only an absence that begins within this time.
 const GOODBYE_WITHIN_MS: u64 = 60_000;

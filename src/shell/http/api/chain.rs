@@ -14,7 +14,6 @@ use hypernode_core::types::hash::TxId;
 use hypernode_core::types::hex;
 use hypernode_core::types::network::Parameter;
 use hypernode_core::types::tx::Tx;
-use serde::Serialize;
 
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::ApiRequest;
@@ -22,11 +21,10 @@ use super::{ApiError, figures, lookup, past};
 use crate::documents::wallet::AddressBook;
 use crate::documents::{
     AccountDocument, BlockDocument, BlocksDocument, FoundDocument, HeaderDocument, HeadersDocument,
-    ListingDocument, MempoolDocument, ProofDocument, RecentDocument, RoundWithOutcomes,
-    SealDocument, TxIdDocument, find_member,
+    ListingDocument, MempoolDocument, ProofDocument, RecentDocument, RoundDocument, SealDocument,
+    TxIdDocument, find_member,
 };
 use crate::shell::engine::Engine;
-use crate::shell::engine::trace::TraceStep;
 use crate::units::short_form::Purpose;
 
 /// The most headers in one answer. They take about 300 KiB.
@@ -133,8 +131,7 @@ pub(crate) fn serve_round(request: &ApiRequest<'_>) -> ApiResult {
     }
     past::require_unpruned_round(&engine, round)?;
     let turns = TurnView { node, line: &engine.line };
-    let found =
-        engine.read(|db| RoundWithOutcomes::with_causes(db, &turns, network, now.wall, round));
+    let found = engine.read(|db| RoundDocument::with_causes(db, &turns, network, now.wall, round));
     ok("hypernode.round/1", found?)
 }
 
@@ -179,20 +176,13 @@ pub(crate) fn serve_account(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 pub(crate) fn serve_message(request: &ApiRequest<'_>) -> ApiResult {
-    #[derive(Serialize)]
-    struct Traced {
-        #[serde(flatten)]
-        found: FoundDocument,
-        trace: Vec<TraceStep>,
-    }
     let from = request.query.number("from").map(Height);
     let (id, from) = lookup::find_message(&request.engine(), &request.decoded_parameter(), from)?;
     let engine = request.engine();
     let node = engine.node()?;
     let waiting = node.waiting(&id).cloned();
     let found = engine.read(|db| FoundDocument::search(db, node.names(), waiting, id, from));
-    let (found, trace) = (found?, engine.trace().steps(&id));
-    ok("hypernode.message/1", Traced { found, trace })
+    ok("hypernode.message/1", FoundDocument { trace: engine.trace().steps(&id), ..found? })
 }
 
 pub(crate) fn serve_seal(request: &ApiRequest<'_>) -> ApiResult {

@@ -9,8 +9,8 @@ use hypernode_core::types::pow::PowAddress;
 use super::ApiError;
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
+use crate::documents::FiguresDocument;
 use crate::documents::wallet::AddressBook;
-use crate::documents::{FiguresDocument, PeriodDocument};
 use crate::units::date::format_to_second;
 
 /// Answers with the members' figures for a range of rounds, by default all sealed rounds.
@@ -70,7 +70,7 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
     // Finding former members means reading old seals, so it is done only on request.
     if request.query.number("left").is_some_and(|left| left > 0) {
         let found = request.service.read_with_departures(&engine, |db, departures| {
-            PeriodDocument::read(db, network, ledger, from, to, departures)
+            FiguresDocument::read_with_leavers(db, network, ledger, from, to, departures)
         });
         let mut period = found?.ok_or_else(explain_missing_figures)?;
         if let Some(book) = AddressBook::new(node, network, request.now(), "") {

@@ -22,9 +22,8 @@ use super::request::ApiRequest;
 use super::{ApiContext, ApiError};
 use crate::documents::wallet::AddressBook;
 use crate::documents::{
-    LineDocument, ListingDocument, MemberList, MemberQuery, OutagesDocument, OwnerDocument,
-    RecoveryOrder, VoteError, VoteOrder, WantedDecision, WatchAnswer, WatchDocument, WatchOrder,
-    WithReachability, find_member,
+    LineDocument, ListingDocument, MemberQuery, MembersDocument, OutagesDocument, OwnerDocument,
+    RecoveryOrder, VoteError, VoteOrder, WantedDecision, WatchDocument, WatchOrder, find_member,
 };
 use crate::units::short_form::Purpose;
 
@@ -35,8 +34,8 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     let node = engine.node()?;
     let now = request.now();
     let network = engine.network();
-    let mut members =
-        MemberList::new(node, network, &request.handle.settings.in_force().follow, now);
+    let follow = request.handle.settings.in_force().follow.clone();
+    let mut members = MembersDocument::with_details(node, network, &engine.line, &follow, now);
     if request.query.number("figures") != Some(0) {
         engine.read(|db| members.add_figures(db, node, network, &engine.line, now))?;
     }
@@ -44,8 +43,7 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
         members.use_coin_addresses(&book);
     }
     members.select(&query);
-    let reach = OutageView::new(node, &engine.line).connectivity(now);
-    ok("hypernode.members/1", WithReachability { document: members, reach })
+    ok("hypernode.members/1", members)
 }
 
 fn parse_member_query(request: &ApiRequest<'_>) -> Result<MemberQuery, ApiError> {
@@ -92,8 +90,8 @@ pub(crate) fn serve_absent_members(request: &ApiRequest<'_>) -> ApiResult {
     let node = engine.node()?;
     let mut document = WatchDocument::new(node, request.now().wall, &[]);
     document.contact = request.client.access.visible_contact(document.contact);
-    let causes = request.handle.absence_causes.borrow().describe(node);
-    ok("hypernode.watch/1", WatchAnswer::new(node, document, Vec::new(), causes))
+    document.causes = request.handle.absence_causes.borrow().describe(node);
+    ok("hypernode.watch/1", document)
 }
 
 /// Takes a watcher's report, and answers with the members that are away and the notices that it
@@ -125,7 +123,7 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
     });
     let document = WatchDocument::new(node, request.now().wall, &notices);
     let causes = request.handle.absence_causes.borrow().describe(node);
-    ok("hypernode.watch/1", WatchAnswer::new(node, document, owners.collect(), causes))
+    ok("hypernode.watch/1", WatchDocument { owners: owners.collect(), causes, ..document })
 }
 
 /// Votes for a decision, or takes the vote back.

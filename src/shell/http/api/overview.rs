@@ -20,7 +20,7 @@ use super::request::ApiRequest;
 use super::{masternode, public_list, spaces};
 use crate::documents::{
     AwayDocument, DaysDocument, HaltDocument, OverviewDocument, PeersDocument, StatusDocument,
-    TaskReport, WatchDocument, WithReachability, find_member, redact_for_public,
+    TaskReport, WatchDocument, find_member, redact_for_public,
 };
 use crate::settings::contact::why_unusable;
 use crate::settings::followed::is_followed;
@@ -231,9 +231,9 @@ pub(crate) fn serve_peers(request: &ApiRequest<'_>) -> ApiResult {
     ended.extend(request.context().refused.ended(engine.network()));
     ended.compact_sort_by_key(|end| end.ended_ms);
     let (peers, banned) = (node.peers(now), node.banned(now));
-    let document = PeersDocument { peers, ended, banned, unreached: node.unreached() };
     let reach = OutageView::new(node, &engine.line).connectivity(now);
-    ok("hypernode.peers/1", WithReachability { document, reach })
+    let unreached = node.unreached();
+    ok("hypernode.peers/1", PeersDocument { peers, ended, banned, unreached, reach })
 }
 
 pub(crate) fn serve_status_history(request: &ApiRequest<'_>) -> ApiResult {

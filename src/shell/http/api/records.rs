@@ -12,7 +12,7 @@ use super::answer::{ApiResult, ok};
 use super::lookup;
 use super::request::{ApiRequest, Query, parse_number};
 use super::{ApiContext, ApiError, past};
-use crate::documents::{PageRequest, RecordDocument, RecordSearch, RecordsPage, find_member};
+use crate::documents::{PageRequest, RecordDocument, RecordSearch, RecordsDocument, find_member};
 use crate::units::short_form::Purpose;
 
 /// The most records that a query can ask for.
@@ -52,11 +52,11 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
         } else {
             search.search_forward(from, part)
         };
-        RecordsPage { waiting, ..page }
+        RecordsDocument { waiting, ..page }
     })?;
 
-    past::require_fetched_records(&engine, page.document.searched.from)?;
-    past::require_unevicted_records(&engine, &filter, page.document.searched.from)?;
+    past::require_fetched_records(&engine, page.searched.from)?;
+    past::require_unevicted_records(&engine, &filter, page.searched.from)?;
     ok("hypernode.records/1", page)
 }
 

@@ -53,8 +53,7 @@ pub(crate) async fn serve_fresh_read_height(request: &ApiRequest<'_>) -> ApiResu
     ok("hypernode.fresh/1", json!({ "height": height }))
 }
 
-/// An error without `retry_after` tells a program that only a write can help. The answers of 0.2.0
-/// never have it.
+/// An error without `retry_after` tells a program that only a write can help.
 fn no_quorum_error(failure: FreshReadFailure) -> ApiError {
     let (message, action, retry_after) = match failure {
         FreshReadFailure::NotConnected => {

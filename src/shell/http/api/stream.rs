@@ -124,8 +124,8 @@ impl RecordStream {
         Ok(stream)
     }
 
-    /// Fails for the runner of release 0.2.0 once the switch is made. It would run the calls by the
-    /// old rules.
+    /// Fails for a runner that does not ask for the height of the switch, once that is made. It would
+    /// run the calls by the old rules.
     fn reject_outdated_runner(&self, node: &Node) -> Result<(), ApiError> {
         let topic = self.filter.topic.as_deref().unwrap_or_default();
         let is_old_runner = self.last_sent_sealed_height.is_some()

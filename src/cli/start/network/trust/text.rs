@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use hypernode_core::internal::network::begins_with_todays_rules;
 use hypernode_core::internal::trust::TrustList;
 use hypernode_core::types::network::Network;
 
@@ -19,10 +18,7 @@ pub(super) fn warnings(after: &Network, rival: Option<&TrustList>) -> Vec<String
     let rival = rival.map(|it| {
         format!("some nodes have another list {}, so most of its keys must sign too, unless you add --force", it.number)
     });
-    let old_nodes = (!begins_with_todays_rules(after)).then(|| {
-        "nodes before version 0.5 follow neither a trust list nor a restart after it".to_owned()
-    });
-    risks.chain(rival).chain(old_nodes).collect()
+    risks.chain(rival).collect()
 }
 
 pub(super) fn print_in_force(

@@ -107,7 +107,7 @@ fn journal_is_not_replayed_on_an_older_or_newer_state_of_its_database() {
     let older = fs::read(file(dir.path(), DATA_FILE)).unwrap();
     store.persist(&put(1, 10)).unwrap();
     store.append(&put(2, 10)).unwrap();
-    // A program that knows no journal, such as release 0.2.0, writes to LMDB alone.
+    // A program that knows no journal writes to LMDB alone.
     let foreign = Changes::from_batch(&put(3, 10)).unwrap();
     let salt = store.journal.as_ref().map(Journal::salt);
     store.require_open().unwrap().write(&Changes::default(), &foreign, salt).unwrap();

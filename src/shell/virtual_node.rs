@@ -1,5 +1,7 @@
 //! A node's engine and API without the driver. The caller sets the time and carries the messages,
 //! so a test can give real commands to a whole network that never waits for a clock.
+//!
+//! May import: `host`, `disk`, `net`, `engine`, `http`.
 
 use std::cell::{RefCell, RefMut};
 use std::path::Path;
