@@ -11,9 +11,6 @@ use serde::{Deserialize, Serialize};
 pub struct Version([u64; 3]);
 
 impl Version {
-    /// The first version that keeps working after a network has switched to the rules of 0.3.
-    pub const FIRST_WITH_RULES_UPGRADE: Version = Version([0, 3, 0]);
-
     #[cfg(test)]
     pub(super) fn new(numbers: [u64; 3]) -> Version {
         Version(numbers)
