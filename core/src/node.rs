@@ -47,7 +47,6 @@ mod hostile;
 mod joining;
 mod members;
 mod metering;
-mod old_peers;
 pub(crate) mod outage_view;
 mod peer_status;
 mod queries;
@@ -216,7 +215,6 @@ impl Node {
         }
 
         self.turns.judge_sealed_rounds(&mut ctx, &self.replica);
-        old_peers::filter_for_old_peers(&mut ctx, &self.replica.peers, self.replica.chain());
         self.signatures_of_last_event = ctx.budget.spent();
         ctx.out.take_outputs(ctx.db.into_batch())
     }
@@ -268,7 +266,7 @@ impl Node {
         self.forge(ctx);
         self.settle_duties(ctx);
 
-        self.storage.settle(ctx, &mut self.replica, self.members.versions(), self.reserve.level());
+        self.storage.settle(ctx, &mut self.replica, self.reserve.level());
         self.records.settle_reads(ctx, &self.replica, &self.signing);
 
         self.charge_wasted_signatures(ctx);

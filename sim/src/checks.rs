@@ -532,6 +532,7 @@ pub(crate) fn is_misbehaviour(reason: ByeReason) -> bool {
         | ByeReason::Rotation
         | ByeReason::Timeout
         | ByeReason::Banned
+        | ByeReason::Outdated
         | ByeReason::Probe => false,
     }
 }

@@ -44,6 +44,9 @@ pub(crate) struct KnownCauses {
     pub running: Vec<String>,
     /// These have said that they start over.
     pub started_over: Vec<String>,
+    /// These run a release that is too old, so this node refuses them.
+    #[serde(default)]
+    pub outdated: Vec<String>,
 }
 
 /// How an owner wants alerts, and what watchers have last told that owner.

@@ -1,7 +1,7 @@
 //! What one masternode does all day. `benches/masternode-day` runs this.
 //!
 //! Simulating 500 members takes minutes, so the inputs of one are recorded, and only their replay
-//! is measured. This uses nothing newer than release 0.3.0, with which it is built, too.
+//! is measured.
 //!
 //! - `day round MEMBERS FILE` and `day catch-up MEMBERS FILE` record.
 //! - `day replay FILE [WRITES]` prints the figures in JSON, and saves the database's writes.

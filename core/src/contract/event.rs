@@ -277,7 +277,9 @@ impl Outbox {
 
     /// Sends the peer a `Bye` with the reason, and closes the connection.
     pub fn close(&mut self, peer: PeerId, reason: ByeReason) {
-        self.send(peer, Message::Bye(reason));
+        // A release that we refuse cannot read that reason, and would ban us for it.
+        let told = if reason == ByeReason::Outdated { ByeReason::Protocol } else { reason };
+        self.send(peer, Message::Bye(told));
         self.push(Effect::Close { peer, reason });
     }
 
@@ -303,28 +305,6 @@ impl Outbox {
             | Output::Intake => 0,
         });
         sent.sum::<usize>() as u64
-    }
-
-    /// Rewrites the queued messages to these peers. Where `edit` returns `None`, they get none.
-    pub(crate) fn rewrite_messages_to(
-        &mut self,
-        targets: &[PeerId],
-        edit: impl Fn(&Rc<Message>) -> Option<Rc<Message>>,
-    ) {
-        for output in std::mem::take(&mut self.outputs) {
-            let Output::Effect(Effect::Send { peers, message }) = output else {
-                self.outputs.push(output);
-                continue;
-            };
-            let (these, others): (Vec<_>, Vec<_>) =
-                peers.iter().partition(|it| targets.contains(it));
-            let edited = (!these.is_empty()).then(|| edit(&message)).flatten();
-            self.outputs
-                .extend(edited.map(|message| Effect::Send { peers: these, message }.into()));
-            if !others.is_empty() {
-                self.push(Effect::Send { peers: others, message });
-            }
-        }
     }
 
     /// Opens a connection.

@@ -529,9 +529,8 @@ pub enum FreshReadFailure {
     Connecting,
     /// So many voters are away that nothing could be sealed either.
     VotersAway,
-    /// The voters run, but this node is not connected with enough of them: the network is large, or
-    /// some run an older version behind closed ports. Only in this case does it help to write a
-    /// record and wait for its seal.
+    /// The voters run, but this node is not connected with enough of them: the network is large.
+    /// Only in this case does it help to write a record and wait for its seal.
     NotConnected,
 }
 
@@ -567,8 +566,7 @@ pub struct KeptStatus {
     pub keep_ms: Option<u64>,
     /// Whether old blocks are being deleted right now.
     pub pruning: bool,
-    /// A member whose program is too old to start at the newest seal. Pruning waits for its update,
-    /// unless room is short.
+    /// Always null, since pruning waits for no member.
     pub pruning_waits_for: Option<String>,
     /// The progress of an attempt to start at the newest seal. Null if there is none.
     pub jump: Option<JumpState>,

@@ -191,7 +191,7 @@ pub(crate) enum RowKind {
     NamedCheckpoint = b'n',
     /// A single row that says how far pruning has come.
     PruneProgress = b'p',
-    /// A single row with the index of the seal that has brought rules 2.
+    /// A single row with the index of the seal that has brought rules 2. Only 0.7.0 reads it.
     Switch = b'j',
     /// A single row with the round in which our operator's vote for rules 2 expires.
     Upgrade = b'h',

@@ -137,10 +137,10 @@ impl Restarts {
 
         let named = ListMark::of(&self.file).into_iter().flat_map(|mark| &mark.restarts);
         for id in named.filter(|id| self.is_wanted(id)) {
-            send(ctx, followers(peers), RestartMessage::Want(*id));
+            send(ctx, ready_peers(peers), RestartMessage::Want(*id));
         }
         if !self.ids.is_empty() {
-            send(ctx, followers(peers), self.announcement());
+            send(ctx, ready_peers(peers), self.announcement());
         }
         true
     }
@@ -204,7 +204,7 @@ impl Restarts {
     /// Tells a new peer which restarts we hold. Call it before the peer is told our tip: then it
     /// has the restarts before it has any of our seals.
     pub(crate) fn greet(&self, ctx: &mut EventContext, peer: &Peer) {
-        if !self.ids.is_empty() && peer.knows_readers_and_restarts() {
+        if !self.ids.is_empty() {
             send(ctx, vec![peer.id], self.announcement());
         }
     }
@@ -257,7 +257,7 @@ impl Restarts {
             self.learn(restart.checkpoint, self.standing_if_signed(restart), &ctx.db);
             self.list(&restart.to_listed());
         }
-        send(ctx, followers(peers), RestartMessage::Restart(Box::new(restart.clone())));
+        send(ctx, ready_peers(peers), RestartMessage::Restart(Box::new(restart.clone())));
     }
 
     /// The restarts that count here or are followed. So a peer that names a voided one follows it.
@@ -465,8 +465,8 @@ fn counts_on(network: &Network, restart: &Restart) -> bool {
     }
 }
 
-fn followers(peers: &Peers) -> Vec<PeerId> {
-    peers.ready().filter(|peer| peer.knows_readers_and_restarts()).map(|peer| peer.id).collect()
+fn ready_peers(peers: &Peers) -> Vec<PeerId> {
+    peers.ready().map(|peer| peer.id).collect()
 }
 
 fn row_key(position: usize) -> [u8; 8] {

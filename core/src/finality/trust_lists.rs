@@ -30,7 +30,6 @@ use crate::types::network::trust_list::{
     ListMark, SignedList, TRUST_LISTS_MAX, TrustList, list_number,
 };
 use crate::types::network::{Network, Source};
-use crate::types::version::FIRST_WITH_TRUST_LISTS;
 
 /// What a peer is charged for each signature that we check, in bytes.
 pub(super) const SIGNATURE_COST_BYTES: u64 = 16 * 1024;
@@ -87,7 +86,7 @@ impl TrustLists {
     /// Tells a new peer whom we trust, and which lists we hold. Call it before the peer is told our
     /// restarts, which it can check only with these lists.
     pub(crate) fn greet(&self, ctx: &mut EventContext, peer: &Peer) {
-        if self.network.source == Source::Ledger && knows_lists(peer) {
+        if self.network.source == Source::Ledger {
             send(ctx, vec![peer.id], &self.announcement());
         }
     }
@@ -148,7 +147,7 @@ impl TrustLists {
         write(&mut ctx.db, position, &signed);
         self.insert(signed.clone());
         if self.follow_chain() {
-            let to = Vec::from_iter(peers.ready().filter(|it| knows_lists(it)).map(|it| it.id));
+            let to = Vec::from_iter(peers.ready().map(|it| it.id));
             // The list goes unasked, so that it arrives before a restart that rests on it.
             send(ctx, to.clone(), &TrustMessage::List(Box::new(signed)));
             send(ctx, to, &self.announcement());
@@ -256,10 +255,6 @@ pub(super) fn charge_member(ctx: &mut EventContext, peers: &mut Peers, peer: Pee
     if peers.get(peer).is_some_and(|it| it.masternode) {
         peers.charge(ctx, peer, bytes);
     }
-}
-
-fn knows_lists(peer: &Peer) -> bool {
-    peer.version >= Some(FIRST_WITH_TRUST_LISTS)
 }
 
 fn write(db: &mut Overlay, position: u8, signed: &SignedList) {

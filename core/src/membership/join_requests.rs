@@ -16,8 +16,7 @@
 //! or a single one could keep all newcomers from being seen. Once so many voters have declined that
 //! the rest cannot admit the applicant, no node shows the request any more.
 //!
-//! A revocation is stored as if the inviter had used the invitation up. So a node that goes back to
-//! an older version still refuses it.
+//! A revocation is stored as if the inviter had used the invitation up.
 
 use std::collections::{BTreeMap, BTreeSet};
 

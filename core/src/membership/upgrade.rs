@@ -1,14 +1,13 @@
 //! Our votes for rules 2, and for the switch that follows them (`docs/protocol/22-switch.md`).
 //!
 //! These votes are derived from the operator's yes or no and the sealed state. They are never among
-//! the stored votes of `ballot.rs`, which an older release would go on casting after a rollback.
-//! This way the older release withdraws them.
+//! the stored votes of `ballot.rs`, since what they ask for changes with that state.
 //!
 //! If the network file names no profile, the operator's vote is for `friends`, or with a PoW ledger
 //! for `ledger`. Under rules 2 a node votes for the switch when its operator does, or when every
-//! member has shown release 0.3.0 or a later one for a day since the node's start. It need not wait
-//! that day if it has run since the first four seals of a network with a profile, and has met no
-//! older release. After `members upgrade --no` it does not vote by itself.
+//! member has shown a recent version for a day since the node's start. It need not wait that day if
+//! it has run since the first four seals of a network with a profile.
+//! After `members upgrade --no` it does not vote by itself.
 
 use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::rules::decisions;
@@ -34,8 +33,6 @@ pub(crate) struct UpgradeVotes {
     /// Whether this process has run since the first seals of a network that was founded with a
     /// profile.
     pub has_run_since_founding: bool,
-    /// Whether this process has been connected with a node that does not know the switch.
-    pub has_met_old_node: bool,
     /// The round in which we have last looked at the members' versions, and whether they were ready
     /// for the switch.
     pub last_readiness_check: Option<(Round, bool)>,

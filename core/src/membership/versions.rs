@@ -7,6 +7,7 @@ use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
 use crate::types::tx::{Body, Tx};
+use crate::types::version::OLDEST_PEER;
 
 /// The version of each member, and since when we know of it.
 #[derive(Default)]
@@ -32,14 +33,14 @@ impl MemberVersions {
         }
     }
 
-    /// Since when a member runs this version or a later one.
-    pub(crate) fn runs_version_since(&self, member: &PublicKey, least: u32) -> Option<Monotonic> {
-        self.0.get(member).filter(|(version, _)| *version >= least).map(|(_, since)| *since)
+    /// Since when a member runs its present version, if that is one with which we connect.
+    pub(crate) fn updated_since(&self, member: &PublicKey) -> Option<Monotonic> {
+        self.0.get(member).filter(|(version, _)| *version >= OLDEST_PEER).map(|(_, since)| *since)
     }
 }
 
 /// The senders of heartbeats, with their versions.
-pub(crate) fn heartbeat_versions(messages: &[Tx]) -> impl Iterator<Item = (PublicKey, u32)> {
+fn heartbeat_versions(messages: &[Tx]) -> impl Iterator<Item = (PublicKey, u32)> {
     messages.iter().filter_map(|message| {
         let Body::Heartbeat { version, .. } = message.body else { return None };
         Some((message.sender, version))

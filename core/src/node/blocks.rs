@@ -263,7 +263,7 @@ impl Blocks {
     /// know them by number gets them when its own tip has shown that (`on_tip`).
     pub(super) fn greet(&mut self, ctx: &mut EventContext, peers: &Peers, peer: &Peer) {
         ctx.out.send(peer.id, Message::Tip(self.own_tip(ctx.now)));
-        if peer.tip.is_some() || !peers.knows_compact_messages(peer) {
+        if peer.tip.is_some() || !peers.uses_compact_messages() {
             self.announce_mempool(ctx, peers, peer);
         }
         self.sync.wake();

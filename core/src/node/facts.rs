@@ -12,6 +12,9 @@ impl Facts {
     pub fn gather(node: &Node, now: Now) -> Facts {
         let status = NodeStatus::of(node, now);
         let has_ledger = node.replica.network.source == Source::Ledger;
+        let outdated = node.replica.peers.outdated_members(now.mono);
+        let name = |key| node.replica.display_name(&key);
+
         Facts {
             calendar: has_ledger.then(|| node.signing.calendar(&node.replica, now)),
             admission: node.own_admission(),
@@ -20,6 +23,7 @@ impl Facts {
             is_chain_full: node.replica.chain().is_full(),
             seals_until_vote: node.seals_until_vote(&status),
             has_only_ipv6: node.connections.reachability().has_only_ipv6(),
+            outdated_members: outdated.map(|(key, version)| (name(key), version)).collect(),
             ports: node.port_facts(),
             space: node.space_facts(),
             trust: node.trust_facts(now),

@@ -62,7 +62,7 @@ impl Joining {
             self.check_request(ctx, replica, address_book, from, request);
             // Members repeat open requests in each round. So a member that has missed or forgotten
             // our refusal hears it again.
-            self.send_decline(ctx, replica, request.invitation, vec![from]);
+            self.send_decline(ctx, request.invitation, vec![from]);
         }
     }
 
@@ -130,7 +130,7 @@ impl Joining {
                 self.withdraw_admission_vote(ctx, replica, members, &invitation)?;
                 self.join_requests.decline(&mut ctx.db, &invitation);
                 let members = replica.member_peers().map(|it| it.id);
-                self.send_decline(ctx, replica, invitation, members.collect());
+                self.send_decline(ctx, invitation, members.collect());
             }
             InvitationOrder::Revoke(invitations) => {
                 return self.revoke(ctx, replica, members, &invitations);

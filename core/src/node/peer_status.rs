@@ -43,6 +43,11 @@ pub struct RelayedMember {
 }
 
 impl Node {
+    /// The members that this node refuses because their release is too old.
+    pub fn outdated_members(&self, now: Now) -> impl Iterator<Item = PublicKey> {
+        self.replica.peers.outdated_members(now.mono).map(|(member, _)| member)
+    }
+
     /// All connections, in the order of their numbers.
     pub fn peers(&self, now: Now) -> Vec<PeerStatus> {
         self.replica.peers.all().map(|peer| peer.status(now, self.replica.names())).collect()
@@ -166,8 +171,7 @@ impl Node {
             };
         }
 
-        let owes_port_report =
-            |peer: &Peer| peer.knows_extensions() && peer.has_open_port().is_none();
+        let owes_port_report = |peer: &Peer| peer.has_open_port().is_none();
         PortFacts {
             is_cut_off,
             are_scarce: false,

@@ -372,7 +372,7 @@ impl Records {
             let has_mark = |mark| {
                 sign_record(replica, tx.round, tx.body.clone(), mark).signature == tx.signature
             };
-            // Older releases did not mark their signatures.
+            // A stored record may have been signed without a mark.
             if !has_mark(self.own_records.idempotency_key(number)) && !has_mark(None) {
                 self.own_records.set_displaced(ctx, number, true);
             }

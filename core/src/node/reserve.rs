@@ -178,7 +178,7 @@ impl Reserve {
         if own == Refused::Nobody && told.is_empty() {
             return;
         }
-        let members = replica.peers.ready().filter(|it| it.masternode && it.knows_extensions());
+        let members = replica.peers.masternodes();
         let untold = |peer: &PeerId| told.get(peer).copied().unwrap_or_default() != own;
         let peers: Vec<PeerId> = members.map(|it| it.id).filter(untold).collect();
         told.extend(peers.iter().map(|peer| (*peer, own)));

@@ -27,7 +27,6 @@ use crate::types::extension::trust::TrustSummary;
 use crate::types::key::PublicKey;
 use crate::types::network::trust_list::RESTARTS_MAX;
 use crate::types::point::Point;
-use crate::types::version::{FIRST_WITH_READERS, FIRST_WITH_TRUST_LISTS};
 
 /// Seals have stalled when this many finished rounds have none.
 const UNSEALED_ROUNDS_MIN: u64 = 2;
@@ -264,14 +263,10 @@ impl<'a> Standstill<'a> {
     /// Checks that a quorum of the new voters will follow the restart without their owners' help.
     fn check_followers(&self, voters: &[Voter]) -> Result<(), RestartRefusal> {
         let (node, ours) = (self.node, TrustSummary::of(self.node.network()));
-        let version = if ours.number > 0 { FIRST_WITH_TRUST_LISTS } else { FIRST_WITH_READERS };
         let follows = |key: &PublicKey| match node.replica.peers.with_key(key) {
-            Some(peer) => {
-                peer.version >= Some(version)
-                    && peer.trust.is_none_or(|theirs| theirs.takes_restarts_of(&ours))
-            }
+            Some(peer) => peer.trust.is_none_or(|theirs| theirs.takes_restarts_of(&ours)),
             None if *key == node.public_key() => true,
-            None => node.members.versions().runs_version_since(key, version).is_some(),
+            None => node.members.versions().updated_since(key).is_some(),
         };
         let (ready, all) = weigh(voters, |key| self.would_vote(key) && follows(key));
         is_two_thirds(ready, all).then_some(()).ok_or(RestartRefusal::TooFewFollow { ready, all })

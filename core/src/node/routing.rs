@@ -328,7 +328,7 @@ impl Node {
                 ctx.out.send(to, serve::common_point(&ctx.db, *request, locator, replica.chain()));
             }
             Message::WantHeaders { request, above } => {
-                replica.blocks.serve_headers(ctx, &replica.peers, to, *request, above);
+                ctx.out.send(to, serve::headers(&ctx.db, *request, above, replica.chain()));
             }
             Message::WantAncestors { request, of } => {
                 ctx.out.send(to, serve::ancestors(&ctx.db, *request, of, replica.chain()));

@@ -430,7 +430,7 @@ impl Signing {
         }
 
         let peers = &replica.peers;
-        let takes_packed = peers.get(to).is_some_and(|peer| peers.knows_compact_messages(peer));
+        let takes_packed = peers.uses_compact_messages();
         let held = HeldVotes { view: *view, prepares, commits };
         let key = peers.get(to).and_then(|peer| peer.key);
         let request = VoteRequest { from: to, key, index: *index, held, takes_packed };
@@ -441,7 +441,7 @@ impl Signing {
     /// we lack.
     pub(super) fn on_peer_tip(&mut self, replica: &Replica, now: Monotonic, from: PeerId) {
         let Some(peer) = replica.peers.get(from) else { return };
-        let serves_commits = peer.masternode && replica.peers.knows_compact_messages(peer);
+        let serves_commits = peer.masternode && replica.peers.uses_compact_messages();
         if let Some(tip) = peer.tip.filter(|_| serves_commits) {
             self.consensus.on_peer_decided(now, tip.seal.index);
         }

@@ -109,7 +109,7 @@ impl Node {
         self.members.rules_status(&self.replica, &self.storage, now)
     }
 
-    /// How far the network is on its way to the rules of release 0.3.0. `None` under rules 1.
+    /// How far the network is on its way to the switch (§22). `None` under rules 1.
     pub fn rule_switch_status(&self, now: Now) -> Option<SwitchStatus> {
         self.members.switch_status(&self.replica, now)
     }

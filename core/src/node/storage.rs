@@ -12,7 +12,6 @@ use crate::contract::pruned::{self, Floor};
 use crate::contract::status::KeptStatus;
 use crate::contract::tables::{self, Reader};
 use crate::finality::certificates::Certificates;
-use crate::membership::versions::MemberVersions;
 use crate::records::index::RecordIndex;
 use crate::retention::backfill::{Backfill, PageOutcome};
 use crate::retention::eviction::Evictor;
@@ -174,7 +173,6 @@ impl Storage {
         &mut self,
         ctx: &mut EventContext,
         replica: &mut Replica,
-        versions: &MemberVersions,
         reserve: DiskReserve,
     ) {
         self.settle_eviction(ctx, replica);
@@ -186,7 +184,7 @@ impl Storage {
         let (chain, index) = (replica.blocks.chain(), &mut self.record_index);
         self.backfill.tick(ctx, &replica.network, chain.sealed(), &mut replica.peers, index);
 
-        let has_pruned = self.pruner.tick(ctx, chain, &replica.peers, versions, index);
+        let has_pruned = self.pruner.tick(ctx, chain, index);
         let has_all_seals = self.fetch_older_seals(ctx, replica);
         if has_pruned || has_all_seals {
             self.announce_history_floor(ctx, replica);
@@ -305,7 +303,7 @@ impl Storage {
             first_seal: self.history_floor.seal,
             keep_ms: self.pruner.keep_ms(replica.network.clock.round_ms()),
             pruning: self.pruner.is_running(),
-            pruning_waits_for: self.pruner.blocking_member().map(|key| replica.display_name(&key)),
+            pruning_waits_for: None,
             jump: self.jump.state(),
             fetching_records,
             fetching_blocks,

@@ -42,9 +42,7 @@ const REOPEN_BACKOFF_MAX_MS: u64 = 300_000;
 pub struct Supervisor<E> {
     node: Result<Box<Node>, E>,
     effects: VecDeque<Output>,
-    /// The state of the journal. It is `None` until the database itself holds the switch, where
-    /// release 0.2.0 stops. So a node that goes back to that release and still takes part has no
-    /// journal.
+    /// The state of the journal. It is `None` until the database itself holds the switch (§22).
     journal: Option<FlushSchedule>,
     /// Whether the effect that was handed out last writes to the database.
     is_persisting: bool,

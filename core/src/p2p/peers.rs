@@ -14,6 +14,7 @@ mod dialler;
 mod disconnect_history;
 mod eviction;
 mod mesh;
+mod outdated;
 mod patience;
 mod peer;
 mod pings;
@@ -44,15 +45,14 @@ use crate::types::key::{PublicKey, SecretKey, Verifier};
 use crate::types::message::{ByeReason, Hello, Message, Tip};
 use crate::types::network::{Network, Source};
 use crate::types::rng::Rng;
-use crate::types::version::{
-    FIRST_THAT_PULLS, FIRST_WITH_COMPACT_MESSAGES, FIRST_WITH_UNSET_CLOCKS,
-};
+use crate::types::version::OLDEST_PEER;
 
 use bans::{BAN_MS, Bans};
 use budget::{BYTES_PER_BUDGET_UNIT, DisconnectedPeerBudgets};
 use dialler::Dialler;
 use eviction::choose_evicted;
 use mesh::Mesh;
+use outdated::OutdatedMembers;
 use patience::Patience;
 use pings::PingTime;
 use probes::PortProbes;
@@ -109,8 +109,7 @@ pub struct Peers {
     failed_dial_count: u64,
     /// Counts the tips that peers have announced.
     tip_count: u64,
-    /// The lowest version that any peer has had since the start.
-    oldest_version_seen: u32,
+    outdated: OutdatedMembers,
     /// Connections that ended during the event.
     closed: Vec<ClosedPeer>,
     /// `tick` has no work before this time.
@@ -152,7 +151,7 @@ impl Peers {
             change_count: 0,
             failed_dial_count: 0,
             tip_count: 0,
-            oldest_version_seen: u32::MAX,
+            outdated: OutdatedMembers::default(),
             closed: Vec::new(),
             next_tick_at: Monotonic(0),
             next_pings_at: Monotonic(0),
@@ -209,14 +208,12 @@ impl Peers {
 
     /// Whether we and this peer ask each other for the announcements of long blocks (§11).
     pub(crate) fn asks_for_announcements(&self, peer: &Peer) -> bool {
-        self.network.source == Source::Ledger
-            && peer.masternode
-            && peer.version >= Some(FIRST_THAT_PULLS)
+        self.network.source == Source::Ledger && peer.masternode
     }
 
-    /// Whether we and this peer may send each other compact messages (§11).
-    pub(crate) fn knows_compact_messages(&self, peer: &Peer) -> bool {
-        self.network.source == Source::Ledger && peer.version >= Some(FIRST_WITH_COMPACT_MESSAGES)
+    /// Whether peers send each other compact messages on this network (§11).
+    pub(crate) fn uses_compact_messages(&self) -> bool {
+        self.network.source == Source::Ledger
     }
 
     pub(crate) fn ban_count(&self) -> usize {
@@ -276,8 +273,12 @@ impl Peers {
         }
     }
 
-    pub(crate) fn oldest_version_seen(&self) -> u32 {
-        self.oldest_version_seen
+    /// The members that were lately refused because their release is too old, with their versions.
+    pub(crate) fn outdated_members(
+        &self,
+        now: Monotonic,
+    ) -> impl Iterator<Item = (PublicKey, u32)> {
+        self.outdated.list(now)
     }
 
     /// All that a ping or pong can change for other machines: the connections, and whether our
@@ -346,13 +347,22 @@ impl Peers {
             self.close(ctx, id, reason);
             return false;
         }
+
+        let address = self.network.address_of(&hello.key);
+        let masternode = self.is_member(&address, state);
+        if hello.version < OLDEST_PEER {
+            if masternode {
+                self.outdated.add(hello.key, hello.version, ctx.now.mono);
+            }
+            self.close(ctx, id, ByeReason::Outdated);
+            return false;
+        }
+        self.outdated.remove(&hello.key);
+
         if dialled {
             self.begin_visit(ctx, id, hello);
             self.send_hello(ctx, id);
         }
-
-        let address = self.network.address_of(&hello.key);
-        let masternode = self.is_member(&address, state);
         if let Some(other) = self.ids_by_key.get(&hello.key).copied() {
             let duplicate = self.duplicate_to_close(id, other, &hello.key, ctx.now.mono);
             self.close(ctx, duplicate, ByeReason::Duplicate);
@@ -376,7 +386,6 @@ impl Peers {
         peer.on_dial_list = self.dialler.is_on_dial_list(&hello.key);
 
         self.change_count += u64::from(!peer.is_visitor());
-        self.oldest_version_seen = self.oldest_version_seen.min(hello.version);
         self.ids_by_key.insert(hello.key, id);
         if masternode && peer.relayed.is_none() {
             self.on_direct_connection(&hello.key);
@@ -543,11 +552,9 @@ impl Peers {
     }
 
     /// Answers a ping while our clock is not set, so that it has no say about the peer's (§3). The
-    /// first pong says that. The command `ping` of older versions would count it as an answer.
+    /// first pong says that.
     pub(crate) fn ping_with_unset_clock(&self, ctx: &mut EventContext, id: PeerId, nonce: u64) {
-        if self.get(id).is_some_and(|peer| peer.version >= Some(FIRST_WITH_UNSET_CLOCKS)) {
-            ctx.out.send(id, Message::Pong { nonce: !nonce, clock: ctx.now.wall });
-        }
+        ctx.out.send(id, Message::Pong { nonce: !nonce, clock: ctx.now.wall });
         self.ping(ctx, id, nonce);
     }
 

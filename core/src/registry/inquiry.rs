@@ -254,7 +254,7 @@ impl Inquiry {
         self.plan_visit(now, has_fresh_ledger);
         let interval_ms =
             self.network.clock.slot_ms.clamp(ASK_INTERVAL_MIN_MS, ASK_INTERVAL_MAX_MS);
-        for peer in peers.ready_or_visiting().filter(|peer| peer.knows_extensions()) {
+        for peer in peers.ready_or_visiting() {
             if !has_fresh_ledger && self.reader_key(peer).is_some() {
                 self.ask(ctx, peer.id, self.question, interval_ms);
             } else if !is_member && peer.dialled {

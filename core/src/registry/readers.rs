@@ -193,7 +193,7 @@ impl Readers {
             let first = self.last_asked.map_or(own, |(last, _)| last + 1);
             let mut turns = (first..first + count).map(|it| it % count);
             if let Some(next) = turns.find(|it| self.readers[*it].may_be_asked()) {
-                self.readers[next].ask_for_registry(ctx, peers, held);
+                self.readers[next].ask_for_registry(ctx, held);
                 self.last_asked = Some((next, now));
             }
         }

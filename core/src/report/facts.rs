@@ -26,6 +26,8 @@ pub struct Facts {
     /// How many seals must come before the node may vote again, if it has voted on a lost chain.
     pub(crate) seals_until_vote: Option<u64>,
     pub(crate) has_only_ipv6: bool,
+    /// The members that we refuse because their release is too old: each one's name and version.
+    pub(crate) outdated_members: Vec<(String, u32)>,
     pub(crate) ports: PortFacts,
     pub(crate) space: SpaceFacts,
     pub(crate) trust: TrustFacts,
@@ -66,7 +68,7 @@ pub(crate) struct PortFacts {
     /// This node and the connected members, each with whether its port is open, if that is known.
     pub states: Vec<(String, Option<bool>)>,
     pub is_own_open: bool,
-    /// Whether each member has reported on its port, except those whose version cannot do so.
+    /// Whether each member has reported on its port.
     pub are_tested: bool,
     /// The members that we reach through another one.
     pub relayed: Vec<String>,
@@ -137,6 +139,7 @@ impl Facts {
             is_chain_full: false,
             seals_until_vote: None,
             has_only_ipv6: false,
+            outdated_members: Vec::new(),
             ports: PortFacts::default(),
             space: SpaceFacts::default(),
             trust: TrustFacts::default(),

@@ -159,9 +159,8 @@ impl Import {
     pub fn prune(&self, db: &dyn Reader, newest: Round, keep_ms: u64) -> Option<Batch> {
         let limit = PruneLimit::new(db, &self.network, newest, self.anchor_seal_index, keep_ms);
         let mut db = matches!(self.head, HeadImportStage::Awaited).then(|| Overlay::new(db))?;
-        (0..PRUNING_STEPS_PER_BATCH).all(|_| {
-            sweep::prune_step(&mut db, &self.network, limit, &|_| None) == PruneStepOutcome::More
-        });
+        (0..PRUNING_STEPS_PER_BATCH)
+            .all(|_| sweep::prune_step(&mut db, &self.network, limit) == PruneStepOutcome::More);
         Some(db.into_batch()).filter(|batch| !batch.0.is_empty())
     }
 

@@ -1,5 +1,4 @@
-//! When a node prunes: once a day, in small steps, and not what a member with an older program
-//! still needs.
+//! When a node prunes: once a day, in small steps.
 //!
 //! With `Keep::Auto`, a node whose room is exhausted first keeps a day. If that frees too little,
 //! it keeps only the last rounds, since the alternative is to refuse writes.
@@ -12,13 +11,8 @@ use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::pruned::{self, Floor};
 use crate::contract::tables::Reader;
-use crate::membership::versions::{self, MemberVersions};
-use crate::p2p::peers::Peers;
 use crate::records::index::RecordIndex;
 use crate::types::clock::Monotonic;
-use crate::types::key::PublicKey;
-use crate::types::tx::Tx;
-use crate::types::version::FIRST_WITH_CHECKPOINT_SYNC;
 
 /// The pause between two steps. It leaves most of the time to other work.
 const PAUSE_BETWEEN_STEPS_MS: u64 = 50;
@@ -37,14 +31,13 @@ pub(crate) struct Pruner {
     /// The last phase of the current pass, which deletes calls that snapshots cover.
     snapshotted_blocks: Option<SnapshottedBlockPruner>,
     next_step_at: Monotonic,
-    blocking_member: Option<PublicKey>,
 }
 
 impl Pruner {
     /// Takes the setting, and how much room is left. While `is_paused`, nothing is deleted.
     pub(crate) fn set_retention(&mut self, retention: Retention, is_paused: bool) {
         if retention != self.retention {
-            (self.next_step_at, self.blocking_member) = (Monotonic(0), None);
+            self.next_step_at = Monotonic(0);
             self.passes_while_exhausted = 0;
         }
         // A pass goes on when it has made room. Otherwise the database would stay at the threshold,
@@ -82,11 +75,6 @@ impl Pruner {
         self.current_pass.is_some()
     }
 
-    /// The member because of whom the last pass has ended early.
-    pub(crate) fn blocking_member(&self) -> Option<PublicKey> {
-        self.blocking_member
-    }
-
     /// When `tick` has something to do next.
     pub(crate) fn due(&self) -> Option<Monotonic> {
         let has_work = self.current_pass.is_some() || self.retention.keep_ms().is_some();
@@ -98,8 +86,6 @@ impl Pruner {
         &mut self,
         ctx: &mut EventContext,
         chain: &Chain,
-        peers: &Peers,
-        versions: &MemberVersions,
         index: &mut RecordIndex,
     ) -> bool {
         let (now, network) = (ctx.now.mono, chain.network());
@@ -107,33 +93,13 @@ impl Pruner {
             return false;
         }
 
-        let sealed = chain.sealed();
         let (limit, before) = self.current_pass.unwrap_or_else(|| self.begin_pass(&ctx.db, chain));
-
-        // A member whose program is too old to jump needs all blocks to catch up, so we keep them
-        // unless room is short. Such a member is connected and has reported no floor, or a
-        // heartbeat in the block shows its version and it has not updated since.
-        let must_prune = self.retention.room >= Room::Short;
-        let old_peer = peers
-            .ready()
-            .find(|peer| peer.masternode && peer.has_blocks_from.is_none() && peer.tip.is_some());
-        let is_still_old_member = |key: &PublicKey| {
-            versions.runs_version_since(key, FIRST_WITH_CHECKPOINT_SYNC).is_none()
-                && sealed.state.member(&network.address_of(key)).is_some()
-        };
-        let needed_by = |messages: &[Tx]| {
-            let old_sender = versions::heartbeat_versions(messages)
-                .filter(|(_, version)| *version < FIRST_WITH_CHECKPOINT_SYNC)
-                .map(|(sender, _)| sender)
-                .find(is_still_old_member);
-            if must_prune { None } else { old_peer.and_then(|peer| peer.key).or(old_sender) }
-        };
 
         // A pass first deletes old blocks without records. Then it deletes those whose records a
         // snapshot covers, unless records are still being fetched.
         let mut progress = match &mut self.snapshotted_blocks {
             Some(calls) => calls.step(&mut ctx.db, index),
-            None => sweep::prune_step(&mut ctx.db, network, limit, &needed_by),
+            None => sweep::prune_step(&mut ctx.db, network, limit),
         };
         let has_no_gap = pruned::missing_records(&ctx.db).is_none();
         if progress == PruneStepOutcome::Done && self.snapshotted_blocks.is_none() && has_no_gap {
@@ -143,16 +109,12 @@ impl Pruner {
                 .step(&mut ctx.db, index);
         }
 
-        let round_ms = network.clock.round_ms();
-        (self.blocking_member, self.next_step_at) = match progress {
-            PruneStepOutcome::More => (None, now.plus(PAUSE_BETWEEN_STEPS_MS)),
-            PruneStepOutcome::NeededBy(member) => (Some(member), now.plus(2 * round_ms)),
-            PruneStepOutcome::Done => (None, now.plus(self.pause_between_passes_ms(round_ms))),
-        };
         if progress == PruneStepOutcome::More {
+            self.next_step_at = now.plus(PAUSE_BETWEEN_STEPS_MS);
             return false;
         }
 
+        self.next_step_at = now.plus(self.pause_between_passes_ms(network.clock.round_ms()));
         self.current_pass = None;
         let floor = Floor::of(&ctx.db).height;
         if floor != before.height {

@@ -38,16 +38,11 @@ pub(crate) struct PruneLimit {
     height: Height,
 }
 
-/// Names a member that still needs the block with these messages, if there is one.
-type FindMemberNeedingBlock<'a> = &'a dyn Fn(&[Tx]) -> Option<PublicKey>;
-
 /// Why a step has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PruneStepOutcome {
     More,
     Done,
-    /// The next block is still needed by this member.
-    NeededBy(PublicKey),
 }
 
 impl PruneLimit {
@@ -83,11 +78,10 @@ pub(crate) fn prune_step(
     db: &mut Overlay,
     network: &Network,
     limit: PruneLimit,
-    needed_by: FindMemberNeedingBlock,
 ) -> PruneStepOutcome {
     let before = (pruned::get(db, RowKind::PruneProgress, &[]).unwrap_or_default(), Floor::of(db));
     let mut sweep = PruneStep { db, network, progress: before.0, floor: before.1 };
-    let progress = sweep.run(limit, needed_by);
+    let progress = sweep.run(limit);
     let PruneStep { progress: swept, floor, .. } = sweep;
     if (swept, floor) != before {
         pruned::put(db, RowKind::PruneProgress, &[], &swept);
@@ -105,7 +99,7 @@ struct PruneStep<'a, 'b> {
 }
 
 impl PruneStep<'_, '_> {
-    fn run(&mut self, limit: PruneLimit, needed_by: FindMemberNeedingBlock) -> PruneStepOutcome {
+    fn run(&mut self, limit: PruneLimit) -> PruneStepOutcome {
         // We stop while there is still room for the rows of one more block or seal.
         let written_max = self.db.written() + ROWS_PER_STEP_MAX - ROWS_PER_PRUNED_ITEM_MAX;
         let mut read = 0;
@@ -141,9 +135,6 @@ impl PruneStep<'_, '_> {
             let Some(messages) = tables::body(self.db, &point) else {
                 return PruneStepOutcome::Done;
             };
-            if let Some(member) = needed_by(&messages) {
-                return PruneStepOutcome::NeededBy(member);
-            }
 
             read += 1 + messages.len();
             self.prune_block(&point, &stored, &messages);

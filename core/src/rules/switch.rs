@@ -1,9 +1,10 @@
-//! The switch: the one decision with which a network takes on all that release 0.3.0 changes
+//! The switch: the one decision with which a network takes on proposers' blocks, the
+//! journal and the prices of calls
 //! (`docs/protocol/22-switch.md`).
 //!
 //! Calls in blocks above the switch run by new rules, and older calls keep their results. So every
 //! node must know the height of the switch, also one that has jumped over it. The seal that decides
-//! it cannot store that height, since release 0.2.0 computes the state of this seal, too. The next
+//! it cannot store that height, since its state follows the rules from before the switch. The next
 //! round seal does.
 
 use crate::rules::sealed::SealedState;

@@ -210,8 +210,7 @@ pub enum Message {
     Cold(ColdMessage),
 }
 
-/// The longest text of [`Message::Recoveries`]: about 500 voters in all. It must fit into a frame
-/// that older versions skip.
+/// The longest text of [`Message::Recoveries`]: about 500 voters in all, which fit into a frame.
 pub(crate) const RECOVERIES_BYTES_MAX: usize = 63 * 1024;
 
 /// The proof of who a peer is. The signature covers the hash of the connection's Noise handshake,
@@ -304,6 +303,8 @@ pub enum ByeReason {
     Banned,
     /// The sender has only tried whether the port is open.
     Probe,
+    /// The peer's release is older than [`version::OLDEST_PEER`]. The peer is told `Protocol`.
+    Outdated,
 }
 
 impl ByeReason {
@@ -323,6 +324,7 @@ impl ByeReason {
             ByeReason::Promise => "promise",
             ByeReason::Banned => "banned",
             ByeReason::Probe => "probe",
+            ByeReason::Outdated => "outdated",
         }
     }
 }
@@ -343,6 +345,7 @@ impl fmt::Display for ByeReason {
             ByeReason::Promise => "promised a chain and did not deliver",
             ByeReason::Banned => "banned",
             ByeReason::Probe => "only a test of the port",
+            ByeReason::Outdated => "its release is too old, and must be updated",
         })
     }
 }

@@ -2,26 +2,8 @@
 
 /// The version of this program.
 pub const OWN: u32 = pack_version(env!("CARGO_PKG_VERSION"));
-/// The first version that can start at the newest seal. Earlier ones need every block.
-pub(crate) const FIRST_WITH_CHECKPOINT_SYNC: u32 = pack_version("0.2.0");
-/// The first version that knows rules 2.
-pub(crate) const FIRST_WITH_RULES_2: u32 = pack_version("0.2.0");
-/// The first version that knows the frames of `extension.rs`.
-pub(crate) const FIRST_WITH_EXTENSIONS: u32 = pack_version("0.3.0");
-/// The first version that knows the switch (§22).
-pub(crate) const FIRST_WITH_SWITCH: u32 = pack_version("0.3.0");
-/// The first version that knows readers (§25) and follows restarts (§2).
-pub(crate) const FIRST_WITH_READERS: u32 = pack_version("0.4.0");
-/// The first version that bans no peer for lacking a chain that it has shown.
-pub(crate) const FIRST_WITHOUT_PROMISE_BANS: u32 = pack_version("0.4.0");
-/// The first version that follows trust lists (§2).
-pub(crate) const FIRST_WITH_TRUST_LISTS: u32 = pack_version("0.5.0");
-/// The first version that is told when a clock is not set (§3).
-pub(crate) const FIRST_WITH_UNSET_CLOCKS: u32 = pack_version("0.5.0");
-/// The first version that asks for long blocks (§11), and for votes among many voters (§10).
-pub(crate) const FIRST_THAT_PULLS: u32 = pack_version("0.6.0");
-/// The first version that knows the messages of `extension/compact.rs` (§11).
-pub(crate) const FIRST_WITH_COMPACT_MESSAGES: u32 = pack_version("0.7.0");
+/// The oldest version with which a node connects (§11).
+pub const OLDEST_PEER: u32 = pack_version("0.7.0");
 /// The first version whose contact goes only to a coin's readers, and that confirms it as one (§15).
 pub(crate) const FIRST_WATCHED_BY_READERS: u32 = pack_version("0.8.0");
 

@@ -108,7 +108,7 @@ struct RunningTest {
     /// Whether we are the tester and cannot run the test. We then do not report on it.
     is_skipped: bool,
     /// Whether it is a ledger sample that a member without a ledger may decline. On networks of the
-    /// older form, testers of release 0.4.0 would report that as a failure.
+    /// older form it may not (§17).
     is_optional_sample: bool,
 }
 

@@ -26,6 +26,8 @@ pub(crate) enum AbsenceCause {
     /// Among strangers a goodbye is passed on, but only connected members hear of a start over.
     SwitchedOffOrStartedOver,
     StartedOver,
+    /// We have refused the member, because its release is too old.
+    Outdated,
 }
 
 /// An outage that has ended.
@@ -61,6 +63,10 @@ impl Wording {
             AbsenceCause::StartedOver => {
                 format!("{board} started over at {since}, and gave up its place in the network.")
             }
+            AbsenceCause::Outdated => format!(
+                "{board} has been left out since {since}, because its version of hypernode is too \
+                 old. It needs an update."
+            ),
         }
     }
 

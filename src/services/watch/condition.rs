@@ -258,6 +258,7 @@ impl PollFindings {
     ) -> Option<AbsenceCause> {
         let is_among = |members: &[String]| members.iter().any(|it| it == member);
         Some(match (has_said_goodbye, self.is_public) {
+            _ if is_among(&self.causes.outdated) => AbsenceCause::Outdated,
             _ if is_among(&self.causes.running) => return None,
             _ if is_among(&self.causes.started_over) => AbsenceCause::StartedOver,
             (true, true) => AbsenceCause::SwitchedOffOrStartedOver,

@@ -72,7 +72,7 @@ impl Numbering {
     /// Whether a peer would understand our numbers.
     pub(super) fn is_shared_with(&self, peer: &Peer, peers: &Peers) -> bool {
         let has_our_seal = peer.tip.is_some_and(|tip| Some(tip.seal) == self.seal);
-        has_our_seal && peers.knows_compact_messages(peer)
+        has_our_seal && peers.uses_compact_messages()
     }
 
     /// Whether this is our present or our former list of voters.

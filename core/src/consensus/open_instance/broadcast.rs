@@ -19,7 +19,6 @@ use crate::types::key::{SecretKey, Verifier};
 use crate::types::message::Message;
 use crate::types::seal::{Proposal, Quorum, Step, Vote};
 use crate::types::sign::{SignRecord, SignState, VoteRecord};
-use crate::types::version::FIRST_THAT_PULLS;
 
 impl OpenInstance {
     /// Signs the next of our votes. It is written to disk first, then sent, and then counted like
@@ -241,14 +240,11 @@ impl OpenInstance {
         }
 
         let is_polled = self.polling.is_some() && peers.member(&vote.voter) != Some(from);
-        if is_polled && peers.oldest_version_seen() >= FIRST_THAT_PULLS {
+        if is_polled {
             return;
         }
         let others = self.members_out_of_reach(inputs, Some((from, vote.voter)));
-        let mut drawn = self.gossip.pick_recipients(others);
-        let polls =
-            |id: &PeerId| peers.get(*id).is_some_and(|it| it.version >= Some(FIRST_THAT_PULLS));
-        drawn.retain(|id| !is_polled || !polls(id));
+        let drawn = self.gossip.pick_recipients(others);
         ctx.out.broadcast(drawn, Message::Vote(vote));
     }
 }

@@ -148,7 +148,7 @@ impl Sync {
             return Err(ByeReason::Invalid);
         }
         if sent != asked {
-            // A hostile proposer has named a real block with a false height. Older releases find
+            // A hostile proposer has named a real block with a false height. A peer may find
             // the block by its hash alone.
             return Ok(());
         }

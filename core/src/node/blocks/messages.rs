@@ -19,7 +19,6 @@ use crate::types::message::{ByeReason, IDS_MAX};
 use crate::types::network::RuleSet;
 use crate::types::seal::Vote;
 use crate::types::tx::{Body, Tx, TxKey};
-use crate::types::version::FIRST_WITH_EXTENSIONS;
 
 /// How many submitted messages are kept on disk at most. One masternode can send far fewer in two
 /// rounds.
@@ -111,9 +110,9 @@ impl Blocks {
         peers.answered(from, were_new && ids.iter().all(|id| self.mempool.contains(id)), bytes);
     }
 
-    /// Sends our new records to the voters unasked, which saves two hops. A peer of release 0.2.0
-    /// gets only the announcement, as does any member that is no voter. So does a member behind a
-    /// relay, unless the records are few and small.
+    /// Sends our new records to the voters unasked, which saves two hops. A member that is no
+    /// voter gets only the announcement. So does a member behind a relay, unless the records are
+    /// few and small.
     pub(in crate::node) fn push_records(
         &mut self,
         ctx: &mut EventContext,
@@ -132,9 +131,7 @@ impl Blocks {
         let may_use_relays = peers.masternodes().any(|it| it.relayed.is_some())
             && self.relay.spend_relayed_push_budget(ctx.now.mono, codec::encode(&records).len());
         let (to, others): (Vec<&Peer>, Vec<&Peer>) = peers.masternodes().partition(|it| {
-            it.version >= Some(FIRST_WITH_EXTENSIONS)
-                && it.key.is_some_and(is_voter)
-                && (may_use_relays || it.relayed.is_none())
+            it.key.is_some_and(is_voter) && (may_use_relays || it.relayed.is_none())
         });
 
         if !others.is_empty() {

@@ -5,7 +5,6 @@ use std::rc::Rc;
 use super::Blocks;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::fetch::serve;
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::clock::{Now, Round};
 use crate::types::header::SignedHeader;
@@ -84,7 +83,7 @@ impl Blocks {
         self.certificates.on_tip_moved();
 
         let Some(peer) = peers.get(from) else { return };
-        if is_first && peers.knows_compact_messages(peer) {
+        if is_first && peers.uses_compact_messages() {
             self.announce_mempool(ctx, peers, peer);
         }
 
@@ -105,26 +104,6 @@ impl Blocks {
         if of == [self.chain.tip().point] {
             self.relay.serve_announcement(ctx, to, &self.chain.tip().point.hash);
         }
-    }
-
-    /// Answers a peer's request for headers. Releases up to 0.3.0 ban us if the answer falls short
-    /// of the tip or the seal that they last heard from us. So they hear our tip first, and get no
-    /// headers while we lack a sealed block.
-    pub(in crate::node) fn serve_headers(
-        &self,
-        ctx: &mut EventContext,
-        peers: &Peers,
-        to: PeerId,
-        request: u32,
-        above: &Point,
-    ) {
-        if peers.get(to).is_some_and(Peer::bans_for_missing_headers) {
-            if self.chain.awaits_seal() {
-                return ctx.out.send(to, Message::Gone { request });
-            }
-            ctx.out.send(to, Message::Tip(self.own_tip(ctx.now)));
-        }
-        ctx.out.send(to, serve::headers(&ctx.db, request, above, &self.chain));
     }
 
     /// Our tip in the form in which we announce it to peers.

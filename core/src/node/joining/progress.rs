@@ -137,7 +137,7 @@ impl Joining {
         self.join_requests.greet(ctx, member);
         let invitations = self.join_requests.contested().map(|it| it.invitation);
         for invitation in invitations.filter(|it| self.join_requests.is_declined(it)) {
-            self.send_decline(ctx, replica, invitation, vec![member.id]);
+            self.send_decline(ctx, invitation, vec![member.id]);
         }
     }
 
@@ -186,12 +186,10 @@ impl Joining {
     pub(super) fn send_decline(
         &self,
         ctx: &mut EventContext,
-        replica: &Replica,
         invitation: PublicKey,
-        mut to: Vec<PeerId>,
+        to: Vec<PeerId>,
     ) {
         if self.join_requests.is_declined(&invitation) {
-            to.retain(|peer| supports_join_reports(replica, *peer));
             ctx.out
                 .send_extension(to, ExtensionMessage::Join(JoinMessage::Declined { invitation }));
         }
@@ -199,9 +197,7 @@ impl Joining {
 
     fn ask_for_reports(&mut self, ctx: &mut EventContext, replica: &Replica) {
         for peer in replica.peers.ready().map(|peer| peer.id) {
-            if supports_join_reports(replica, peer)
-                && !self.join_reports.received.contains_key(&peer)
-            {
+            if !self.join_reports.received.contains_key(&peer) {
                 self.join_reports.received.insert(peer, None);
                 send(ctx, peer, JoinMessage::Ask);
             }
@@ -322,10 +318,6 @@ fn send(ctx: &mut EventContext, to: PeerId, message: JoinMessage) {
 fn is_newcomer(replica: &Replica) -> bool {
     replica.is_membership_by_vote()
         && matches!(replica.blocks.membership_status(), Standing::Observer | Standing::Former)
-}
-
-fn supports_join_reports(replica: &Replica, peer: PeerId) -> bool {
-    replica.peers.get(peer).is_some_and(|it| it.knows_extensions())
 }
 
 /// The round that the next round seal will close. It is the one before the present `round` until

@@ -17,19 +17,17 @@ use crate::types::checkpoint::Registered;
 use crate::types::clock::{DAY_MS, Height, Monotonic, Now, Round};
 use crate::types::compact::CollectTree;
 use crate::types::name::title;
-use crate::types::version::{FIRST_WITH_RULES_2, FIRST_WITH_SWITCH};
 
 /// A status names at most this many members that have not updated yet.
 const OUTDATED_MEMBERS_SHOWN_MAX: usize = 16;
 
-/// How far a network of rules 2 is on its way to the switch, which turns on the rules of release
-/// 0.3.0 (§22).
+/// How far a network of rules 2 is on its way to the switch (§22).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SwitchStatus {
     /// Calls in blocks above this height run by the new rules. Null before the switch.
     pub height: Option<Height>,
-    /// Members that are not known to run a version with the switch: their names or addresses, at
+    /// Members that are not known to run a recent version: their names or addresses, at
     /// most 16.
     pub waits_for: Vec<String>,
     pub waits_for_count: u32,
@@ -63,7 +61,7 @@ impl Members {
 
     /// Decides, once in a round, whether this node votes for the switch without being told to. An
     /// established network waits until every member has had a day to roll its update back. A newly
-    /// founded one does not wait, unless a node of an older version has connected.
+    /// founded one does not wait.
     pub(super) fn check_rule_switch_readiness(
         &mut self,
         replica: &Replica,
@@ -84,12 +82,8 @@ impl Members {
             return;
         }
 
-        upgrade.has_met_old_node |=
-            replica.peers.ready().any(|peer| peer.version < Some(FIRST_WITH_SWITCH));
-        let is_new = upgrade.has_run_since_founding && !upgrade.has_met_old_node;
-        let wait_ms = if is_new { 0 } else { DAY_MS };
-
-        let updated = self.updated_members(replica, FIRST_WITH_SWITCH);
+        let wait_ms = if upgrade.has_run_since_founding { 0 } else { DAY_MS };
+        let updated = self.updated_members(replica);
         let is_ready = |member: &Registered| {
             let since = updated.get(&member.address);
             since.is_some_and(|since| now.mono.since(since.unwrap_or(now.mono)) >= wait_ms)
@@ -107,8 +101,7 @@ impl Members {
         if let height @ Some(_) = state.rule_switch_height() {
             return Some(SwitchStatus { height, ..SwitchStatus::default() });
         }
-        let UpgradeStatus { waits_for, waits_for_count, .. } =
-            self.upgrade_status(replica, now, FIRST_WITH_SWITCH);
+        let UpgradeStatus { waits_for, waits_for_count, .. } = self.upgrade_status(replica, now);
         let voted = self.ballot.upgrade.switch_vote(state, replica.voting_round(now)).is_some();
         Some(SwitchStatus { height: None, waits_for, waits_for_count, voted })
     }
@@ -127,15 +120,14 @@ impl Members {
             version: 1 + u8::from(state.has_rules_2()),
             pace_ms: state.min_block_interval_ms(),
             private: self.is_network_private(replica),
-            upgrade: (!state.has_rules_2())
-                .then(|| self.upgrade_status(replica, now, FIRST_WITH_RULES_2)),
+            upgrade: (!state.has_rules_2()).then(|| self.upgrade_status(replica, now)),
         })
     }
 
-    fn upgrade_status(&self, replica: &Replica, now: Now, version: u32) -> UpgradeStatus {
+    fn upgrade_status(&self, replica: &Replica, now: Now) -> UpgradeStatus {
         let state = replica.sealed_state();
         let members = || state.members().filter(|it| !state.is_void(&it.address));
-        let updated = self.updated_members(replica, version);
+        let updated = self.updated_members(replica);
 
         let (mut all, mut ready, mut waited_for) = (0, 0, Vec::new());
         for Registered { address, name, weight, .. } in members() {
@@ -163,24 +155,15 @@ impl Members {
         }
     }
 
-    /// The members that run this version or a later one, each with the time since which blocks show
-    /// that. The version of a live connection overrides what blocks show.
-    fn updated_members(
-        &self,
-        replica: &Replica,
-        version: u32,
-    ) -> BTreeMap<Address, Option<Monotonic>> {
-        let since = |key| self.versions.runs_version_since(key, version);
+    /// The members that run a version with which we connect, each with the time since which blocks
+    /// show that. It is `None` if only a connection does.
+    fn updated_members(&self, replica: &Replica) -> BTreeMap<Address, Option<Monotonic>> {
+        let since = |key| self.versions.updated_since(key);
         let heard = replica.sealed_state().heard.iter();
         let heard = heard.filter_map(|it| Some((it.address, Some(since(&it.public_key)?))));
         let mut updated: BTreeMap<_, _> = heard.collect_tree();
-        for peer in replica.peers.ready() {
-            let Some(address) = peer.address else { continue };
-            if peer.version >= Some(version) {
-                updated.entry(address).or_default();
-            } else {
-                updated.remove(&address);
-            }
+        for address in replica.peers.ready().filter_map(|peer| peer.address) {
+            updated.entry(address).or_default();
         }
         updated.insert(replica.own_address, Some(replica.started_at));
         updated

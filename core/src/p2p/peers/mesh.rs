@@ -306,8 +306,7 @@ impl Peers {
         let missing: Vec<PublicKey> = wanted.filter(|key| self.needs_relay(key)).collect();
         self.mesh.relay_retries.retain(|key, _| missing.contains(key));
 
-        let relays = self.possible_relays().filter(|peer| peer.knows_extensions());
-        let relays: Vec<PeerId> = relays.map(|peer| peer.id).collect();
+        let relays: Vec<PeerId> = self.possible_relays().map(|peer| peer.id).collect();
         if relays.is_empty() {
             return None;
         }
@@ -352,7 +351,6 @@ impl Peers {
 
         let other = self.member(&member).filter(|other| *other != from);
         let other = other.filter(|id| self.direct_member_key(*id).is_some());
-        let other = other.filter(|id| self.get(*id).is_some_and(Peer::knows_extensions));
         let (Some(asker), Some(other)) = (self.direct_member_key(from), other) else { return };
 
         let (now, pair) = (ctx.now.mono, [asker.min(member), asker.max(member)]);

@@ -182,26 +182,9 @@ impl Peer {
         self.relayed.is_none().then_some(self.endpoint)
     }
 
-    /// Whether the peer's port is open, if that is known. A version that is too old to report it
-    /// can be dialled only through an open port.
+    /// Whether the peer's port is open, if that is known.
     pub(crate) fn has_open_port(&self) -> Option<bool> {
-        let is_implied = !self.knows_extensions() && self.is_direct_dial();
-        self.ports.is_theirs_open.or(is_implied.then_some(true))
-    }
-
-    /// Whether the peer's version knows the frames that release 0.2.0 skips.
-    pub(crate) fn knows_extensions(&self) -> bool {
-        self.version >= Some(version::FIRST_WITH_EXTENSIONS)
-    }
-
-    /// Whether the peer's version serves readings and follows restarts.
-    pub(crate) fn knows_readers_and_restarts(&self) -> bool {
-        self.version >= Some(version::FIRST_WITH_READERS)
-    }
-
-    /// Whether the peer's version bans us if our headers do not reach the tip that we have shown.
-    pub(crate) fn bans_for_missing_headers(&self) -> bool {
-        self.version < Some(version::FIRST_WITHOUT_PROMISE_BANS)
+        self.ports.is_theirs_open
     }
 
     /// Whether the peer's pong is overdue, and nothing else has come from it lately.

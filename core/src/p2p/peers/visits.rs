@@ -16,7 +16,6 @@ use crate::types::clock::Monotonic;
 use crate::types::extension::compact::CompactMessage;
 use crate::types::key::PublicKey;
 use crate::types::message::Hello;
-use crate::types::version::FIRST_WITH_COMPACT_MESSAGES;
 
 impl Peers {
     /// All connections whose peers have proven their keys, with the visits.
@@ -32,8 +31,7 @@ impl Peers {
     /// Announces a visit on a connection that we have dialled, if we only have questions for the node
     /// that has sent this hello.
     pub(super) fn begin_visit(&mut self, ctx: &mut EventContext, id: PeerId, hello: &Hello) {
-        let is_visit = hello.version >= FIRST_WITH_COMPACT_MESSAGES
-            && self.dialler.is_visited_reader(&hello.key)
+        let is_visit = self.dialler.is_visited_reader(&hello.key)
             && !self.dialler.is_wanted_as_peer(&hello.key)
             && !self.needs_readers_as_peers();
 

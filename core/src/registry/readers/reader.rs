@@ -105,17 +105,15 @@ impl Reader {
         }
     }
 
-    /// Asks for the wanted registry. A reader that can is asked only how it differs from `held`.
-    pub(super) fn ask_for_registry(&mut self, ctx: &mut EventContext, peers: &Peers, held: Hash) {
+    /// Asks for the wanted registry. At first a reader is asked only how it differs from `held`.
+    pub(super) fn ask_for_registry(&mut self, ctx: &mut EventContext, held: Hash) {
         let Some(subscription) = &mut self.subscription else { return };
         let Some(digest) = subscription.wanted else { return };
         subscription.is_asked = true;
         subscription.entries = Some(Vec::new());
 
         let to = vec![subscription.peer];
-        let can_compare =
-            peers.get(subscription.peer).is_some_and(|it| peers.knows_compact_messages(it));
-        if can_compare && !subscription.have_changes_failed {
+        if !subscription.have_changes_failed {
             let request = CompactMessage::WantChanges { registry: digest, since: held };
             ctx.out.send_extension(to, request.to_frame());
         } else {

@@ -159,10 +159,3 @@ pub(super) fn fetching_blocks_hint(Facts { status, .. }: &Facts) -> Option<Strin
         "{percent} % of the old blocks are here; the others are fetched whenever a peer that has kept them is connected"
     ))
 }
-
-pub(super) fn pruning_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    let member = status.kept.as_ref()?.pruning_waits_for.as_ref()?;
-    Some(format!(
-        "pruning waits until {member} is updated, whose program needs the old blocks; it goes on if room gets short"
-    ))
-}

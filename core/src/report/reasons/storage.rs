@@ -95,10 +95,4 @@ pub(super) const ROWS: &[ReasonKind] = &[
     suggestion("fetching_blocks", "Old blocks are on their way")
         .when("the node lacks old blocks, and is to keep all")
         .check(checks::fetching_blocks_hint),
-    suggestion("pruning_waits", "Old blocks are kept for a member")
-        .when(
-            "a member that has not updated yet still needs [old \
-             blocks](../operate/storage.md#pruning)",
-        )
-        .check(checks::pruning_hint),
 ];

@@ -9,9 +9,12 @@ use crate::contract::note::Ruling;
 use crate::report::facts::Facts;
 use crate::types::clock::words;
 use crate::types::name::title;
+use crate::types::version;
 
 /// A clock that differs by more than this from those of the peers is worth a warning.
 const CLOCK_OFFSET_MS_MAX: u64 = 2_000;
+/// How many outdated members a reason names.
+const OUTDATED_MEMBERS_SHOWN_MAX: usize = 3;
 
 pub(super) const ROWS: &[ReasonKind] = &[
     warning("disk", "The disk of this board has little room left")
@@ -52,6 +55,15 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .link("See updates", "#/settings/update")
         .event(Update)
         .alerts()
+        .local(),
+    task("member_outdated", "A member must update")
+        .when(
+            "a member runs [a release that is too old](../operate/upgrading.md), so this node has \
+             refused it within the last day",
+        )
+        .check(outdated_members_hint)
+        .event(Update)
+        .alerts_friends()
         .local(),
     warning("release_expiring", "The release must be renewed")
         .when(
@@ -202,4 +214,27 @@ fn exposed_contact_hint(Facts { status, .. }: &Facts) -> Option<String> {
 fn refused_signature_hint(Facts { status, .. }: &Facts) -> Option<String> {
     let text = "the node has stopped itself from signing twice; check that no other has its key";
     (status.refused_signature > 0).then(|| text.to_owned())
+}
+
+/// Among strangers only the readers get this, unless it explains why a board is alone.
+fn outdated_members_hint(facts: &Facts) -> Option<String> {
+    let Facts { status, outdated_members, trust, .. } = facts;
+    let is_concerned = status.ledger.is_none() || trust.is_reader || status.peers.masternodes == 0;
+    if outdated_members.is_empty() || !is_concerned {
+        return None;
+    }
+
+    let shown = outdated_members.iter().take(OUTDATED_MEMBERS_SHOWN_MAX);
+    let mut names =
+        Vec::from_iter(shown.map(|(name, it)| format!("{name} ({})", version::text(*it))));
+    if outdated_members.len() > names.len() {
+        names.push(format!("{} more", outdated_members.len() - names.len()));
+    }
+
+    let advice = status.by_network("ask them to update", "their holders must update");
+    Some(format!(
+        "this node connects only with release {} or later, and so refuses {}: {advice}",
+        version::text(version::OLDEST_PEER),
+        names.join(", ")
+    ))
 }

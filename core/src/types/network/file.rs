@@ -261,7 +261,7 @@ pub fn with_todays_rules(network: &Network, profile: Profile) -> Result<Network,
     }
     settings.retain(|it| it.parameter != super::PRIVATE || network.source == Source::Members);
     let rules = GenesisRules::from_settings(&settings);
-    // Among friends the revision changes nothing, and would only keep release 0.5.0 out.
+    // Among friends the revision changes nothing, so it is left out.
     let has_ledger = network.source == Source::Ledger;
     network.genesis_rules = Some(if has_ledger { rules.with_newest_revision() } else { rules });
     network.profile = Some(profile);

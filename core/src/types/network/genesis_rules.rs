@@ -1,8 +1,8 @@
 //! The table `[rules]` of a network file, with which a network begins with today's rules
 //! (`docs/protocol.md` §2).
 //!
-//! A file without it is of the *older form*. Its network begins with the rules of release 0.1.0,
-//! and votes itself through the upgrades (§22). Releases before 0.5.0 read only that form.
+//! A file without it is of the *older form*. Its network begins with rules 1, and votes
+//! itself through the upgrades (§22).
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -60,7 +60,7 @@ impl GenesisRules {
         GenesisRules { private: true, ..self }
     }
 
-    /// The revision of the rules. Networks that release 0.5.0 has made have 0.
+    /// The revision of the rules. It is 0 if the file names none.
     pub fn revision(self) -> u64 {
         self.revision
     }

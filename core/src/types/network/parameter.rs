@@ -22,7 +22,7 @@ pub const BEAT_ROUNDS: u16 = 6;
 pub const PACE_MS: u16 = 7;
 /// Identifies the parameter `private`, with which records are served only to members.
 pub const PRIVATE: u16 = 8;
-/// Identifies the parameter `switch`. The rules of release 0.3.0 apply once it is set (§22).
+/// Identifies the parameter `switch`. The second upgrade holds once it is set (§22).
 pub const SWITCH_PARAMETER_ID: u16 = 9;
 /// Identifies the parameter `switch_height`. The round seal after the switch sets it without a
 /// vote.

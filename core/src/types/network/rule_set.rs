@@ -3,7 +3,7 @@
 //!
 //! Only this file knows which version has brought which rule. Other code asks for the rule that it
 //! needs, and keeps no copy of the answer. The version itself matters only for voting on an
-//! upgrade, and for peers that have not made it.
+//! upgrade.
 
 use super::parameter::{BEAT_ROUNDS, SWITCH_PARAMETER_ID, Setting};
 
@@ -98,7 +98,7 @@ impl RuleSet {
         self.switch
     }
 
-    /// Whether blocks and seals may wait in the journal, which release 0.2.0 cannot read.
+    /// Whether blocks and seals may wait in the journal.
     pub(crate) fn allows_journal(self) -> bool {
         self.switch
     }

@@ -3,7 +3,7 @@
 //! when too many are gone (§2).
 //!
 //! Both are outside the definition, so a running network can add them and keep its id. A file of
-//! the older form has them as comments, because releases up to 0.3.0 refuse an unknown key.
+//! the older form has them as comments.
 
 use std::fmt;
 use std::str::FromStr;

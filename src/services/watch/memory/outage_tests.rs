@@ -114,6 +114,16 @@ fn start_over_is_told_once_and_by_its_name() {
 }
 
 #[test]
+fn both_owners_are_told_of_a_release_that_is_refused() {
+    let causes = json!({"running": ["ben"], "started_over": [], "outdated": ["ben"]});
+    let (to_anna, to_ben) = told_about_ben(&causes, None);
+
+    let news = "its version of hypernode is too old. It needs an update.";
+    assert!(matches!(&to_anna[..], [text] if text.contains(news)), "{to_anna:?}");
+    assert!(to_ben.as_ref().is_some_and(|it| it.contains(news)), "{to_ben:?}");
+}
+
+#[test]
 fn blocked_port_replaces_all_alarms_about_a_member_that_runs() {
     let causes = json!({"running": ["ben"], "started_over": []});
     assert_eq!(told_about_ben(&causes, Some("port_blocked")), (vec!["port_blocked".into()], None));

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::internal::report::health::Reason;
 use hypernode_core::node::Node;
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::key::PublicKey;
 
@@ -51,14 +51,17 @@ impl AbsenceCauses {
         }
     }
 
-    pub(super) fn describe(&self, node: &Node) -> KnownCauses {
+    pub(super) fn describe(&self, node: &Node, now: Now) -> KnownCauses {
+        let outdated = Vec::from_iter(node.outdated_members(now));
         let name = |key| display_name(node.names(), key);
         let started_over = self.started_over.iter().filter(|(key, at)| {
             node.presence().missing(key).is_some_and(|it| it.since <= at.plus(GOODBYE_WITHIN_MS))
         });
+
         KnownCauses {
             running: self.running.iter().map(name).collect(),
             started_over: started_over.map(|(key, _)| name(key)).collect(),
+            outdated: outdated.iter().map(name).collect(),
         }
     }
 }

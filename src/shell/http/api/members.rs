@@ -90,7 +90,7 @@ pub(crate) fn serve_absent_members(request: &ApiRequest<'_>) -> ApiResult {
     let node = engine.node()?;
     let mut document = WatchDocument::new(node, request.now().wall, &[]);
     document.contact = request.client.access.visible_contact(document.contact);
-    document.causes = request.handle.absence_causes.borrow().describe(node);
+    document.causes = request.handle.absence_causes.borrow().describe(node, request.now());
     ok("hypernode.watch/1", document)
 }
 
@@ -122,7 +122,7 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
         OwnerDocument::new(node, &member, preferences, settings.board_name_of(node, &member))
     });
     let document = WatchDocument::new(node, request.now().wall, &notices);
-    let causes = request.handle.absence_causes.borrow().describe(node);
+    let causes = request.handle.absence_causes.borrow().describe(node, request.now());
     ok("hypernode.watch/1", WatchDocument { owners: owners.collect(), causes, ..document })
 }
 

@@ -1,7 +1,6 @@
 //! Tests sync with peers whose answers do not match the tips that they have announced.
 
 use super::*;
-use crate::types::version::FIRST_WITH_SWITCH;
 
 #[test]
 fn peer_that_serves_another_chain_than_its_tip_is_passed_over() {
@@ -72,24 +71,4 @@ fn peer_that_shows_seals_and_blocks_that_it_lacks_does_not_stop_sync() {
     assert!(world.run(60_000, |world| world.is_at(&goal)));
     assert_eq!(world.node.replica.blocks.certificates().last().index, 4);
     assert_eq!(world.blamed(), []);
-}
-
-#[test]
-fn old_release_gets_no_headers_that_it_could_take_for_a_lie() {
-    for lacks_blocks in [false, true] {
-        let mut world = World::new(Disk::default());
-        let peer =
-            world.join(1, Server { gone: lacks_blocks, ..Server::honest(single_node(3, 0)) });
-        world.run(5_000, |_| false);
-        let replica = &mut world.node.replica;
-        replica.peers.peer_mut(peer).unwrap().version = Some(FIRST_WITH_SWITCH);
-        let mut ctx = fixture::event_context(&world.builder.network, 0, &world.disk);
-        let above = replica.chain().tip().point;
-        replica.blocks.serve_headers(&mut ctx, &replica.peers, peer, 1, &above);
-        match &fixture::sent(&mut ctx)[..] {
-            [(_, Message::Gone { .. })] => assert!(lacks_blocks),
-            [(_, Message::Tip(_)), (_, Message::Headers { .. })] => assert!(!lacks_blocks),
-            other => panic!("{other:?}"),
-        }
-    }
 }
