@@ -16,9 +16,9 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use hypernode::shell::disk::ledger::Watch;
-use hypernode_core::contract::event::Event;
+use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::internal::registry::ledger::LedgerFollower;
+use hypernode_core::registry::ledger::LedgerFollower;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::network::Network;
@@ -194,11 +194,11 @@ fn look(watch: &mut Watch, follower: &mut LedgerFollower) -> Result<([Duration; 
     let (cpu, wall) = (cpu_time(ClockId::ThreadCPUTime), Instant::now());
     let event = watch.look(follower);
     let mut end = false;
-    if let Event::LedgerSummary(bytes) = &event {
+    if let Input::LedgerSummary(bytes) = &event {
         follower.resume(bytes);
-    } else if let Event::Ledger(LedgerNews::Fault(fault)) = &event {
+    } else if let Input::Ledger(LedgerNews::Fault(fault)) = &event {
         return Err(fault.to_string().into());
-    } else if let Event::Ledger(news) = &event {
+    } else if let Input::Ledger(news) = &event {
         end = matches!(news, LedgerNews::Blocks { end: true, .. });
         follower.receive(news);
     }

@@ -21,7 +21,7 @@ use hypernode::shell::engine::{Engine, Parts};
 use hypernode::shell::host::clock::SystemClock;
 use hypernode::shell::http::api::{ApiContext, serve};
 use hypernode::shell::net::connection_limits::Refused;
-use hypernode_core::contract::event::{Event, Request, RequestId, WriteOrder};
+use hypernode_core::contract::event::{Input, Request, RequestId, WriteOrder};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 use hypernode_core::types::key::SecretKey;
@@ -100,17 +100,17 @@ fn forge(engine: &mut Engine, ms: &mut u64, blocks: u64) -> Result<()> {
     while engine.node().map_err(|failure| failure.cause.clone())?.sealed_height().0 < blocks {
         let second = *ms / 1000;
         *ms = engine.next_wake().0.max(*ms + 1);
-        engine.step(at(*ms), Event::Wake.into(), Vec::new());
+        engine.step(at(*ms), Input::Wake, Vec::new());
         if *ms / 1000 > second {
             let topic = if second == 100 { "rare/one" } else { "common" }.to_owned();
             let order = WriteOrder { topic, content: "a note".to_owned(), number: None, key: None };
             let (id, request) = (RequestId(*ms), Request::Write(Box::new(order)));
-            engine.step(at(*ms), Event::Request { id, request }.into(), Vec::new());
+            engine.step(at(*ms), Input::Request { id, request }, Vec::new());
         }
     }
     // The index follows the seal.
     *ms += 100;
-    engine.step(at(*ms), Event::Wake.into(), Vec::new());
+    engine.step(at(*ms), Input::Wake, Vec::new());
     Ok(())
 }
 

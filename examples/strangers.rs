@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use hypernode::shell::host::clock::SystemClock;
 use hypernode::shell::memory::MemoryClass;
 use hypernode::shell::net::tcp::Tcp;
-use hypernode_core::contract::event::{Event, PeerId};
+use hypernode_core::contract::event::{Input, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::{SecretKey, Verifier};
 use hypernode_core::types::message::{Hello, Message};
@@ -67,28 +67,24 @@ async fn stay(mut tcp: Tcp, network: Rc<Network>, nodes: Vec<Endpoint>, key: Sec
         }
         let tick = async {
             Timer::after(Duration::from_secs(1)).await;
-            Event::Wake
+            Input::Wake
         };
-        let lost = match tcp.next().or(tick).await {
-            Event::Connected { peer, endpoint, channel, .. } => {
+        let lost = match tcp.next_input().or(tick).await {
+            Input::Connected { peer, endpoint, channel, .. } => {
                 peers.insert(peer, endpoint);
                 let hello = Hello::sign(&key, &network.id(), (&channel, true), &verifier);
                 tcp.send(&[peer], &Message::Hello(hello));
                 None
             }
-            Event::Received { peer, message, .. } => {
+            Input::Received { peer, message, .. } => {
                 if let Message::Ping { nonce } = *message {
                     tcp.send(&[peer], &Message::Pong { nonce, clock: clock.now().wall });
                 }
                 None
             }
-            Event::Disconnected { peer, .. } => peers.remove(&peer),
-            Event::DialFailed { endpoint, .. } => Some(endpoint),
-            Event::Wake
-            | Event::Ledger(_)
-            | Event::LedgerSummary(_)
-            | Event::Discovery(_)
-            | Event::Request { .. } => None,
+            Input::Disconnected { peer, .. } => peers.remove(&peer),
+            Input::DialFailed { endpoint, .. } => Some(endpoint),
+            _ => None,
         };
         due.extend(lost.map(|node| (Instant::now() + RETURNS_AFTER, node)));
     }

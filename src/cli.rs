@@ -51,7 +51,7 @@ enum Command {
     Setup(start::setup::Setup),
     Init(start::init::Init),
     Run(start::run::Run),
-    Status(health::status::Status),
+    Status(health::status::StatusCommand),
     Duties(health::duties::Duties),
     Replay(health::replay::Replay),
     Round(chain::round::Round),

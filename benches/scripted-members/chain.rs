@@ -99,9 +99,9 @@ impl Chain {
             }
             let commitment = commitment_to(&key.secret_of(&network.id(), round.next().next()));
             let [high, low, ..] = hash("heard", &[&anchor.seal.checkpoint.0, &key.public().0]).0;
-            let (version, capacity) =
+            let (version, seal_tag) =
                 (hypernode_core::types::version::OWN, u16::from_be_bytes([high, low]));
-            let heartbeat = (round, Body::Heartbeat { version, commitment, capacity });
+            let heartbeat = (round, Body::Heartbeat { version, commitment, seal_tag });
             let tests = reports.remove(&number).map(|it| (round.previous(), Body::TestReports(it)));
             let delay = commitment.leading_u64() % (clock.slot_ms * HEARTBEAT_SLOT_PERCENT / 100);
             for (of, body) in tests.into_iter().chain([heartbeat]) {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::internal::compact::{CompactMessage, Positions, Series, VotersTag};
 use hypernode_core::types::hash::TxId;
 use hypernode_core::types::message::Message;
+use hypernode_core::types::message::compact::{CompactMessage, Positions, Series, VotersTag};
 use hypernode_core::types::tx::{Statement, TxKey};
 
 use crate::chain::Chain;

@@ -9,9 +9,9 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd};
 
 use hypernode::shell::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
-use hypernode_core::internal::compact::CompactMessage;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
+use hypernode_core::types::message::compact::CompactMessage;
 use hypernode_core::types::message::{FRAME_HEAD, Message, parse_head};
 use rustix::net::{AddressFamily, SocketType, bind, connect, socket};
 use serde::Serialize;
@@ -72,7 +72,7 @@ impl Link {
     }
 
     pub fn send_compact(&mut self, message: &CompactMessage) {
-        self.send_frame(message.to_frame().to_frame());
+        self.send(&Message::Compact(message.clone()));
     }
 
     pub fn send_frame(&mut self, frame: Vec<u8>) {

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use hypernode_core::types::clock::{Height, Timestamp};
-use hypernode_core::types::extension::ExtensionMessage;
-use hypernode_core::types::extension::relay::RelayMessage;
 use hypernode_core::types::hash::TxId;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::relay::RelayMessage;
 use hypernode_core::types::message::{Hello, IDS_MAX, Message};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Vote;
@@ -118,7 +117,7 @@ impl Peer {
         self.link.send(&Message::Floor(Height(0)));
         self.link.send(&Message::Tip(chain.tip(coin, now)));
         let is_open = self.kind != Kind::Closed;
-        let port = ExtensionMessage::Relay(RelayMessage::Port { is_open });
+        let port = Message::Relay(RelayMessage::Port { is_open });
         self.link.send_frame(port.to_frame());
         self.begin_round(chain);
     }

@@ -15,7 +15,6 @@ use std::os::fd::{AsFd, BorrowedFd};
 use hypernode::shell::net::noise;
 use hypernode_core::rules::plan::is_on_dial_list;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
-use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::rng::Rng;
 use serde::Serialize;
@@ -197,7 +196,7 @@ impl Script {
         self.chain.begin_round(&self.coin, round);
         self.draw_diallers();
         self.dial_due = Timestamp(0);
-        let readings = ExtensionMessage::Reading(ledger::readings(&self.coin, &self.chain));
+        let readings = Message::Reading(ledger::readings(&self.coin, &self.chain));
         self.peers.retain_mut(|peer| {
             if peer.is_dialler() && !self.diallers.contains(&(peer.member, peer.kind)) {
                 peer.link.send(&Message::Bye(ByeReason::Rotation));

@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
-use hypernode_core::internal::compact::{
-    CompactMessage, EqualVotes, PackedVotes, Positions, VotersTag,
-};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::compact::{
+    CompactMessage, EqualVotes, PackedVotes, Positions, VotersTag,
+};
 use hypernode_core::types::message::{Message, VOTES_MAX};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::{Proposal, Quorum, Step, Vote};

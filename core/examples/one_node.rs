@@ -1,7 +1,7 @@
 //! A node alone in its network, driven by hand: its disk is a map, its clock a number. It forges
 //! and seals two rounds in a moment, since no time has to pass.
 //!
-//! This is the least that a driver does: give the node an event, do what it asks for in that order,
+//! This is the least that a driver does: give the node an input, do what it asks for in that order,
 //! wake it when it says. The program's driver is `src/shell/engine.rs`, with LMDB and real time,
 //! the simulator's `sim/src/world/driver.rs`. They leave it to `core/src/node/supervisor.rs` what
 //! happens when a disk fails.
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::event::{Input, Output};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables::{Reader, Table};
 use hypernode_core::node::{Node, Setup};
@@ -30,6 +30,8 @@ slot_seconds = 60
 slots = 4
 seal_slots = 1
 source = "members"
+
+[rules]
 
 [[founders]]
 public_key = "KEY"
@@ -83,14 +85,14 @@ fn main() {
     while node.status(now).tip.seal < 2 {
         let sleep_ms = node.next_wake().since(now.mono).max(1);
         now = Now { wall: now.wall.plus(sleep_ms), mono: now.mono.plus(sleep_ms), ..now };
-        for effect in node.handle(now, Event::Wake, &disk) {
-            match effect {
+        for output in node.step(now, Input::Wake, Vec::new(), &disk) {
+            match output {
                 // A real driver writes this to the disk before it goes on: no restart may sign
                 // something else for this slot.
-                Effect::Guard(record) => {
+                Output::Guard(record) => {
                     signed = signed.admit(record).expect("nothing is signed twice")
                 }
-                Effect::Persist(batch) => {
+                Output::Persist(batch) => {
                     for (key, value) in batch.0 {
                         match value {
                             Some(value) => disk.0.insert(key, value),
@@ -98,14 +100,10 @@ fn main() {
                         };
                     }
                 }
-                Effect::Note(note) => println!("{note:?}"),
-                Effect::Stop(reason) => return println!("{reason:?}"),
+                Output::Note(note) => println!("{note:?}"),
+                Output::Stop(reason) => return println!("{reason:?}"),
                 // Nobody else is there to dial, to hear us or to ask.
-                Effect::Dial { .. }
-                | Effect::Resolve { .. }
-                | Effect::Send { .. }
-                | Effect::Close { .. }
-                | Effect::Reply { .. } => {}
+                _ => {}
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The contract between the core and whoever drives it. It owns the events that go in, the effects
+//! The contract between the core and whoever drives it. It owns the inputs that go in, the outputs
 //! and notes that come out, the tables of the database, and the status. It decides nothing.
 //!
 //! May import: `types`, `rules`.

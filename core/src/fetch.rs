@@ -8,3 +8,5 @@ pub(crate) mod parts;
 mod queries;
 pub(crate) mod serve;
 pub mod sync;
+
+pub use serve::queue::WAITING_FRAMES_BYTES;

@@ -11,3 +11,6 @@ pub(crate) mod links;
 pub(crate) mod newest;
 pub mod restarts;
 pub(crate) mod trust_lists;
+
+pub use restarts::stored_restarts;
+pub use trust_lists::follow_lists;

@@ -11,8 +11,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
 use crate::blocks::chain::{Chain, ChainTip};
-use crate::contract::event::step::Output;
-use crate::contract::event::{Effect, Outbox, PeerId};
+use crate::contract::event::{Outbox, Output, PeerId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::limits::Limits;
 use crate::contract::tables::{Batch, Overlay, Reader, Table};
@@ -29,12 +28,11 @@ use crate::types::block::{Block, messages_root};
 use crate::types::checkpoint::{Checkpoint, Registered, Voter};
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::endpoint::Endpoint;
-use crate::types::extension::compact::CompactMessage;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::Header;
 use crate::types::key::{PublicKey, SecretKey, Signature, Verifier};
+use crate::types::message::compact::CompactMessage;
 use crate::types::message::{ByeReason, Hello, Message};
-use crate::types::network::file::with_todays_rules;
 use crate::types::network::{Network, Profile};
 use crate::types::rng::Rng;
 use crate::types::seal::{Quorum, Seal, Step, Vote};
@@ -120,7 +118,7 @@ pub(crate) type MakeNetwork = fn(u8, &[(&str, &str)]) -> Rc<Network>;
 /// quick seals, and quiet when idle. Each edit replaces a text in the main network's file.
 pub(crate) fn network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
     let older = network_with_rules_1(founders, edits);
-    Rc::new(with_todays_rules(&older, Profile::Friends).expect("the network is valid"))
+    Rc::new(older.with_todays_rules(Profile::Friends).expect("the network is valid"))
 }
 
 /// The same with `beat_rounds = 1`. Friends have a beat every half hour, so with shorter rounds
@@ -136,7 +134,7 @@ pub(crate) fn busy_network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> 
 /// public, and every round is a beat.
 pub(crate) fn coin_network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
     let older = parse_with_founders(MAIN_FILE, founders, edits);
-    Rc::new(with_todays_rules(&older, Profile::Ledger).expect("the network is valid"))
+    Rc::new(older.with_todays_rules(Profile::Ledger).expect("the network is valid"))
 }
 
 /// A network among friends whose file has no table `[rules]`, so that it begins with rules 1. It is
@@ -363,9 +361,9 @@ impl ChainBuilder {
         peers.hello(ctx, PeerId(id), &hello, &self.anchor.state)
     }
 
-    /// A heartbeat; `capacity` makes it differ from others with its key.
-    pub(crate) fn heartbeat(&self, sender: &SecretKey, round: Round, capacity: u16) -> Tx {
-        let body = Body::Heartbeat { version: 1, commitment: Hash::default(), capacity };
+    /// A heartbeat; `seal_tag` makes it differ from others with its key.
+    pub(crate) fn heartbeat(&self, sender: &SecretKey, round: Round, seal_tag: u16) -> Tx {
+        let body = Body::Heartbeat { version: 1, commitment: Hash::default(), seal_tag };
         Tx::sign(round, body, sender, &self.network, &self.verifier)
     }
 }
@@ -398,7 +396,7 @@ pub(crate) fn event_context<'a>(network: &Network, ms: u64, disk: &'a Disk) -> E
 pub(crate) fn closed(ctx: &mut EventContext) -> Vec<(PeerId, ByeReason)> {
     let effects = ctx.out.take(Batch::default());
     let closed = effects.into_iter().filter_map(|effect| {
-        if let Effect::Close { peer, reason } = effect { Some((peer, reason)) } else { None }
+        if let Output::Close { peer, reason } = effect { Some((peer, reason)) } else { None }
     });
     closed.collect()
 }
@@ -406,9 +404,9 @@ pub(crate) fn closed(ctx: &mut EventContext) -> Vec<(PeerId, ByeReason)> {
 /// Empties the outbox, and returns the compact messages that were sent with their recipients.
 pub(crate) fn sent_compact(ctx: &mut EventContext) -> Vec<(PeerId, CompactMessage)> {
     let mut all = Vec::new();
-    for output in ctx.out.take_outputs(Batch::default()) {
+    for output in ctx.out.take(Batch::default()) {
         let Output::Send { peers, message } = output else { continue };
-        let Some(message) = CompactMessage::from_frame(&message) else { continue };
+        let Message::Compact(message) = &*message else { continue };
         all.extend(peers.into_iter().map(|peer| (peer, message.clone())));
     }
     all
@@ -418,7 +416,7 @@ pub(crate) fn sent_compact(ctx: &mut EventContext) -> Vec<(PeerId, CompactMessag
 pub(crate) fn sent(ctx: &mut EventContext) -> Vec<(PeerId, Message)> {
     let mut all = Vec::new();
     for effect in ctx.out.take(Batch::default()) {
-        if let Effect::Send { peers, message } = effect {
+        if let Output::Send { peers, message } = effect {
             all.extend(peers.into_iter().map(|peer| (peer, (*message).clone())));
         }
     }

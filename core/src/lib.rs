@@ -44,7 +44,7 @@ pub mod blocks;
 pub mod finality;
 
 /// Registration on the PoW ledger.
-mod registry;
+pub mod registry;
 
 /// Membership by vote: ballots and requests to join.
 pub mod membership;
@@ -59,10 +59,10 @@ pub mod consensus;
 pub mod validator;
 
 /// How members watch over each other's homes.
-mod homes;
+pub mod homes;
 
 /// The node's status and health.
-mod report;
+pub mod report;
 
 /// The records that members write into the chain, and their proofs.
 pub mod records;
@@ -75,10 +75,3 @@ pub mod node;
 
 #[cfg(test)]
 mod fixture;
-
-#[doc(hidden)]
-pub mod internal;
-
-mod compat;
-#[doc(hidden)]
-pub use compat::{machine, monitor};

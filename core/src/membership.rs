@@ -10,6 +10,3 @@ pub mod join_requests;
 pub mod past;
 pub(crate) mod upgrade;
 pub(crate) mod versions;
-
-#[doc(hidden)]
-pub use crate::compat::membership::{leavers, ledger};

@@ -40,20 +40,20 @@ mod availability;
 mod blocks;
 mod compact;
 mod connections;
-pub(crate) mod division;
-pub(crate) mod facts;
+mod division;
+mod facts;
 #[cfg(test)]
 mod hostile;
 mod joining;
 mod members;
 mod metering;
-pub(crate) mod outage_view;
+mod outage_view;
 mod peer_status;
 mod queries;
 mod records;
 mod replica;
 mod reserve;
-pub(crate) mod restart;
+mod restart;
 mod routine;
 mod routing;
 mod setup;
@@ -63,12 +63,11 @@ mod storage;
 pub mod supervisor;
 #[cfg(test)]
 mod tests;
-pub(crate) mod trust;
-pub(crate) mod turns;
+mod trust;
+mod turns;
 pub mod whereabouts;
 
-use crate::contract::event::step::{Input, Output};
-use crate::contract::event::{Event, Outbox, PeerId, Request, RequestId};
+use crate::contract::event::{Input, Outbox, Output, PeerId, Request, RequestId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::tables::{Overlay, Reader};
 use crate::fetch::serve::queue::WorkQueue;
@@ -91,10 +90,13 @@ use trust::Trust;
 use turns::TurnLog;
 
 pub use crate::homes::line::MemberLink;
+pub use division::Consent;
 pub use members::SwitchStatus;
+pub use outage_view::OutageView;
 pub use peer_status::{MemberConnectivity, RelayedMember};
-pub use restart::RestartRefusal;
+pub use restart::{RestartRefusal, Sealing, Standstill};
 pub use setup::{OpenError, Setup};
+pub use turns::TurnView;
 
 /// The wall clock is compared with the monotonic one at least this often, to notice when somebody
 /// has set it (§3). Nothing is signed without a comparison in the same event.
@@ -125,7 +127,7 @@ pub struct Node {
     next_wake: Monotonic,
     /// No part has work before this time, unless an input arrives.
     quiet_until: Monotonic,
-    pub(crate) signatures_of_last_event: usize,
+    signatures_of_last_event: usize,
 }
 
 impl Node {
@@ -179,7 +181,7 @@ impl Node {
         }
 
         let is_quiet = is_clock_steady && now.mono < self.quiet_until && requests.is_empty();
-        if is_quiet && matches!(input, Input::Event(Event::Wake)) {
+        if is_quiet && matches!(input, Input::Wake) {
             self.schedule_wake(now.mono);
             return Vec::new();
         }
@@ -189,7 +191,7 @@ impl Node {
         // A routine input needs no `settle` if it leaves the fingerprint as it is
         // (`node/routine.rs`).
         let before = (is_quiet && self.is_routine(&input)).then(|| self.routine_fingerprint(now));
-        let is_pong = matches!(&input, Input::Event(Event::Received { message, .. })
+        let is_pong = matches!(&input, Input::Received { message, .. }
             if matches!(**message, Message::Pong { .. }));
         let is_stopping = matches!(input, Input::Stopping);
 
@@ -216,7 +218,7 @@ impl Node {
 
         self.turns.judge_sealed_rounds(&mut ctx, &self.replica);
         self.signatures_of_last_event = ctx.budget.spent();
-        ctx.out.take_outputs(ctx.db.into_batch())
+        ctx.out.take(ctx.db.into_batch())
     }
 
     /// When the driver has to send `Wake` if nothing else happens before. It may send it earlier.
@@ -234,7 +236,13 @@ impl Node {
         }
     }
 
-    pub(crate) fn set_voters_for_polling(&mut self, voters: usize) {
+    /// How many signatures the last event has checked, also those that the node remembered.
+    pub fn signatures_of_last_event(&self) -> u64 {
+        self.signatures_of_last_event as u64
+    }
+
+    /// Lets the node ask for votes among so few voters, as it otherwise does only among many.
+    pub fn set_voters_for_polling(&mut self, voters: usize) {
         self.signing.set_voters_for_polling(voters);
     }
 
@@ -504,7 +512,7 @@ impl Node {
         if self.replica.is_masternode() {
             self.connections.address_book().greet(ctx, member);
             if self.replica.network.source == Source::Members {
-                self.joining.greet(ctx, &self.replica, member);
+                self.joining.greet(ctx, member);
             }
         }
     }

@@ -19,6 +19,6 @@ pub mod reasons;
 mod restoring;
 pub mod signing;
 pub mod standing;
-pub mod status;
+mod status;
 pub mod trust;
 pub mod turns;

@@ -3,7 +3,7 @@
 //! May import: nothing.
 
 pub mod address;
-pub(crate) mod allowance;
+pub mod allowance;
 pub mod block;
 pub mod checkpoint;
 pub mod clock;
@@ -14,7 +14,6 @@ pub mod contact;
 pub mod decision;
 pub mod endpoint;
 pub mod evidence;
-pub mod extension;
 pub mod hash;
 pub mod header;
 pub mod hex;

@@ -160,7 +160,7 @@ impl Bench {
             let said = match request {
                 Request::Submit(tx) => Answer::Submitted(Ok(tx.id())),
                 Request::Vote { .. } | Request::Invitation(_) | Request::ForgeAlone | Request::Heartbeat | Request::Upgrade { .. } => {
-                    Answer::Voted(Ok(()))
+                    Answer::Acknowledged(Ok(()))
                 }
                 Request::WriteAll(orders) => Answer::WrittenAll(Ok(vec![1; orders.len()])),
                 Request::Fresh => Answer::Fresh(None),

@@ -13,7 +13,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hypernode::shell::disk::ledger::LedgerFile;
-use hypernode_core::internal::registry::ledger::LedgerFollower;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::{Registry, Undo};
 use hypernode_core::types::address::Address;
@@ -22,6 +21,7 @@ use hypernode_core::types::pow::{PowBlock, PowBlockRef};
 use libfuzzer_sys::fuzz_target;
 use rusqlite::types::{ToSqlOutput, Value, ValueRef};
 use rusqlite::{Connection, params};
+use hypernode_core::registry::ledger::{LedgerFollower};
 
 const ROWS_MAX: usize = 40;
 /// A reader that needs more polls than this is in an endless loop.

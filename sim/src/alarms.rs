@@ -40,7 +40,6 @@ const WAIT_PER_SILENT_WATCHER_MS: u64 = 30 * 60_000;
 
 /// A message that has reached an owner. Hosts are named by their numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Mail {
     /// When the message arrived, in virtual milliseconds.
     pub at: u64,

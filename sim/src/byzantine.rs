@@ -12,7 +12,7 @@ mod voting;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::event::{Input, Output, PeerId};
 use hypernode_core::contract::tables::{self, Batch, Table};
 use hypernode_core::types::block::Block;
 use hypernode_core::types::clock::Height;
@@ -34,6 +34,9 @@ pub(crate) use coalition::Coalition;
 use proposing::ByzantineProposer;
 pub(crate) use proposing::ProposerAttack;
 use voting::{ByzantineVoter, is_voting_message, split_peers};
+
+/// A wrapper tampers with no frame of this kind or a higher one.
+pub(crate) const FIRST_SIDE_KIND: u8 = 104;
 
 /// The wrapper that makes a node misbehave.
 pub(crate) struct Byzantine {
@@ -103,8 +106,8 @@ impl Byzantine {
 
     /// Handles an event in place of the node, if it concerns something that only the wrapper knows.
     /// Returns `None` if the node should handle it.
-    pub(crate) fn intercept_event(&mut self, event: &Event) -> Option<Vec<Effect>> {
-        let Event::Received { peer, message, .. } = event else { return None };
+    pub(crate) fn intercept_event(&mut self, event: &Input) -> Option<Vec<Output>> {
+        let Input::Received { peer, message, .. } = event else { return None };
         if self.voter.hides_from_node(message) {
             return Some(Vec::new());
         }
@@ -134,12 +137,12 @@ impl Byzantine {
         } else {
             return None;
         };
-        Some(vec![Effect::Send { peers: vec![*peer], message: Rc::new(answer) }])
+        Some(vec![Output::Send { peers: vec![*peer], message: Rc::new(answer) }])
     }
 
     /// Returns the extra votes and proposals that the wrapper sends in reply to a peer's message.
-    pub(crate) fn extra_replies(&mut self, event: &Event, view: &HostView) -> Vec<Effect> {
-        let Event::Received { peer, message, .. } = event else { return Vec::new() };
+    pub(crate) fn extra_replies(&mut self, event: &Input, view: &HostView) -> Vec<Output> {
+        let Input::Received { peer, message, .. } = event else { return Vec::new() };
         let mut replies = Vec::new();
         if let Message::Proposal(proposal) = &**message {
             replies.extend(self.proposer.copy_proposal(*peer, proposal, view));
@@ -155,16 +158,16 @@ impl Byzantine {
     }
 
     /// Replaces the node's effects with those that the Byzantine host carries out.
-    pub(crate) fn tamper(&mut self, effects: Vec<Effect>, view: &HostView) -> Vec<Effect> {
+    pub(crate) fn tamper(&mut self, effects: Vec<Output>, view: &HostView) -> Vec<Output> {
         let mut tampered = Vec::with_capacity(effects.len());
         for effect in effects {
-            if let Effect::Persist(batch) = &effect {
+            if let Output::Persist(batch) = &effect {
                 self.learn_bodies(batch);
             }
             // The node may notice the wrapper's signatures and try to lock its sign state. Drop
             // that, so that it can restart.
-            let is_correction = matches!(effect, Effect::Guard(SignRecord::Correction(_)));
-            if let Effect::Send { peers, message } = effect {
+            let is_correction = matches!(effect, Output::Guard(SignRecord::Correction(_)));
+            if let Output::Send { peers, message } = effect {
                 self.tamper_with_send(peers, message, view, &mut tampered);
             } else if !is_correction {
                 tampered.push(effect);
@@ -173,7 +176,7 @@ impl Byzantine {
         let (due, delayed): (Vec<_>, _) =
             std::mem::take(&mut self.delayed).into_iter().partition(|(at, ..)| *at <= view.time);
         self.delayed = delayed;
-        tampered.extend(due.into_iter().map(|(_, peers, message)| Effect::Send { peers, message }));
+        tampered.extend(due.into_iter().map(|(_, peers, message)| Output::Send { peers, message }));
         tampered
     }
 
@@ -195,7 +198,7 @@ impl Byzantine {
         peers: Vec<PeerId>,
         message: Rc<Message>,
         view: &HostView,
-        out: &mut Vec<Effect>,
+        out: &mut Vec<Output>,
     ) {
         let is_replaced = self.proposer.tamper(&peers, &message, view, out);
         let fabricated = self.proposer.fabricated.drain(..);
@@ -208,7 +211,7 @@ impl Byzantine {
                 if at > view.time {
                     self.delayed.push((at, peers, message));
                 } else if !peers.is_empty() {
-                    out.push(Effect::Send { peers, message });
+                    out.push(Output::Send { peers, message });
                 }
             }
             return;
@@ -224,10 +227,10 @@ impl Byzantine {
             }
             if self.misbehaviours.contains(&FaultKind::Lie) && !self.rng.one_in(3) {
                 let message = Rc::new(self.inflate_tip(tip));
-                return out.push(Effect::Send { peers, message });
+                return out.push(Output::Send { peers, message });
             }
         }
-        out.push(Effect::Send { peers, message });
+        out.push(Output::Send { peers, message });
     }
 
     fn tamper_with_block(
@@ -236,23 +239,23 @@ impl Byzantine {
         message: &Rc<Message>,
         header: &SignedHeader,
         view: &HostView,
-        out: &mut Vec<Effect>,
+        out: &mut Vec<Output>,
     ) {
         let message = message.clone();
         if view.oracle.is_proposers_block(&header.header) {
             return match self.own_block(header, view).filter(|_| self.proposer.is_active) {
                 Some(block) => self.proposer.hold_back(block),
-                None => out.push(Effect::Send { peers, message }),
+                None => out.push(Output::Send { peers, message }),
             };
         }
         match self.choose_tactic(header, view) {
-            BlockTactic::Honest => out.push(Effect::Send { peers, message }),
+            BlockTactic::Honest => out.push(Output::Send { peers, message }),
             BlockTactic::SecondBlock(block) => {
                 let (one, two) = split_peers(peers);
-                out.push(Effect::Send { peers: one, message });
-                out.push(Effect::Send { peers: two, message: block });
+                out.push(Output::Send { peers: one, message });
+                out.push(Output::Send { peers: two, message: block });
             }
-            BlockTactic::Replaced(message) => out.push(Effect::Send { peers, message }),
+            BlockTactic::Replaced(message) => out.push(Output::Send { peers, message }),
             BlockTactic::Hidden { until: Some(at) } => self.delayed.push((at, peers, message)),
             BlockTactic::Hidden { until: None } => {}
         }
@@ -357,7 +360,7 @@ impl Byzantine {
     }
 
     /// Returns what this host sends in its coalition's newest fork attack.
-    pub(crate) fn send_fork_attack(&mut self, peers: &[PeerId], view: &HostView) -> Vec<Effect> {
+    pub(crate) fn send_fork_attack(&mut self, peers: &[PeerId], view: &HostView) -> Vec<Output> {
         match self.misbehaviours.contains(&FaultKind::Byzantine) {
             true => self.voter.send_attack(peers, view),
             false => Vec::new(),
@@ -371,7 +374,7 @@ impl Byzantine {
         tip: Point,
         peers: Vec<PeerId>,
         view: &HostView,
-    ) -> Vec<Effect> {
+    ) -> Vec<Output> {
         let pushes = [FaultKind::BadBlock, FaultKind::Stranger];
         if peers.is_empty()
             || !pushes.iter().any(|misbehaviour| self.misbehaviours.contains(misbehaviour))
@@ -392,7 +395,7 @@ impl Byzantine {
             _ => Some(self.senseless_message()),
         };
         let message = message.map(Rc::new);
-        message.map(|message| Effect::Send { peers, message }).into_iter().collect()
+        message.map(|message| Output::Send { peers, message }).into_iter().collect()
     }
 
     /// Returns a well-formed message that makes no sense to its receiver.

@@ -16,14 +16,13 @@ use std::rc::Rc;
 use hypernode_core::contract::event::{Answer, StopReason};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::{MissReason, Note, Ruling};
+use hypernode_core::contract::status::Status;
 use hypernode_core::contract::tables::{self, Reader};
-use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::{Height, Round, Slot};
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::evidence::{Offence, OffenceKind};
-use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::hash::{BlockHash, TxId};
 use hypernode_core::types::header::SignedHeader;
 use hypernode_core::types::key::PublicKey;
@@ -200,21 +199,11 @@ impl InvariantChecker {
         if let Message::Vote(vote) = message {
             self.check_forwarded_vote(time, index, &hosts[index], vote);
         }
-        self.on_votes_sent(time, index, hosts, message);
-    }
-
-    /// Checks an extension frame that a host sends.
-    pub(crate) fn on_extension_sent(
-        &mut self,
-        time: u64,
-        index: usize,
-        hosts: &[Host],
-        message: &ExtensionMessage,
-    ) {
-        if let ExtensionMessage::Records(list) = message {
+        if let Message::Records(list) = message {
             self.check_records_flushed(time, index, &hosts[index], list);
             list.iter().for_each(|tx| self.on_tx_sent(time, tx));
         }
+        self.on_votes_sent(time, index, hosts, message);
         for vote in unpack_votes(&hosts[index], message).unwrap_or_default() {
             self.on_vote_sent(time, index, hosts, &vote);
         }
@@ -495,7 +484,7 @@ impl InvariantChecker {
     }
 
     /// Checks that a node's mempool, forks and connections stay within their limits.
-    pub(crate) fn check_limits(&mut self, time: u64, index: usize, status: &NodeStatus) {
+    pub(crate) fn check_limits(&mut self, time: u64, index: usize, status: &Status) {
         let limits = Limits::default();
         let connections = u64::from(status.peers.dialled) + u64::from(status.peers.accepted);
         let bounds = [

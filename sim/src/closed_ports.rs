@@ -27,7 +27,6 @@ const OUTAGE_SECONDS: [u64; 6] = [20, 120, 360, 400, 500, 1_000];
 
 /// The result of a run with closed ports.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct ClosedPortsReport {
     /// The general report of the run. Its fault plan is empty.
     pub report: Report,
@@ -44,7 +43,6 @@ pub struct ClosedPortsReport {
 
 /// A time in which a host is down, in virtual seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Outage {
     pub host: usize,
     pub cause: OutageCause,

@@ -34,7 +34,7 @@ mod way_out;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use hypernode_core::internal::report::facts::Facts;
+use hypernode_core::report::facts::Facts;
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::rng::Rng;
 

@@ -8,9 +8,8 @@ use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::ClockDistrust;
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables::{self, Reader, StoredSeal, Table};
-use hypernode_core::internal::report::health::Reason;
-use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::node::{Node, Setup};
+use hypernode_core::report::health::Reason;
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::rules::state::ChainState;
@@ -328,10 +327,10 @@ impl World {
                 contact: None,
                 is_metered: false,
             };
-            let said = NodeStatus::of(node, now).tip;
+            let said = node.status(now).tip;
             let what = match Node::open(setup, now, &host.disk) {
                 Err(error) => Some(format!("cannot be opened again: {error}")),
-                Ok(opened) if NodeStatus::of(&opened, now).tip != said => {
+                Ok(opened) if opened.status(now).tip != said => {
                     Some("has another tip when it is opened again".to_owned())
                 }
                 Ok(_) if said.point != self.checks.tips[index] => {

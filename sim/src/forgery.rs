@@ -73,8 +73,8 @@ fn unregistered_key(number: u16) -> SecretKey {
     SecretKey::from_seed([number.to_be_bytes()[1] | 1; 32])
 }
 
-fn heartbeat(round: u64, capacity: u16, key: &SecretKey, participants: &Participants) -> Tx {
-    let body = Body::Heartbeat { version: 0, commitment: Hash([0; 32]), capacity };
+fn heartbeat(round: u64, seal_tag: u16, key: &SecretKey, participants: &Participants) -> Tx {
+    let body = Body::Heartbeat { version: 0, commitment: Hash([0; 32]), seal_tag };
     Tx::sign(Round(round), body, key, &participants.network, &participants.verifier)
 }
 

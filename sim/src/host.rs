@@ -2,24 +2,21 @@
 
 use std::rc::Rc;
 
-use hypernode_core::contract::event::Effect;
-use hypernode_core::contract::event::step::{Input, Output};
+use hypernode_core::contract::event::{Input, Output};
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables::{self, Table};
-use hypernode_core::internal::compact::{CompactMessage, VotersTag};
-use hypernode_core::internal::trust::list_number;
 use hypernode_core::node::Node;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::retention::policy::Retention;
 use hypernode_core::types::checkpoint::{Checkpoint, voters_digest};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::message::Message;
+use hypernode_core::types::message::compact::{CompactMessage, VotersTag};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::rng::Rng;
@@ -239,7 +236,7 @@ impl Host {
     }
 
     pub(crate) fn has_trust_list(&self) -> bool {
-        self.own_network().is_some_and(|it| list_number(it) > 0)
+        self.own_network().is_some_and(|it| it.list_number() > 0)
     }
 
     /// Whether the host's network file lists a checkpoint with new voters at this index.
@@ -273,13 +270,13 @@ impl Host {
             self.crash = None;
             return;
         }
-        let comes = |effect: &Effect| match crash.trigger {
+        let comes = |effect: &Output| match crash.trigger {
             CrashTrigger::Any => true,
             CrashTrigger::Forging => is_forging(effect, &own),
             CrashTrigger::Voting => is_voting(effect, &own),
             CrashTrigger::Locking => is_locking(effect),
         };
-        if effects_of(outputs).any(comes) {
+        if outputs.iter().any(comes) {
             crash.trigger = CrashTrigger::Any;
         }
     }
@@ -295,37 +292,30 @@ impl Host {
     }
 }
 
-pub(crate) fn effects_of(outputs: &[Output]) -> impl Iterator<Item = &Effect> + Clone {
-    outputs.iter().filter_map(|output| {
-        let Output::Effect(effect) = output else { return None };
-        Some(effect)
-    })
-}
-
 /// The votes in a frame that a host sends, if they are packed and of its present voters.
-pub(crate) fn unpack_votes(sender: &Host, frame: &ExtensionMessage) -> Option<Vec<Vote>> {
-    let CompactMessage::Votes(packed) = CompactMessage::from_frame(frame)? else { return None };
+pub(crate) fn unpack_votes(sender: &Host, message: &Message) -> Option<Vec<Vote>> {
+    let Message::Compact(CompactMessage::Votes(packed)) = message else { return None };
     let voters = &sender.node()?.sealed_state().voters;
 
     let key_at = |position: u16| Some(voters.get(usize::from(position))?.public_key);
     (packed.voters == VotersTag::of(&voters_digest(voters))).then(|| packed.unpack(key_at))
 }
 
-fn is_forging(effect: &Effect, own: &PublicKey) -> bool {
-    if let Effect::Send { message, .. } = effect {
+fn is_forging(effect: &Output, own: &PublicKey) -> bool {
+    if let Output::Send { message, .. } = effect {
         return matches!(&**message, Message::NewBlock { header, .. } if header.header.forger == *own);
     }
-    matches!(effect, Effect::Guard(SignRecord::Block(_)) | Effect::Note(Note::Forged { .. }))
+    matches!(effect, Output::Guard(SignRecord::Block(_)) | Output::Note(Note::Forged { .. }))
 }
 
-fn is_voting(effect: &Effect, own: &PublicKey) -> bool {
-    if let Effect::Send { message, .. } = effect {
+fn is_voting(effect: &Output, own: &PublicKey) -> bool {
+    if let Output::Send { message, .. } = effect {
         return message.votes().iter().any(|vote| vote.voter == *own);
     }
-    matches!(effect, Effect::Guard(SignRecord::Vote(_)))
+    matches!(effect, Output::Guard(SignRecord::Vote(_)))
 }
 
-fn is_locking(effect: &Effect) -> bool {
-    let Effect::Persist(batch) = effect else { return false };
+fn is_locking(effect: &Output) -> bool {
+    let Output::Persist(batch) = effect else { return false };
     batch.0.iter().any(|((table, _), value)| *table == Table::Prepared && value.is_some())
 }

@@ -58,14 +58,15 @@ mod village;
 mod watch_client;
 mod world;
 
-#[doc(hidden)]
-pub mod internal;
 #[cfg(feature = "scenarios")]
 pub mod scenario;
 
 pub use alarms::Mail;
 pub use checks::{ByzantineVotes, Violation};
 pub use closed_ports::{ClosedPortsReport, Outage, run_closed_ports};
+#[cfg(feature = "scenarios")]
+pub use coin::search::{Outcome, SEQUENCES, try_sequence};
+pub use coin::{COIN_NODES_MIN, CoinReport, draw_coin_options, run_coin, shrink_coin};
 pub use faults::{Fault, FaultKind, FaultScope, Mix};
 pub use participants::NetworkKind;
 pub use recovery::{Recovery, RecoveryReport, run_recovery};

@@ -16,7 +16,6 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use hypernode_core::contract::event::PeerId;
-use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::rng::Rng;
 
@@ -34,33 +33,10 @@ pub(crate) const DIAL_TIMEOUT_MS: u64 = 10_000;
 /// A message in transit. All its receivers share the content.
 #[derive(Debug, Clone)]
 pub struct Frame {
-    pub content: Content,
+    pub message: Rc<Message>,
     pub bytes: u32,
     /// The frame's sequence number among all frames of the run.
     pub number: u64,
-}
-
-/// The payload of a frame.
-#[derive(Debug, Clone)]
-pub enum Content {
-    Message(Rc<Message>),
-    Extension(Rc<ExtensionMessage>),
-}
-
-impl Content {
-    pub fn kind(&self) -> u8 {
-        match self {
-            Content::Message(message) => message.kind(),
-            Content::Extension(extension) => extension.kind(),
-        }
-    }
-
-    pub fn message(&self) -> Option<&Message> {
-        match self {
-            Content::Message(message) => Some(message),
-            Content::Extension(_) => None,
-        }
-    }
 }
 
 /// What becomes of a frame handed to a connection. Times are virtual milliseconds.
@@ -305,8 +281,7 @@ impl Net {
             }
             delay += 200 << self.rng.below(4);
         }
-        let twice =
-            frame.content.message().is_some_and(|it| self.draw_duplicate(it, ends[side].host));
+        let twice = self.draw_duplicate(&frame.message, ends[side].host);
         let rates = self.hops(peer).map(|(from, _)| self.impairments[from].rate);
         let rate = rates.filter(|rate| *rate > 0).min().unwrap_or(BYTES_PER_SECOND);
         let cut = self.is_outbound_cut(peer);

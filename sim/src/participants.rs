@@ -5,8 +5,6 @@ use std::fmt::Write;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 
-use hypernode_core::internal::network::begins_with_todays_rules;
-use hypernode_core::internal::network::with_todays_rules;
 use hypernode_core::rules::plan::{Plan, Plans};
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::rules::validity::Rules;
@@ -222,7 +220,7 @@ impl Participants {
     /// host after them have typed an address.
     pub(crate) fn registered_endpoint(&self, host: usize) -> (Ipv4Addr, u16) {
         let is_typed =
-            !begins_with_todays_rules(&self.network) || host <= self.network.founders.len();
+            !self.network.begins_with_todays_rules() || host <= self.network.founders.len();
         if is_typed { (ip(host), PORT) } else { (Ipv4Addr::UNSPECIFIED, 0) }
     }
 
@@ -309,7 +307,7 @@ record_bytes = {record_bytes}
     let network = Network::parse(&text).expect("the text above is a network");
     let Some(profile) = kind.genesis_profile() else { return network };
 
-    let network = with_todays_rules(&network, profile).expect("profiles fit all networks");
+    let network = network.with_todays_rules(profile).expect("profiles fit all networks");
     if spec.beats_every_round { with_a_beat_in_every_round(&network) } else { network }
 }
 
@@ -322,7 +320,6 @@ fn with_a_beat_in_every_round(network: &Network) -> Network {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::internal::network::genesis_rules;
 
     use super::*;
 
@@ -330,7 +327,7 @@ mod tests {
     fn default_network_is_a_coin_with_the_newest_revision_and_friends_are_private() {
         let rules = |spec: NetworkSpec| {
             let network = Participants::new(&spec, &mut Rng::from_text("cast")).network;
-            genesis_rules(&network).map(|it| (it.revision(), it.is_private()))
+            network.genesis_rules().map(|it| (it.revision(), it.is_private()))
         };
         let spec = NetworkSpec::new(4);
 

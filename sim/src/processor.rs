@@ -3,8 +3,7 @@
 
 use std::collections::VecDeque;
 
-use hypernode_core::contract::event::Event;
-use hypernode_core::contract::event::step::Input;
+use hypernode_core::contract::event::Input;
 
 /// What an event and a signature take on a PC, in microseconds.
 const EVENT_US: u64 = 20;
@@ -47,7 +46,7 @@ impl Processor {
         }
         if is_from_network(&input) {
             self.backlog.push_back((input, frame, now));
-        } else if !matches!(input, Input::Event(Event::Wake)) {
+        } else if !matches!(input, Input::Wake) {
             return Some((input, frame));
         }
         let (input, frame, _) = if is_busy { None } else { self.backlog.pop_front() }?;
@@ -74,15 +73,15 @@ impl Processor {
     }
 }
 
+/// A trust list is handed in through the API, and waits like a frame.
 fn is_from_network(input: &Input) -> bool {
-    let Input::Event(event) = input else {
-        return matches!(input, Input::Received { .. } | Input::Relayed { .. });
-    };
     matches!(
-        event,
-        Event::Connected { .. }
-            | Event::DialFailed { .. }
-            | Event::Received { .. }
-            | Event::Disconnected { .. }
+        input,
+        Input::Connected { .. }
+            | Input::DialFailed { .. }
+            | Input::Received { .. }
+            | Input::Relayed { .. }
+            | Input::TrustList(_)
+            | Input::Disconnected { .. }
     )
 }

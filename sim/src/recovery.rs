@@ -9,7 +9,7 @@ mod clients;
 
 use std::fmt;
 
-use hypernode_core::internal::report::health::Health;
+use hypernode_core::report::health::Health;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
@@ -40,7 +40,6 @@ const STEPS_PER_WRITE: u64 = 8;
 
 /// The result of a run that checks recovery.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct RecoveryReport {
     /// The general report of the run. Its fault plan is empty.
     pub report: Report,

@@ -12,7 +12,7 @@ mod clients;
 
 use std::collections::BTreeMap;
 
-use hypernode_core::contract::event::step::Input;
+use hypernode_core::contract::event::Input;
 use hypernode_core::contract::tables;
 use hypernode_core::contract::tables::Table;
 use hypernode_core::types::clock::DAY_MS;
@@ -45,7 +45,6 @@ const RECOVERY_MS_MAX: u64 = 600_000;
 
 /// The result of a run with clients that retry.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct RetriesReport {
     /// The general report. The rounds of its options are those with troubles.
     pub report: Report,

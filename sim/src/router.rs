@@ -18,7 +18,6 @@ const HOLE_LIFETIME_MS: u64 = 120_000;
 
 /// What the router in front of a host does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Router {
     /// It forwards the node's port.
     Open,

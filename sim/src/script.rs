@@ -4,9 +4,7 @@
 //! Byzantine host, but does one thing, at the moment that the scenario is about. An event observer
 //! sees what every host receives and does, and changes nothing.
 
-use hypernode_core::contract::event::step::Output;
-use hypernode_core::contract::event::{Effect, Event, PeerId};
-use hypernode_core::internal::compact::CompactMessage;
+use hypernode_core::contract::event::{Input, Output, PeerId};
 use hypernode_core::types::clock::Now;
 use hypernode_core::types::message::Message;
 
@@ -24,21 +22,7 @@ pub(crate) trait Script {
     }
 
     /// Changes the node's effects into those that the host carries out.
-    fn tamper(&mut self, _: &mut Vec<Effect>, _context: &ScriptContext) {}
-
-    /// Like `hides`, for the compact messages of a coin's network. Packed votes go to `hides`.
-    fn hides_compact(&mut self, _from: PeerId, _: &CompactMessage, _: &ScriptContext) -> bool {
-        false
-    }
-
-    /// Changes the compact messages among the outputs. `received` is that of this event.
-    fn tamper_with_compact(
-        &mut self,
-        _: &mut Vec<Output>,
-        _received: Option<&(PeerId, CompactMessage)>,
-        _: &ScriptContext,
-    ) {
-    }
+    fn tamper(&mut self, _: &mut Vec<Output>, _context: &ScriptContext) {}
 }
 
 /// What a Byzantine wrapper or a script can read of its host and of the world.
@@ -67,17 +51,14 @@ pub(crate) struct ObservedEvent<'a> {
     pub time: u64,
     pub host: usize,
     pub outputs: &'a [Output],
-    /// The input of the node. An input that is not an `Event` appears as `Wake`, except for the
-    /// packed votes that an attacker receives.
-    pub event: &'a Event,
-    /// Those of the outputs that are effects.
-    pub effects: &'a [Effect],
+    /// The input of the node. The packed votes that an attacker receives are unpacked.
+    pub event: &'a Input,
 }
 
 /// A callback that sees every event of every host.
 pub(crate) type EventObserver = Box<dyn FnMut(&ObservedEvent)>;
 
 /// Drops the effects that send a message for which `is_dropped` holds.
-pub(crate) fn drop_sends(effects: &mut Vec<Effect>, mut is_dropped: impl FnMut(&Message) -> bool) {
-    effects.retain(|it| !matches!(it, Effect::Send { message, .. } if is_dropped(message)));
+pub(crate) fn drop_sends(effects: &mut Vec<Output>, mut is_dropped: impl FnMut(&Message) -> bool) {
+    effects.retain(|it| !matches!(it, Output::Send { message, .. } if is_dropped(message)));
 }

@@ -42,7 +42,6 @@ const SINGLE_WRITES_PER_ROUND: usize = 10;
 
 /// The result of a run that makes the switch.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct SwitchReport {
     /// The general report. The rounds of its options are those with faults.
     pub report: Report,

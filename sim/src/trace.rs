@@ -5,12 +5,12 @@
 //! of a type or field goes into the hash: a change that only renames things leaves all traces as
 //! they were, and this shows that it did.
 
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::contract::event::{Effect, Event, Fault, PeerId};
+use hypernode_core::contract::event::{Fault, Input, Output, PeerId};
 use hypernode_core::contract::tables::Batch;
 use hypernode_core::types::codec;
-use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::hash::{Hash, Hasher};
+
+use crate::byzantine::FIRST_SIDE_KIND;
 
 /// Bytes gathered before the hash function is called.
 const BUFFER_BYTES: usize = 64 * 1024;
@@ -41,21 +41,14 @@ impl Trace {
     /// Adds an input of a node. `frame` is the number of the frame that it delivers, if any.
     pub(crate) fn record_input(&mut self, time: u64, host: usize, input: &Input, frame: u64) {
         self.event_count += 1;
-        if let Input::Event(event) = input {
-            return self.record_event(time, host, event, frame);
-        }
-        self.push_header(7, time, host);
-        self.push_varint(if let Input::Relayed { peer, .. } = input { peer.0 } else { frame });
-        self.flush();
-    }
-
-    fn record_event(&mut self, time: u64, host: usize, event: &Event, frame: u64) {
-        let (kind, detail) = match event {
-            Event::Wake => (0, 0),
-            Event::Connected { peer, dialled, .. } => (1, peer.0 << 1 | u64::from(*dialled)),
-            Event::DialFailed { why, .. } => (2, *why as u64),
-            Event::Received { .. } => (3, frame),
-            Event::Disconnected { peer, fault } => {
+        let (kind, detail) = match input {
+            Input::Wake => (0, 0),
+            Input::Connected { peer, dialled, .. } => (1, peer.0 << 1 | u64::from(*dialled)),
+            Input::DialFailed { why, .. } => (2, *why as u64),
+            Input::Received { message, .. } if message.kind() < FIRST_SIDE_KIND => (3, frame),
+            Input::Received { .. } => (7, frame),
+            Input::Relayed { peer, .. } => (7, peer.0),
+            Input::Disconnected { peer, fault } => {
                 let fault = match fault {
                     Fault::None => 0,
                     Fault::Malformed => 1,
@@ -64,8 +57,23 @@ impl Trace {
                 };
                 (4, peer.0 << 2 | fault)
             }
-            Event::Request { id, .. } => (5, id.0),
-            Event::Ledger(_) | Event::LedgerSummary(_) | Event::Discovery(_) => (6, 0),
+            Input::Request { id, .. } => (5, id.0),
+            Input::Ledger(_) | Input::LedgerSummary(_) | Input::Discovery(_) => (6, 0),
+            Input::Stopping
+            | Input::DiskReserve(_)
+            | Input::Contact(_)
+            | Input::Registration(_)
+            | Input::Readers(_)
+            | Input::Restart(_)
+            | Input::TrustList(_)
+            | Input::DiskOutgrown(_)
+            | Input::UrgentCalls
+            | Input::LastRecordNumber(_)
+            | Input::RestoredKey(_)
+            | Input::PublicHost(_)
+            | Input::MemberMoved { .. }
+            | Input::OwnerWishes(_)
+            | Input::DialWatchers => (7, 0),
         };
         self.push_header(kind, time, host);
         self.push_varint(detail);
@@ -89,12 +97,6 @@ impl Trace {
         self.flush();
     }
 
-    /// Adds a batch that is about to be appended to the journal.
-    pub(crate) fn record_batch(&mut self, host: usize, batch: &Batch) {
-        self.push_batch(host, batch);
-        self.flush();
-    }
-
     fn push_batch(&mut self, host: usize, batch: &Batch) {
         self.push_header(17, 0, host);
         for ((table, key), value) in &batch.0 {
@@ -105,47 +107,45 @@ impl Trace {
         }
     }
 
-    /// Adds an effect that is about to be carried out. Sent messages go to `record_frame` instead.
-    pub(crate) fn record_effect(&mut self, host: usize, effect: &Effect) {
-        match effect {
-            Effect::Guard(record) => {
+    /// Adds an output that is about to be carried out. Sent messages go to `record_frame` instead.
+    pub(crate) fn record_output(&mut self, host: usize, output: &Output) {
+        match output {
+            Output::Guard(record) => {
                 self.push_header(16, 0, host);
                 self.push_bytes(&codec::encode(record));
             }
-            Effect::Persist(batch) => self.push_batch(host, batch),
-            Effect::Send { .. } => {}
-            Effect::Dial { endpoint } => {
+            Output::Persist(batch) | Output::Append(batch) => self.push_batch(host, batch),
+            Output::Send { .. } | Output::Punch { .. } | Output::Flush | Output::Intake => {}
+            Output::OpenRelay { ticket, .. } | Output::DialRelay { ticket, .. } => {
+                self.push_header(25, 0, host);
+                self.push_bytes(&ticket.to_bytes());
+            }
+            Output::Dial { endpoint } | Output::DialMember { endpoint } => {
                 self.push_header(19, 0, host);
                 self.push_bytes(&codec::encode(endpoint));
             }
-            Effect::Resolve { name, .. } => {
+            Output::Resolve { name, .. } => {
                 self.push_header(24, 0, host);
                 self.push_bytes(name.as_str().as_bytes());
             }
-            Effect::Close { peer, reason } => {
+            Output::Close { peer, reason } => {
                 self.push_header(20, peer.0, host);
                 self.push_bytes(&codec::encode(reason));
             }
-            Effect::Reply { id, answer } => {
+            Output::Reply { id, answer } => {
                 self.push_header(21, id.0, host);
                 self.push_bytes(&codec::encode(answer));
             }
-            Effect::Stop(reason) => {
+            Output::Stop(reason) => {
                 self.push_header(23, 0, host);
                 self.push_bytes(&codec::encode(reason));
             }
-            Effect::Note(note) => {
+            Output::Note(note) => {
                 self.push_header(22, 0, host);
                 self.push_bytes(&codec::encode(note));
             }
         }
         self.flush();
-    }
-
-    /// Adds the ticket with which a host opens or dials a relay.
-    pub(crate) fn record_relay_ticket(&mut self, host: usize, ticket: Ticket) {
-        self.push_header(25, 0, host);
-        self.push_bytes(&ticket.to_bytes());
     }
 
     /// Adds something that the world does to a host, such as a crash, a restart or the start of a

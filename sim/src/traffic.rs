@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::internal::compact::CompactMessage;
 use hypernode_core::types::message::Message;
+use hypernode_core::types::message::compact::CompactMessage;
 
-use super::network::{Content, Frame};
+use super::network::Frame;
 
 /// The kinds of frames that carry or request votes and proposals (`docs/protocol.md` §11).
 pub(crate) const VOTING_FRAME_KINDS: std::ops::RangeInclusive<u8> = 17..=21;
@@ -29,21 +29,18 @@ pub struct Traffic {
 }
 
 fn count_frame(counts: &mut BTreeMap<u8, FrameTotals>, frame: &Frame) {
-    let count = counts.entry(frame.content.kind()).or_default();
+    let count = counts.entry(frame.message.kind()).or_default();
     count.frames += 1;
     count.bytes += u64::from(frame.bytes);
 }
 
 /// The number of votes in a frame, packed or not.
-pub(crate) fn count_votes(content: &Content) -> u64 {
-    let count = match content {
-        Content::Message(message) => message.votes().len(),
-        Content::Extension(frame) => match CompactMessage::from_frame(frame) {
-            Some(CompactMessage::Votes(votes)) => {
-                votes.groups.iter().map(|it| it.signatures.len()).sum()
-            }
-            _ => 0,
-        },
+pub(crate) fn count_votes(message: &Message) -> u64 {
+    let count = match message {
+        Message::Compact(CompactMessage::Votes(votes)) => {
+            votes.groups.iter().map(|it| it.signatures.len()).sum()
+        }
+        _ => message.votes().len(),
     };
     count as u64
 }
@@ -85,8 +82,8 @@ impl Traffic {
     /// Counts a received frame.
     pub fn received(&mut self, frame: &Frame) {
         count_frame(&mut self.received, frame);
-        self.votes_received += count_votes(&frame.content);
-        let Some(message) = frame.content.message() else { return };
+        self.votes_received += count_votes(&frame.message);
+        let message = &*frame.message;
         if let Message::Messages(list) = message {
             self.bodies_received += list.len() as u64;
         } else if let Message::Bodies { bodies, .. } = message {

@@ -20,7 +20,6 @@ pub struct Village {
 
 /// Why a member is down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum OutageCause {
     /// The member's board and router have no power.
     PowerCut,
@@ -32,7 +31,6 @@ pub enum OutageCause {
 
 /// How two members are connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Route {
     None,
     Direct,

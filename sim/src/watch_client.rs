@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::internal::homes::alert_limits::RETRY_MS;
+use hypernode_core::homes::alert_limits::RETRY_MS;
 use hypernode_core::types::watch::Occasion;
 
 /// How long an isolated node's internet connection must have worked before the client reports

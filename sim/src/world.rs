@@ -22,17 +22,16 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use hypernode_core::contract::discovery::{DialFailure, Discovery};
-use hypernode_core::contract::event::{Answer, Event, Fault as PeerFault, PeerId, RequestId};
+use hypernode_core::contract::event::{Answer, Fault as PeerFault, Input, PeerId, RequestId};
 use hypernode_core::contract::limits::Limits;
-use hypernode_core::internal::network::later_parameters_at_genesis;
-use hypernode_core::internal::report::facts::Facts;
-use hypernode_core::internal::report::health::Verdict;
-use hypernode_core::internal::report::judge::judge;
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::Status;
+use hypernode_core::report::facts::Facts;
+use hypernode_core::report::health::Verdict;
+use hypernode_core::report::judge::judge;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::host_port::HostName;
+use hypernode_core::types::message::relay::Ticket;
 use hypernode_core::types::network::{PACE_MS, Setting};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::rng::Rng;
@@ -277,7 +276,7 @@ impl World {
             let Some((now, next)) = self.queue.pop(time) else { break };
             self.now = now;
             match next {
-                DueItem::Wake(host) => self.deliver(host, Event::Wake, 0),
+                DueItem::Wake(host) => self.deliver(host, Input::Wake, 0),
                 DueItem::Task(task) => self.perform_task(task),
             }
         }
@@ -300,7 +299,7 @@ impl World {
     /// Virtual time at which the voting on a round begins (`docs/protocol.md` §3). On a network that
     /// has begun with a pace, that is only after the seal slots, since these can have blocks too.
     pub(crate) fn finish_time(&self, round: u64) -> u64 {
-        let settings = later_parameters_at_genesis(&self.participants.network);
+        let settings = self.participants.network.later_parameters_at_genesis();
         let has_pace = settings.iter().any(|it| it.parameter == PACE_MS && it.value > 0);
         if has_pace { self.round_start_time(round + 1) } else { self.end_of_forging(round) }
     }
@@ -312,9 +311,9 @@ impl World {
     }
 
     /// The status of a host's node, if it is running.
-    pub(crate) fn status(&self, host: usize) -> Option<NodeStatus> {
+    pub(crate) fn status(&self, host: usize) -> Option<Status> {
         let host = &self.hosts[host];
-        host.node().map(|node| NodeStatus::of(node, host.clock.now(self.now)))
+        host.node().map(|node| node.status(host.clock.now(self.now)))
     }
 
     /// The health of a host's node, if it runs.
@@ -332,8 +331,8 @@ impl World {
     }
 
     /// What a host's script sees.
-    fn context<'a>(&'a self, host: usize, event: &'a Event) -> ScriptContext<'a> {
-        let received = if let Event::Received { peer, message, .. } = event {
+    fn context<'a>(&'a self, host: usize, event: &'a Input) -> ScriptContext<'a> {
+        let received = if let Input::Received { peer, message, .. } = event {
             Some((*peer, &**message))
         } else {
             None
@@ -354,12 +353,12 @@ impl World {
             }
             Task::DialFailed { process, endpoint, why } => {
                 if self.current_process(process.host) == process {
-                    self.deliver(process.host, Event::DialFailed { endpoint, why }, 0);
+                    self.deliver(process.host, Input::DialFailed { endpoint, why }, 0);
                 }
             }
             Task::Resolved { host, name } => {
                 let ips = self.names.get(&name).cloned().unwrap_or_default();
-                self.deliver(host, Event::Discovery(Discovery::Resolved { name, ips }), 0);
+                self.deliver(host, Input::Discovery(Discovery::Resolved { name, ips }), 0);
             }
             Task::Arrive { peer, frame } => self.on_frame_arrived(peer, frame),
             Task::ConnectionLost { peer, fault } => self.on_connection_lost(peer, fault),

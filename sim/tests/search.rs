@@ -7,8 +7,7 @@ use std::ops::Range;
 use std::thread;
 
 use hypernode_core::types::compact::CompactSort;
-use hypernode_sim::internal::{CoinReport, Outcome, SEQUENCES, run_coin, try_sequence};
-use hypernode_sim::{Mix, Options};
+use hypernode_sim::{CoinReport, Mix, Options, Outcome, SEQUENCES, run_coin, try_sequence};
 
 const STRAINED_RUNS: u64 = 400;
 /// A node may send this many times as much as the busiest node of the median run.

@@ -6,9 +6,9 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{fs, thread};
 
-use hypernode_sim::internal::{draw_coin_options, run_coin};
 use hypernode_sim::{
-    Mix, Options, Report, run, run_closed_ports, run_recovery, run_retries, run_switch,
+    Mix, Options, Report, draw_coin_options, run, run_closed_ports, run_coin, run_recovery,
+    run_retries, run_switch,
 };
 
 const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/golden/traces.txt");

@@ -13,7 +13,7 @@
 //! | Which transactions get there? | `change/steps.rs` |
 //! | What does it cost? | `change/costs.rs` |
 
-use hypernode_core::internal::report::holder::{HolderStatus, Stage};
+use hypernode_core::report::holder::{HolderStatus, Stage};
 use hypernode_core::types::clock::Timestamp;
 use serde::{Deserialize, Serialize};
 

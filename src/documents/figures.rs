@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::contract::pruned;
 use hypernode_core::contract::tables::{self, Reader, Table};
-use hypernode_core::internal::registry::leavers::{self, Departures, Leaver, Period};
+use hypernode_core::registry::leavers::{self, Departures, Leaver, Period};
 use hypernode_core::rules::figures::{Figures, MemberFigures};
 use hypernode_core::rules::registry::Registry;
 use hypernode_core::rules::sealed::SealedState;

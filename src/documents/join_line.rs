@@ -9,8 +9,6 @@
 //! can tell that it was cut off.
 
 use bech32::{ByteIterExt, Fe32, Fe32IterExt};
-use hypernode_core::internal::Coin;
-use hypernode_core::internal::trust::ListMark;
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::codec;
 use hypernode_core::types::compact::CompactSort;
@@ -18,7 +16,9 @@ use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::network::trust_list::ListMark;
 use hypernode_core::types::network::{LedgerReader, Listed, Network, Parameters, Profile, Source};
+use hypernode_core::types::pow::Coin;
 use hypernode_core::types::text::mailed_words;
 use serde::{Deserialize, Serialize};
 

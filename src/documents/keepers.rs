@@ -1,9 +1,9 @@
 //! What the keepers of the restart keys sign and pass on: restarts and trust lists.
 
-use hypernode_core::internal::trust::{SignedList, TrustList};
-use hypernode_core::types::extension::restart::Restart;
 use hypernode_core::types::hash::Hash;
+use hypernode_core::types::message::restart::Restart;
 use hypernode_core::types::name::Name;
+use hypernode_core::types::network::trust_list::{SignedList, TrustList};
 use serde::{Deserialize, Serialize};
 
 use super::VoterDocument;

@@ -1,10 +1,9 @@
 //! The state of this home's line, and the recent verdicts about all homes.
 
-use hypernode_core::internal::OutageView;
-use hypernode_core::internal::homes::line::{
+use hypernode_core::homes::line::{
     DEAD_LINE_MS_MIN, HomeLine, LineState, LineVerdict, VerdictKind,
 };
-use hypernode_core::node::Node;
+use hypernode_core::node::{Node, OutageView};
 use hypernode_core::types::clock::{DAY_MS, Now, Timestamp};
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;

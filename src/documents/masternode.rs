@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use hypernode_core::contract::event::step::IntendedRegistration;
+use hypernode_core::contract::event::IntendedRegistration;
 use hypernode_core::contract::tables::Reader;
-use hypernode_core::internal::registry::leavers::Departures;
-use hypernode_core::internal::registry::ledger::LedgerExtract;
-use hypernode_core::internal::report::holder::HolderStatus;
-use hypernode_core::internal::report::turns::TurnOutcome;
 use hypernode_core::node::Node;
+use hypernode_core::registry::leavers::Departures;
+use hypernode_core::registry::ledger::LedgerExtract;
+use hypernode_core::report::holder::HolderStatus;
+use hypernode_core::report::turns::TurnOutcome;
 use hypernode_core::types::clock::{DAY_MS, Round, Slot, Timestamp};
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::Hash;

@@ -6,9 +6,8 @@ use std::net::IpAddr;
 use std::str::FromStr;
 
 use hypernode_core::contract::tables::Reader;
-use hypernode_core::internal::OutageView;
-use hypernode_core::internal::homes::line::HomeLine;
-use hypernode_core::node::Node;
+use hypernode_core::homes::line::HomeLine;
+use hypernode_core::node::{Node, OutageView};
 use hypernode_core::types::clock::{DAY_MS, Now, Round, Timestamp};
 use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::name::is_called;

@@ -533,7 +533,7 @@ const NEW_RULES_LABEL: &str = "the rules of version 0.3";
 /// Whether `members upgrade` votes for this setting.
 fn is_upgrade(setting: &Setting, node: &Node) -> bool {
     setting.parameter == SWITCH_PARAMETER_ID
-        || setting.parameter == BEAT_ROUNDS && !node.sealed_state().has_rules_2()
+        || setting.parameter == BEAT_ROUNDS && !node.sealed_state().rule_set().has_rules_2()
 }
 
 /// How people call a member: by its name, or by its address if it has none.

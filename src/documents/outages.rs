@@ -2,9 +2,9 @@
 
 use std::cmp::Reverse;
 
-use hypernode_core::internal::OutageView;
-use hypernode_core::internal::homes::line::VerdictKind;
-use hypernode_core::internal::homes::outages::Outage;
+use hypernode_core::homes::line::VerdictKind;
+use hypernode_core::homes::outages::Outage;
+use hypernode_core::node::OutageView;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Now, Timestamp};

@@ -3,14 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::contract::status::PeerStatus;
+use hypernode_core::contract::status::{PeerStatus, Status};
 use hypernode_core::contract::tables::Reader;
-use hypernode_core::internal::OutageView;
-use hypernode_core::internal::homes::line::HomeLine;
-use hypernode_core::internal::report::ages::idle_ms_until_next_beat;
-use hypernode_core::internal::report::health::Verdict;
-use hypernode_core::internal::report::status::NodeStatus;
-use hypernode_core::node::Node;
+use hypernode_core::homes::line::HomeLine;
+use hypernode_core::node::{Node, OutageView};
+use hypernode_core::report::ages::idle_ms_until_next_beat;
+use hypernode_core::report::health::Verdict;
 use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
 use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::name::title;
@@ -150,7 +148,7 @@ impl OverviewDocument {
     pub(crate) fn new(
         db: &dyn Reader,
         node: &Node,
-        status: &NodeStatus,
+        status: &Status,
         line: &HomeLine,
         now: Now,
         traffic: &[TrafficEvent],

@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::contract::tables::Reader;
-use hypernode_core::internal::registry::leavers::Departures;
 use hypernode_core::node::Node;
+use hypernode_core::registry::leavers::Departures;
 use hypernode_core::rules::registry::Registry;
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::compact::CompactSort;

@@ -3,7 +3,6 @@
 //! A timer that is dead cannot say so. But every node knows the plan and the last report, so each
 //! can tell when a payout is overdue, whatever the cause.
 
-use hypernode_core::internal;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
 use hypernode_core::types::key::PublicKey;
@@ -313,7 +312,7 @@ pub(crate) fn parse_ticker(text: &str) -> Result<String, String> {
 
 /// Whether this node is one of those that the maintainers pay from.
 pub(crate) fn is_reader(node: &Node) -> bool {
-    internal::network::is_reader(node.network(), &node.public_key())
+    node.network().is_reader(&node.public_key())
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use hypernode_core::contract::pruned;
 use hypernode_core::contract::tables::{self, Reader};
-use hypernode_core::internal::registry::leavers::Departures;
 use hypernode_core::node::Node;
+use hypernode_core::registry::leavers::Departures;
 use hypernode_core::types::clock::{Height, Round};
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::key::PublicKey;

@@ -4,10 +4,9 @@
 //! figures, which know only whole rounds.
 
 use hypernode_core::contract::tables::{self, Reader};
-use hypernode_core::internal::OutageView;
-use hypernode_core::internal::homes::line::{HomeLine, VerdictKind};
-use hypernode_core::internal::homes::outages::{self, OutageCause};
-use hypernode_core::node::Node;
+use hypernode_core::homes::line::{HomeLine, VerdictKind};
+use hypernode_core::homes::outages::{self, OutageCause};
+use hypernode_core::node::{Node, OutageView};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;

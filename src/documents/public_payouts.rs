@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::contract::tables::Reader;
-use hypernode_core::internal::registry::leavers::Departures;
 use hypernode_core::node::Node;
+use hypernode_core::registry::leavers::Departures;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::hash::hash;

@@ -1,6 +1,6 @@
 //! What a node whose key was restored waits for, and its owner's answer (`docs/operate/sign-state.md`).
 
-use hypernode_core::contract::event::step::RestoreStage;
+use hypernode_core::contract::event::RestoreStage;
 use serde::{Deserialize, Serialize};
 
 /// What a restored key waits for (`hypernode.restore/1`).

@@ -4,12 +4,12 @@
 //! first. There it is no member, just like a new board. But a second registration would be refused,
 //! and still cost a fee. The backup cannot tell either, since it may be older than the registration.
 
-use hypernode_core::internal::report::holder::{HolderStatus, Stage};
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::Status;
+use hypernode_core::report::holder::{HolderStatus, Stage};
 use hypernode_core::types::sign::UnprovenReason;
 
 /// Takes the transaction out of the answers, until a seal or a fresh ledger says that it is needed.
-pub(crate) fn withhold_registration(holder: &mut HolderStatus, status: &NodeStatus) {
+pub(crate) fn withhold_registration(holder: &mut HolderStatus, status: &Status) {
     let signed = &status.sign_state;
     let is_restored = signed.reason == Some(UnprovenReason::Missing);
     let has_signed = signed.vote.is_some() || signed.block.is_some();

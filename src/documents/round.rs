@@ -6,10 +6,9 @@ use std::rc::Rc;
 
 use hypernode_core::contract::note::{MissReason, miss_name};
 use hypernode_core::contract::tables::{self, DutyRecord, MainRecord, Reader, StoredHeader, Table};
-use hypernode_core::internal::TurnView;
-use hypernode_core::internal::homes::line::HomeLine;
-use hypernode_core::internal::report::turns::PastTurn;
-use hypernode_core::node::Node;
+use hypernode_core::homes::line::HomeLine;
+use hypernode_core::node::{Node, TurnView};
+use hypernode_core::report::turns::PastTurn;
 use hypernode_core::rules::plan::Plan;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::types::address::Address;

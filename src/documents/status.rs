@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::internal::report::health::Verdict;
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::Status;
 use hypernode_core::membership::admission::AdmissionProgress;
 use hypernode_core::node::SwitchStatus;
+use hypernode_core::report::health::Verdict;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -34,7 +34,7 @@ pub(crate) struct StatusDocument {
     pub process_ms: u64,
     /// The core's status, whose keys are absent while the storage has failed.
     #[serde(flatten)]
-    pub status: Option<NodeStatus>,
+    pub status: Option<Status>,
     #[serde(default, deserialize_with = "if_understood")]
     pub admission: Option<AdmissionProgress>,
     #[serde(default, deserialize_with = "if_understood")]
@@ -73,7 +73,7 @@ impl TaskReport {
 
 impl StatusDocument {
     /// A document that says nothing about the process, and about what runs beside the core.
-    pub(crate) fn of_core(verdict: Verdict, status: Option<NodeStatus>) -> StatusDocument {
+    pub(crate) fn of_core(verdict: Verdict, status: Option<Status>) -> StatusDocument {
         StatusDocument {
             holder: None,
             verdict,

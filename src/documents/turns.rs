@@ -1,6 +1,6 @@
 //! What became of this node's turns, as the sealed chain says.
 
-use hypernode_core::internal::report::turns::{PastTurn, TurnCounts, TurnOutcome};
+use hypernode_core::report::turns::{PastTurn, TurnCounts, TurnOutcome};
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use serde::{Deserialize, Serialize};
 

@@ -181,7 +181,7 @@ fn parse_setting(
         PACE_MS => (0, network.clock.slot_ms),
         _ => (0, 1),
     };
-    match (state.has_rules_2(), (least..=most).contains(&value)) {
+    match (state.rule_set().has_rules_2(), (least..=most).contains(&value)) {
         (false, _) => Err(VoteError::NeedsRules2),
         (true, false) => Err(VoteError::OutOfBounds { name, least, most }),
         (true, true) => Ok(Setting { parameter, value }),

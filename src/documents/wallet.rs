@@ -1,18 +1,17 @@
 //! What the holder of one of Bitcoin's relatives needs: the transaction that registers, for any
 //! wallet or for our tool, and the registry's addresses as a wallet writes them.
 
-use hypernode_core::internal::Coin;
-use hypernode_core::internal::registry::payees::LargePayee;
-use hypernode_core::internal::report::facts::Facts;
-use hypernode_core::internal::report::holder::{HolderStatus, RegisterTransaction};
 use hypernode_core::node::Node;
+use hypernode_core::registry::payees::LargePayee;
+use hypernode_core::report::facts::Facts;
+use hypernode_core::report::holder::{HolderStatus, RegisterTransaction};
 use hypernode_core::rules::registry::{Registry, WEIGHT_MAX};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Now;
 use hypernode_core::types::hex;
 use hypernode_core::types::network::Network;
-use hypernode_core::types::pow::PowAddress;
+use hypernode_core::types::pow::{Coin, PowAddress};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 

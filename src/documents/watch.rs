@@ -1,11 +1,11 @@
 //! Which members are offline, and which alerts must be sent to their owners.
 
-use hypernode_core::internal::homes::presence::Away;
+use hypernode_core::homes::presence::Away;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
-use hypernode_core::types::extension::preferences::AlertPreferences;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::preferences::AlertPreferences;
 use hypernode_core::types::watch::{Notice, Occasion, SendingReport, WatchCall};
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,7 @@
 //! Checks a PoW address that a person has typed. It is stricter than the ledger, which takes a
 //! mistyped reward address, and then the rewards are lost.
 
-use hypernode_core::internal::Coin;
-use hypernode_core::types::pow::{AddressForms, PowAddress};
+use hypernode_core::types::pow::{AddressForms, Coin, PowAddress};
 use hypernode_core::types::text::mailed_words;
 use sha2::{Digest, Sha256};
 

@@ -2,8 +2,7 @@
 
 use std::path::PathBuf;
 
-use hypernode_core::internal::Coin;
-use hypernode_core::types::pow::AddressForms;
+use hypernode_core::types::pow::{AddressForms, Coin};
 
 use super::Settings;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::contract::event::step::IntendedRegistration;
+use hypernode_core::contract::event::IntendedRegistration;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::Name;

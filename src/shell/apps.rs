@@ -13,7 +13,7 @@ use std::rc::Rc;
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::Now;
-use hypernode_core::types::extension::ExtensionMessage;
+use hypernode_core::types::message::Message;
 use smol::channel::{Receiver, Sender};
 use smol::{LocalExecutor, Task};
 
@@ -37,7 +37,7 @@ mod store;
 const QUEUED_FRAMES_MAX: usize = 16;
 
 /// A frame of an application, with the peer that it is for.
-pub(crate) type AppFrame = (PeerId, ExtensionMessage);
+pub(crate) type AppFrame = (PeerId, Message);
 
 /// All applications of a node.
 pub(crate) struct Apps {
@@ -109,16 +109,13 @@ impl Apps {
         async move |handle| monitors.own_monitors(handle).await
     }
 
-    /// Passes a peer's frame to the application that it is for, if any.
-    pub(crate) fn on_frame(&self, node: &Node, now: Now, peer: PeerId, frame: &ExtensionMessage) {
-        if let ExtensionMessage::Mailbox(bytes) = frame {
-            self.reconnect.on_frame(node, peer, bytes);
-        }
-        if let ExtensionMessage::Monitor(bytes) = frame {
-            self.monitors.on_frame(node, now, peer, bytes);
-        }
-        if let (ExtensionMessage::Line(bytes), Some(line)) = (frame, &self.line) {
-            line.on_frame(node, peer, bytes);
+    /// Passes a peer's message to the application that it is for, if any.
+    pub(crate) fn on_message(&self, node: &Node, now: Now, peer: PeerId, message: &Message) {
+        match (message, &self.line) {
+            (Message::Mailbox(url), _) => self.reconnect.on_mailbox(node, peer, url),
+            (Message::Monitor(bytes), _) => self.monitors.on_frame(node, now, peer, bytes),
+            (Message::LineVerdicts(bytes), Some(line)) => line.on_frame(node, peer, bytes),
+            _ => {}
         }
     }
 

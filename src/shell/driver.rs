@@ -12,12 +12,10 @@ use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode_core::contract::event::step::{Input, Output};
-use hypernode_core::contract::event::{Answer, Effect, Event, Request, RequestId, StopReason};
+use hypernode_core::contract::event::{Answer, Input, Output, Request, RequestId, StopReason};
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::network::Source;
@@ -39,7 +37,6 @@ use super::host::idle_pace::IdlePace;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
 use super::host::tasks::JobSupervisor;
-use super::http::api::absence_causes::start_over_frame;
 use super::http::api::change_state::ChangeFiles;
 use super::http::api::{self, Api, ApiContext, ApiState, NodeHandle, Submission, node_change};
 use super::net::discovery::{Discoverer, DiscoveryOptions};
@@ -226,6 +223,7 @@ struct Driver {
     stop_reason: Option<StopReason>,
 }
 
+#[allow(clippy::large_enum_variant, reason = "only one exists at a time")]
 enum LoopEvent {
     Asked(Control),
     Submitted(Submission),
@@ -398,10 +396,10 @@ impl Driver {
                     }
                     self.submit(submission);
                 }
-                LoopEvent::AppFrame((peer, frame)) => self.tcp.send_extension(&[peer], &frame),
+                LoopEvent::AppFrame((peer, frame)) => self.tcp.send(&[peer], &frame),
                 LoopEvent::Ledger => self.poll_ledger(),
                 LoopEvent::Input(input) => {
-                    self.last_input_was_timer = matches!(input, Input::Event(Event::Wake));
+                    self.last_input_was_timer = matches!(input, Input::Wake);
                     self.handle_input(input);
                 }
             }
@@ -486,7 +484,7 @@ impl Driver {
                 Timer::after(wait).await;
             };
             core_is_due.or(self.api.service.handle.ticker.due()).await;
-            LoopEvent::Input(Event::Wake.into())
+            LoopEvent::Input(Input::Wake)
         };
         let ledger = async {
             match &self.ledger_poller {
@@ -496,8 +494,7 @@ impl Driver {
             LoopEvent::Ledger
         };
         let network = async { LoopEvent::Input(self.tcp.next_input().await) };
-        let discovery =
-            async { LoopEvent::Input(Event::Discovery(self.discoverer.next().await).into()) };
+        let discovery = async { LoopEvent::Input(Input::Discovery(self.discoverer.next().await)) };
 
         // Of several that are ready, `or` takes the first. The timer and the network take turns, so
         // that neither can starve the other.
@@ -541,31 +538,25 @@ impl Driver {
             self.pending_replies.insert(RequestId(self.last_request_id), answer);
             requests.push((RequestId(self.last_request_id), request));
         }
-        self.handle_with_requests(Event::Wake.into(), requests);
+        self.handle_with_requests(Input::Wake, requests);
     }
 
-    fn handle_input(&mut self, input: impl Into<Input>) {
-        self.handle_with_requests(input.into(), Vec::new());
+    fn handle_input(&mut self, input: Input) {
+        self.handle_with_requests(input, Vec::new());
     }
 
     /// Gives the core an input and the requests of clients, and carries out its outputs.
     fn handle_with_requests(&mut self, input: Input, requests: Vec<(RequestId, Request)>) {
-        let mut from = None;
-        if let Input::Event(event) = &input {
-            self.update_jobs_from_event(event);
-            if let Event::Received { peer, message, .. } = event {
-                self.api.record_traffic(*peer, message, false);
-                from = Some(*peer);
-            }
-        }
+        self.update_jobs_from_input(&input);
         if self.concerns_tasks(&input) {
             self.api.service.handle.request_tick();
         }
 
-        let extension = match &input {
-            Input::Received { peer, message, .. } => Some((*peer, Rc::clone(message))),
-            _ => None,
-        };
+        let mut received = None;
+        if let Input::Received { peer, message, .. } = &input {
+            self.api.record_traffic(*peer, message, false);
+            received = Some((*peer, Rc::clone(message)));
+        }
 
         let (now, sealed_before) = (self.clock.now(), self.sealed_height());
         let outcome = self.engine.borrow_mut().step(now, input, requests);
@@ -575,37 +566,21 @@ impl Driver {
             self.api.service.handle.request_tick();
         }
 
-        // The apps get an extension's frame only after the core, which closes the connection of a
-        // peer that sends too much.
-        if let (Some((peer, frame)), Ok(node)) = (extension, self.engine.borrow().node()) {
-            self.apps.on_frame(node, now, peer, &frame);
+        // The apps get a message only after the core, which closes the connection of a peer that
+        // sends too much.
+        if let (Some((peer, message)), Ok(node)) = (&received, self.engine.borrow().node()) {
+            self.apps.on_message(node, now, *peer, message);
             let handle = &self.api.service.handle;
-            handle.absence_causes.borrow_mut().on_frame(node, now.wall, peer, &frame);
-            handle.settings.watched.borrow_mut().on_frame(node, peer, &frame);
+            handle.absence_causes.borrow_mut().on_message(node, now.wall, *peer, message);
+            handle.settings.watched.borrow_mut().on_message(node, *peer, message);
         }
 
         let StepOutcome { outward, is_lost, stop } = outcome;
         self.stop_reason = self.stop_reason.or(stop);
-        for output in outward {
-            match output {
-                Output::Send { peers, message } => {
-                    self.tcp.send_extension(&peers, &message);
-                    if matches!(*message, ExtensionMessage::Records(_)) {
-                        self.yield_before_next_input();
-                    }
-                }
-                Output::DialMember { endpoint } => self.tcp.dial_member(endpoint),
-                Output::Punch { endpoint } => self.tcp.hole_punch(endpoint),
-                Output::OpenRelay { ticket, pair } => self.tcp.open_relay(pair, ticket),
-                Output::DialRelay { endpoint, ticket, is_dialler } => {
-                    self.tcp.dial_relay(endpoint, ticket, is_dialler);
-                }
-                other => other.into_effect().into_iter().for_each(|it| self.perform(it)),
-            }
-        }
+        outward.into_iter().for_each(|output| self.perform(output));
 
         // The connections' limits depend on who is a member, which this input may have changed.
-        if let (Some(peer), Ok(node)) = (from, self.engine.borrow().node()) {
+        if let (Some((peer, _)), Ok(node)) = (received, self.engine.borrow().node()) {
             self.tcp.set_masternode(peer, node.is_masternode_peer(peer));
         }
         let members = self.engine.borrow().node().ok().map(|it| it.member_addresses().clone());
@@ -619,40 +594,38 @@ impl Driver {
     /// Whether the tasks must look at the node after this input. They follow who is connected, and
     /// whether anybody answers.
     fn concerns_tasks(&self, input: &Input) -> bool {
-        let Input::Event(event) = input else { return false };
-        match event {
-            Event::Received { message, .. } => matches!(**message, Message::Hello(_)),
-            Event::Disconnected { .. } => true,
-            // The core wakes when a peer falls silent.
-            Event::Wake => {
-                let now = self.clock.now();
-                let has_silent_member =
-                    |node: &Node| node.member_links(now).iter().any(|it| it.is_silent);
-                !self.api.service.handle.ticker.is_due_soon(now.mono)
-                    && self.engine.borrow().node().is_ok_and(has_silent_member)
-            }
-            Event::Connected { .. }
-            | Event::DialFailed { .. }
-            | Event::Discovery(_)
-            | Event::Ledger(_)
-            | Event::LedgerSummary(_)
-            | Event::Request { .. } => false,
+        // The core wakes when a peer falls silent.
+        if matches!(input, Input::Wake) {
+            let now = self.clock.now();
+            let has_silent_member =
+                |node: &Node| node.member_links(now).iter().any(|it| it.is_silent);
+            return !self.api.service.handle.ticker.is_due_soon(now.mono)
+                && self.engine.borrow().node().is_ok_and(has_silent_member);
         }
+
+        matches!(input, Input::Disconnected { .. })
+            || matches!(input, Input::Received { message, .. } if matches!(**message, Message::Hello(_)))
     }
 
-    /// Carries out an effect that concerns the network or an API client.
-    fn perform(&mut self, effect: Effect) {
-        match effect {
-            Effect::Send { peers, message } => {
+    /// Carries out an output that concerns the network or an API client.
+    fn perform(&mut self, output: Output) {
+        match output {
+            Output::Send { peers, message } => {
                 peers.iter().for_each(|peer| self.api.record_traffic(*peer, &message, true));
                 self.tcp.send(&peers, &message);
                 if is_latency_critical(&message) {
                     self.yield_before_next_input();
                 }
             }
-            Effect::Dial { endpoint } => self.tcp.dial(endpoint),
-            Effect::Resolve { name, member } => self.discoverer.resolve(name, member),
-            Effect::Close { peer, reason } => {
+            Output::Dial { endpoint } => self.tcp.dial(endpoint),
+            Output::DialMember { endpoint } => self.tcp.dial_member(endpoint),
+            Output::Punch { endpoint } => self.tcp.hole_punch(endpoint),
+            Output::OpenRelay { ticket, pair } => self.tcp.open_relay(pair, ticket),
+            Output::DialRelay { endpoint, ticket, is_dialler } => {
+                self.tcp.dial_relay(endpoint, ticket, is_dialler);
+            }
+            Output::Resolve { name, member } => self.discoverer.resolve(name, member),
+            Output::Close { peer, reason } => {
                 if reason == ByeReason::Timeout {
                     self.tcp.reset(peer);
                 } else {
@@ -660,14 +633,20 @@ impl Driver {
                 }
                 self.api.service.handle.request_tick();
             }
-            Effect::Reply { id, answer } => {
+            Output::Reply { id, answer } => {
                 if let Some(waiting) = self.pending_replies.remove(&id) {
                     // The client may have gone.
                     let _ = waiting.try_send(answer);
                 }
             }
             // The engine has carried these out.
-            Effect::Guard(_) | Effect::Persist(_) | Effect::Note(_) | Effect::Stop(_) => {}
+            Output::Guard(_)
+            | Output::Persist(_)
+            | Output::Append(_)
+            | Output::Flush
+            | Output::Intake
+            | Output::Note(_)
+            | Output::Stop(_) => {}
         }
     }
 
@@ -698,7 +677,7 @@ impl Driver {
         }
 
         if api.service.change.is_starting_over.get() {
-            tcp.send_extension(&tcp.peers(), &start_over_frame());
+            tcp.send(&tcp.peers(), &Message::StartingOver);
         }
         apps.stop(clock.now()).await;
         api.stop().await;
@@ -722,7 +701,8 @@ impl Driver {
 fn is_latency_critical(message: &Message) -> bool {
     matches!(
         message,
-        Message::Have(_)
+        Message::Records(_)
+            | Message::Have(_)
             | Message::Want(_)
             | Message::Messages(_)
             | Message::NewBlock { .. }

@@ -13,31 +13,30 @@ use std::fmt;
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::{Input, IntendedRegistration, Output, RestoredKey};
-use hypernode_core::contract::event::{Effect, Request, RequestId, StopReason};
+use hypernode_core::contract::event::{
+    Input, IntendedRegistration, Output, Request, RequestId, RestoredKey, StopReason,
+};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::Note;
+use hypernode_core::contract::status::Status;
 use hypernode_core::contract::tables::Reader;
-use hypernode_core::internal::homes::line::HomeLine;
-use hypernode_core::internal::report::facts::{BoardFacts, Facts};
-use hypernode_core::internal::report::health::{Health, Reason, Verdict};
-use hypernode_core::internal::report::judge::judge;
-use hypernode_core::internal::report::status::NodeStatus;
-use hypernode_core::internal::trust::list_number;
-use hypernode_core::internal::{OutageView, TurnView};
+use hypernode_core::homes::line::HomeLine;
 use hypernode_core::node::supervisor::Supervisor;
-use hypernode_core::node::{Node, OpenError, Setup};
+use hypernode_core::node::{Node, OpenError, OutageView, Setup, TurnView};
+use hypernode_core::report::facts::{BoardFacts, Facts};
+use hypernode_core::report::health::{Health, Reason, Verdict};
+use hypernode_core::report::judge::judge;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Monotonic, Now, Round, Timestamp};
 use hypernode_core::types::cold_key::{ColdOrder, Role};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::extension::preferences::OwnerWishes;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::{PublicKey, SecretKey, Verifier};
 use hypernode_core::types::message::Message;
+use hypernode_core::types::message::preferences::OwnerWishes;
 use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::sign::SignRecord;
 
@@ -433,14 +432,9 @@ impl Engine {
         let mut outcome = StepOutcome::default();
         self.supervisor.queue(now.mono, outputs);
         while let Some(output) = self.supervisor.next_output() {
-            match output {
-                Output::Effect(effect) => self.perform_effect(now, effect, &mut outcome),
-                Output::Append(batch) => self.write(now, |store| store.append(&batch)),
-                Output::Flush => self.write(now, Store::flush),
-                Output::Intake => self.write(now, Store::take_in_journal),
-                outward => outcome.outward.push(outward),
-            }
+            self.perform_output(now, output, &mut outcome);
         }
+
         // New records are in the database by now, and none has left yet.
         if let Some(number) = self.node().ok().and_then(Node::last_record_number) {
             self.last_record.set(number);
@@ -448,25 +442,32 @@ impl Engine {
         if self.node().is_ok() { outcome } else { StepOutcome::core_failed() }
     }
 
-    fn perform_effect(&mut self, now: Now, effect: Effect, outcome: &mut StepOutcome) {
-        match effect {
-            Effect::Guard(record) => self.record_signature(now, record),
-            Effect::Persist(batch) => self.write(now, |store| store.persist(&batch)),
-            Effect::Note(note) => {
+    fn perform_output(&mut self, now: Now, output: Output, outcome: &mut StepOutcome) {
+        match output {
+            Output::Guard(record) => self.record_signature(now, record),
+            Output::Persist(batch) => self.write(now, |store| store.persist(&batch)),
+            Output::Append(batch) => self.write(now, |store| store.append(&batch)),
+            Output::Flush => self.write(now, Store::flush),
+            Output::Intake => self.write(now, Store::take_in_journal),
+            Output::Note(note) => {
                 self.trace.record_note(now.wall, &note);
                 self.handle_note(now.mono, &note);
             }
-            Effect::Send { ref message, .. } => {
+            Output::Send { ref message, .. } => {
                 if let Message::Have(ids) = &**message {
                     self.trace.record_announced(now.wall, ids);
                 }
-                outcome.outward.push(effect.into());
+                outcome.outward.push(output);
             }
-            Effect::Dial { .. }
-            | Effect::Resolve { .. }
-            | Effect::Close { .. }
-            | Effect::Reply { .. } => outcome.outward.push(effect.into()),
-            Effect::Stop(reason) => outcome.stop = Some(reason),
+            Output::Dial { .. }
+            | Output::DialMember { .. }
+            | Output::Punch { .. }
+            | Output::OpenRelay { .. }
+            | Output::DialRelay { .. }
+            | Output::Resolve { .. }
+            | Output::Close { .. }
+            | Output::Reply { .. } => outcome.outward.push(output),
+            Output::Stop(reason) => outcome.stop = Some(reason),
         }
     }
 
@@ -484,8 +485,8 @@ impl Engine {
     }
 
     /// The core's status, or the failure that keeps it from running.
-    pub fn node_status(&self, now: Now) -> Result<NodeStatus, &Failure> {
-        Ok(self.complete_status(NodeStatus::of(self.node()?, now), now))
+    pub fn node_status(&self, now: Now) -> Result<Status, &Failure> {
+        Ok(self.complete_status(self.node()?.status(now), now))
     }
 
     /// The node's health, and the facts behind it. There are none while its storage has failed.
@@ -533,10 +534,10 @@ impl Engine {
         Some(TurnsDocument::new(self.tally.sealed, self.read(|db| view.recent(db, now)).ok()?))
     }
 
-    fn complete_status(&self, status: NodeStatus, now: Now) -> NodeStatus {
+    fn complete_status(&self, status: Status, now: Now) -> Status {
         let disk = self.disk_monitor.status(now, status.round_ms);
         // The core's counter restarts when it is reopened. Ours covers the life of the process.
-        NodeStatus { refused_signature: self.refused_signature_count, disk, ..status }
+        Status { refused_signature: self.refused_signature_count, disk, ..status }
     }
 
     /// Read access to the core, or the failure that keeps it from running.
@@ -723,8 +724,8 @@ impl StepOutcome {
 }
 
 fn log_network_change(before: &Network, now: &Network) {
-    if list_number(now) > list_number(before) {
-        log::info!("this node follows trust list {}", list_number(now));
+    if now.list_number() > before.list_number() {
+        log::info!("this node follows trust list {}", now.list_number());
     }
     if now.checkpoints.len() > before.checkpoints.len() {
         log::warn!("the restart keys have named new voters, and this node follows them");

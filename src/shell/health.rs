@@ -5,9 +5,8 @@
 
 use std::path::Path;
 
-use hypernode_core::internal::has_lost_own_seals;
-use hypernode_core::internal::report::health::{Health, Reason};
 use hypernode_core::node::Node;
+use hypernode_core::report::health::{Health, Reason};
 use hypernode_core::types::clock::{Now, Timestamp, words};
 use hypernode_core::types::text::plain;
 
@@ -41,7 +40,7 @@ pub(crate) fn find_database_damage(
     let was_alone =
         |dir| WayBack::read(dir, engine.network()).is_ok_and(|it| it.is_alone == Some(true));
     let is_stuck = |node: &Node| {
-        has_lost_own_seals(node, now) && (node.sealed_height().0 > 0 || dir.is_some_and(was_alone))
+        node.has_lost_own_seals(now) && (node.sealed_height().0 > 0 || dir.is_some_and(was_alone))
     };
     if engine.node().is_ok_and(is_stuck) {
         let text = "the database has lost its newest seals, and the records in them. Restart the \

@@ -8,8 +8,8 @@
 
 use hypernode_core::blocks::chain;
 use hypernode_core::consensus;
-use hypernode_core::internal::WAITING_FRAMES_BYTES;
-use hypernode_core::internal::homes::outages;
+use hypernode_core::fetch::WAITING_FRAMES_BYTES;
+use hypernode_core::homes::outages;
 use hypernode_core::rules::sealed::STATE_BYTES_MAX;
 use hypernode_core::types::message::SEALS_BYTES_MAX;
 

@@ -7,7 +7,7 @@ use std::cell::{RefCell, RefMut};
 use std::path::Path;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::{Input, Output};
+use hypernode_core::contract::event::{Input, Output};
 use hypernode_core::types::clock::Now;
 use hypernode_core::types::hash::Hash;
 use smol::LocalExecutor;

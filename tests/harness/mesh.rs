@@ -24,8 +24,7 @@ use hypernode::shell::disk::lmdb::Store;
 use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode::shell::engine::{Engine, Parts};
 use hypernode::shell::virtual_node::VirtualNode;
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::contract::event::{Answer, Event, Request, RequestId, WriteOrder};
+use hypernode_core::contract::event::{Answer, Input, Request, RequestId, WriteOrder};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::snapshot::{self, Snapshot};
 use hypernode_core::contract::status::Status;
@@ -213,7 +212,7 @@ impl Mesh {
     }
 
     pub fn status(&self, node: usize) -> Status {
-        self.engine(node).node_status(self.now()).unwrap().into()
+        self.engine(node).node_status(self.now()).unwrap()
     }
 
     pub fn endpoint(&self, node: usize) -> Endpoint {
@@ -269,7 +268,7 @@ impl Mesh {
         let wakes: Vec<(usize, u64)> = wakes.collect();
         self.ms = wakes.iter().map(|(_, at)| *at).min().unwrap_or(end).clamp(self.ms + 1, end);
         let due = wakes.into_iter().filter(|(_, at)| *at <= self.ms);
-        self.links.inputs.extend(due.map(|(node, _)| (node, Event::Wake.into())));
+        self.links.inputs.extend(due.map(|(node, _)| (node, Input::Wake)));
     }
 
     /// Gives an input to a node, if it runs. Returns the answer if the input was a request.
@@ -284,8 +283,8 @@ impl Mesh {
     }
 
     fn request(&mut self, node: usize, request: Request) -> Answer {
-        let event = Event::Request { id: RequestId(1), request };
-        self.handle(node, event.into()).expect("the core answers within the same event")
+        let event = Input::Request { id: RequestId(1), request };
+        self.handle(node, event).expect("the core answers within the same event")
     }
 
     /// A node writes a record.

@@ -174,7 +174,7 @@ impl Sample {
     /// The heartbeat of the founder with this number.
     pub fn heartbeat(&self, number: usize, round: u64) -> Tx {
         let body =
-            Body::Heartbeat { version: 0x0001_0000, commitment: Hash::default(), capacity: 25 };
+            Body::Heartbeat { version: 0x0001_0000, commitment: Hash::default(), seal_tag: 25 };
         self.tx(&self.keys[number], round, body)
     }
 

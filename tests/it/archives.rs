@@ -6,8 +6,7 @@ mod snapshots;
 
 use std::fs::{self};
 
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::contract::event::{Event, Request, RequestId};
+use hypernode_core::contract::event::{Input, Request, RequestId};
 use hypernode_core::types::watch::WatchCall;
 
 use crate::harness::mesh::Mesh;
@@ -52,7 +51,7 @@ fn export_holds_no_contact() {
     mesh.handle(0, Input::Contact(Some(contact.to_owned())));
     // Asking for a test stores the request that has the contact.
     let request = Request::Watch(Box::new(WatchCall { is_test: true, ..WatchCall::default() }));
-    mesh.handle(0, Event::Request { id: RequestId(1), request }.into());
+    mesh.handle(0, Input::Request { id: RequestId(1), request });
     mesh.pass(2);
     mesh.close(0);
     assert!(has_contact(&mesh));

@@ -138,7 +138,7 @@ impl<'a> History<'a> {
 pub fn committed(sample: &Sample, key: &SecretKey, round: u64) -> Tx {
     let due = Round(round + COMMITMENT_ROUNDS);
     let commitment = commitment_to(&key.secret_of(&sample.network.id(), due));
-    sample.tx(key, round, Body::Heartbeat { version: 1, commitment, capacity: 1 })
+    sample.tx(key, round, Body::Heartbeat { version: 1, commitment, seal_tag: 1 })
 }
 
 /// Evidence that `key` has signed two blocks for one slot.

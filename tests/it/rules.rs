@@ -163,7 +163,7 @@ fn sorted(mut messages: Vec<Tx>) -> Vec<Tx> {
 
 /// Another heartbeat of the same founder for the same round.
 fn second_heartbeat(sample: &Sample, number: usize, round: u64) -> Tx {
-    let body = Body::Heartbeat { version: 1, commitment: Hash([0; 32]), capacity: 1 };
+    let body = Body::Heartbeat { version: 1, commitment: Hash([0; 32]), seal_tag: 1 };
     sample.tx(&sample.keys()[number], round, body)
 }
 
@@ -248,10 +248,10 @@ fn invalid_messages_are_refused_with_their_code() {
         assert_eq!(check(&beat, round), verdict, "in a block of round {round}");
     }
     let stranger = key(77);
-    let body = Body::Heartbeat { version: 1, commitment: Hash([0; 32]), capacity: 1 };
+    let body = Body::Heartbeat { version: 1, commitment: Hash([0; 32]), seal_tag: 1 };
     assert_eq!(check(&sample.tx(&stranger, 3, body), 3), Err(Refusal::Unregistered));
 
-    let body = Body::Heartbeat { version: 1, commitment: any_hash("c"), capacity: 1 };
+    let body = Body::Heartbeat { version: 1, commitment: any_hash("c"), seal_tag: 1 };
     assert_eq!(check(&sample.tx(&sample.keys()[0], 3, body), 3), Ok(()), "any commitment");
 
     let mut flipped = beat.clone();

@@ -79,14 +79,14 @@ fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
         (
             "closed_matches",
             "core/src/node/x.rs",
-            "match e { Event::Wake => 1, _ => 2 }",
-            "match e { Event::Wake => 1, Event::Request { .. } => 2 }",
+            "match e { Input::Wake => 1, _ => 2 }",
+            "match e { Input::Wake => 1, Input::Request { .. } => 2 }",
         ),
         (
             "closed_matches",
             "core/src/node/x.rs",
-            "match m {\n ExtensionMessage::Join(r) if r.x() => { f(|_| 1) }\n other => g(other),\n}",
-            "match k { 1 => ExtensionMessage::Join(r), _ => h() }",
+            "match m {\n Output::Note(r) if r.x() => { f(|_| 1) }\n other => g(other),\n}",
+            "match k { 1 => Output::Note(r), _ => h() }",
         ),
         (
             "closed_matches",

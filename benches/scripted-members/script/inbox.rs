@@ -1,11 +1,10 @@
 //! What the peers do with the node's frames.
 
-use hypernode_core::internal::compact::CompactMessage;
-use hypernode_core::types::extension::ExtensionMessage;
-use hypernode_core::types::extension::inquiry::InquiryMessage;
-use hypernode_core::types::extension::reading::ReadingMessage;
 use hypernode_core::types::hash::TxId;
 use hypernode_core::types::message::Message;
+use hypernode_core::types::message::compact::CompactMessage;
+use hypernode_core::types::message::inquiry::InquiryMessage;
+use hypernode_core::types::message::reading::ReadingMessage;
 use hypernode_core::types::seal::{Step, Vote};
 
 use super::Script;
@@ -23,11 +22,7 @@ impl Script {
                 peer.send_hello(&self.coin);
             }
             for (kind, body) in frames {
-                if ExtensionMessage::is_known(kind) {
-                    let extension = ExtensionMessage::from_body(kind, &body);
-                    self.on_extension(&mut peer, extension.expect("it is valid"));
-                } else if let Some(message) = Message::from_body(kind, &body).expect("it is valid")
-                {
+                if let Some(message) = Message::from_body(kind, &body).expect("it is valid") {
                     self.on_message(&mut peer, message);
                 }
             }
@@ -38,6 +33,8 @@ impl Script {
     fn on_message(&mut self, peer: &mut Peer, message: Message) {
         message.votes().iter().for_each(|vote| self.note_vote(vote));
         match message {
+            Message::Compact(message) => self.on_compact(peer, message),
+            Message::Reading(_) | Message::Inquiry(_) => self.on_question_for_reader(peer, message),
             Message::Hello(hello) => {
                 peer.node_version = hello.version;
                 if !peer.is_visited {
@@ -125,26 +122,17 @@ impl Script {
         }
     }
 
-    fn on_extension(&self, peer: &mut Peer, message: Option<ExtensionMessage>) {
-        if let Some(compact) = message.as_ref().and_then(CompactMessage::from_frame) {
-            return self.on_compact(peer, compact);
-        }
-
+    fn on_question_for_reader(&self, peer: &mut Peer, message: Message) {
         let answers = match message {
-            Some(ExtensionMessage::Reading(ReadingMessage::Subscribe)) => {
+            Message::Reading(ReadingMessage::Subscribe) => {
                 peer.has_subscriber = true;
-                vec![ExtensionMessage::Reading(ledger::readings(&self.coin, &self.chain))]
+                vec![Message::Reading(ledger::readings(&self.coin, &self.chain))]
             }
-            Some(ExtensionMessage::Reading(ReadingMessage::WantRegistry(digest))) => {
-                ledger::registry_parts(&self.coin, digest).map(ExtensionMessage::Reading).collect()
+            Message::Reading(ReadingMessage::WantRegistry(digest)) => {
+                ledger::registry_parts(&self.coin, digest).map(Message::Reading).collect()
             }
-            Some(ExtensionMessage::Inquiry(InquiryMessage::Ask(question))) => {
-                vec![ExtensionMessage::Inquiry(ledger::reply(
-                    &self.coin,
-                    peer.member,
-                    question,
-                    now(),
-                ))]
+            Message::Inquiry(InquiryMessage::Ask(question)) => {
+                vec![Message::Inquiry(ledger::reply(&self.coin, peer.member, question, now()))]
             }
             _ => Vec::new(),
         };

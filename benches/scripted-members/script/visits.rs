@@ -3,13 +3,12 @@
 //! They come as often as on a network with rounds of an hour, so a short round has only a part of them.
 //! Every board has a contact. Before the measured round each visits once, so that the reader has all.
 
-use hypernode_core::internal::compact::CompactMessage;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
-use hypernode_core::types::extension::ExtensionMessage;
-use hypernode_core::types::extension::inquiry::{InquiryMessage, Question};
-use hypernode_core::types::extension::preferences::{AlertPreferences, OwnerWishes};
-use hypernode_core::types::extension::reading::ReadingMessage;
+use hypernode_core::types::message::compact::CompactMessage;
+use hypernode_core::types::message::inquiry::{InquiryMessage, Question};
+use hypernode_core::types::message::preferences::{AlertPreferences, OwnerWishes};
+use hypernode_core::types::message::reading::ReadingMessage;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::watch::{Entrusted, WatchMessage};
 
@@ -93,9 +92,8 @@ impl Script {
         for mut visitor in std::mem::take(&mut self.visitors) {
             let Ok(frames) = visitor.peer.link.receive(&mut self.visit_traffic) else { continue };
             for (kind, body) in frames {
-                match ExtensionMessage::from_body(kind, &body).expect("it is valid") {
-                    Some(extension) => self.on_answer(&mut visitor, extension),
-                    None => self.on_greeting(&mut visitor, kind, &body),
+                if let Some(message) = Message::from_body(kind, &body).expect("it is valid") {
+                    self.on_visitors_message(&mut visitor, message);
                 }
             }
 
@@ -106,19 +104,6 @@ impl Script {
             }
             visitor.peer.link.flush(&mut self.visit_traffic);
             self.visitors.extend((!is_over).then_some(visitor));
-        }
-    }
-
-    fn on_greeting(&mut self, visitor: &mut Visitor, kind: u8, body: &[u8]) {
-        let peer = &mut visitor.peer;
-        match Message::from_body(kind, body).expect("it is valid") {
-            Some(Message::Hello(hello)) => {
-                peer.node_version = hello.version;
-                self.greet_reader(peer, visitor.has_request);
-            }
-            Some(Message::Sending(_)) => self.seen.contacts_confirmed += 1,
-            Some(Message::Ping { nonce }) => peer.link.send(&Message::Pong { nonce, clock: now() }),
-            _ => {}
         }
     }
 
@@ -137,8 +122,8 @@ impl Script {
         }
 
         let ask = InquiryMessage::Ask(Question::default());
-        peer.link.send_frame(ExtensionMessage::Reading(ReadingMessage::Subscribe).to_frame());
-        peer.link.send_frame(ExtensionMessage::Inquiry(ask).to_frame());
+        peer.link.send_frame(Message::Reading(ReadingMessage::Subscribe).to_frame());
+        peer.link.send_frame(Message::Inquiry(ask).to_frame());
     }
 
     /// Sends what a board has that was set up on its page.
@@ -153,13 +138,20 @@ impl Script {
 
         let preferences = AlertPreferences::new(None, Some("Europe/Berlin".to_owned()));
         let wishes = OwnerWishes { preferences, board_name: Some("Attic".to_owned()) };
-        wishes.to_frames(true).iter().for_each(|frame| peer.link.send_frame(frame.to_frame()));
+        wishes.to_messages(true).iter().for_each(|message| peer.link.send(message));
     }
 
-    fn on_answer(&mut self, visitor: &mut Visitor, message: ExtensionMessage) {
-        let compact = CompactMessage::from_frame(&message);
+    fn on_visitors_message(&mut self, visitor: &mut Visitor, message: Message) {
         match message {
-            ExtensionMessage::Reading(ReadingMessage::Readings(readings)) => {
+            Message::Hello(hello) => {
+                visitor.peer.node_version = hello.version;
+                self.greet_reader(&mut visitor.peer, visitor.has_request);
+            }
+            Message::Sending(_) => self.seen.contacts_confirmed += 1,
+            Message::Ping { nonce } => {
+                visitor.peer.link.send(&Message::Pong { nonce, clock: now() })
+            }
+            Message::Reading(ReadingMessage::Readings(readings)) => {
                 let is_changed = readings.iter().any(|it| it.registry == self.coin.changed_digest);
                 if is_changed && std::mem::take(&mut visitor.fetches_registry) {
                     self.ask_for_registry(&mut visitor.peer);
@@ -167,15 +159,13 @@ impl Script {
                     visitor.awaited = visitor.awaited.saturating_sub(1);
                 }
             }
-            ExtensionMessage::Reading(ReadingMessage::RegistryPart { is_last: true, .. }) => {
+            Message::Reading(ReadingMessage::RegistryPart { is_last: true, .. }) => {
                 self.on_registry(visitor)
             }
-            _ if matches!(compact, Some(CompactMessage::Changes { .. })) => {
-                self.on_registry(visitor)
-            }
-            ExtensionMessage::Inquiry(_) => visitor.awaited = visitor.awaited.saturating_sub(1),
+            Message::Compact(CompactMessage::Changes { .. }) => self.on_registry(visitor),
+            Message::Inquiry(_) => visitor.awaited = visitor.awaited.saturating_sub(1),
             // The board trusts whom the reader trusts.
-            ExtensionMessage::Mailbox(_) => visitor.peer.link.send_frame(message.to_frame()),
+            Message::Trust(_) => visitor.peer.link.send(&message),
             _ => {}
         }
     }
@@ -186,7 +176,7 @@ impl Script {
             let since = self.chain.sealed.checkpoint.registry;
             peer.link.send_compact(&CompactMessage::WantChanges { registry, since });
         } else {
-            let request = ExtensionMessage::Reading(ReadingMessage::WantRegistry(registry));
+            let request = Message::Reading(ReadingMessage::WantRegistry(registry));
             peer.link.send_frame(request.to_frame());
         }
     }

@@ -6,8 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::{Input, Output};
-use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::event::{Input, Output, PeerId};
 use hypernode_core::rules::beacon::commitment_to;
 use hypernode_core::rules::plan::{Plan, Plans};
 use hypernode_core::rules::sealed::Anchor;
@@ -47,15 +46,15 @@ pub fn record(count: usize) -> Recording {
     let mut answers: VecDeque<(u64, Input)> = VecDeque::new();
     while member.node.sealed_height().0 < day.blocks.len() as u64 {
         assert!(now < start + clock.slot_ms, "the member does not catch up");
-        let mut input = Event::Wake.into();
+        let mut input = Input::Wake;
         now = member.next_wake();
         if answers.front().is_some_and(|(time, _)| *time < now) {
             (now, input) = answers.pop_front().expect("it has a time");
             recording.add(now, &input);
         }
-        for effect in member.step(now, input).into_iter().filter_map(Output::into_effect) {
+        for effect in member.step(now, input) {
             let events = day.react(&coin, effect, clock.origin.plus(now));
-            answers.extend(events.into_iter().map(|it| (now + ROUND_TRIP_MS, it.into())));
+            answers.extend(events.into_iter().map(|it| (now + ROUND_TRIP_MS, it)));
         }
     }
     recording.ending(now + 1, &member)
@@ -99,19 +98,19 @@ impl Day {
     }
 
     /// What the peers do about an effect of the member.
-    fn react(&self, coin: &Coin, effect: Effect, now: Timestamp) -> Vec<Event> {
-        if let Effect::Dial { endpoint } = effect {
+    fn react(&self, coin: &Coin, effect: Output, now: Timestamp) -> Vec<Input> {
+        if let Output::Dial { endpoint } = effect {
             let index = coin.member_at(endpoint);
             let (peer, channel) = (PeerId(index as u64), numbered_hash("channel", index as u64));
             let id = coin.network.id();
             let hello = Hello::sign(&coin.keys[index], &id, (&channel, false), &coin.verifier);
             return vec![
-                Event::Connected { peer, endpoint, dialled: true, channel },
+                Input::Connected { peer, endpoint, dialled: true, channel },
                 received(peer, Message::Hello(hello)),
                 received(peer, Message::Tip(self.tip())),
             ];
         }
-        let Effect::Send { peers, message } = effect else { return Vec::new() };
+        let Output::Send { peers, message } = effect else { return Vec::new() };
         let Some(answer) = self.answer(&message, now) else { return Vec::new() };
         peers.into_iter().map(|peer| received(peer, answer.clone())).collect()
     }
@@ -174,11 +173,11 @@ fn messages(coin: &Coin, round: Round, before: &Plan) -> Vec<IdentifiedTx> {
         .map(|(member, list)| sign(before.round, Body::TestReports(list), coin.key_of(&member)));
     let heartbeats = coin.keys.iter().map(|key| {
         let commitment = commitment_to(&key.secret_of(&coin.network.id(), round.next().next()));
-        sign(round, Body::Heartbeat { version: 1, commitment, capacity: 1 }, key)
+        sign(round, Body::Heartbeat { version: 1, commitment, seal_tag: 1 }, key)
     });
     heartbeats.chain(reports).collect()
 }
 
-fn received(peer: PeerId, message: Message) -> Event {
-    Event::Received { peer, bytes: length(&message.to_frame()), message: Rc::new(message) }
+fn received(peer: PeerId, message: Message) -> Input {
+    Input::Received { peer, bytes: length(&message.to_frame()), message: Rc::new(message) }
 }

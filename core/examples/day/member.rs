@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use hypernode_core::contract::event::Effect;
-use hypernode_core::contract::event::step::{Input, Output};
+use hypernode_core::contract::event::{Input, Output};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables::{Batch, Reader, Table};
 use hypernode_core::node::{Node, Setup};
@@ -81,10 +80,10 @@ impl Member {
         let now = now(self.wall_at_origin, time);
         let mut outputs = self.node.step(now, input, Vec::new(), &self.disk);
         for output in &mut outputs {
-            if let Output::Effect(Effect::Persist(batch)) = output {
+            if let Output::Persist(batch) = output {
                 self.write(std::mem::take(batch));
             }
-            self.counters.signed += u64::from(matches!(output, Output::Effect(Effect::Guard(_))));
+            self.counters.signed += u64::from(matches!(output, Output::Guard(_)));
         }
         outputs
     }

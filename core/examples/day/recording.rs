@@ -5,10 +5,8 @@ use std::error::Error;
 use std::rc::Rc;
 use std::{fs, io};
 
-use hypernode_core::contract::event::step::{Input, Output};
-use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::event::{Input, Output, PeerId};
 use hypernode_core::types::codec;
-use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::message::{FRAME_HEAD, Message};
 use serde::{Deserialize, Serialize};
 
@@ -38,9 +36,7 @@ impl Recording {
     }
 
     pub fn add(&mut self, time: u64, input: &Input) {
-        let recorded = if let Input::Event(Event::Received { peer, message, .. }) = input {
-            Recorded::Frame { peer: *peer, kind: message.kind(), frame: message.to_frame() }
-        } else if let Input::Received { peer, message, .. } = input {
+        let recorded = if let Input::Received { peer, message, .. } = input {
             Recorded::Frame { peer: *peer, kind: message.kind(), frame: message.to_frame() }
         } else {
             Recorded::Json(serde_json::to_string(input).expect("only frames have no JSON"))
@@ -95,13 +91,8 @@ impl Recorded {
             Recorded::Frame { peer, kind, frame } => (*peer, *kind, frame),
             Recorded::Json(text) => return serde_json::from_str(text).ok(),
         };
-        let (body, bytes) = (&frame[FRAME_HEAD..], length(frame));
-        if ExtensionMessage::is_known(kind) {
-            let message = Rc::new(ExtensionMessage::from_body(kind, body).ok()??);
-            return Some(Input::Received { peer, message, bytes });
-        }
-        let message = Rc::new(Message::from_body(kind, body).ok()??);
-        Some(Event::Received { peer, message, bytes }.into())
+        let message = Rc::new(Message::from_body(kind, &frame[FRAME_HEAD..]).ok()??);
+        Some(Input::Received { peer, message, bytes: length(frame) })
     }
 }
 
@@ -112,19 +103,14 @@ pub fn length(frame: &[u8]) -> u32 {
 fn wake_before(member: &mut Member, time: u64) {
     while member.next_wake() < time {
         member.counters.wake_ups += 1;
-        step(member, member.next_wake(), Event::Wake.into());
+        step(member, member.next_wake(), Input::Wake);
     }
 }
 
 fn step(member: &mut Member, time: u64, input: Input) {
     for output in member.step(time, input) {
-        let (peers, frame) = if let Output::Effect(Effect::Send { peers, message }) = output {
-            (peers, message.to_frame())
-        } else if let Output::Send { peers, message } = output {
-            (peers, message.to_frame())
-        } else {
-            continue;
-        };
+        let Output::Send { peers, message } = output else { continue };
+        let frame = message.to_frame();
         member.counters.frames_out += peers.len() as u64;
         member.counters.bytes_out += (peers.len() * frame.len()) as u64;
     }

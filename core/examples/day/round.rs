@@ -3,8 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::contract::event::step::{Input, Output};
-use hypernode_core::contract::event::{Effect, Event, Fault, PeerId};
+use hypernode_core::contract::event::{Fault, Input, Output, PeerId};
 
 use crate::coin::{Coin, POW_BLOCK_MS, endpoint, numbered_hash};
 use crate::member::{MEASURED, Member};
@@ -46,7 +45,7 @@ pub fn record(count: usize) -> Recording {
         eprint!("\rsimulating {count} members: {} %", 100 * (time + POW_BLOCK_MS) / end);
         world.run_until(time);
         let news = world.coin.ledger_news(time);
-        (0..count).for_each(|index| world.deliver(index, Event::Ledger(news.clone()).into()));
+        (0..count).for_each(|index| world.deliver(index, Input::Ledger(news.clone())));
     }
     world.run_until(end - 1);
     eprintln!();
@@ -64,7 +63,7 @@ impl World {
             let arrival = self.under_way.first_key_value().map_or(u64::MAX, |((time, _), _)| *time);
             self.now = end.min(wake).min(arrival);
             if wake == self.now {
-                self.step(index, Event::Wake.into());
+                self.step(index, Input::Wake);
             } else if arrival == self.now {
                 let (_, (peer, input)) = self.under_way.pop_first().expect("it has a time");
                 if let Some(end) = self.ends.get(&peer) {
@@ -89,37 +88,27 @@ impl World {
         let outputs = member.step(self.now, input);
         self.wakes.insert((member.next_wake(), index));
         for output in outputs {
-            if let Output::Send { peers, message } = output {
+            self.perform(index, output);
+        }
+    }
+
+    fn perform(&mut self, index: usize, output: Output) {
+        match output {
+            Output::Send { peers, message } => {
                 let bytes = length(&message.to_frame());
                 for peer in peers.into_iter().map(other_end) {
                     self.send(peer, Input::Received { peer, message: message.clone(), bytes });
                 }
-            } else if let Some(effect) = output.into_effect() {
-                self.perform(index, effect);
             }
-        }
-    }
-
-    fn perform(&mut self, index: usize, effect: Effect) {
-        match effect {
-            Effect::Send { peers, message } => {
-                let bytes = length(&message.to_frame());
-                for peer in peers.into_iter().map(other_end) {
-                    self.send(peer, Event::Received { peer, message: message.clone(), bytes });
-                }
+            Output::Dial { endpoint } | Output::DialMember { endpoint } => {
+                self.connect(index, self.coin.member_at(endpoint))
             }
-            Effect::Dial { endpoint } => self.connect(index, self.coin.member_at(endpoint)),
-            Effect::Close { peer, .. } => {
+            Output::Close { peer, .. } => {
                 self.ends.remove(&peer);
                 let peer = other_end(peer);
-                self.send(peer, Event::Disconnected { peer, fault: Fault::None });
+                self.send(peer, Input::Disconnected { peer, fault: Fault::None });
             }
-            Effect::Guard(_)
-            | Effect::Persist(_)
-            | Effect::Resolve { .. }
-            | Effect::Reply { .. }
-            | Effect::Note(_)
-            | Effect::Stop(_) => {}
+            _ => {}
         }
     }
 
@@ -130,7 +119,7 @@ impl World {
         for (peer, member, other) in [(dialling, from, to), (other_end(dialling), to, from)] {
             self.ends.insert(peer, End { member, link_ms });
             let (endpoint, dialled) = (endpoint(other), peer == dialling);
-            self.send(peer, Event::Connected { peer, endpoint, dialled, channel });
+            self.send(peer, Input::Connected { peer, endpoint, dialled, channel });
         }
     }
 

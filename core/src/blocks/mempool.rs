@@ -28,8 +28,8 @@ use crate::rules::validity::{BlockContext, CLOCK_SKEW_MS_MAX, IdentifiedTx, Rule
 use crate::types::block::BlockBody;
 use crate::types::clock::{Round, Timestamp};
 use crate::types::codec;
-use crate::types::extension::reserve::Refused;
 use crate::types::hash::TxId;
+use crate::types::message::reserve::Refused;
 use crate::types::tx::{Body, Tx, TxKey};
 use waiting_records::WaitingRecords;
 

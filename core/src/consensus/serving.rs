@@ -15,10 +15,10 @@ use crate::contract::tables;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Monotonic;
 use crate::types::compact::CompactSort;
-use crate::types::extension::compact::{
+use crate::types::key::PublicKey;
+use crate::types::message::compact::{
     CompactMessage, EqualVotes, PackedVotes, Positions, VotersTag,
 };
-use crate::types::key::PublicKey;
 use crate::types::message::{Message, VOTES_MAX};
 use crate::types::seal::{Quorum, Step, has_position};
 
@@ -133,7 +133,7 @@ fn send_packed(
     }
 
     let packed = PackedVotes { voters, index: request.index, groups };
-    ctx.out.send_extension(vec![request.from], CompactMessage::Votes(packed).to_frame());
+    ctx.out.send(request.from, Message::Compact(CompactMessage::Votes(packed)));
 }
 
 #[cfg(test)]

@@ -13,9 +13,9 @@ use crate::rules::proof::SignedSeal;
 use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::clock::{DAY_MS, Height, Round};
-use crate::types::extension::restart::Restart;
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
+use crate::types::message::restart::Restart;
 use crate::types::network::Network;
 use crate::types::point::Point;
 

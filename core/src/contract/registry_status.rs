@@ -9,7 +9,6 @@ use crate::types::key::PublicKey;
 
 /// Whose word a node takes for the registry, and whether the list of members can change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RegistryStatus {
     /// Who has told us the registry of `known_round`.
     pub source: RegistrySource,
@@ -29,7 +28,6 @@ pub struct RegistryStatus {
 /// Who has told a node the registry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum RegistrySource {
     Ledger,
     Readers,
@@ -39,7 +37,6 @@ pub enum RegistrySource {
 /// Why the list of members does not follow the PoW ledger.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum StuckCause {
     /// Too few readers answer.
     ReadersSilent,
@@ -53,7 +50,6 @@ pub enum StuckCause {
 
 /// A reader, and its newest reading.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ReaderStatus {
     pub key: PublicKey,
     pub host: String,
@@ -68,7 +64,6 @@ pub struct ReaderStatus {
 /// How a reader's word compares with that of the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum ReaderState {
     /// It names the registry that more than half of the readers name.
     Agrees,

@@ -1,6 +1,8 @@
-//! The parts of a node's status. Each part of the node fills in its own, and `report/status.rs`
-//! puts them together.
+//! A node's status, as the API publishes it. Each part of the node fills in its own piece, and
+//! `node/status.rs` puts them together. A new field needs `#[serde(default)]` for one release, since
+//! commands also read the status of the release before.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
@@ -19,7 +21,88 @@ use crate::types::point::Point;
 use crate::types::seal::Step;
 use crate::types::sign::{BlockRecord, UnprovenReason, VoteRecord};
 
-pub use crate::compat::status::Status;
+/// The state of a node at a moment. In JSON, what is not known is null.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Status {
+    pub network: String,
+    pub address: String,
+    /// The name of this node among the members; null if it is not a member, or has no name.
+    pub name: Option<Name>,
+    pub public_key: PublicKey,
+    /// Names of people who want to become members. Only those for whom this node can vote, and has
+    /// not voted yet.
+    pub applicants: Vec<Name>,
+    /// Whether this node is a registered masternode. If not, it is an observer and only follows the
+    /// chain.
+    pub masternode: bool,
+    /// Whether this node is, or was, a member.
+    pub standing: Option<Standing>,
+    /// Voters that are no longer registered, and whose votes seals still need: their names or
+    /// addresses, at most 16.
+    pub leaving: Vec<String>,
+    /// Who would alert the owner of this node when something is wrong.
+    pub alerts: Option<AlertStatus>,
+    pub time: Timestamp,
+    pub uptime_ms: u64,
+    /// The current round. Null before the network has started.
+    pub round: Option<Round>,
+    pub slot: Option<Slot>,
+    /// Whether the present slot is a seal slot.
+    pub seal_slot: bool,
+    /// Length of a slot, and of a round with its seal slots.
+    pub slot_ms: u64,
+    pub round_ms: u64,
+    /// Whose slot it is, as far as this node's chain says; null in seal slots.
+    pub juror: Option<PublicKey>,
+    pub tip: TipStatus,
+    pub seal: SealStatus,
+    /// How far the PoW ledger is read. Null on a network without one.
+    pub ledger: Option<LedgerStatus>,
+    pub sync: SyncStatus,
+    /// Which version of the rules is in force. Null if the node does not know it.
+    pub rules: Option<RulesStatus>,
+    /// How often an idle network forges, and what waits for a seal. Absent under rules 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub beats: Option<BeatStatus>,
+    /// Which part of the chain is stored.
+    pub kept: Option<KeptStatus>,
+    /// The database's size and free space. The driver fills this in, since the core has no disk.
+    pub disk: Option<DiskStatus>,
+    pub peers: PeerCounts,
+    /// The endpoints that this node tells other members: at most one for IPv4 and one for IPv6.
+    /// Empty on loopback, and for an observer.
+    pub ports: Vec<PortStatus>,
+    /// Set if the host name in the `public` setting does not lead to this node.
+    pub wrong_name: Option<WrongName>,
+    /// The members that this node dials and is not connected with.
+    pub unreached: Vec<UnreachedMember>,
+    /// While no member is connected: why not, for each host in the `peers` of the configuration and
+    /// of the network file.
+    pub unreached_peers: Vec<TriedHost>,
+    pub mempool: PoolStatus,
+    pub duties: Duties,
+    pub clock: ClockStatus,
+    pub sign_state: SignStatus,
+    /// Why this node neither forges nor votes until its operator has looked at it. Null as long as
+    /// all is well.
+    pub halt: Option<HaltStatus>,
+    /// Set if members have decided or are voting on a parameter that this version does not know.
+    pub update: Option<UpdateStatus>,
+    /// How often the node was about to sign something that conflicts with an earlier signature, and
+    /// did not.
+    pub refused_signature: u64,
+    /// Masternodes that have signed twice: the newest votes and the newest blocks in turn, at most
+    /// 64.
+    pub evidence: Vec<EvidenceStatus>,
+    /// How many pieces of evidence are kept.
+    pub evidence_count: u64,
+    /// Certificates that contradict our seals, the newest index first.
+    pub seal_conflicts: Vec<ConflictStatus>,
+    /// How many valid chains we hold that end in different blocks, the best one included.
+    pub chain_tips: u32,
+    /// Blocks refused since start, by code.
+    pub refused_blocks: BTreeMap<String, u64>,
+}
 
 /// A member that has signed two conflicting blocks or votes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -164,9 +247,7 @@ pub struct OpenSeal {
 impl OpenSeal {
     /// The names and addresses of the missing voters.
     pub fn missing_members(&self) -> impl Iterator<Item = (Option<Name>, &str)> {
-        // A node of an older version reports no names.
-        let names = self.missing_names.iter().copied().chain(std::iter::repeat(None));
-        names.zip(self.missing.iter().map(String::as_str))
+        self.missing_names.iter().copied().zip(self.missing.iter().map(String::as_str))
     }
 }
 
@@ -521,7 +602,6 @@ pub struct QuickSealStatus {
 
 /// Why a fresh read, which first asks the voters for the newest final block, has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum FreshReadFailure {
     /// Enough voters are connected, but too few have answered in time.
     NoAnswer,

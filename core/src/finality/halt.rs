@@ -185,7 +185,7 @@ impl fmt::Display for HaltReason {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::contract::event::Effect;
+    use crate::contract::event::Output;
     use crate::fixture::{self, Disk};
     use crate::types::checkpoint::REGISTRY_MAX;
     use crate::types::clock::{Height, Round};
@@ -222,15 +222,22 @@ mod tests {
         let mut notes = Vec::new();
         for effect in ctx.out.take(ctx.db.into_batch()) {
             match effect {
-                Effect::Persist(batch) => disk.write(batch),
-                Effect::Note(note) => notes.push(note),
-                Effect::Guard(_)
-                | Effect::Send { .. }
-                | Effect::Dial { .. }
-                | Effect::Resolve { .. }
-                | Effect::Close { .. }
-                | Effect::Reply { .. }
-                | Effect::Stop(_) => panic!("nothing leaves: {effect:?}"),
+                Output::Persist(batch) => disk.write(batch),
+                Output::Note(note) => notes.push(note),
+                Output::Guard(_)
+                | Output::Send { .. }
+                | Output::Dial { .. }
+                | Output::DialMember { .. }
+                | Output::Punch { .. }
+                | Output::OpenRelay { .. }
+                | Output::DialRelay { .. }
+                | Output::Resolve { .. }
+                | Output::Close { .. }
+                | Output::Reply { .. }
+                | Output::Stop(_)
+                | Output::Append(_)
+                | Output::Flush
+                | Output::Intake => panic!("nothing leaves: {effect:?}"),
             }
         }
         notes

@@ -29,10 +29,10 @@ use crate::contract::pruned::{self, Floor};
 use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::checkpoint::{Checkpoint, voters_digest};
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::restart::{Restart, RestartMessage, VoidedRestart};
 use crate::types::hash::Hash;
-use crate::types::network::trust_list::{ListMark, RESTARTS_MAX, list_number};
+use crate::types::message::Message;
+use crate::types::message::restart::{Restart, RestartMessage, VoidedRestart};
+use crate::types::network::trust_list::{ListMark, RESTARTS_MAX};
 use crate::types::network::{Listed, Network};
 
 /// The restarts that this node holds, and the network that results from them.
@@ -314,7 +314,7 @@ impl Restarts {
         for earlier in lists.earlier_networks() {
             ctx.budget.spend(restart.signatures.len());
             if counts_on(earlier, restart) {
-                let is_by_present_keys = restart.is_signed_under(list_number(earlier), &self.file);
+                let is_by_present_keys = restart.is_signed_under(earlier.list_number(), &self.file);
                 peer.void_restart =
                     Some(Box::new(VoidedRestart { checkpoint, is_by_present_keys }));
                 return;
@@ -363,7 +363,7 @@ impl Restarts {
             return self.standing_if_signed(restart);
         }
 
-        let mut earlier_lists = (0..list_number(file)).rev();
+        let mut earlier_lists = (0..file.list_number()).rev();
         let is_by_present_keys = earlier_lists.any(|number| restart.is_signed_under(number, file));
         RestartStanding::Voided { is_by_present_keys }
     }
@@ -465,6 +465,11 @@ fn counts_on(network: &Network, restart: &Restart) -> bool {
     }
 }
 
+/// The restarts in a database, in the order of their arrival.
+pub fn stored_restarts(db: &dyn Reader) -> Vec<Restart> {
+    pruned::rows(db, RowKind::Restart, &[]).map(|(_, restart)| restart).collect()
+}
+
 fn ready_peers(peers: &Peers) -> Vec<PeerId> {
     peers.ready().map(|peer| peer.id).collect()
 }
@@ -474,5 +479,5 @@ fn row_key(position: usize) -> [u8; 8] {
 }
 
 fn send(ctx: &mut EventContext, peers: Vec<PeerId>, message: RestartMessage) {
-    ctx.out.send_extension(peers, ExtensionMessage::Restart(message));
+    ctx.out.broadcast(peers, Message::Restart(message));
 }

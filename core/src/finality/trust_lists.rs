@@ -24,11 +24,10 @@ use crate::contract::pruned;
 use crate::contract::tables::{Overlay, Reader, RowKind};
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::codec;
-use crate::types::extension::trust::{TrustMessage, TrustSummary};
 use crate::types::hash::Hash;
-use crate::types::network::trust_list::{
-    ListMark, SignedList, TRUST_LISTS_MAX, TrustList, list_number,
-};
+use crate::types::message::Message;
+use crate::types::message::trust::{TrustMessage, TrustSummary};
+use crate::types::network::trust_list::{ListMark, SignedList, TRUST_LISTS_MAX, TrustList};
 use crate::types::network::{Network, Source};
 
 /// What a peer is charged for each signature that we check, in bytes.
@@ -87,7 +86,7 @@ impl TrustLists {
     /// restarts, which it can check only with these lists.
     pub(crate) fn greet(&self, ctx: &mut EventContext, peer: &Peer) {
         if self.network.source == Source::Ledger {
-            send(ctx, vec![peer.id], &self.announcement());
+            send(ctx, vec![peer.id], self.announcement());
         }
     }
 
@@ -106,14 +105,14 @@ impl TrustLists {
 
                 let wanted = self.wanted_of(&held);
                 if !wanted.is_empty() {
-                    send(ctx, vec![from], &TrustMessage::Want(wanted));
+                    send(ctx, vec![from], TrustMessage::Want(wanted));
                 }
             }
 
             TrustMessage::Want(digests) => {
                 let sent_before = ctx.out.count();
                 for signed in digests.iter().filter_map(|it| self.get(it)).take(self.stored.len()) {
-                    send(ctx, vec![from], &TrustMessage::List(Box::new(signed.clone())));
+                    send(ctx, vec![from], TrustMessage::List(Box::new(signed.clone())));
                 }
                 charge_member(ctx, peers, from, ctx.out.frame_bytes_from_output(sent_before));
             }
@@ -149,14 +148,14 @@ impl TrustLists {
         if self.follow_chain() {
             let to = Vec::from_iter(peers.ready().map(|it| it.id));
             // The list goes unasked, so that it arrives before a restart that rests on it.
-            send(ctx, to.clone(), &TrustMessage::List(Box::new(signed)));
-            send(ctx, to, &self.announcement());
+            send(ctx, to.clone(), TrustMessage::List(Box::new(signed)));
+            send(ctx, to, self.announcement());
         }
     }
 
     /// Which of a peer's lists to ask for. Each comes after the one by which we can check it.
     fn wanted_of(&self, held: &[(u32, Hash)]) -> Vec<Hash> {
-        let (ours, lacks_earlier) = (list_number(&self.network), self.missing().next().is_some());
+        let (ours, lacks_earlier) = (self.network.list_number(), self.missing().next().is_some());
         let unknown = || held.iter().filter(|it| self.has_room() && self.get(&it.1).is_none());
         let later = unknown().filter(|(number, _)| *number >= ours);
         let earlier = unknown().filter(|(number, _)| *number < ours && lacks_earlier);
@@ -184,11 +183,11 @@ impl TrustLists {
     }
 
     fn note_rival(&mut self, signed: SignedList) {
-        let is_other = signed.list.number == list_number(&self.network)
+        let is_other = signed.list.number == self.network.list_number()
             && self.stored.iter().all(|(_, held)| held.list != signed.list);
         let is_overruled =
             in_force(&self.network, self.stored()).is_some_and(|ours| overrules(ours, &signed));
-        let before = self.earlier.iter().find(|it| list_number(it) < signed.list.number);
+        let before = self.earlier.iter().find(|it| it.list_number() < signed.list.number);
         if is_other
             && !is_overruled
             && before.is_some_and(|it| successor(it, &signed, []).is_some())
@@ -228,8 +227,8 @@ fn successor<'a>(
     signed: &SignedList,
     held: impl IntoIterator<Item = &'a SignedList>,
 ) -> Option<Network> {
-    let is_newer = signed.list.number > list_number(network)
-        || signed.list.number == list_number(network)
+    let is_newer = signed.list.number > network.list_number()
+        || signed.list.number == network.list_number()
             && in_force(network, held).is_some_and(|ours| overrules(signed, ours));
     (is_newer && signed.is_signed_for(network)).then(|| signed.apply_to(network).ok())?
 }
@@ -238,7 +237,7 @@ fn in_force<'a>(
     network: &Network,
     held: impl IntoIterator<Item = &'a SignedList>,
 ) -> Option<&'a SignedList> {
-    let number = list_number(network);
+    let number = network.list_number();
     held.into_iter().find(|it| it.list.number == number && it.is_in_force_on(network))
 }
 
@@ -270,6 +269,6 @@ fn read(db: &dyn Reader, position: u8) -> Option<SignedList> {
     codec::decode(&bytes, bytes.len()).ok()
 }
 
-fn send(ctx: &mut EventContext, peers: Vec<PeerId>, message: &TrustMessage) {
-    ctx.out.send_extension(peers, message.to_frame());
+fn send(ctx: &mut EventContext, peers: Vec<PeerId>, message: TrustMessage) {
+    ctx.out.broadcast(peers, Message::Trust(message));
 }

@@ -33,9 +33,9 @@ use crate::types::allowance::Allowance;
 use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
 use crate::types::codec;
 use crate::types::compact::CompactSort;
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::outage::{LOG_ENTRIES_MAX, Log, OutageMessage};
 use crate::types::hash::{Hash, hash};
+use crate::types::message::Message;
+use crate::types::message::outage::{LOG_ENTRIES_MAX, Log, OutageMessage};
 
 pub use history::{History, Outage, OutageCause, Tally, UnattributedOutage};
 use recorder::OutageRecorder;
@@ -341,5 +341,5 @@ fn digest(log: &Log) -> Hash {
 }
 
 fn send(ctx: &mut EventContext, to: Vec<PeerId>, message: OutageMessage) {
-    ctx.out.send_extension(to, ExtensionMessage::Outage(message));
+    ctx.out.broadcast(to, Message::Outage(message));
 }

@@ -18,8 +18,8 @@ use crate::types::checkpoint::Voter;
 use crate::types::clock::{Round, Timestamp, time_and_wait};
 use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::decision::{BALLOT_MAX, Decision};
-use crate::types::extension::join::{JoinReport, JoinStage, MEMBERS_PER_LIST_MAX};
 use crate::types::key::PublicKey;
+use crate::types::message::join::{JoinReport, JoinStage, MEMBERS_PER_LIST_MAX};
 use crate::types::name::Name;
 use crate::types::network::Network;
 
@@ -31,7 +31,6 @@ const FORECAST_SEALS_MAX: u64 = 2 * BALLOT_MAX as u64;
 
 /// How far the admission of a newcomer has come, with members given by their display names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct AdmissionProgress {
     /// The key of the newcomer.
     pub public_key: PublicKey,

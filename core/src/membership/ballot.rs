@@ -220,7 +220,7 @@ impl BallotKeeper {
         votes.retain(|it| {
             !matches!(it.decision, Decision::Set(Setting { parameter: SWITCH_PARAMETER_ID, .. }))
         });
-        if self.ballot.is_none() && !state.has_rules_2() {
+        if self.ballot.is_none() && !state.rule_set().has_rules_2() {
             if let Some(at) = votes.iter().position(is_for_rules_2) {
                 let is_for = true;
                 self.upgrade.vote(&mut ctx.db, state, is_for, votes.remove(at).since, network);

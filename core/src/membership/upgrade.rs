@@ -60,7 +60,7 @@ impl UpgradeVotes {
         network: &Network,
     ) {
         let until = if is_for { decisions::vote_expiry(round, network) } else { Round(0) };
-        let (suffix, expiry) = match state.has_rules_2() {
+        let (suffix, expiry) = match state.rule_set().has_rules_2() {
             true => (SWITCH_VOTE_KEY_SUFFIX, &mut self.switch_vote_expiry),
             false => (&[][..], &mut self.rules_2_vote_expiry),
         };
@@ -97,7 +97,7 @@ impl UpgradeVotes {
             Some(known) => u64::from(state.parameters.value(known)) < it.value,
             None => state.extension_parameter(it.parameter).is_none(),
         };
-        let settings = match state.has_rules_2() {
+        let settings = match state.rule_set().has_rules_2() {
             true => profile.settings_to_vote_for(),
             false => vec![profile.beat_rounds_setting(&network.clock)],
         };

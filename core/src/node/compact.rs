@@ -1,37 +1,34 @@
-//! Handles the compact messages of a coin's network (`types/extension/compact.rs`).
+//! Handles the compact messages of a coin's network (`types/message/compact.rs`).
 //!
-//! A request by number and packed votes are only shorter forms of older messages. They are expanded
+//! A request by number and packed votes are only shorter forms of other messages. They are expanded
 //! before anything else looks at them, so they pass the same checks and wait in the same queues.
 
 use std::rc::Rc;
 
 use super::Node;
-use crate::contract::event::step::Input;
-use crate::contract::event::{Event, PeerId};
+use crate::contract::event::{Input, PeerId};
 use crate::contract::event_context::EventContext;
-use crate::types::extension::compact::CompactMessage;
 use crate::types::message::Message;
+use crate::types::message::compact::CompactMessage;
 
 impl Node {
-    /// Replaces a compact message by the older one for which it stands, if there is one.
+    /// Replaces a compact message by the longer one for which it stands, if there is one.
     pub(super) fn expand(&self, input: Input) -> Input {
         let Input::Received { peer, message, bytes } = &input else { return input };
+        let Message::Compact(message) = &**message else { return input };
         let blocks = &self.replica.blocks;
 
-        let expanded = match CompactMessage::from_frame(message) {
-            Some(CompactMessage::Want(series, positions)) => {
-                Message::Want(blocks.ids_of(&series, &positions))
+        let expanded = match message {
+            CompactMessage::Want(series, positions) => {
+                Message::Want(blocks.ids_of(series, positions))
             }
-            Some(CompactMessage::Votes(votes)) => Message::Votes(blocks.unpack_votes(&votes)),
-            Some(
-                CompactMessage::Visit
-                | CompactMessage::Have(..)
-                | CompactMessage::WantChanges { .. }
-                | CompactMessage::Changes { .. },
-            )
-            | None => return input,
+            CompactMessage::Votes(votes) => Message::Votes(blocks.unpack_votes(votes)),
+            CompactMessage::Visit
+            | CompactMessage::Have(..)
+            | CompactMessage::WantChanges { .. }
+            | CompactMessage::Changes { .. } => return input,
         };
-        Event::Received { peer: *peer, message: Rc::new(expanded), bytes: *bytes }.into()
+        Input::Received { peer: *peer, message: Rc::new(expanded), bytes: *bytes }
     }
 
     pub(super) fn route_compact(

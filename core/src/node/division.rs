@@ -26,9 +26,9 @@ use crate::report::facts::Division;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Now;
 use crate::types::compact::CollectTree;
-use crate::types::extension::restart::VoidedRestart;
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
+use crate::types::message::restart::VoidedRestart;
 use crate::types::network::trust_list::{ListRefusal, RestartRisk, SignedList, TrustList};
 
 /// What a keeper has agreed to.
@@ -42,86 +42,86 @@ pub struct Consent {
     pub may_halt: bool,
 }
 
-/// The next list of a node, without any change of keys or hosts.
-pub fn next_list(node: &Node, now: Now) -> TrustList {
-    let mut list = TrustList::after(node.network());
-    if node.needs_list(now) {
-        let adopted = node.trust.restarts().all().filter(|it| it.is_adopted);
-        list.restarts = adopted.map(|it| it.checkpoint.id()).collect_tree();
-    }
-    list
-}
-
-/// What a keeper's node checks before a list is signed or sent. Peers check only the signatures, or
-/// they could come to different results.
-pub fn check_list(
-    node: &Node,
-    signed: &SignedList,
-    consent: Consent,
-    now: Now,
-) -> Result<(), ListRefusal> {
-    signed.check(node.network())?;
-    let named = &signed.list.restarts;
-
-    let needed = next_list(node, now).restarts;
-    if let Some(omitted) = needed.difference(named).next().filter(|_| !consent.may_undo_seals) {
-        return Err(ListRefusal::OmitsRestart(*omitted));
-    }
-    if consent.may_halt {
-        return Ok(());
+impl Node {
+    /// The next list of a node, without any change of keys or hosts.
+    pub fn next_list(&self, now: Now) -> TrustList {
+        let mut list = TrustList::after(self.network());
+        if self.needs_list(now) {
+            let adopted = self.trust.restarts().all().filter(|it| it.is_adopted);
+            list.restarts = adopted.map(|it| it.checkpoint.id()).collect_tree();
+        }
+        list
     }
 
-    let counting = node.counting_restarts();
-    for id in named.difference(&counting) {
-        if let Some(risk) = node.risk_of_naming(id, consent, now) {
-            return Err(ListRefusal::AddsRestart(*id, risk));
+    /// What a keeper's node checks before a list is signed or sent. Peers check only the signatures, or
+    /// they could come to different results.
+    pub fn check_list(
+        &self,
+        signed: &SignedList,
+        consent: Consent,
+        now: Now,
+    ) -> Result<(), ListRefusal> {
+        signed.check(self.network())?;
+        let named = &signed.list.restarts;
+
+        let needed = self.next_list(now).restarts;
+        if let Some(omitted) = needed.difference(named).next().filter(|_| !consent.may_undo_seals) {
+            return Err(ListRefusal::OmitsRestart(*omitted));
+        }
+        if consent.may_halt {
+            return Ok(());
+        }
+
+        let counting = self.counting_restarts();
+        for id in named.difference(&counting) {
+            if let Some(risk) = self.risk_of_naming(id, consent, now) {
+                return Err(ListRefusal::AddsRestart(*id, risk));
+            }
+        }
+
+        let takes_our_side = self.needs_list(now) && *named == needed && !consent.may_undo_seals;
+        match self.seals_to_undo(now).filter(|_| takes_our_side) {
+            Some(seals) => Err(ListRefusal::UndoesSeals(seals)),
+            None => Ok(()),
         }
     }
 
-    let takes_our_side = node.needs_list(now) && *named == needed && !consent.may_undo_seals;
-    match node.seals_to_undo(now).filter(|_| takes_our_side) {
-        Some(seals) => Err(ListRefusal::UndoesSeals(seals)),
-        None => Ok(()),
+    /// Whether the network goes on without this node's chain, so that the node must fetch theirs.
+    pub fn is_left_behind(&self, now: Now) -> bool {
+        let restarts = self.trust.restarts();
+        // While two restarts or two lists clash, nobody knows yet which side will win.
+        if restarts.has_clash() || self.trust.has_rival_list() {
+            return false;
+        }
+
+        let mut members = self.members_on_other_chains();
+        if let Some(winner) = self.halting_restart().filter(|it| it.counts() && !it.is_adopted) {
+            return members.any(|peer| self.goes_on_after(peer, &winner.checkpoint, now));
+        }
+
+        // Only a certificate shows that the old voters have sealed on. A higher seal alone may be one
+        // of our own chain.
+        let Some(voided) = restarts.first_followed_void() else { return false };
+        let conflicts = self.replica.blocks.conflicts().list();
+        conflicts.iter().any(|it| it.ruling == Ruling::Listed && it.held == voided.id())
+            && members.any(|peer| peer.void_restart.is_none() && seal_index(peer) >= voided.index)
     }
-}
 
-/// Whether the network goes on without this node's chain, so that the node must fetch theirs.
-pub fn is_left_behind(node: &Node, now: Now) -> bool {
-    let restarts = node.trust.restarts();
-    // While two restarts or two lists clash, nobody knows yet which side will win.
-    if restarts.has_clash() || node.trust.has_rival_list() {
-        return false;
+    /// The ids of the restarts that this node follows, although its trust list has voided them.
+    pub fn voided_restarts(&self) -> Vec<Hash> {
+        let followed = self.trust.restarts().all().filter(|it| it.is_adopted && it.is_void());
+        followed.map(|it| it.checkpoint.id()).collect()
     }
 
-    let mut members = node.members_on_other_chains();
-    if let Some(winner) = node.halting_restart().filter(|it| it.counts() && !it.is_adopted) {
-        return members.any(|peer| node.goes_on_after(peer, &winner.checkpoint, now));
+    /// The connected members that show another last seal than this node has, each with its index.
+    pub fn last_seals_of_others(&self) -> BTreeMap<PublicKey, u64> {
+        let members = self.members_on_other_chains();
+        members.filter_map(|peer| Some((peer.key?, seal_index(peer)))).collect_tree()
     }
 
-    // Only a certificate shows that the old voters have sealed on. A higher seal alone may be one
-    // of our own chain.
-    let Some(voided) = restarts.first_followed_void() else { return false };
-    let conflicts = node.replica.blocks.conflicts().list();
-    conflicts.iter().any(|it| it.ruling == Ruling::Listed && it.held == voided.id())
-        && members.any(|peer| peer.void_restart.is_none() && seal_index(peer) >= voided.index)
-}
-
-/// The ids of the restarts that a node follows, although its trust list has voided them.
-pub fn voided_restarts(node: &Node) -> Vec<Hash> {
-    let followed = node.trust.restarts().all().filter(|it| it.is_adopted && it.is_void());
-    followed.map(|it| it.checkpoint.id()).collect()
-}
-
-/// The connected members that show another last seal than a node has, each with its index.
-pub fn last_seals_of_others(node: &Node) -> BTreeMap<PublicKey, u64> {
-    let members = node.members_on_other_chains();
-    members.filter_map(|peer| Some((peer.key?, seal_index(peer)))).collect_tree()
-}
-
-impl Node {
     /// How restarts keep this node apart from others, if they do.
     pub(super) fn division(&self, now: Now) -> Option<Division> {
-        if is_left_behind(self, now) {
+        if self.is_left_behind(now) {
             Some(Division::LeftBehind)
         } else if self.halting_restart().is_some() {
             Some(Division::Halted)
@@ -149,7 +149,7 @@ impl Node {
         let awaited = self.restart_awaited_in_vain(now).map(Checkpoint::seal);
         let has_own_chain = |peer: &&Peer| peer.tip.map(|it| it.seal) != awaited;
         let theirs = self.members_on_other_chains().filter(has_own_chain).map(seal_index).max()?;
-        if theirs <= ours && !is_left_behind(self, now) {
+        if theirs <= ours && !self.is_left_behind(now) {
             return None;
         }
 

@@ -1,16 +1,16 @@
 //! Gathers from the parts of the node all that its health depends on.
 
 use super::Node;
+use crate::contract::status::Status;
 use crate::report::facts::{BoardFacts, Facts, SpaceFacts};
 use crate::report::holder::{HolderInputs, HolderStatus};
-use crate::report::status::NodeStatus;
 use crate::types::clock::Now;
 use crate::types::network::Source;
 
 impl Facts {
     /// All that the core knows at this moment. The shell adds `board`.
     pub fn gather(node: &Node, now: Now) -> Facts {
-        let status = NodeStatus::of(node, now);
+        let status = node.status(now);
         let has_ledger = node.replica.network.source == Source::Ledger;
         let outdated = node.replica.peers.outdated_members(now.mono);
         let name = |key| node.replica.display_name(&key);
@@ -37,35 +37,35 @@ impl Facts {
 /// A lone voter needs only moments for a seal, so after this long it is stuck.
 const LONE_SEAL_STUCK_MS: u64 = 60_000;
 
-/// Whether the only member has voted on seals that its database has lost. Nobody else has them, and
-/// its sign state keeps it from making others in their place. Without any seal, a founder cannot
-/// know from its database that it is the only member.
-pub fn has_lost_own_seals(node: &Node, now: Now) -> bool {
-    let (replica, chain) = (&node.replica, node.replica.chain());
-    let (Some(vote), adopted) = (node.signing.sign_state().vote, chain.seals().adopted().index)
-    else {
-        return false;
-    };
-    let is_stuck = || {
-        let open = node.signing.consensus().status(now, chain, &|_| false).open;
-        vote.lock.is_some() && open.is_some_and(|it| it.open_ms >= LONE_SEAL_STUCK_MS)
-    };
-    vote.index > adopted
-        && replica.member_peers().next().is_none()
-        && replica.sealed_state().registry.iter().all(|it| it.address == replica.own_address)
-        && (vote.index > adopted + 1 || is_stuck())
-}
-
 impl Node {
+    /// Whether the only member has voted on seals that its database has lost. Nobody else has them, and
+    /// its sign state keeps it from making others in their place. Without any seal, a founder cannot
+    /// know from its database that it is the only member.
+    pub fn has_lost_own_seals(&self, now: Now) -> bool {
+        let (replica, chain) = (&self.replica, self.replica.chain());
+        let (Some(vote), adopted) = (self.signing.sign_state().vote, chain.seals().adopted().index)
+        else {
+            return false;
+        };
+        let is_stuck = || {
+            let open = self.signing.consensus().status(now, chain, &|_| false).open;
+            vote.lock.is_some() && open.is_some_and(|it| it.open_ms >= LONE_SEAL_STUCK_MS)
+        };
+        vote.index > adopted
+            && replica.member_peers().next().is_none()
+            && replica.sealed_state().registry.iter().all(|it| it.address == replica.own_address)
+            && (vote.index > adopted + 1 || is_stuck())
+    }
+
     /// Whether too few voters answer for a seal, at the moment of a status.
-    pub(crate) fn lacks_quorum(&self, status: &NodeStatus) -> bool {
+    pub(crate) fn lacks_quorum(&self, status: &Status) -> bool {
         let now = self.replica.started_at.plus(status.uptime_ms);
         !self.availability.reaches_quorum(&self.replica, now)
     }
 
     /// How many more seals must come before we can vote again, once we are up to date. A node that
     /// is catching up has also voted on seals that it lacks, but that ends in a moment.
-    fn seals_until_vote(&self, status: &NodeStatus) -> Option<u64> {
+    fn seals_until_vote(&self, status: &Status) -> Option<u64> {
         let replica = &self.replica;
         let ours = replica.chain().certified_seal();
         let is_up_to_date = !replica.chain().is_behind()
@@ -79,7 +79,7 @@ impl Node {
     }
 
     /// The answers for the holder at the moment of a status. `None` on a network without a ledger.
-    pub(crate) fn holder_answers(&self, status: &NodeStatus) -> Option<HolderStatus> {
+    pub(crate) fn holder_answers(&self, status: &Status) -> Option<HolderStatus> {
         let Node { replica, connections, availability, members, .. } = self;
         if replica.network.source != Source::Ledger {
             return None;

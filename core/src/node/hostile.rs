@@ -5,8 +5,7 @@ use std::rc::Rc;
 
 use super::Node;
 use crate::contract::discovery::DialFailure;
-use crate::contract::event::step::{Input, Output};
-use crate::contract::event::{Effect, Event, Fault, PeerId, Request, RequestId};
+use crate::contract::event::{Fault, Input, Output, PeerId, Request, RequestId};
 use crate::contract::event_context::SIGNATURES_PER_EVENT_MAX;
 use crate::contract::tables;
 use crate::fixture::{self, ChainBuilder, Disk};
@@ -14,9 +13,9 @@ use crate::types::block::{Block, messages_root};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::codec;
-use crate::types::extension::compact::VotersTag;
 use crate::types::hash::{BlockHash, Hash, TxId};
 use crate::types::key::Signature;
+use crate::types::message::compact::VotersTag;
 use crate::types::message::{ByeReason, Message, Tip};
 use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
@@ -93,14 +92,14 @@ impl Fixture {
         assert!(checks <= SIGNATURES_PER_EVENT_MAX as u64, "{checks} signatures in one event");
 
         let mut dialled = Vec::new();
-        for effect in outputs.into_iter().filter_map(Output::into_effect) {
+        for effect in outputs {
             match effect {
-                Effect::Guard(record) => {
+                Output::Guard(record) => {
                     let admitted = self.disk.signed.admit(record);
                     self.disk.signed = admitted.expect("nothing is signed twice");
                 }
-                Effect::Persist(batch) => self.disk.write(batch),
-                Effect::Send { peers, message } => {
+                Output::Persist(batch) => self.disk.write(batch),
+                Output::Send { peers, message } => {
                     if let Message::WantSeals { request, .. } = &*message {
                         self.asked = Some((peers[0], *request));
                     }
@@ -109,10 +108,20 @@ impl Fixture {
                     assert_eq!(back, Ok(Some((*message).clone())), "what we send can be read");
                     self.remember_request(&message);
                 }
-                Effect::Close { peer, .. } => self.peers.retain(|(id, ..)| *id != peer),
-                Effect::Dial { endpoint } => dialled.push(endpoint),
-                Effect::Stop(_) => panic!("no peer has our key: {effect:?}"),
-                Effect::Reply { .. } | Effect::Note(_) | Effect::Resolve { .. } => {}
+                Output::Close { peer, .. } => self.peers.retain(|(id, ..)| *id != peer),
+                Output::Dial { endpoint } | Output::DialMember { endpoint } => {
+                    dialled.push(endpoint)
+                }
+                Output::Stop(_) => panic!("no peer has our key: {effect:?}"),
+                Output::Punch { .. }
+                | Output::OpenRelay { .. }
+                | Output::DialRelay { .. }
+                | Output::Resolve { .. }
+                | Output::Reply { .. }
+                | Output::Note(_)
+                | Output::Append(_)
+                | Output::Flush
+                | Output::Intake => {}
             }
         }
 
@@ -120,7 +129,7 @@ impl Fixture {
 
         for endpoint in dialled {
             if self.rng.one_in(2) {
-                self.handle(Event::DialFailed { endpoint, why: DialFailure::Refused });
+                self.handle(Input::DialFailed { endpoint, why: DialFailure::Refused });
             }
         }
     }
@@ -149,7 +158,7 @@ impl Fixture {
 
     fn step(&mut self) {
         if self.node.next_wake() <= Monotonic(self.mono_ms) && !self.rng.one_in(4) {
-            return self.handle(Event::Wake);
+            return self.handle(Input::Wake);
         }
 
         if let Some((peer, request)) = self.asked.take() {
@@ -158,7 +167,7 @@ impl Fixture {
             if self.peers.iter().any(|(id, ..)| *id == peer) && !self.rng.one_in(4) {
                 let message = Message::Seals { request, seals: self.seals() };
                 let bytes = u32::try_from(message.to_frame().len()).expect("short");
-                return self.handle(Event::Received { peer, message: Rc::new(message), bytes });
+                return self.handle(Input::Received { peer, message: Rc::new(message), bytes });
             }
         }
 
@@ -170,26 +179,26 @@ impl Fixture {
                     self.peers.retain(|(id, ..)| *id != peer);
                     let faults = [Fault::None, Fault::Malformed, Fault::Stuck, Fault::Damaged];
                     let fault = faults[self.rng.index(faults.len())];
-                    self.handle(Event::Disconnected { peer, fault });
+                    self.handle(Input::Disconnected { peer, fault });
                 }
             }
             7..=11 => {
                 let ms = self.rng.below(700);
                 self.wall_ms += ms;
                 self.mono_ms += ms;
-                self.handle(Event::Wake);
+                self.handle(Input::Wake);
             }
             12 => {
                 // Let up to 30 s pass, and set the wall clock up to 2 s forward or back.
                 let (step, pause) = (self.rng.below(4_000), self.rng.below(30_000));
                 self.wall_ms = self.wall_ms + step + pause - 2_000;
                 self.mono_ms += pause;
-                self.handle(Event::Wake);
+                self.handle(Input::Wake);
             }
             13 => {
                 let tx = self.message();
                 let (id, request) = (RequestId(1), Request::Submit(Box::new(tx)));
-                self.handle(Event::Request { id, request });
+                self.handle(Input::Request { id, request });
             }
             14 => self.restart(),
             15..=19 => self.forge(),
@@ -197,7 +206,7 @@ impl Fixture {
                 if let Some((peer, ..)) = self.pick_peer() {
                     let message = self.random_peer_message();
                     let bytes = u32::try_from(message.to_frame().len()).expect("short");
-                    self.handle(Event::Received { peer, message: Rc::new(message), bytes });
+                    self.handle(Input::Received { peer, message: Rc::new(message), bytes });
                 }
             }
         }
@@ -214,7 +223,7 @@ impl Fixture {
         let (channel, dialled) = (Hash([self.byte(250); 32]), self.rng.one_in(2));
         let endpoint = fixture::endpoint(2 + self.byte(8));
         self.peers.push((peer, channel, dialled));
-        self.handle(Event::Connected { peer, endpoint, dialled, channel });
+        self.handle(Input::Connected { peer, endpoint, dialled, channel });
     }
 
     fn greet(&mut self) {
@@ -223,7 +232,7 @@ impl Fixture {
         let role = if self.rng.one_in(8) { !dialled } else { dialled };
         let hello = self.builder.hello(&key, channel, role);
         let message = Rc::new(Message::Hello(hello));
-        self.handle(Event::Received { peer, message, bytes: 150 });
+        self.handle(Input::Received { peer, message, bytes: 150 });
     }
 
     /// Takes a step, and sends noise from a peer that has greeted. Returns false if there is none.
@@ -315,8 +324,8 @@ impl Fixture {
         }
 
         let key = fixture::key(2 + self.byte(3));
-        let capacity = u16::from(self.byte(3));
-        let messages = vec![self.builder.heartbeat(&key, round, capacity)];
+        let seal_tag = u16::from(self.byte(3));
+        let messages = vec![self.builder.heartbeat(&key, round, seal_tag)];
         let after = 1 + self.rng.below(1_900);
         self.blocks.push(self.builder.block(&parent, &state, (round, slot), messages, after));
     }
@@ -330,8 +339,8 @@ impl Fixture {
         let round =
             Round(now.map_or(0, |(round, _)| round.0 + 1).saturating_sub(self.rng.below(4)));
         let key = fixture::key(2 + self.byte(5));
-        let capacity = u16::from(self.byte(3));
-        let mut tx = self.builder.heartbeat(&key, round, capacity);
+        let seal_tag = u16::from(self.byte(3));
+        let mut tx = self.builder.heartbeat(&key, round, seal_tag);
         match self.rng.below(12) {
             0 => tx.sender = fixture::key(2).public(),
             1 => tx.round = Round(u64::MAX),
@@ -497,7 +506,7 @@ fn node_survives_any_messages_in_any_order() {
         }
         let mut last = *test.node.replica.chain().tip();
         while test.node.replica.chain().has_work() {
-            test.handle(Event::Wake);
+            test.handle(Input::Wake);
             last = *test.node.replica.chain().tip();
         }
         test.node = open(&test.builder, &test.disk, test.now());

@@ -12,27 +12,18 @@
 //!
 //! Of a member's frames only requests wait. `fetch/serve/queue.rs` says whose turn is next.
 
-use std::rc::Rc;
-
 use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::ReadStats;
 use crate::fetch::serve::queue::{COST_UNIT, Group, Work};
-use crate::types::extension::ExtensionMessage;
-use crate::types::message::{ByeReason, FRAME_HEAD, Message};
+use crate::types::message::{ByeReason, Message};
 
 /// At this price, the strangers that have dialled in get 150 signatures checked per second.
 const SIGNATURE_COST: u64 = 2 * COST_UNIT;
 const ROW_COST: u64 = COST_UNIT / 16;
 /// What a request to join or about a cold key costs on top. It searches the members, and may write.
 const MEMBERSHIP_REQUEST_COST: u64 = 12 * COST_UNIT;
-
-/// The content of a frame.
-pub(super) enum Frame {
-    Message(Rc<Message>),
-    Extension(Rc<ExtensionMessage>),
-}
 
 /// Measures what an event sends and verifies from some point on.
 struct Meter {
@@ -46,27 +37,21 @@ impl Node {
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
-        frame: &Frame,
+        message: &Message,
         bytes: u32,
     ) {
-        if let Frame::Message(message) = frame {
-            if self.do_urgent_work(ctx, from, message, bytes) {
-                return;
-            }
+        if self.do_urgent_work(ctx, from, message, bytes) {
+            return;
         }
 
         let Some(peer) = self.replica.peers.get(from) else { return };
-        match frame {
-            Frame::Message(request) if !peer.masternode && is_public_request(request) => {
-                self.work.add_request(peer, Message::clone(request));
-            }
-            _ if self.work.admit(peer, ctx.now.mono) => {
-                self.handle_and_charge(ctx, from, frame, bytes)
-            }
-            _ => {
-                for evicted in self.work.add_frame(peer, frame.encode()) {
-                    self.replica.peers.close(ctx, evicted, ByeReason::Budget);
-                }
+        if !peer.masternode && is_public_request(message) {
+            self.work.add_request(peer, message.clone());
+        } else if self.work.admit(peer, ctx.now.mono) {
+            self.handle_and_charge(ctx, from, message, bytes);
+        } else {
+            for evicted in self.work.add_frame(peer, message.to_frame()) {
+                self.replica.peers.close(ctx, evicted, ByeReason::Budget);
             }
         }
     }
@@ -80,8 +65,10 @@ impl Node {
         }
         let next = self.work.next(ctx.now.mono, |it| matches!(it, Work::Frame(_)));
         let Some((from, Work::Frame(encoded))) = next else { return };
-        if let (Some(frame), Ok(bytes)) = (Frame::decode(&encoded), u32::try_from(encoded.len())) {
-            self.handle_and_charge(ctx, from, &frame, bytes);
+        if let (Some(message), Ok(bytes)) =
+            (Message::from_frame(&encoded), u32::try_from(encoded.len()))
+        {
+            self.handle_and_charge(ctx, from, &message, bytes);
         }
     }
 
@@ -142,36 +129,16 @@ impl Node {
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
-        frame: &Frame,
+        message: &Message,
         bytes: u32,
     ) {
         let Some(peer) = self.replica.peers.get(from) else { return };
         let meter = (!peer.masternode).then(|| Meter::start(ctx));
-        match frame {
-            Frame::Message(message) => self.route_message(ctx, from, message, bytes),
-            Frame::Extension(message) => self.route_extension(ctx, from, message, bytes),
-        }
+        self.route_message(ctx, from, message, bytes);
         // A frame that causes nothing is free: members that we take for strangers send thousands.
         if let Some(cost) = meter.map(|it| it.cost(ctx)).filter(|cost| *cost > 0) {
             self.work.charge(from, ctx.now.mono, cost.max(COST_UNIT));
         }
-    }
-}
-
-impl Frame {
-    fn encode(&self) -> Vec<u8> {
-        match self {
-            Frame::Message(message) => message.to_frame(),
-            Frame::Extension(message) => message.to_frame(),
-        }
-    }
-
-    fn decode(encoded: &[u8]) -> Option<Frame> {
-        let (kind, body) = (*encoded.first()?, encoded.get(FRAME_HEAD..)?);
-        Some(match ExtensionMessage::from_body(kind, body).ok()? {
-            Some(message) => Frame::Extension(Rc::new(message)),
-            None => Frame::Message(Rc::new(Message::from_body(kind, body).ok()??)),
-        })
     }
 }
 

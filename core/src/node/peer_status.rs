@@ -10,15 +10,14 @@ use crate::p2p::peers::Peer;
 use crate::report::facts::PortFacts;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::endpoint::is_public;
-use crate::types::extension::relay::FULL_MESH_MEMBERS_MAX;
 use crate::types::key::PublicKey;
+use crate::types::message::relay::FULL_MESH_MEMBERS_MAX;
 use crate::types::network::Source;
 use crate::validator::forging;
 
 /// How this node reaches the members with which it should be connected. Each is given by its name,
 /// or by its address if it has none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MemberConnectivity {
     /// The members that are connected without a relay.
     pub direct: Vec<String>,
@@ -34,7 +33,6 @@ pub struct MemberConnectivity {
 
 /// A member that is connected through another one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RelayedMember {
     pub member: String,
     pub through: String,

@@ -5,8 +5,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use super::Node;
-use crate::contract::event::PeerId;
-use crate::contract::event::step::RestoreProgress;
+use crate::contract::event::{IdempotencyKey, PeerId, RestoreProgress};
 use crate::contract::pruned;
 use crate::contract::status::PoolEntry;
 use crate::contract::tables::{self, Reader};
@@ -30,7 +29,7 @@ use crate::types::checkpoint::Registered;
 use crate::types::clock::{Height, Now, Round, Slot, Timestamp};
 use crate::types::cold_key::ColdKey;
 use crate::types::compact::{CollectTree, CompactSort};
-use crate::types::hash::{Hash, TxId};
+use crate::types::hash::TxId;
 use crate::types::host_port::HostPort;
 use crate::types::invitation::{INVITATION_MS, OpenInvitation, Voucher};
 use crate::types::key::PublicKey;
@@ -167,7 +166,7 @@ impl Node {
     }
 
     /// The present number of the record that was submitted with an idempotency key.
-    pub fn record_number_of(&self, key: &Hash) -> Option<u64> {
+    pub fn record_number_of(&self, key: &IdempotencyKey) -> Option<u64> {
         self.records.own_records().number_of(key)
     }
 

@@ -8,7 +8,7 @@ use super::replica::Replica;
 use super::signing::Signing;
 use super::storage::Storage;
 use crate::blocks::chain::Change;
-use crate::contract::event::{PeerId, RequestId, WriteOrder, WriteRefusal};
+use crate::contract::event::{IdempotencyKey, PeerId, RequestId, WriteOrder, WriteRefusal};
 use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::tables::{self, Reader, Table};
 use crate::fetch::fresh::{self, FreshReads};
@@ -18,7 +18,6 @@ use crate::records::recovery::Recovery;
 use crate::rules::beats::Beats;
 use crate::rules::written::record_number;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
-use crate::types::hash::Hash;
 use crate::types::message::Message;
 use crate::types::message::past::OldBlock;
 use crate::types::message::space::{SnapshotPart, SpaceMessage};
@@ -511,10 +510,10 @@ impl Records {
     }
 }
 
-fn sign_record(replica: &Replica, round: Round, body: Body, mark: Option<Hash>) -> Tx {
+fn sign_record(replica: &Replica, round: Round, body: Body, mark: Option<IdempotencyKey>) -> Tx {
     let Replica { key, network, verifier, .. } = replica;
     match mark {
-        Some(mark) => Tx::sign_with_nonce_mark(round, body, &mark, key, network, verifier),
+        Some(mark) => Tx::sign_with_nonce_mark(round, body, &mark.into(), key, network, verifier),
         None => Tx::sign(round, body, key, network, verifier),
     }
 }

@@ -20,8 +20,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::replica::Replica;
-use crate::contract::event::PeerId;
-use crate::contract::event::step::DiskReserve;
+use crate::contract::event::{DiskReserve, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::records::index::RecordIndex;
 use crate::records::stored_bytes::StoredBytes;
@@ -29,10 +28,10 @@ use crate::report::facts::{SpaceFacts, Writers};
 use crate::rules::quorum::is_two_thirds;
 use crate::types::clock::Monotonic;
 use crate::types::compact::CollectTree;
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::relay::FULL_MESH_MEMBERS_MAX;
-use crate::types::extension::reserve::Refused;
 use crate::types::key::PublicKey;
+use crate::types::message::Message;
+use crate::types::message::relay::FULL_MESH_MEMBERS_MAX;
+use crate::types::message::reserve::Refused;
 
 /// Tracks whose records this node and its peers refuse for lack of disk space.
 #[derive(Default)]
@@ -183,7 +182,7 @@ impl Reserve {
         let peers: Vec<PeerId> = members.map(|it| it.id).filter(untold).collect();
         told.extend(peers.iter().map(|peer| (*peer, own)));
         told.retain(|_, it| *it != Refused::Nobody);
-        ctx.out.send_extension(peers, ExtensionMessage::Reserve(own));
+        ctx.out.broadcast(peers, Message::Reserve(own));
     }
 
     /// Whose records each voter refuses, among this node and its peers.

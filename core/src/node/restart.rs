@@ -22,9 +22,9 @@ use crate::rules::sealed::Heard;
 use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, Voter};
 use crate::types::clock::{Now, Round, Timestamp};
-use crate::types::extension::restart::Restart;
-use crate::types::extension::trust::TrustSummary;
 use crate::types::key::PublicKey;
+use crate::types::message::restart::Restart;
+use crate::types::message::trust::TrustSummary;
 use crate::types::network::trust_list::RESTARTS_MAX;
 use crate::types::point::Point;
 
@@ -33,7 +33,6 @@ const UNSEALED_ROUNDS_MIN: u64 = 2;
 
 /// Why the network should not be restarted from this node now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RestartRefusal {
     /// Seals are not overdue.
     NotStalled,
@@ -49,12 +48,6 @@ pub enum RestartRefusal {
     TooFewFollow { ready: u64, all: u64 },
     /// The checkpoint is not the one that this node computes, or would drop a prepared block.
     Outdated,
-}
-
-/// Why a keeper should not sign a restart now.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Objection {
-    Refused(RestartRefusal),
     /// The voting has only just begun at this node, so it cannot tell who is mute.
     VotesPending,
     /// This node's chain is in dispute. The keepers must first sign its next trust list.
@@ -66,10 +59,7 @@ pub enum Objection {
     /// Nodes store only this many restarts, and have them all.
     TooMany(usize),
     /// Of the weight that could vote, the restart keeps no quorum.
-    LeavesOut {
-        kept: u64,
-        all: u64,
-    },
+    LeavesOut { kept: u64, all: u64 },
 }
 
 /// What one node sees of a standstill.
@@ -78,32 +68,6 @@ pub struct Standstill<'a> {
     now: Now,
     /// The members that get no vote even if they run: mute voters, and whom the operator names.
     left_out: BTreeSet<Address>,
-}
-
-impl Node {
-    /// An unsigned restart whose voters are the members that are running, and not mute. It seals
-    /// the last finished round that has blocks, so that all rounds up to it earn their shares.
-    /// `is_forced` is the operator's word that the old voters seal nothing.
-    pub fn draft_restart(
-        &self,
-        is_forced: bool,
-        now: Now,
-        db: &dyn Reader,
-    ) -> Result<Restart, RestartRefusal> {
-        Standstill::find(self, &[], is_forced, now).map_err(Objection::to_released)?.draft(db)
-    }
-
-    /// Checks that a restart that was drafted earlier, perhaps by another node, is still right.
-    pub fn check_restart(
-        &self,
-        restart: &Restart,
-        is_forced: bool,
-        now: Now,
-        db: &dyn Reader,
-    ) -> Result<(), RestartRefusal> {
-        let standstill = Standstill::find(self, &[], is_forced, now);
-        standstill.map_err(Objection::to_released)?.check(restart, db)
-    }
 }
 
 impl Replica {
@@ -140,35 +104,40 @@ impl Sealing {
 }
 
 impl<'a> Standstill<'a> {
-    /// Fails unless a restart is needed, and this node can judge one.
+    /// Fails unless a restart is needed, and this node can judge one. `is_forced` is the operator's
+    /// word that the old voters seal nothing.
     pub fn find(
         node: &'a Node,
         without: &[Address],
         is_forced: bool,
         now: Now,
-    ) -> Result<Standstill<'a>, Objection> {
+    ) -> Result<Standstill<'a>, RestartRefusal> {
         let (replica, consensus) = (&node.replica, node.signing.consensus());
         if node.needs_list(now) {
             let can_vote = replica.is_masternode()
                 && node.signing.can_vote_on_own_chain(replica)
                 && !node.is_restart_ignored();
-            return Err(if can_vote { Objection::NeedsList } else { Objection::CannotVote });
+            return Err(if can_vote {
+                RestartRefusal::NeedsList
+            } else {
+                RestartRefusal::CannotVote
+            });
         }
         if !replica.have_seals_stalled(now) {
-            return Err(RestartRefusal::NotStalled.into());
+            return Err(RestartRefusal::NotStalled);
         }
         if replica.blocks.halt().is_halted() || !node.signing.is_clock_trusted() {
-            return Err(RestartRefusal::NotUpToDate.into());
+            return Err(RestartRefusal::NotUpToDate);
         }
         if !node.trust.restarts().has_room() {
-            return Err(Objection::TooMany(RESTARTS_MAX));
+            return Err(RestartRefusal::TooMany(RESTARTS_MAX));
         }
 
         let mut standstill = Standstill { node, now, left_out: BTreeSet::new() };
         standstill.left_out.extend(without);
         // Only members are sent votes.
         if replica.is_masternode() && consensus.is_voting() {
-            let mute = consensus.absent_voters(now.mono).ok_or(Objection::VotesPending)?;
+            let mute = consensus.absent_voters(now.mono).ok_or(RestartRefusal::VotesPending)?;
             standstill.left_out.extend(mute.iter().map(|key| node.network().address_of(key)));
         }
 
@@ -184,7 +153,8 @@ impl<'a> Standstill<'a> {
         self.node.seals_to_undo(self.now)
     }
 
-    /// An unsigned restart whose voters are all members that would vote.
+    /// An unsigned restart whose voters are all members that would vote. It seals the last finished
+    /// round that has blocks, so that all rounds up to it earn their shares.
     fn draft(&self, db: &dyn Reader) -> Result<Restart, RestartRefusal> {
         let chain = self.node.replica.chain();
         let prepared = self.prepared_block(db).filter(|it| !chain.is_main(it, db));
@@ -212,7 +182,11 @@ impl<'a> Standstill<'a> {
     }
 
     /// What a keeper's node does with a request: it checks the given restart, or else drafts one.
-    pub fn examine(&self, given: Option<&Restart>, db: &dyn Reader) -> Result<Restart, Objection> {
+    pub fn examine(
+        &self,
+        given: Option<&Restart>,
+        db: &dyn Reader,
+    ) -> Result<Restart, RestartRefusal> {
         let restart = given.cloned().map_or_else(|| self.draft(db), Ok)?;
         match restart.missing_signatures(self.node.network()) {
             0 => self.check(&restart, db)?,
@@ -222,11 +196,15 @@ impl<'a> Standstill<'a> {
     }
 
     /// Like `check`, and also refuses a restart with which its author would take the network over.
-    fn check_before_signing(&self, restart: &Restart, db: &dyn Reader) -> Result<(), Objection> {
+    fn check_before_signing(
+        &self,
+        restart: &Restart,
+        db: &dyn Reader,
+    ) -> Result<(), RestartRefusal> {
         self.check(restart, db)?;
         let ours = self.draft_at(restart.checkpoint.point(), db).ok_or(RestartRefusal::Outdated)?;
         let (kept, all) = weigh(&ours.voters, |key| has_voter(&restart.voters, key));
-        is_two_thirds(kept, all).then_some(()).ok_or(Objection::LeavesOut { kept, all })
+        is_two_thirds(kept, all).then_some(()).ok_or(RestartRefusal::LeavesOut { kept, all })
     }
 
     fn draft_at(&self, point: Point, db: &dyn Reader) -> Option<Restart> {
@@ -241,21 +219,21 @@ impl<'a> Standstill<'a> {
     }
 
     /// Checks that the old voters have not sealed on, and cannot do so.
-    fn check_that_nobody_seals(&self) -> Result<(), Objection> {
+    fn check_that_nobody_seals(&self) -> Result<(), RestartRefusal> {
         let replica = &self.node.replica;
         if replica.chain().is_behind() {
-            return Err(RestartRefusal::NotUpToDate.into());
+            return Err(RestartRefusal::NotUpToDate);
         }
         if let Some(seals) = self.seals_to_undo() {
-            return Err(Objection::UndoesSeals(seals));
+            return Err(RestartRefusal::UndoesSeals(seals));
         }
 
         let (voting, all) = weigh(&replica.sealed_state().voters, |key| self.would_vote(key));
         if is_two_thirds(voting, all) {
-            return Err(RestartRefusal::VotersPresent.into());
+            return Err(RestartRefusal::VotersPresent);
         }
         if is_two_thirds(all - voting, all) {
-            return Err(RestartRefusal::MayBeCutOff.into());
+            return Err(RestartRefusal::MayBeCutOff);
         }
         Ok(())
     }
@@ -306,25 +284,6 @@ impl<'a> Standstill<'a> {
     fn prepared_block(&self, db: &dyn Reader) -> Option<Point> {
         let point = self.node.signing.consensus().prepared_checkpoint()?.point();
         self.node.replica.chain().round_of_full(&point, db).map(|_| point)
-    }
-}
-
-impl Objection {
-    fn to_released(self) -> RestartRefusal {
-        match self {
-            Objection::Refused(refusal) => refusal,
-            Objection::VotesPending
-            | Objection::NeedsList
-            | Objection::CannotVote
-            | Objection::UndoesSeals(_) => RestartRefusal::NotUpToDate,
-            Objection::LeavesOut { .. } | Objection::TooMany(_) => RestartRefusal::Outdated,
-        }
-    }
-}
-
-impl From<RestartRefusal> for Objection {
-    fn from(refusal: RestartRefusal) -> Objection {
-        Objection::Refused(refusal)
     }
 }
 

@@ -5,31 +5,27 @@
 //! Before you add a kind of frame, make sure that all its effects show in one of them.
 
 use super::Node;
-use crate::contract::event::Event;
-use crate::contract::event::step::Input;
+use crate::contract::event::Input;
 use crate::types::clock::{Monotonic, Now};
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::compact::CompactMessage;
-use crate::types::extension::inquiry::InquiryMessage;
 use crate::types::message::Message;
+use crate::types::message::compact::CompactMessage;
+use crate::types::message::inquiry::InquiryMessage;
 use crate::types::watch::WatchMessage;
 
 impl Node {
     pub(super) fn is_routine(&self, input: &Input) -> bool {
-        if let Input::Received { message, .. } = input {
-            return CompactMessage::is_have(message)
-                || matches!(
-                    **message,
-                    ExtensionMessage::Inquiry(InquiryMessage::Ask(_))
-                        | ExtensionMessage::Preferences(_)
-                        | ExtensionMessage::Line(_)
-                );
-        }
-        let Input::Event(Event::Received { message, .. }) = input else { return false };
+        let Input::Received { message, .. } = input else { return false };
         match &**message {
-            Message::Ping { .. } | Message::Pong { .. } | Message::Have(_) | Message::Want(_) => {
-                true
-            }
+            Message::Ping { .. }
+            | Message::Pong { .. }
+            | Message::Have(_)
+            | Message::Want(_)
+            | Message::Compact(CompactMessage::Have(..))
+            | Message::Inquiry(InquiryMessage::Ask(_))
+            | Message::Preferences(_)
+            | Message::LineVerdicts(_)
+            | Message::BoardName(_)
+            | Message::StartingOver => true,
             Message::Watch(message) => match &**message {
                 WatchMessage::Search { .. } | WatchMessage::Entrust(_) => true,
                 WatchMessage::LifeSign(sign) => self.availability.presence().is_repetition(sign),

@@ -3,37 +3,45 @@
 //! The frames of peers first pass `node/metering.rs`, where they may have to wait for their turn.
 
 use super::Node;
-use super::metering::{Frame, is_public_request};
-use super::trust::{OPERATOR, OperatorsList};
+use super::metering::is_public_request;
 use crate::blocks::relay::ANNOUNCEMENT_REQUEST;
-use crate::contract::event::step::Input;
-use crate::contract::event::{Acknowledged, Answer, Event, PeerId, Request, RequestId};
+use crate::contract::event::{Answer, Input, PeerId, Request, RequestId};
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
 use crate::fetch::serve;
 use crate::types::contact::Contact;
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::compact::CompactMessage;
 use crate::types::message::Message;
+use crate::types::message::compact::CompactMessage;
 use crate::types::message::past::PastQuestion;
 use crate::types::message::space::SpaceMessage;
 
 impl Node {
     pub(super) fn route(&mut self, ctx: &mut EventContext, input: Input) {
         match input {
-            Input::Event(event) => self.route_event(ctx, event),
-            Input::Received { peer: OPERATOR, message, .. } => {
-                if let Some(list) = OperatorsList::of(&message) {
-                    self.trust.add_list(ctx, &self.replica.peers, list);
-                }
+            Input::Wake => {}
+            Input::Connected { peer, endpoint, dialled, channel } => {
+                self.replica.peers.connected(ctx, peer, endpoint, dialled, channel);
+            }
+            Input::DialFailed { endpoint, why } => {
+                self.replica.peers.on_dial_failed(ctx, endpoint, why)
+            }
+            Input::Discovery(discovery) => {
+                self.connections.on_discovery(&mut self.replica, ctx.now, &discovery)
             }
             Input::Received { peer, message, bytes } => {
                 let peers = &mut self.replica.peers;
-                let is_visit = CompactMessage::is_visit(&message) && peers.accept_visit(peer);
-                if !is_visit && peers.charge_extension_frame(ctx, peer, bytes) {
-                    self.on_frame(ctx, peer, &Frame::Extension(message), bytes);
+                let is_visit = matches!(*message, Message::Compact(CompactMessage::Visit))
+                    && peers.accept_visit(peer);
+                if !is_visit && peers.spend(ctx, peer, &message, bytes) {
+                    self.on_frame(ctx, peer, &message, bytes);
                 }
             }
+            Input::Disconnected { peer, fault } => {
+                self.replica.peers.on_disconnected(ctx, peer, fault);
+            }
+            Input::Ledger(news) => self.members.on_ledger_news(ctx, &news),
+            Input::LedgerSummary(bytes) => self.members.resume_ledger(&bytes),
+            Input::Request { id, request } => self.route_client_request(ctx, id, request),
             Input::Relayed { peer, ticket, channel } => {
                 self.replica.peers.on_relayed_connection(ctx, peer, ticket, channel)
             }
@@ -46,6 +54,7 @@ impl Node {
             Input::RestoredKey(key) => self.signing.set_restored_key(key),
             Input::Readers(list) => self.members.registry.set_readers(&self.replica, &list),
             Input::Restart(restart) => self.trust.add_restart(ctx, &self.replica.peers, &restart),
+            Input::TrustList(list) => self.trust.add_list(ctx, &self.replica.peers, *list),
             Input::PublicHost(host) => self.connections.set_public_host(host),
             Input::MemberMoved { member, hosts } => {
                 self.connections.on_member_moved(&mut self.replica, member, hosts)
@@ -58,72 +67,6 @@ impl Node {
             }
             Input::OwnerWishes(wishes) => self.availability.set_wishes(ctx, &self.replica, wishes),
             Input::DialWatchers => self.availability.dial_watchers(ctx.now.mono),
-        }
-    }
-
-    pub(super) fn route_extension(
-        &mut self,
-        ctx: &mut EventContext,
-        from: PeerId,
-        message: &ExtensionMessage,
-        bytes: u32,
-    ) {
-        if let Some(message) = CompactMessage::from_frame(message) {
-            return self.route_compact(ctx, from, &message);
-        }
-
-        let Node { replica, availability, .. } = self;
-        match message {
-            ExtensionMessage::Relay(message) => replica.peers.on_relay_message(ctx, from, message),
-            ExtensionMessage::Outage(message) => {
-                availability.on_outage_message(ctx, replica, from, message)
-            }
-            ExtensionMessage::Inquiry(message) => {
-                self.members.on_inquiry_message(ctx, replica, from, message)
-            }
-            ExtensionMessage::Join(message) => {
-                self.joining.on_join_message(ctx, replica, from, message)
-            }
-            ExtensionMessage::Reserve(refused) => {
-                self.reserve.on_peer_refused_writers(from, *refused)
-            }
-            ExtensionMessage::Reading(message) => {
-                self.members.registry.on_message(ctx, replica, from, message)
-            }
-            ExtensionMessage::Restart(_) | ExtensionMessage::Mailbox(_) => {
-                self.trust.on_frame(ctx, &mut replica.peers, from, message)
-            }
-            ExtensionMessage::Monitor(_)
-            | ExtensionMessage::Line(_)
-            | ExtensionMessage::Preferences(_) => {}
-            ExtensionMessage::Records(list) => {
-                replica.blocks.on_records_pushed(ctx, &mut replica.peers, from, list, bytes)
-            }
-        }
-    }
-
-    fn route_event(&mut self, ctx: &mut EventContext, event: Event) {
-        let replica = &mut self.replica;
-        match event {
-            Event::Wake => {}
-            Event::Connected { peer, endpoint, dialled, channel } => {
-                replica.peers.connected(ctx, peer, endpoint, dialled, channel);
-            }
-            Event::DialFailed { endpoint, why } => replica.peers.on_dial_failed(ctx, endpoint, why),
-            Event::Discovery(discovery) => {
-                self.connections.on_discovery(replica, ctx.now, &discovery)
-            }
-            Event::Received { peer, message, bytes } => {
-                if replica.peers.spend(ctx, peer, &message, bytes) {
-                    self.on_frame(ctx, peer, &Frame::Message(message), bytes);
-                }
-            }
-            Event::Disconnected { peer, fault } => {
-                replica.peers.on_disconnected(ctx, peer, fault);
-            }
-            Event::Ledger(news) => self.members.on_ledger_news(ctx, &news),
-            Event::LedgerSummary(bytes) => self.members.resume_ledger(&bytes),
-            Event::Request { id, request } => self.route_client_request(ctx, id, request),
         }
     }
 
@@ -143,7 +86,7 @@ impl Node {
                 Answer::Submitted(replica.blocks.submit(ctx, &replica.peers, *tx))
             }
             Request::Vote { decision, is_for } => {
-                Acknowledged(members.vote_on(ctx, replica, decision, is_for))
+                Answer::Acknowledged(members.vote_on(ctx, replica, decision, is_for))
             }
             Request::Write(order) => Answer::Written(
                 records.write(ctx, replica, storage, signing, vec![*order]).map(|it| it[0]),
@@ -153,7 +96,7 @@ impl Node {
             }
             Request::Heartbeat => {
                 signing.request_heartbeat();
-                Acknowledged(Ok(()))
+                Answer::Acknowledged(Ok(()))
             }
             Request::Watch(call) => Answer::Watched(availability.poll_alerts(ctx, replica, &call)),
             Request::Sending(report) => {
@@ -161,14 +104,14 @@ impl Node {
                 Answer::Watched(Vec::new())
             }
             Request::Invitation(order) => {
-                Acknowledged(self.joining.handle_invitation(ctx, replica, members, *order))
+                Answer::Acknowledged(self.joining.handle_invitation(ctx, replica, members, *order))
             }
             Request::Upgrade { is_for } => {
-                Acknowledged(members.vote_on_upgrade(ctx, replica, is_for))
+                Answer::Acknowledged(members.vote_on_upgrade(ctx, replica, is_for))
             }
             Request::ForgeAlone => {
                 signing.allow_forging_alone(replica);
-                Acknowledged(Ok(()))
+                Answer::Acknowledged(Ok(()))
             }
         };
         ctx.out.reply(id, answer);
@@ -274,6 +217,31 @@ impl Node {
                 let ledger = members.ledger();
                 availability.on_test_message(ctx, replica, connections, ledger, from, message);
             }
+            Message::Relay(message) => replica.peers.on_relay_message(ctx, from, message),
+            Message::Outage(message) => availability.on_outage_message(ctx, replica, from, message),
+            Message::JoinProgress(message) => {
+                self.joining.on_join_message(ctx, replica, from, message)
+            }
+            Message::Reserve(refused) => self.reserve.on_peer_refused_writers(from, *refused),
+            Message::Records(list) => {
+                replica.blocks.on_records_pushed(ctx, &mut replica.peers, from, list, bytes)
+            }
+            Message::Reading(message) => members.registry.on_message(ctx, replica, from, message),
+            Message::Inquiry(message) => members.on_inquiry_message(ctx, replica, from, message),
+            Message::Restart(message) => {
+                self.trust.on_restart_message(ctx, &mut replica.peers, from, message)
+            }
+            Message::Trust(message) => {
+                self.trust.on_trust_message(ctx, &mut replica.peers, from, message)
+            }
+            Message::Compact(message) => self.route_compact(ctx, from, message),
+            // These are for the driver. The core has only charged the sender for them.
+            Message::Monitor(_)
+            | Message::LineVerdicts(_)
+            | Message::BoardName(_)
+            | Message::StartingOver
+            | Message::Mailbox(_)
+            | Message::Preferences(_) => {}
         }
     }
 

@@ -12,8 +12,7 @@ mod standstill;
 use super::replica::Replica;
 use super::setup::Setup;
 use crate::consensus::{Consensus, ConsensusOutcome, HeldVotes, VoteRequest, VoterInputs};
-use crate::contract::event::PeerId;
-use crate::contract::event::step::{IntendedRegistration, RestoreProgress, RestoredKey};
+use crate::contract::event::{IntendedRegistration, PeerId, RestoreProgress, RestoredKey};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
 use crate::contract::tables::{self, Reader, Table};
@@ -22,7 +21,7 @@ use crate::registry::readers::RegistrySources;
 use crate::report::calendar::Calendar;
 use crate::rules::beacon::commitment_to;
 use crate::rules::beats::Beats;
-use crate::rules::heard::{has_strict_shares, heartbeat_tag};
+use crate::rules::heard::heartbeat_tag;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now, Round, Timestamp};
 use crate::types::evidence::Evidence;
@@ -344,7 +343,7 @@ impl Signing {
         if self.seals_until_vote(replica).is_some() {
             return None;
         }
-        if has_strict_shares(&replica.network)
+        if replica.network.has_strict_shares()
             && !self.earning.allows_heartbeat(replica, intended, round, ctx.now.mono)
         {
             return None;
@@ -373,12 +372,12 @@ impl Signing {
             .map(|due| replica.verifier.round_secret(&replica.key, &replica.network.id(), due));
         let commitment = secret.as_ref().map(commitment_to).unwrap_or_default();
 
-        let is_strict = has_strict_shares(&replica.network);
-        let capacity = match is_strict {
+        let is_strict = replica.network.has_strict_shares();
+        let seal_tag = match is_strict {
             true => heartbeat_tag(&replica.chain().state().anchor_of(round), &replica.key.public()),
             false => ADVERTISED_PEER_CAPACITY,
         };
-        let body = Body::Heartbeat { version: version::OWN, commitment, capacity };
+        let body = Body::Heartbeat { version: version::OWN, commitment, seal_tag };
 
         // We must remember this heartbeat, whatever happens to the database. If our clock is ahead
         // now, it is for a round that is still to come. In that round a peer may show it to us, and
@@ -661,7 +660,8 @@ impl Signing {
     /// Whether we could stop listening if a quorum confirmed our newest seal. Under rules 1 peers
     /// may not know that question, and the next round brings a new seal anyway.
     pub(super) fn wants_seal_confirmed(&self, replica: &Replica, now: Now) -> bool {
-        self.newcomer_seal(replica, now, None).is_some() && replica.sealed_state().has_rules_2()
+        self.newcomer_seal(replica, now, None).is_some()
+            && replica.sealed_state().rule_set().has_rules_2()
     }
 
     fn newcomer_seal(

@@ -6,10 +6,9 @@ use super::Node;
 use super::members::SwitchStatus;
 use crate::contract::registry_status::RegistryStatus;
 use crate::contract::status::{
-    BeatStatus, ClockStatus, FreshReadFailure, RulesStatus, TipStatus, UpdateStatus,
+    BeatStatus, ClockStatus, FreshReadFailure, RulesStatus, Status, TipStatus, UpdateStatus,
 };
 use crate::fetch::fresh;
-use crate::report::status::NodeStatus;
 use crate::rules::beats::Beats;
 use crate::types::clock::{Monotonic, Now, Slot};
 use crate::types::compact::CollectTree;
@@ -23,20 +22,20 @@ const LEAVING_MEMBERS_SHOWN_MAX: usize = 16;
 /// For this long after a start, missing voters are assumed to be still connecting.
 const STARTUP_CONNECT_GRACE_MS: u64 = 20_000;
 
-impl NodeStatus {
+impl Node {
     /// The state of a node at this moment.
-    pub fn of(node: &Node, now: Now) -> NodeStatus {
-        let Node { replica, storage, signing, connections, availability, members, .. } = node;
+    pub fn status(&self, now: Now) -> Status {
+        let Node { replica, storage, signing, connections, availability, members, .. } = self;
         let at = replica.network.clock.at(now.wall);
-        NodeStatus {
+        Status {
             network: replica.network.name.clone(),
             address: replica.own_address.to_string(),
             name: replica.names().at(&replica.own_address),
             public_key: replica.key.public(),
-            applicants: node.applicants(now),
+            applicants: self.applicants(now),
             masternode: replica.is_masternode(),
             standing: Some(replica.blocks.membership_status()),
-            leaving: node.leaving_members(),
+            leaving: self.leaving_members(),
             alerts: Some(availability.watchers().status(
                 now,
                 availability.presence(),
@@ -50,10 +49,10 @@ impl NodeStatus {
             slot: at.map(|(_, slot)| slot),
             seal_slot: at.is_some_and(|(_, slot)| !replica.network.clock.is_forging(slot)),
             juror: replica.blocks.present_juror(now),
-            tip: node.tip_status(),
+            tip: self.tip_status(),
             seal: signing
                 .consensus()
-                .status(now, replica.chain(), &|voter| node.is_running(voter, now)),
+                .status(now, replica.chain(), &|voter| self.is_running(voter, now)),
             ledger: members
                 .ledger()
                 .status(at.map(|(round, _)| round), signing.consensus().registry_mismatch()),
@@ -62,21 +61,21 @@ impl NodeStatus {
                 storage.is_behind(replica, now.mono),
                 now.mono.since(availability.progress().last_progress_at),
             ),
-            rules: node.rules_status(now),
-            beats: node.beat_status(now.mono),
+            rules: self.rules_status(now),
+            beats: self.beat_status(now.mono),
             kept: Some(storage.status(replica)),
             disk: None,
-            peers: node.peer_counts(now.mono),
+            peers: self.peer_counts(now.mono),
             ports: connections.reachability().status(),
             wrong_name: connections.reachability().host_name_mismatch(),
-            unreached: node.unreached(),
+            unreached: self.unreached(),
             unreached_peers: replica.peers.unreached_entry_points(),
             mempool: replica.blocks.mempool().status(),
             duties: signing.schedule().status(now.wall, &replica.network, replica.chain()),
-            clock: node.clock_status(now),
+            clock: self.clock_status(now),
             sign_state: signing.double_sign().status(signing.sign_state()),
             halt: replica.blocks.halt().status(),
-            update: node.software_update_status(now),
+            update: self.software_update_status(now),
             refused_signature: signing.schedule().refused_signature_count(),
             evidence: replica.blocks.evidence().list(
                 replica.chain().state(),
@@ -94,9 +93,7 @@ impl NodeStatus {
                 .collect_tree(),
         }
     }
-}
 
-impl Node {
     /// How this node learns who is registered. `None` on a network without a PoW ledger.
     pub fn registry_status(&self, now: Now) -> Option<RegistryStatus> {
         let has_ledger = !self.replica.is_membership_by_vote();
@@ -127,7 +124,9 @@ impl Node {
         if now.mono.since(replica.started_at) < STARTUP_CONNECT_GRACE_MS {
             return FreshReadFailure::Connecting;
         }
-        if replica.sealed_state().has_rules_2() && self.availability.lacks_online_quorum(replica) {
+        if replica.sealed_state().rule_set().has_rules_2()
+            && self.availability.lacks_online_quorum(replica)
+        {
             return FreshReadFailure::VotersAway;
         }
 

@@ -5,8 +5,7 @@
 use std::rc::Rc;
 
 use super::replica::Replica;
-use crate::contract::event::PeerId;
-use crate::contract::event::step::DiskReserve;
+use crate::contract::event::{DiskReserve, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned::{self, Floor};
 use crate::contract::status::KeptStatus;
@@ -23,7 +22,6 @@ use crate::types::clock::{Height, Monotonic, Now};
 use crate::types::message::Message;
 use crate::types::message::past::{OldBlock, PastAnswer, PastQuestion};
 use crate::types::network::Network;
-use crate::types::network::trusted::is_reader;
 use crate::types::seal::Seal;
 
 /// Owns pruning, the jump, the fetching of older blocks, and the index of records.
@@ -140,7 +138,7 @@ impl Storage {
         // A jump loses the members' figures, which a reader needs to pay them.
         let avoids_jumps = self.pruner.retention().keep == Keep::All
             || lacks_room
-            || is_reader(&replica.network, &replica.key.public());
+            || replica.network.is_reader(&replica.key.public());
 
         let landing = self.jump.tick(ctx, replica.blocks.chain(), &mut replica.peers, avoids_jumps);
         let Some(landing) = landing

@@ -1,10 +1,10 @@
 //! Keeps a node running on a disk that can fail. The program and the simulator both run their nodes
 //! with this, so what the simulator finds out about full disks is true of the program.
 //!
-//! A node relies on the order of its effects. For example, it has each signature written to the
+//! A node relies on the order of its outputs. For example, it has each signature written to the
 //! sign state, the record of what its key has signed, before any peer sees it. If such a write
 //! fails, nothing that was to come after it may happen, and the node remembers what its disk does
-//! not. So the supervisor drops both, the effects and the node. A new node is opened from what is
+//! not. So the supervisor drops both, the outputs and the node. A new node is opened from what is
 //! on disk, and as long as that does not help, the pauses get longer.
 //!
 //! The supervisor also decides which batches go through the journal, and when that is flushed
@@ -27,8 +27,7 @@ mod write_path;
 use std::collections::VecDeque;
 
 use super::Node;
-use crate::contract::event::Effect;
-use crate::contract::event::step::Output;
+use crate::contract::event::Output;
 use crate::types::clock::Monotonic;
 use flush_schedule::FlushSchedule;
 
@@ -38,13 +37,13 @@ const REOPEN_BACKOFF_MIN_MS: u64 = 30_000;
 /// The longest pause before a failed node is opened again.
 const REOPEN_BACKOFF_MAX_MS: u64 = 300_000;
 
-/// Holds a running node and its pending effects, or the error that has stopped it.
+/// Holds a running node and its pending outputs, or the error that has stopped it.
 pub struct Supervisor<E> {
     node: Result<Box<Node>, E>,
-    effects: VecDeque<Output>,
+    outputs: VecDeque<Output>,
     /// The state of the journal. It is `None` until the database itself holds the switch (§22).
     journal: Option<FlushSchedule>,
-    /// Whether the effect that was handed out last writes to the database.
+    /// Whether the output that was handed out last writes to the database.
     is_persisting: bool,
     reopen_backoff_ms: u64,
     /// When to open a node, if there is none.
@@ -58,7 +57,7 @@ impl<E> Supervisor<E> {
         Supervisor {
             journal: uses_journal(&node).then(FlushSchedule::default),
             node: Ok(Box::new(node)),
-            effects: VecDeque::new(),
+            outputs: VecDeque::new(),
             is_persisting: false,
             reopen_backoff_ms: REOPEN_BACKOFF_MIN_MS,
             reopen_at: Monotonic(0),
@@ -89,32 +88,22 @@ impl<E> Supervisor<E> {
         flush_at.map_or(node.next_wake(), |at| at.min(node.next_wake()))
     }
 
-    /// [`Supervisor::queue`] for a driver that knows only effects, and has no journal.
-    pub fn perform(&mut self, effects: Vec<Effect>) {
-        self.effects = effects.into_iter().map(Output::Effect).collect();
-    }
-
-    /// [`Supervisor::next_output`] for a driver that knows only effects.
-    pub fn next_effect(&mut self) -> Option<Effect> {
-        std::iter::from_fn(|| self.next_output()).find_map(Output::into_effect)
-    }
-
     /// Queues the outputs of a step, and adds those of the journal. Call it after every step, also
     /// one without outputs, and only when `next_output` has returned all outputs of the previous
     /// step.
     pub fn queue(&mut self, now: Monotonic, outputs: Vec<Output>) {
         if let Some(journal) = &mut self.journal {
-            self.effects = journal.rewrite(now, outputs).into();
+            self.outputs = journal.rewrite(now, outputs).into();
             return;
         }
-        self.effects = outputs.into();
+        self.outputs = outputs.into();
         // The step that adopts the switch still writes it to the database itself.
         self.journal = self.node().is_ok_and(uses_journal).then(FlushSchedule::default);
     }
 
     /// Whether [`Supervisor::next_output`] has anything to return.
     pub fn has_outputs(&self) -> bool {
-        !self.effects.is_empty()
+        !self.outputs.is_empty()
     }
 
     /// Returns the next output to carry out. Calling this confirms that the previous output has
@@ -123,13 +112,12 @@ impl<E> Supervisor<E> {
         if self.is_persisting {
             self.reopen_backoff_ms = REOPEN_BACKOFF_MIN_MS;
         }
-        let effect = self.effects.pop_front();
-        self.is_persisting =
-            matches!(effect, Some(Output::Effect(Effect::Persist(_)) | Output::Append(_)));
-        effect
+        let output = self.outputs.pop_front();
+        self.is_persisting = matches!(output, Some(Output::Persist(_) | Output::Append(_)));
+        output
     }
 
-    /// Drops the node and its pending effects after a failed write. A new node is to be opened
+    /// Drops the node and its pending outputs after a failed write. A new node is to be opened
     /// after a pause.
     pub fn failed(&mut self, now: Monotonic, cause: E) {
         self.stop(cause, now.plus(self.reopen_backoff_ms));
@@ -148,7 +136,7 @@ impl<E> Supervisor<E> {
     }
 
     fn stop(&mut self, cause: E, retry_at: Monotonic) {
-        self.effects.clear();
+        self.outputs.clear();
         self.is_persisting = false;
         (self.node, self.reopen_at) = (Err(cause), retry_at);
     }
@@ -175,9 +163,9 @@ mod tests {
         Node::open(setup, now, &Disk::default()).expect("an empty disk is a new node")
     }
 
-    fn effects() -> Vec<Effect> {
+    fn outputs() -> Vec<Output> {
         let message = Rc::new(Message::Ping { nonce: 1 });
-        vec![Effect::Persist(Batch::default()), Effect::Send { peers: Vec::new(), message }]
+        vec![Output::Persist(Batch::default()), Output::Send { peers: Vec::new(), message }]
     }
 
     #[test]
@@ -185,10 +173,10 @@ mod tests {
         type OnFailure = fn(&mut Supervisor<()>, Monotonic, ());
         for report in [Supervisor::failed as OnFailure, Supervisor::refused] {
             let mut supervisor = Supervisor::new(node());
-            supervisor.perform(effects());
-            assert!(matches!(supervisor.next_effect(), Some(Effect::Persist(_))));
+            supervisor.outputs = outputs().into();
+            assert!(matches!(supervisor.next_output(), Some(Output::Persist(_))));
             report(&mut supervisor, Monotonic(1), ());
-            assert!(supervisor.next_effect().is_none(), "the message would be sent");
+            assert!(supervisor.next_output().is_none(), "the message would be sent");
             assert!(supervisor.node().is_err(), "it remembers what its disk does not");
         }
     }
@@ -198,15 +186,15 @@ mod tests {
         let mut supervisor = Supervisor::new(node());
         let mut now = Monotonic(0);
         for pause in [30_000, 60_000, 120_000, 240_000, 300_000, 300_000] {
-            supervisor.perform(effects());
-            supervisor.next_effect();
+            supervisor.outputs = outputs().into();
+            supervisor.next_output();
             supervisor.failed(now, ());
             now = now.plus(pause);
             assert_eq!(supervisor.next_wake(), now);
             supervisor.run(node());
         }
-        supervisor.perform(effects());
-        while supervisor.next_effect().is_some() {}
+        supervisor.outputs = outputs().into();
+        while supervisor.next_output().is_some() {}
         supervisor.failed(now, ());
         assert_eq!(supervisor.next_wake(), now.plus(30_000));
     }

@@ -18,7 +18,7 @@ use std::rc::Rc;
 
 use super::{Node, Setup};
 use crate::contract::discovery::DialFailure;
-use crate::contract::event::{Effect, Event, PeerId};
+use crate::contract::event::{Input, Output, PeerId};
 use crate::contract::note::Note;
 use crate::fixture::{self, Disk};
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
@@ -110,8 +110,8 @@ impl World {
     }
 
     /// Whether node 0 should crash in the event that has these effects.
-    fn dies(&mut self, index: usize, effects: &[Effect]) -> bool {
-        let votes = matches!(effects.first(), Some(Effect::Guard(SignRecord::Vote(_))));
+    fn dies(&mut self, index: usize, effects: &[Output]) -> bool {
+        let votes = matches!(effects.first(), Some(Output::Guard(SignRecord::Vote(_))));
         let Some(death) = self.death.as_mut().filter(|_| index == 0 && votes) else { return false };
         // The counter wraps after the chosen vote, so no later vote matches.
         death.vote = death.vote.wrapping_sub(1);
@@ -119,14 +119,14 @@ impl World {
     }
 
     /// Runs an event and all that follows from it; messages and dials arrive at once.
-    fn deliver(&mut self, index: usize, event: Event) {
+    fn deliver(&mut self, index: usize, event: Input) {
         let mut events = VecDeque::from([(index, event)]);
         while let Some((index, event)) = events.pop_front() {
             if self.down == Some(index) {
                 continue;
             }
             let now = self.now();
-            let mut effects = self.nodes[index].handle(now, event, &self.disks[index]);
+            let mut effects = self.nodes[index].step(now, event, Vec::new(), &self.disks[index]);
             if self.dies(index, &effects) {
                 let count = self.death.take().map_or(0, |death| death.effects);
                 effects.truncate(count);
@@ -140,30 +140,30 @@ impl World {
 
     /// Carries out a node's effect. Returns the resulting events, each with the index of the node
     /// that gets it.
-    fn perform(&mut self, index: usize, effect: Effect) -> Vec<(usize, Event)> {
+    fn perform(&mut self, index: usize, effect: Output) -> Vec<(usize, Input)> {
         match effect {
-            Effect::Guard(record) => {
+            Output::Guard(record) => {
                 let admitted = self.disks[index].signed.admit(record);
                 self.disks[index].signed = admitted.expect("nothing is signed twice");
             }
-            Effect::Persist(batch) => self.disks[index].write(batch),
-            Effect::Send { message, .. } => {
+            Output::Persist(batch) => self.disks[index].write(batch),
+            Output::Send { message, .. } => {
                 self.note_shown(&message);
                 let bytes = u32::try_from(message.to_frame().len()).expect("short");
-                return vec![(1 - index, Event::Received { peer: PeerId(1), message, bytes })];
+                return vec![(1 - index, Input::Received { peer: PeerId(1), message, bytes })];
             }
             // The fixture has only one connection, which node 0 dials.
-            Effect::Dial { .. } if index == 1 => {}
-            Effect::Resolve { .. } => {}
-            Effect::Dial { endpoint }
+            Output::Dial { .. } | Output::DialMember { .. } if index == 1 => {}
+            Output::Resolve { .. } => {}
+            Output::Dial { endpoint } | Output::DialMember { endpoint }
                 if self.down.is_some() || endpoint != fixture::endpoint(2) =>
             {
-                return vec![(index, Event::DialFailed { endpoint, why: DialFailure::Refused })];
+                return vec![(index, Input::DialFailed { endpoint, why: DialFailure::Refused })];
             }
-            Effect::Dial { endpoint } => {
+            Output::Dial { endpoint } | Output::DialMember { endpoint } => {
                 let connected = |(side, dialled)| {
                     let far = Endpoint { port: 9, ..endpoint };
-                    let event = Event::Connected {
+                    let event = Input::Connected {
                         peer: PeerId(1),
                         endpoint: if dialled { endpoint } else { far },
                         dialled,
@@ -173,20 +173,23 @@ impl World {
                 };
                 return [(index, true), (1 - index, false)].map(connected).into();
             }
-            Effect::Close { .. } | Effect::Stop(_) => {
+            Output::Close { .. } | Output::Stop(_) => {
                 panic!("nobody has a reason to close: {effect:?}")
             }
-            Effect::Note(note) if index == 1 => {
-                if let Note::BlockStored { point, .. } = note {
-                    self.stored.push(point.hash);
-                }
+            Output::Note(Note::BlockStored { point, .. }) if index == 1 => {
+                self.stored.push(point.hash)
             }
-            Effect::Note(note) => {
-                if let Note::ViewEntered { index, view } = note {
-                    self.entered.push((index, view));
-                }
+            Output::Note(Note::ViewEntered { index: seal, view }) if index == 0 => {
+                self.entered.push((seal, view))
             }
-            Effect::Reply { .. } => {}
+            Output::Punch { .. }
+            | Output::OpenRelay { .. }
+            | Output::DialRelay { .. }
+            | Output::Reply { .. }
+            | Output::Note(_)
+            | Output::Append(_)
+            | Output::Flush
+            | Output::Intake => {}
         }
         Vec::new()
     }
@@ -212,7 +215,7 @@ impl World {
         while self.now_ms < self.network.clock.origin.0 + ms {
             self.now_ms += 100;
             for index in 0..self.nodes.len() {
-                self.deliver(index, Event::Wake);
+                self.deliver(index, Input::Wake);
             }
         }
     }
@@ -253,7 +256,7 @@ fn node_only_compares_clocks_before_the_origin() {
     world.now_ms -= 60_000;
     world.nodes[0] = world.open(0);
     for _ in 0..3 {
-        world.deliver(0, Event::Wake);
+        world.deliver(0, Input::Wake);
         let now = world.now().mono;
         assert_eq!(world.nodes[0].next_wake(), now.plus(1_000));
         world.now_ms += 1_000;

@@ -5,36 +5,18 @@ use std::rc::Rc;
 
 use super::{Node, Setup};
 use crate::contract::event::PeerId;
-use crate::contract::event::step::Input;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
 use crate::finality::restarts::Restarts;
 use crate::finality::trust_lists::TrustLists;
-pub use crate::finality::trust_lists::follow_lists;
 use crate::p2p::peers::{Peer, Peers};
 use crate::report::facts::TrustFacts;
 use crate::types::clock::Now;
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::restart::Restart;
-use crate::types::extension::trust::{TrustMessage, TrustSummary};
 use crate::types::host_port::HostPort;
-use crate::types::network::file::begins_with_todays_rules;
+use crate::types::message::restart::{Restart, RestartMessage};
+use crate::types::message::trust::{TrustMessage, TrustSummary};
 use crate::types::network::trust_list::{SignedList, TrustList};
-use crate::types::network::{Network, Source, trusted};
-
-/// Marks an input as an [`OperatorsList`], since the released `Input` cannot get a variant for it.
-/// Connections are numbered upwards, so none has this id. It goes no further than the routing.
-pub(super) const OPERATOR: PeerId = PeerId(u64::MAX);
-
-/// A trust list that the operator hands in. No peer is charged or answered for it.
-pub(super) struct OperatorsList(SignedList);
-
-impl OperatorsList {
-    pub(super) fn of(frame: &ExtensionMessage) -> Option<OperatorsList> {
-        let TrustMessage::List(signed) = TrustMessage::from_frame(frame)? else { return None };
-        Some(OperatorsList(*signed))
-    }
-}
+use crate::types::network::{Network, Source};
 
 /// Owns what the restart keys have signed.
 pub(super) struct Trust {
@@ -45,29 +27,6 @@ pub(super) struct Trust {
     /// The hosts of the configuration and of the network file. A list only adds to them, since
     /// they may be newer than it.
     own_entry_points: Vec<HostPort>,
-}
-
-/// The input with which the operator hands in a list. It is ignored unless it is signed.
-pub fn list_input(signed: SignedList) -> Input {
-    let message = Rc::new(TrustMessage::List(Box::new(signed)).to_frame());
-    Input::Received { peer: OPERATOR, message, bytes: 0 }
-}
-
-/// Another signed list with the number of the node's own, if a peer has shown one.
-pub fn rival_list(node: &Node) -> Option<&TrustList> {
-    node.trust.lists.rival()
-}
-
-/// The lists that the node holds, sorted by number.
-pub fn stored_lists(node: &Node) -> impl Iterator<Item = &SignedList> {
-    node.trust.lists.stored()
-}
-
-/// Hosts at which the node could find its network again: first those that it has dialled itself,
-/// since their ports are open.
-pub fn recent_hosts(node: &Node) -> impl Iterator<Item = HostPort> {
-    let dialled = node.replica.member_peers().filter(|peer| peer.dialled);
-    dialled.filter_map(Peer::direct_endpoint).map(HostPort::Ip).chain(node.other_hosts())
 }
 
 impl Trust {
@@ -112,28 +71,51 @@ impl Trust {
         self.restarts.add(ctx, peers, &self.lists, restart);
     }
 
-    pub(super) fn add_list(&mut self, ctx: &mut EventContext, peers: &Peers, list: OperatorsList) {
-        self.lists.add(ctx, peers, list.0);
+    pub(super) fn add_list(&mut self, ctx: &mut EventContext, peers: &Peers, list: SignedList) {
+        self.lists.add(ctx, peers, list);
         self.is_list_new |= self.restarts.follow(ctx, peers, &self.lists);
     }
 
-    pub(super) fn on_frame(
+    pub(super) fn on_restart_message(
         &mut self,
         ctx: &mut EventContext,
         peers: &mut Peers,
         from: PeerId,
-        frame: &ExtensionMessage,
+        message: &RestartMessage,
     ) {
-        if let ExtensionMessage::Restart(message) = frame {
-            self.restarts.on_message(ctx, peers, &self.lists, from, message);
-        } else if let Some(message) = TrustMessage::from_frame(frame) {
-            self.lists.on_message(ctx, peers, from, message);
-            self.is_list_new |= self.restarts.follow(ctx, peers, &self.lists);
-        }
+        self.restarts.on_message(ctx, peers, &self.lists, from, message);
+    }
+
+    pub(super) fn on_trust_message(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        from: PeerId,
+        message: &TrustMessage,
+    ) {
+        self.lists.on_message(ctx, peers, from, message.clone());
+        self.is_list_new |= self.restarts.follow(ctx, peers, &self.lists);
     }
 }
 
 impl Node {
+    /// Another signed list with the number of the node's own, if a peer has shown one.
+    pub fn rival_list(&self) -> Option<&TrustList> {
+        self.trust.lists.rival()
+    }
+
+    /// The lists that the node holds, sorted by number.
+    pub fn stored_lists(&self) -> impl Iterator<Item = &SignedList> {
+        self.trust.lists.stored()
+    }
+
+    /// Hosts at which the node could find its network again: first those that it has dialled itself,
+    /// since their ports are open.
+    pub fn recent_hosts(&self) -> impl Iterator<Item = HostPort> {
+        let dialled = self.replica.member_peers().filter(|peer| peer.dialled);
+        dialled.filter_map(Peer::direct_endpoint).map(HostPort::Ip).chain(self.other_hosts())
+    }
+
     /// The network, with the trust list and the checkpoints of the restarts that this node follows.
     pub fn network(&self) -> &Rc<Network> {
         &self.replica.network
@@ -180,7 +162,7 @@ impl Node {
         let ours = TrustSummary::of(network);
         let theirs = replica.member_peers().filter_map(|peer| peer.trust);
         let differing = theirs.filter(|it| it.number >= ours.number && *it != ours).count();
-        let is_reader = trusted::is_reader(network, &key);
+        let is_reader = network.is_reader(&key);
         let is_maintainer = is_reader || network.founders.iter().any(|it| it.public_key == key);
 
         TrustFacts {
@@ -190,7 +172,7 @@ impl Node {
             has_restart_keys: !network.restart_keys().is_empty(),
             is_reader,
             is_outnumbered: 2 * differing > replica.member_peers().count(),
-            maintains_older_form: is_maintainer && !begins_with_todays_rules(network),
+            maintains_older_form: is_maintainer && !network.begins_with_todays_rules(),
         }
     }
 }

@@ -10,7 +10,6 @@ use crate::types::key::PublicKey;
 
 /// Where a member is, as far as this node knows.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Whereabouts {
     pub key: PublicKey,
     /// Whether we have lost the member: it is not connected, and not heard through others.

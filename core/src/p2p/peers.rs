@@ -481,23 +481,6 @@ impl Peers {
         true
     }
 
-    /// Like [`Peers::spend`], for the frame of an extension.
-    pub(crate) fn charge_extension_frame(
-        &mut self,
-        ctx: &mut EventContext,
-        id: PeerId,
-        bytes: u32,
-    ) -> bool {
-        let Some(peer) = self.peers.get_mut(&id) else { return false };
-        let reason = match peer.is_ready() {
-            true if peer.spend(ctx.now.mono, bytes) => return true,
-            true => ByeReason::Budget,
-            false => ByeReason::Protocol,
-        };
-        self.close(ctx, id, reason);
-        false
-    }
-
     /// Tops up the budgets of masternodes after a quick seal, to pay for the frames of the next
     /// one.
     pub(crate) fn top_up_budgets_after_seal(&mut self) {

@@ -38,7 +38,7 @@ use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
-use crate::contract::event::{WriteOrder, WriteRefusal};
+use crate::contract::event::{IdempotencyKey, WriteOrder, WriteRefusal};
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::{self, Reader, Table};
 use crate::types::clock::{DAY_MS, Height, Round, Timestamp};
@@ -73,7 +73,7 @@ pub struct OrderedRecord {
     /// H("record", topic and content).
     digest: Hash,
     /// The idempotency key that the client gave.
-    key: Option<Hash>,
+    key: Option<IdempotencyKey>,
     /// When the record was accepted. Once a seal covers it, no earlier than the time of that seal.
     at: Timestamp,
     /// Whether the chain has another record of ours under this number. Until that is sealed a
@@ -86,7 +86,7 @@ pub struct OrderedRecord {
 pub struct OwnRecords {
     records: BTreeMap<u64, OrderedRecord>,
     /// The number of the record that was submitted with each idempotency key.
-    numbers_by_idempotency_key: BTreeMap<Hash, u64>,
+    numbers_by_idempotency_key: BTreeMap<IdempotencyKey, u64>,
     /// The digests and times of our records of the last day that we know only from the chain. They
     /// are stored without text and key. No number is both here and in `records`.
     recovered_from_chain: BTreeMap<u64, (Hash, Timestamp)>,
@@ -102,7 +102,7 @@ pub struct OwnRecords {
 
 impl OrderedRecord {
     fn is_expiring(&self) -> bool {
-        self.key.as_ref().is_some_and(WriteOrder::is_expiring_key)
+        matches!(self.key, Some(IdempotencyKey::Expiring(_)))
     }
 
     /// The bytes that the record will take in a block, or 0 once a seal covers it.
@@ -178,7 +178,7 @@ impl OwnRecords {
     }
 
     /// The present number of the record that was submitted with an idempotency key.
-    pub(crate) fn number_of(&self, key: &Hash) -> Option<u64> {
+    pub(crate) fn number_of(&self, key: &IdempotencyKey) -> Option<u64> {
         self.numbers_by_idempotency_key.get(key).copied()
     }
 
@@ -218,7 +218,7 @@ impl OwnRecords {
         &mut self,
         ctx: &mut EventContext,
         record: Record,
-        key: Hash,
+        key: IdempotencyKey,
     ) {
         let Some((digest, at)) = self.recovered_from_chain.get(&record.number).copied() else {
             return;
@@ -231,22 +231,11 @@ impl OwnRecords {
     }
 
     /// The idempotency key with which a record was submitted.
-    pub(crate) fn idempotency_key(&self, number: u64) -> Option<Hash> {
+    pub(crate) fn idempotency_key(&self, number: u64) -> Option<IdempotencyKey> {
         self.records.get(&number)?.key
     }
 
-    /// Accepts a write and returns its record's number. `last` is our last number in the chain, and
-    /// `share` is how many bytes we may write in a round.
-    pub fn order(
-        &mut self,
-        ctx: &mut EventContext,
-        order: WriteOrder,
-        (last, share): (u64, u64),
-    ) -> Result<u64, WriteRefusal> {
-        Ok(self.submit_all(ctx, vec![order], last, share, RuleSet::V1)?[0])
-    }
-
-    /// Accepts all of these writes or none, and returns their numbers. See [`OwnRecords::order`].
+    /// Accepts all of these writes or none, and returns their numbers.
     pub(crate) fn submit_all(
         &mut self,
         ctx: &mut EventContext,
@@ -337,10 +326,14 @@ impl OwnRecords {
     }
 
     /// The record to sign for a number at the time `now`, and the key to mark the signature with.
-    pub(crate) fn record_to_sign(&self, number: u64, now: Timestamp) -> (Record, Option<Hash>) {
+    pub(crate) fn record_to_sign(
+        &self,
+        number: u64,
+        now: Timestamp,
+    ) -> (Record, Option<IdempotencyKey>) {
         // A clock that was set back must not make a write live longer.
         let has_expired = |record: &OrderedRecord| {
-            record.is_expiring() && now.0.abs_diff(record.at.0) > WriteOrder::EXPIRY_MS
+            record.is_expiring() && now.0.abs_diff(record.at.0) > IdempotencyKey::EXPIRY_MS
         };
         match self.records.get(&number).is_some_and(has_expired) {
             true => (Record { number, topic: String::new(), content: String::new() }, None),
@@ -577,9 +570,9 @@ mod tests {
             key: Option<u8>,
         ) -> Result<u64, WriteRefusal> {
             let (topic, content) = ("log".to_owned(), content.to_owned());
-            let key = key.map(|key| Hash([key; 32]));
+            let key = key.map(|key| Hash([key; 32]).into());
             let order = WriteOrder { topic, content, number, key };
-            self.event(|it, ctx| it.order(ctx, order, (0, SHARE)))
+            self.event(|it, ctx| Ok(it.submit_all(ctx, vec![order], 0, SHARE, RuleSet::V2)?[0]))
         }
 
         fn texts(&self) -> Vec<String> {
@@ -657,7 +650,7 @@ mod tests {
             ctx.now.wall = ctx.now.wall.plus(2 * IDEMPOTENCY_KEY_TTL_MS);
             it.sealed(ctx, 1, 1);
         });
-        assert_eq!(test.records.number_of(&Hash([1; 32])), Some(1));
+        assert_eq!(test.records.number_of(&Hash([1; 32]).into()), Some(1));
     }
 
     #[test]
@@ -670,7 +663,7 @@ mod tests {
                 number: None,
                 key: None,
             };
-            it.order(ctx, order("a"), (1, SHARE)).expect("there is room");
+            it.submit_all(ctx, vec![order("a")], 1, SHARE, RuleSet::V2).expect("there is room");
         });
         // The block with our first record was undone, and nobody has its text any more.
         assert_eq!(test.texts(), ["", "a"]);

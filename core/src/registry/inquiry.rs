@@ -22,17 +22,16 @@ use std::rc::Rc;
 
 use super::growth::Growth;
 use super::ledger::LedgerFollower;
-use crate::contract::event::PeerId;
-use crate::contract::event::step::IntendedRegistration;
+use crate::contract::event::{IntendedRegistration, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::compact::CompactSort;
 use crate::types::endpoint::is_public;
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::inquiry::{InquiryMessage, LedgerReport, Question, Reply};
 use crate::types::key::PublicKey;
+use crate::types::message::Message;
+use crate::types::message::inquiry::{InquiryMessage, LedgerReport, Question, Reply};
 use crate::types::network::{Network, Source};
 
 /// A connected reader is asked once a slot, within these bounds.
@@ -283,7 +282,7 @@ impl Inquiry {
                 {
                     let report = address.and_then(|it| ledger.report(&it, *question));
                     let reply = InquiryMessage::Reply(Box::new(Reply { seen_at, report }));
-                    ctx.out.send_extension(vec![from], ExtensionMessage::Inquiry(reply));
+                    ctx.out.broadcast(vec![from], Message::Inquiry(reply));
                 }
             }
             InquiryMessage::Reply(reply) => {
@@ -307,8 +306,7 @@ impl Inquiry {
         }
         let unanswered = last.map_or(0, |it| it.unanswered).saturating_add(1);
         self.asked.insert(peer, Asked { at, question, unanswered });
-        ctx.out
-            .send_extension(vec![peer], ExtensionMessage::Inquiry(InquiryMessage::Ask(question)));
+        ctx.out.broadcast(vec![peer], Message::Inquiry(InquiryMessage::Ask(question)));
     }
 
     fn on_report(&mut self, now: Now, reader: PublicKey, report: LedgerReport) {

@@ -14,7 +14,7 @@ use std::rc::Rc;
 use crate::contract::pruned::{self, Floor};
 use crate::contract::tables::{self, Reader, StoredSeal, Table};
 use crate::rules::figures::{Figures, MemberFigures};
-use crate::rules::heard::{EarlierSeals, has_strict_shares};
+use crate::rules::heard::EarlierSeals;
 use crate::rules::sealed::{Anchor, genesis_state};
 use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, Registered};
@@ -278,7 +278,7 @@ impl<'a> StoredSeals<'a> {
             figures.rounds += rounds;
             figures.blocks += blocks;
             figures.slots += blocks;
-            if !has_strict_shares(self.network) || find_entry(&registry, address) == Some(&entry) {
+            if !self.network.has_strict_shares() || find_entry(&registry, address) == Some(&entry) {
                 figures.shares += rounds * u64::from(entry.weight);
             }
             Some(Leaver { entry, figures, until: seal.round })
@@ -304,7 +304,7 @@ impl<'a> StoredSeals<'a> {
             // before a round says which seals those are, so they are read once for each round.
             let earlier = match earlier_seals {
                 Some((round, seals)) if round == header.round => seals,
-                _ if has_strict_shares(self.network) => {
+                _ if self.network.has_strict_shares() => {
                     self.seals_of_block(Height(height.0 - 1))?
                 }
                 _ => EarlierSeals::only(header.seal),

@@ -12,12 +12,12 @@ use crate::contract::event_context::EventContext;
 use crate::p2p::peers::Peers;
 use crate::types::checkpoint::{Registered, registry_digest};
 use crate::types::clock::Round;
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::compact::{CompactMessage, RegistryChanges};
-use crate::types::extension::reading::{
+use crate::types::hash::Hash;
+use crate::types::message::Message;
+use crate::types::message::compact::{CompactMessage, RegistryChanges};
+use crate::types::message::reading::{
     READING_ROUNDS, REGISTRY_PART_ENTRIES, Reading, ReadingMessage,
 };
-use crate::types::hash::Hash;
 
 /// A registry is charged at this many times its size, since an honest peer rarely needs one.
 const REGISTRY_COST_FACTOR: u64 = 2;
@@ -43,7 +43,7 @@ pub(super) fn reading_rounds(present: Round) -> impl Iterator<Item = Round> {
 }
 
 pub(super) fn send(ctx: &mut EventContext, peers: Vec<PeerId>, message: ReadingMessage) {
-    ctx.out.send_extension(peers, ExtensionMessage::Reading(message));
+    ctx.out.broadcast(peers, Message::Reading(message));
 }
 
 impl OwnReadings {
@@ -131,7 +131,7 @@ impl OwnReadings {
         };
 
         let answer = CompactMessage::Changes { registry: digest, changes };
-        ctx.out.send_extension(vec![to], answer.to_frame());
+        ctx.out.send(to, Message::Compact(answer));
         peers.charge(ctx, to, CHANGES_COST_BYTES);
     }
 

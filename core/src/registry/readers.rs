@@ -31,10 +31,10 @@ use crate::p2p::peers::Peers;
 use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Monotonic, Round};
-use crate::types::extension::compact::RegistryChanges;
-use crate::types::extension::reading::Reading;
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
+use crate::types::message::compact::RegistryChanges;
+use crate::types::message::reading::Reading;
 use crate::types::network::LedgerReader;
 use reader::Reader;
 

@@ -1,6 +1,6 @@
 //! How old the newest seal and the newest block are. Rounds in which the network was idle do not count.
 
-use super::status::NodeStatus;
+use crate::contract::status::Status;
 use crate::rules::beats::Beats;
 use crate::types::clock::{Round, Slot};
 
@@ -9,7 +9,7 @@ use crate::types::clock::{Round, Slot};
 pub(super) const SEAL_OVERDUE_ROUNDS: u64 = 3;
 
 /// Rounds since the newest seal, not counting idle ones. `None` before the network's origin.
-pub fn seal_age(status: &NodeStatus) -> Option<u64> {
+pub fn seal_age(status: &Status) -> Option<u64> {
     let age = status.round.and(status.seal.age_rounds)?;
     let age = age.saturating_sub(idle_rounds_after(status, status.seal.round));
     // With a pace a round is sealed after its end (§3), so that seal is not late in the first slot
@@ -20,7 +20,7 @@ pub fn seal_age(status: &NodeStatus) -> Option<u64> {
 }
 
 /// Whether the node has the network's newest blocks, as far as it can know, and no seal is overdue.
-pub fn is_following(status: &NodeStatus) -> bool {
+pub fn is_following(status: &Status) -> bool {
     let is_connected = status.peers.masternodes > 0 || status.peers.to_dial == 0;
     let has_seals = seal_age(status).is_some_and(|age| age < SEAL_OVERDUE_ROUNDS);
     is_connected && !status.sync.behind && has_seals
@@ -28,7 +28,7 @@ pub fn is_following(status: &NodeStatus) -> bool {
 
 /// While the network has nothing to do: the milliseconds from the start of this slot to the next
 /// beat.
-pub fn idle_ms_until_next_beat(status: &NodeStatus) -> Option<u64> {
+pub fn idle_ms_until_next_beat(status: &Status) -> Option<u64> {
     let beats = status.beats.filter(|beats| beats.waiting_since.is_none())?;
     let (round, slot) = status.round.zip(status.slot)?;
     let rounds = Beats::every(beats.beat_rounds).from(round).0 - round.0;
@@ -40,14 +40,14 @@ pub fn idle_ms_until_next_beat(status: &NodeStatus) -> Option<u64> {
 }
 
 /// Rounds since our newest block, not counting idle ones. `None` before the first block.
-pub(super) fn tip_age_rounds(status: &NodeStatus) -> Option<u64> {
+pub(super) fn tip_age_rounds(status: &Status) -> Option<u64> {
     let last = status.tip.round?;
     Some(status.round?.0.saturating_sub(last.0).saturating_sub(idle_rounds_after(status, last)))
 }
 
 /// How many rounds after `last` needed no block: those until the next beat, or until there was
 /// something to seal.
-fn idle_rounds_after(status: &NodeStatus, last: Round) -> u64 {
+fn idle_rounds_after(status: &Status, last: Round) -> u64 {
     let Some(beats) = status.beats else { return 0 };
     let beat = Beats::every(beats.beat_rounds).from(last.next());
     beats.waiting_since.map_or(beat, |since| since.min(beat)).0.saturating_sub(last.next().0)

@@ -10,8 +10,8 @@
 
 use super::ages::SEAL_OVERDUE_ROUNDS;
 use super::health::{Health, Reason};
-use super::status::NodeStatus;
 use crate::contract::note::ClockDistrust;
+use crate::contract::status::Status;
 use crate::types::clock::{Clock, Round, Slot, Timestamp, time_and_wait};
 
 /// A voter may miss one seal, for example because the others were quicker. It must vote on the next.
@@ -29,7 +29,7 @@ pub(crate) struct Calendar {
 
 impl Calendar {
     /// The hint for a node that signs nothing yet, although nothing suggests that its clock is wrong.
-    pub(super) fn wait_for_clock(&self, status: &NodeStatus) -> Option<Reason> {
+    pub(super) fn wait_for_clock(&self, status: &Status) -> Option<Reason> {
         let offset_ms = status.clock.peers_offset_ms.unwrap_or(0);
         if status.clock.behind || offset_ms.unsigned_abs() > status.slot_ms {
             return None;
@@ -51,7 +51,7 @@ impl Calendar {
     }
 
     /// The hint for a network that has no seal yet. `None` once the first one is overdue.
-    pub(super) fn wait_for_first_seal(&self, status: &NodeStatus) -> Option<Reason> {
+    pub(super) fn wait_for_first_seal(&self, status: &Status) -> Option<Reason> {
         let deadline = self.first_seal_deadline(status);
         if status.time >= deadline {
             return None;
@@ -67,12 +67,12 @@ impl Calendar {
 
     /// Whether the node was started before the first seal was overdue. One that comes later may just
     /// lack the seals.
-    pub(super) fn has_waited_for_first_seal(&self, status: &NodeStatus) -> bool {
+    pub(super) fn has_waited_for_first_seal(&self, status: &Status) -> bool {
         status.time.since(self.first_seal_deadline(status)) <= status.uptime_ms
     }
 
     /// The hint for a voter that has not voted since its start. `None` once that is overdue.
-    pub(super) fn wait_for_first_vote(&self, status: &NodeStatus) -> Option<Reason> {
+    pub(super) fn wait_for_first_vote(&self, status: &Status) -> Option<Reason> {
         let first_chance = match self.clock.at(self.can_vote_since) {
             Some((round, slot)) if self.clock.is_forging(slot) => round,
             Some((round, _)) => round.next(),
@@ -91,7 +91,7 @@ impl Calendar {
         Some(hint("first_vote", text))
     }
 
-    fn first_seal_deadline(&self, status: &NodeStatus) -> Timestamp {
+    fn first_seal_deadline(&self, status: &Status) -> Timestamp {
         self.start_of(status.seal.round, SEAL_OVERDUE_ROUNDS)
     }
 

@@ -2,8 +2,8 @@
 
 use super::facts::{Facts, PortFacts};
 use super::health::Reason;
-use super::status::NodeStatus;
 use crate::contract::discovery::DialFailure;
+use crate::contract::status::Status;
 use crate::homes::line::LineState;
 
 const NO_PEERS: &str = "no other member is connected";
@@ -90,7 +90,7 @@ fn is_isolated_member(Facts { status, board, .. }: &Facts) -> bool {
     status.masternode && board.is_isolated && status.peers.masternodes == 0
 }
 
-fn has_no_peers(status: &NodeStatus) -> bool {
+fn has_no_peers(status: &Status) -> bool {
     let peers = status.peers;
     // While the node fetches blocks, its registry is old: it may take today's masternodes for
     // observers. So count all peers.

@@ -3,15 +3,15 @@
 use super::calendar::Calendar;
 use super::health::Reason;
 use super::holder::HolderStatus;
-use super::status::NodeStatus;
-use crate::contract::event::step::RestoreStage;
+use crate::contract::event::RestoreStage;
+use crate::contract::status::Status;
 use crate::homes::line::LineState;
 use crate::membership::admission::AdmissionProgress;
 use crate::types::clock::Height;
 
 /// What is known about a node at one moment.
 pub struct Facts {
-    pub status: NodeStatus,
+    pub status: Status,
     /// Where a newcomer's request to join stands.
     pub admission: Option<AdmissionProgress>,
     /// `None` on a network without a ledger.
@@ -128,7 +128,7 @@ pub(crate) enum Writers {
 
 impl Facts {
     /// The facts about a node of which only the status is known.
-    pub fn of_status(status: NodeStatus) -> Facts {
+    pub fn of_status(status: Status) -> Facts {
         Facts {
             status,
             admission: None,

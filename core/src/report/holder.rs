@@ -23,16 +23,16 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use serde::{Deserialize, Serialize};
 
 use super::health::Reason;
-use super::status::NodeStatus;
-use crate::contract::event::step::IntendedRegistration;
+use crate::contract::event::IntendedRegistration;
 use crate::contract::registry_status::RegistryStatus;
+use crate::contract::status::Status;
 use crate::homes::presence::Presence;
 use crate::registry::inquiry::LedgerView;
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
-use crate::types::extension::inquiry::Facts;
 use crate::types::key::PublicKey;
+use crate::types::message::inquiry::Facts;
 use crate::types::network::Network;
 use crate::types::pow::coin::Coin;
 use crate::types::pow::{LedgerTip, PowAddress};
@@ -49,7 +49,6 @@ const READER_NOTE: &str = " A node that is only to be a reader needs no registra
 
 /// The answers for the holder of a node. In JSON, what is not known is null.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct HolderStatus {
     pub address: String,
     pub registration: RegistrationStatus,
@@ -80,7 +79,6 @@ pub struct HolderStatus {
 /// What an answer rests on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum AnswerSource {
     Seal,
     Ledger,
@@ -92,7 +90,7 @@ pub enum AnswerSource {
 pub(crate) struct HolderInputs<'a> {
     pub network: &'a Network,
     pub address: Address,
-    pub status: &'a NodeStatus,
+    pub status: &'a Status,
     pub state: &'a SealedState,
     pub presence: &'a Presence,
     /// Whether a voter runs now, which no seal may show yet: it is this node, is connected, or has

@@ -2,11 +2,10 @@
 
 use super::facts::Facts;
 use super::health::{Health, Reason};
-use crate::contract::status::Standing;
+use crate::contract::status::{Standing, Status};
 use crate::membership::admission::{AdmissionProgress, join_names};
-use crate::report::status::NodeStatus;
 use crate::types::clock::Timestamp;
-use crate::types::extension::join::JoinStage;
+use crate::types::message::join::JoinStage;
 
 const ASK_AGAIN: &str = "ask a member for a new invitation, and run `hypernode join` with it";
 /// The hint for observers, while the admission's reason says all that it would guess at.
@@ -76,7 +75,7 @@ pub(crate) fn check(facts: &Facts) -> Option<Reason> {
     Some(if is_refused { reason } else { reason.with_health(Health::Healthy) })
 }
 
-fn admission_unknown_text(status: &NodeStatus) -> String {
+fn admission_unknown_text(status: &Status) -> String {
     let why = match status.peers.dialled + status.peers.accepted {
         0 => "no member is connected",
         _ => "no member has answered, and those of version 0.2.0 never do",

@@ -23,8 +23,8 @@ use super::facts::Facts;
 use super::health::{Health, Reason, Verdict};
 use super::reasons::ReasonKind;
 use super::standing::{self, Leaving};
-use super::status::NodeStatus;
 use super::{connections, disk_space, joining, progress, restoring, signing};
+use crate::contract::status::Status;
 
 #[cfg(test)]
 mod tests;
@@ -106,7 +106,7 @@ fn check_work(facts: &Facts) -> Vec<Reason> {
 }
 
 /// Makes a reason milder while the node may not have reached anybody yet.
-pub(crate) fn excuse_at_start(reason: Reason, status: &NodeStatus) -> Reason {
+pub(crate) fn excuse_at_start(reason: Reason, status: &Status) -> Reason {
     let is_excused = status.has_just_started() && reason.health == Health::Degraded;
     if is_excused { reason.with_health(Health::Starting) } else { reason }
 }

@@ -3,10 +3,9 @@
 use super::ages::{SEAL_OVERDUE_ROUNDS, seal_age, tip_age_rounds};
 use super::facts::{Division, Facts};
 use super::health::{Health, Reason};
-use super::status::NodeStatus;
 use super::trust::KEEPERS_ADVICE;
 use super::{connections, joining};
-use crate::contract::status::OpenSeal;
+use crate::contract::status::{OpenSeal, Status};
 use crate::homes::line::LineState;
 use crate::types::clock::{DAY_MS, words};
 use crate::types::name::title;
@@ -89,7 +88,7 @@ pub(super) fn check(facts: &Facts, is_clock_wrong: bool) -> [Option<Reason>; 2] 
 }
 
 /// Whether our newest block is recent, and our newest seal is several rounds older than that block.
-fn grows_without_seals(status: &NodeStatus) -> bool {
+fn grows_without_seals(status: &Status) -> bool {
     let ages = tip_age_rounds(status).zip(seal_age(status));
     ages.is_some_and(|(tip, seal)| tip < SEAL_OVERDUE_ROUNDS && seal >= tip + SEAL_OVERDUE_ROUNDS)
 }
@@ -119,7 +118,7 @@ fn sync_reason(facts: &Facts) -> Reason {
     Reason::new("syncing", text)
 }
 
-fn check_shared_tip(status: &NodeStatus) -> Option<Reason> {
+fn check_shared_tip(status: &Status) -> Option<Reason> {
     let peers = status.peers;
     let apart_ms = peers.apart_ms.filter(|ms| *ms > TIPS_DIFFER_SLOTS_MAX * status.slot_ms)?;
     let text = format!(
@@ -138,7 +137,7 @@ fn check_shared_tip(status: &NodeStatus) -> Option<Reason> {
 
 /// Reports a sealed round that is still in the future by our clock. Every new block must be of a
 /// later round, so nobody forges until then. The seal looks recent, so no other check notices.
-fn check_future_round_sealed(status: &NodeStatus) -> Option<Reason> {
+fn check_future_round_sealed(status: &Status) -> Option<Reason> {
     // A quick seal does not show its round, but it is that of the tip if the tip is final.
     let is_tip_final = status.seal.quick.is_some_and(|it| it.height == status.tip.point.height);
     let sealed = status.tip.round.filter(|_| is_tip_final).unwrap_or(status.seal.round);
@@ -156,7 +155,7 @@ fn check_future_round_sealed(status: &NodeStatus) -> Option<Reason> {
 /// Whether the voters have prepared a round that is not over by the clock, and were interrupted
 /// before they sealed it. They must propose its checkpoint again and again, and cannot accept that
 /// checkpoint before the round is over (§3).
-fn check_future_round_prepared(status: &NodeStatus) -> Option<Reason> {
+fn check_future_round_prepared(status: &Status) -> Option<Reason> {
     let (now, prepared) = (status.round?, status.seal.open.as_ref()?.prepared_round?);
     let rounds = prepared.0.checked_sub(now.0)?;
     // The present round is prepared in its seal slot as a matter of course, and a moment before
@@ -288,7 +287,7 @@ fn check_first_seal(facts: &Facts) -> Option<Reason> {
 
 /// What to do if this node's own vote is missing, and no other reason explains that. On a coin's
 /// network one always does.
-fn advise_on_own_vote(open: &OpenSeal, status: &NodeStatus) -> Option<&'static str> {
+fn advise_on_own_vote(open: &OpenSeal, status: &Status) -> Option<&'static str> {
     let is_unexplained = status.ledger.is_none() && status.sign_state.proven;
     (is_unexplained && open.missing.contains(&status.address)).then_some(
         "this node itself does not vote: if its database was replaced by an older one, compare the last vote in \

@@ -2,7 +2,7 @@
 
 use super::facts::Facts;
 use super::health::{Health, Reason};
-use crate::contract::event::step::RestoreStage;
+use crate::contract::event::RestoreStage;
 use crate::contract::status::Standing;
 use crate::types::sign::UnprovenReason;
 

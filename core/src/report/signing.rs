@@ -2,9 +2,9 @@
 
 use super::facts::{Division, Facts};
 use super::health::{Health, Reason};
-use super::status::NodeStatus;
 use super::trust::KEEPERS_ADVICE;
 use crate::contract::note::ClockDistrust;
+use crate::contract::status::Status;
 use crate::types::clock::words;
 use crate::types::sign::UnprovenReason;
 
@@ -12,7 +12,7 @@ const NO_TIME_SERVER: &str = "no time server has answered. Let UDP port 123 thro
     and check that a time service runs: `sudo timedatectl set-ntp true`";
 
 /// Why a masternode signs nothing at present. `None` if it signs, or if it is an observer.
-pub fn why_unsigned(status: &NodeStatus) -> Option<String> {
+pub fn why_unsigned(status: &Status) -> Option<String> {
     if !status.masternode {
         return None;
     }
@@ -25,7 +25,7 @@ pub fn why_unsigned(status: &NodeStatus) -> Option<String> {
 }
 
 /// Whether a masternode signs nothing, and will not do so in time for this round's share either.
-pub(super) fn is_held_back(status: &NodeStatus) -> bool {
+pub(super) fn is_held_back(status: &Status) -> bool {
     let is_pause = matches!(
         status.clock.distrust,
         None | Some(ClockDistrust::Stepped | ClockDistrust::BeforeOrigin)
@@ -77,7 +77,7 @@ pub(super) fn vote_ahead(facts: &Facts) -> Option<String> {
     ))
 }
 
-fn check_halt(status: &NodeStatus) -> Option<Reason> {
+fn check_halt(status: &Status) -> Option<Reason> {
     let halt = status.halt.as_ref()?;
     let text = format!(
         "{}: the node has halted and signs nothing; `hypernode halt show` has the evidence, send it to {}",
@@ -88,14 +88,14 @@ fn check_halt(status: &NodeStatus) -> Option<Reason> {
 }
 
 /// Whether the present round has a parameter that this version does not know.
-pub(super) fn is_software_outdated(status: &NodeStatus) -> bool {
+pub(super) fn is_software_outdated(status: &Status) -> bool {
     let since = status.update.and_then(|update| update.since);
     since.is_some_and(|since| since <= status.time)
 }
 
 /// Whether this version is too old for what the members have decided, or are about to decide. The
 /// operator should learn of it while the node still works.
-pub(super) fn check_version(status: &NodeStatus) -> Option<Reason> {
+pub(super) fn check_version(status: &Status) -> Option<Reason> {
     let update = status.update?;
     let Some(since) = update.since else {
         let text = "members vote on a parameter that this version does not know: update hypernode before they have decided";
@@ -116,7 +116,7 @@ pub(super) fn check_version(status: &NodeStatus) -> Option<Reason> {
     Some(Reason::new("update_needed", text))
 }
 
-pub(super) fn check_sign_state(status: &NodeStatus) -> Option<Reason> {
+pub(super) fn check_sign_state(status: &Status) -> Option<Reason> {
     let state = &status.sign_state;
     if !status.masternode || state.proven {
         return None;
@@ -147,7 +147,7 @@ pub(super) fn check_sign_state(status: &NodeStatus) -> Option<Reason> {
     Some(Reason::new("listening", text))
 }
 
-pub(super) fn check_clock(status: &NodeStatus) -> Option<Reason> {
+pub(super) fn check_clock(status: &Status) -> Option<Reason> {
     let why = status.clock.distrust?;
     if let Some(behind_ms) = clock_behind_ms(status, why) {
         let behind = words(behind_ms);
@@ -174,7 +174,7 @@ pub(super) fn check_clock(status: &NodeStatus) -> Option<Reason> {
 }
 
 /// How far the clock is behind its peers, where that explains why it is not trusted.
-fn clock_behind_ms(status: &NodeStatus, why: ClockDistrust) -> Option<u64> {
+fn clock_behind_ms(status: &Status, why: ClockDistrust) -> Option<u64> {
     let is_explained = match why {
         ClockDistrust::BeforeOrigin | ClockDistrust::BeforeBuild => true,
         ClockDistrust::BeforeLastSignature => status.masternode,
@@ -187,7 +187,7 @@ fn clock_behind_ms(status: &NodeStatus, why: ClockDistrust) -> Option<u64> {
 }
 
 /// Reports a clock that is behind. The node still signs, but its blocks come too late.
-pub(super) fn check_late_clock(status: &NodeStatus) -> Option<Reason> {
+pub(super) fn check_late_clock(status: &Status) -> Option<Reason> {
     let text = "the clock is more than a slot behind most members: the node takes blocks late, and misses any slots that it has; \
                 set the clock";
     let other_way = status.by_network(", or tell the other operators if theirs are wrong", "");

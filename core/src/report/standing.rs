@@ -5,8 +5,7 @@ use serde::Serialize;
 use super::facts::Facts;
 use super::health::{Health, Reason};
 use super::holder::Stage;
-use crate::contract::status::Standing;
-use crate::report::status::NodeStatus;
+use crate::contract::status::{Standing, Status};
 
 /// The stages of leaving a network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -44,7 +43,7 @@ impl Leaving {
     }
 }
 
-pub(super) fn has_lost_membership(status: &NodeStatus) -> bool {
+pub(super) fn has_lost_membership(status: &Status) -> bool {
     // While blocks are fetched, the newest seal here may be older than a later admission.
     let is_known = !status.is_fetching() || is_dropped_and_refused(status);
     is_known && matches!(status.standing, Some(Standing::StillNeeded | Standing::Former))
@@ -88,6 +87,6 @@ pub(super) fn describe_loss(facts: &Facts) -> Option<Reason> {
 }
 
 /// Whether the node was a member of a private network, and is refused blocks now.
-pub(super) fn is_dropped_and_refused(status: &NodeStatus) -> bool {
+pub(super) fn is_dropped_and_refused(status: &Status) -> bool {
     status.standing.is_some_and(|it| it.is_dropped_and_refused(status.sync.refused))
 }

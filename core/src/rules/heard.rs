@@ -15,8 +15,7 @@
 
 use crate::types::hash::hash;
 use crate::types::key::PublicKey;
-use crate::types::network::file::begins_with_todays_rules;
-use crate::types::network::{Network, Source};
+use crate::types::network::Network;
 use crate::types::point::SealRef;
 use crate::types::tx::{Body, Tx};
 
@@ -38,23 +37,18 @@ impl EarlierSeals {
 
     /// Whether a message makes its sender heard, in a block that names `block_seal`.
     pub(crate) fn is_heard_by(&self, message: &Tx, block_seal: SealRef, network: &Network) -> bool {
-        if !has_strict_shares(network) {
+        if !network.has_strict_shares() {
             return true;
         }
-        let Body::Heartbeat { capacity, .. } = message.body else { return false };
+        let Body::Heartbeat { seal_tag, .. } = message.body else { return false };
         // Genesis is known in advance, so it must not count once the first holders can send.
         let older = Some(self.anchor).filter(|it| it.index > 0);
         let mut seals = [self.named, block_seal].into_iter().chain(older);
-        seals.any(|seal| heartbeat_tag(&seal, &message.sender) == capacity)
+        seals.any(|seal| heartbeat_tag(&seal, &message.sender) == seal_tag)
     }
 }
 
-/// Whether heartbeats need a tag, and only registered members earn shares.
-pub(crate) fn has_strict_shares(network: &Network) -> bool {
-    network.source == Source::Ledger && begins_with_todays_rules(network)
-}
-
-/// What a heartbeat has in its field `capacity` to show that its sender knows this seal.
+/// What a heartbeat has in its field `seal_tag` to show that its sender knows this seal.
 pub(crate) fn heartbeat_tag(seal: &SealRef, sender: &PublicKey) -> u16 {
     let [high, low, ..] = hash("heard", &[&seal.checkpoint.0, &sender.0]).0;
     u16::from_be_bytes([high, low])
@@ -68,7 +62,6 @@ mod tests {
     use crate::types::hash::Hash;
     use crate::types::key::Signature;
     use crate::types::network::Profile;
-    use crate::types::network::file::with_todays_rules;
 
     const SENDER: PublicKey = PublicKey([1; 32]);
 
@@ -77,8 +70,8 @@ mod tests {
     }
 
     fn heartbeat(index: u8, key: PublicKey) -> Body {
-        let capacity = heartbeat_tag(&seal(index), &key);
-        Body::Heartbeat { version: 1, commitment: Hash::default(), capacity }
+        let seal_tag = heartbeat_tag(&seal(index), &key);
+        Body::Heartbeat { version: 1, commitment: Hash::default(), seal_tag }
     }
 
     /// Whether a message counts in a block that names the seal `newest`, with a seal in each round.
@@ -90,7 +83,7 @@ mod tests {
 
     #[test]
     fn only_heartbeat_with_own_tag_of_a_recent_seal_counts() {
-        let coin = with_todays_rules(&Network::main(), Profile::Ledger).unwrap();
+        let coin = Network::main().with_todays_rules(Profile::Ledger).unwrap();
         let counted = |newest| {
             Vec::from_iter((0..9).filter(|it| counts(heartbeat(*it, SENDER), newest, &coin)))
         };

@@ -9,13 +9,8 @@ pub(crate) const FIRST_SINGLE_BLOCK_VIEW: u32 = 3;
 pub(crate) const UNSEALED_ROUNDS_MAX: u64 = 3;
 
 impl SealedState {
-    /// Whether the members have decided on rules 2.
-    pub fn has_rules_2(&self) -> bool {
-        self.rule_set().has_rules_2()
-    }
-
     /// The rules that hold after this seal.
-    pub(crate) fn rule_set(&self) -> RuleSet {
+    pub fn rule_set(&self) -> RuleSet {
         RuleSet::from_settings(&self.later_parameters)
     }
 

@@ -20,7 +20,6 @@ use serde::{Deserialize, Serialize};
 use crate::types::address::Address;
 use crate::types::endpoint::Endpoint;
 use crate::types::network::Network;
-use crate::types::network::file::begins_with_todays_rules;
 use crate::types::pow::{AddressForms, DATA_MAX, Order, PowAddress};
 
 /// Whether a row succeeded, or which check failed first. Each has a stable code.
@@ -81,7 +80,7 @@ struct RawRegistrationFields<'a> {
 
 impl IpRule {
     pub(crate) fn of(network: &Network) -> IpRule {
-        if begins_with_todays_rules(network) { IpRule::Hint } else { IpRule::Unique }
+        if network.registers_unique_ips() { IpRule::Unique } else { IpRule::Hint }
     }
 }
 

@@ -37,7 +37,6 @@ use crate::types::hash::{BlockHash, Hash};
 use crate::types::key::PublicKey;
 use crate::types::merkle::GrowingTree;
 use crate::types::name::Name;
-use crate::types::network::file::later_parameters_at_genesis;
 use crate::types::network::{LATER_PARAMETERS_MAX, Network, PRIVATE, Parameters, Setting, Source};
 use crate::types::point::SealRef;
 use crate::types::tx::Statement;
@@ -446,7 +445,7 @@ pub(crate) fn genesis_state(network: &Network) -> SealedState {
         leaving: Vec::new(),
         voids: Vec::new(),
         parameters: network.parameters,
-        later_parameters: later_parameters_at_genesis(network),
+        later_parameters: network.later_parameters_at_genesis(),
         heard: founders
             .iter()
             .map(|(address, founder)| Heard {

@@ -47,7 +47,7 @@ use crate::rules::beats::{Beats, BlockBeats};
 use crate::rules::decisions::{self, Ballot, Ballots, Decided};
 use crate::rules::figure_counter::MemberStatsCounter;
 use crate::rules::figures::Figures;
-use crate::rules::heard::{EarlierSeals, has_strict_shares};
+use crate::rules::heard::EarlierSeals;
 use crate::rules::plan::Plan;
 use crate::rules::sealed::{Anchor, Commitment, Heard, Penalty, SealedState, Writer};
 use crate::rules::state::{EVIDENCE_AGE_MAX, commitment_of, is_within_evidence_age};
@@ -437,7 +437,7 @@ impl SealedStateBuilder {
 fn weight_lookup(anchor: &Anchor, network: &Network) -> impl Fn(&Address) -> u64 {
     |address| {
         // The collateral of a voter that has left the registry may already earn for another node.
-        let entry = match has_strict_shares(network) {
+        let entry = match network.has_strict_shares() {
             true => anchor.state.registered(address),
             false => anchor.state.member(address),
         };

@@ -24,7 +24,6 @@ use crate::types::address::Address;
 use crate::types::checkpoint::{Registered, Voter};
 use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
-use crate::types::network::file::genesis_rules;
 use crate::types::network::{Network, Source};
 
 /// On a coin's network, voters are released only if this many others vote afterwards. Fewer could
@@ -63,7 +62,7 @@ impl<'a> Election<'a> {
         }
         let released = match self.network.source {
             Source::Members => self.without_dropped(old),
-            Source::Ledger if releases_without_a_spare(self.network) => self.without_gone(old),
+            Source::Ledger if self.network.releases_without_a_spare() => self.without_gone(old),
             Source::Ledger => None,
         };
         released.unwrap_or_else(|| old.to_vec())
@@ -114,12 +113,6 @@ impl<'a> Election<'a> {
     }
 }
 
-/// Whether voters that have left the ledger's registry, or have long been away, lose their votes
-/// even if no other voter can be spared.
-pub(crate) fn releases_without_a_spare(network: &Network) -> bool {
-    genesis_rules(network).is_some_and(|rules| rules.revision() >= 1)
-}
-
 /// How many more members of weight 1 must run before the voters change. `None` if the voters are
 /// the candidates already.
 pub(crate) fn missing_weight(
@@ -138,7 +131,7 @@ pub(crate) fn missing_weight(
         return None;
     }
     let mut missing = election.weight_missing_for_a_spare();
-    if releases_without_a_spare(network)
+    if network.releases_without_a_spare()
         && election.staying(&state.voters).len() < state.voters.len()
     {
         let members = VOTERS_AFTER_RELEASE_MIN.saturating_sub(election.candidates.len()) as u64;

@@ -36,6 +36,8 @@ pub enum Purpose {
     Told,
     Revocation,
     ColdKey,
+    Restart,
+    TrustList,
 }
 
 impl Purpose {
@@ -52,6 +54,8 @@ impl Purpose {
             Purpose::Told => "told",
             Purpose::Revocation => "revocation",
             Purpose::ColdKey => "cold-key",
+            Purpose::Restart => "restart",
+            Purpose::TrustList => "trust-list",
         }
     }
 }
@@ -112,11 +116,7 @@ impl std::error::Error for PemError {}
 
 /// The bytes that Ed25519 signs: "hypernode" and a hash of purpose, network and content.
 fn bytes_to_sign(purpose: Purpose, network_id: &Hash, parts: &[&[u8]]) -> [u8; 41] {
-    tagged_bytes_to_sign(purpose.domain_tag(), network_id, parts)
-}
-
-fn tagged_bytes_to_sign(tag: &'static str, network_id: &Hash, parts: &[&[u8]]) -> [u8; 41] {
-    let mut hasher = Hasher::new(tag);
+    let mut hasher = Hasher::new(purpose.domain_tag());
     hasher.update(&network_id.0);
     for part in parts {
         hasher.update(part);
@@ -188,16 +188,6 @@ impl SecretKey {
         Signature(*self.0.sk.sign(bytes_to_sign(purpose, network_id, parts), None))
     }
 
-    /// Signs a digest under a tag that [`Purpose`] lacks. That enum is released, and cannot grow.
-    pub(crate) fn sign_tagged(
-        &self,
-        tag: &'static str,
-        network_id: &Hash,
-        digest: &Hash,
-    ) -> Signature {
-        Signature(*self.0.sk.sign(tagged_bytes_to_sign(tag, network_id, &[&digest.0]), None))
-    }
-
     /// Stands in for a key in a replay. Its own signatures are invalid.
     pub fn stand_in(public: PublicKey) -> SecretKey {
         let mut key = SecretKey::from_seed([1; 32]);
@@ -222,17 +212,6 @@ impl PublicKey {
         signature: &Signature,
     ) -> bool {
         self.verify_text(&bytes_to_sign(purpose, network_id, parts), signature)
-    }
-
-    /// Checks a signature that [`SecretKey::sign_tagged`] has made.
-    pub(crate) fn verify_tagged(
-        &self,
-        tag: &'static str,
-        network_id: &Hash,
-        digest: &Hash,
-        signature: &Signature,
-    ) -> bool {
-        self.verify_text(&tagged_bytes_to_sign(tag, network_id, &[&digest.0]), signature)
     }
 
     fn verify_text(&self, text: &[u8; 41], signature: &Signature) -> bool {

@@ -4,9 +4,19 @@
 //! honest one would. The limits and their reasons are here; how a message becomes bytes is in
 //! `message/frame.rs`.
 
+pub mod compact;
 mod frame;
+pub mod inquiry;
+pub mod join;
+pub mod outage;
 pub mod past;
+pub mod preferences;
+pub mod reading;
+pub mod relay;
+pub mod reserve;
+pub mod restart;
 pub mod space;
+pub mod trust;
 
 use std::fmt;
 
@@ -27,10 +37,19 @@ use super::tx::Tx;
 use super::version;
 use super::watch::{Sending, WatchMessage};
 
+use compact::CompactMessage;
+use inquiry::InquiryMessage;
+use join::JoinMessage;
+use outage::OutageMessage;
 use past::{PastAnswer, PastQuestion};
+use preferences::AlertPreferences;
+use reading::ReadingMessage;
+use relay::RelayMessage;
+use reserve::Refused;
+use restart::RestartMessage;
 use space::SpaceMessage;
+use trust::TrustMessage;
 
-pub(super) use frame::encode_frame;
 pub use frame::{BODIES_BYTES_MAX, FRAME_HEAD, FrameError, KIND_LATER, body_max, parse_head};
 
 /// The most ids in a [`Message::Have`] or [`Message::Want`].
@@ -52,6 +71,10 @@ pub(crate) const REVOCATIONS_PER_MESSAGE_MAX: usize = 128;
 pub const VOTES_MAX: usize = 256;
 /// The most seals in one answer. Fewer are sent if they do not fit into a frame.
 pub const SEALS_MAX: usize = 64;
+/// The most records in one [`Message::Records`]: one event can verify that many.
+pub(crate) const PUSHED_RECORDS_MAX: usize = 32;
+/// The most bytes of records in one such frame. With their count they fit into a control frame.
+pub(crate) const PUSHED_BYTES_MAX: usize = 63 * 1024;
 /// How many bytes of a state one answer holds.
 pub const STATE_PART_BYTES: usize = 512 * 1024;
 
@@ -208,6 +231,40 @@ pub enum Message {
     Space(SpaceMessage),
     /// A request or answer about replacing a member's key by means of its owner's cold key.
     Cold(ColdMessage),
+    /// Connects two members through a third.
+    Relay(RelayMessage),
+    /// Says when a member was away, and why.
+    Outage(OutageMessage),
+    /// Says where a request to join stands.
+    JoinProgress(JoinMessage),
+    /// Says whose new records the sender refuses, because its disk is nearly full.
+    Reserve(Refused),
+    /// New records of the sender, which it sends to the voters unasked.
+    Records(Vec<Tx>),
+    /// Says what a reader finds in its PoW ledger.
+    Reading(ReadingMessage),
+    /// Asks or says what the PoW ledger has about a node's registration.
+    Inquiry(InquiryMessage),
+    /// Spreads a checkpoint that the restart keys have signed.
+    Restart(RestartMessage),
+    /// Spreads the lists of readers and keys that the restart keys have signed (§2).
+    Trust(TrustMessage),
+    /// A shorter form of what grows with the number of a coin's members.
+    Compact(CompactMessage),
+
+    // The rest is for the driver and its applications. The core only charges the sender.
+    /// What the monitors of two members tell each other (§23).
+    Monitor(Vec<u8>),
+    /// A friend's verdicts about its own line and power (§21).
+    LineVerdicts(Vec<u8>),
+    /// Tells a watcher on a coin's network what alerts call the sender's board. It may be empty.
+    BoardName(String),
+    /// Goes before the goodbye of a node that gives up its place in the network.
+    StartingOver,
+    /// The URL of the server at which a friend looks for missing members, or nothing (§26).
+    Mailbox(String),
+    /// Tells a watcher how the sender's owner wants alerts (§15).
+    Preferences(AlertPreferences),
 }
 
 /// The longest text of [`Message::Recoveries`]: about 500 voters in all, which fit into a frame.

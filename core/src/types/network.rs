@@ -24,10 +24,11 @@ mod parameter;
 mod profile;
 mod register_command;
 mod rule_set;
-pub(crate) mod trust_list;
+pub mod trust_list;
 pub(crate) mod trusted;
 
 pub use file::{NetworkError, is_name};
+pub use genesis_rules::GenesisRules;
 pub(crate) use genesis_rules::IDLE_FORGING_PAUSE_MS_MAX;
 pub use listed::Listed;
 pub use parameter::{
@@ -37,9 +38,9 @@ pub(crate) use parameter::{
     RECORD_QUOTA_CEILING, RULES_2_RECORD_BYTES_MAX, SWITCH_HEIGHT_PARAMETER_ID,
 };
 pub use profile::Profile;
-pub(crate) use rule_set::RuleSet;
-pub use trusted::LedgerReader;
+pub use rule_set::RuleSet;
 pub(crate) use trusted::RESTART_KEYS_MAX;
+pub use trusted::{LedgerReader, key_comments};
 
 /// The most that `depth` and `step` of the PoW ledger may be together. A node can take back twice
 /// as many blocks.

@@ -20,6 +20,7 @@ pub(crate) mod coin;
 mod tip;
 
 pub use bis1::AddressForms;
+pub use coin::Coin;
 pub use tip::LedgerTip;
 
 /// Units in a coin. All amounts are whole numbers of units.

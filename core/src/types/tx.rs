@@ -38,10 +38,15 @@ pub struct Tx {
 #[serde(rename_all = "snake_case")]
 pub enum Body {
     /// The sender is running. It also tells its software version (major, minor, patch as 8 + 8 + 16
-    /// bits), its commitment to the secret that it reveals if it forges two rounds later (zeros for
-    /// none), and how many masternodes it can serve at once. On a ledger network of the new form,
-    /// `capacity` is instead the tag of a recent seal (§6).
-    Heartbeat { version: u32, commitment: Hash, capacity: u16 },
+    /// bits), and its commitment to the secret that it reveals if it forges two rounds later (zeros
+    /// for none). On a coin's network, `seal_tag` proves that it has a recent seal (§6). On others no
+    /// rule reads that field.
+    Heartbeat {
+        version: u32,
+        commitment: Hash,
+        #[serde(rename = "capacity")]
+        seal_tag: u16,
+    },
     /// How the sender's tests in the message's round went. Only blocks of the round after it may
     /// hold this.
     TestReports(Vec<TestReport>),

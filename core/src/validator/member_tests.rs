@@ -45,7 +45,6 @@ use crate::types::member_test::{
 };
 use crate::types::message::Message;
 use crate::types::network::TestKind;
-use crate::types::network::file::begins_with_todays_rules;
 use crate::types::point::{Point, SealRef};
 use crate::types::rng::Rng;
 
@@ -107,8 +106,7 @@ struct RunningTest {
     report: Option<TestReport>,
     /// Whether we are the tester and cannot run the test. We then do not report on it.
     is_skipped: bool,
-    /// Whether it is a ledger sample that a member without a ledger may decline. On networks of the
-    /// older form it may not (§17).
+    /// Whether it is a ledger sample that a member without a ledger may decline.
     is_optional_sample: bool,
 }
 
@@ -340,7 +338,7 @@ impl MemberTests {
                 report: None,
                 is_skipped: false,
                 is_optional_sample: kind == TestKind::LedgerSample
-                    && begins_with_todays_rules(data.chain.network()),
+                    && data.chain.network().may_decline_ledger_samples(),
             })
         });
         own.collect()

@@ -55,7 +55,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::contract::event::step::{RestoreProgress, RestoreStage, RestoredKey};
+use crate::contract::event::{RestoreProgress, RestoreStage, RestoredKey};
 use crate::types::address::Address;
 
 /// What a restored node knows at one moment.

@@ -10,7 +10,7 @@
 //! a message comes within the interval and 30 s, also if boards die with the target. A silent
 //! target uses up the time limit twice, so a longer one delays the message.
 
-use hypernode_core::internal::homes::alert_limits::{
+use hypernode_core::homes::alert_limits::{
     DAILY_FOREIGN_ALERTS_MAX, MONITOR_RETRY_MS, SEND_MS_MAX,
 };
 use hypernode_core::types::clock::{DAY_MS, Timestamp};

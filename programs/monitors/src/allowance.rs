@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::internal::Allowance;
+use hypernode_core::types::allowance::Allowance;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 

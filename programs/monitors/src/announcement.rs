@@ -1,6 +1,6 @@
 //! What an owner has yet to hear about a monitor, and the words for it.
 
-use hypernode_core::internal::homes::alert_limits::DAILY_ALARMS_MAX;
+use hypernode_core::homes::alert_limits::DAILY_ALARMS_MAX;
 use hypernode_core::types::clock::{DAY_MS, Timestamp, words};
 use hypernode_core::types::compact::CompactSort;
 use jiff::tz::TimeZone;

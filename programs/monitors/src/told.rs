@@ -8,7 +8,7 @@
 //! it was that board's turn. Even then, an alarm that rests on the word of one watcher is repeated
 //! by a second board if the outage lasts.
 
-use hypernode_core::internal::homes::alert_limits::DAILY_ALARMS_MAX;
+use hypernode_core::homes::alert_limits::DAILY_ALARMS_MAX;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::watch::AHEAD_MS;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::internal::Allowance;
+use hypernode_core::types::allowance::Allowance;
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::key::PublicKey;

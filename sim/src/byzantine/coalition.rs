@@ -13,7 +13,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::SecretKey;
@@ -149,7 +149,7 @@ impl Coalition {
         peers: &[PeerId],
         done: &mut u64,
         view: &HostView,
-    ) -> Vec<Effect> {
+    ) -> Vec<Output> {
         let Some(attack) = self.shared.borrow().attack.clone() else { return Vec::new() };
         if *done >= attack.number || peers.is_empty() {
             return Vec::new();
@@ -158,10 +158,10 @@ impl Coalition {
         let (with, without): (Vec<PeerId>, Vec<PeerId>) =
             peers.iter().partition(|peer| view.net.remote_host(**peer) % 2 == 0);
         let block = attack.block.clone();
-        let mut effects = vec![Effect::Send { peers: with.clone(), message: block }];
+        let mut effects = vec![Output::Send { peers: with.clone(), message: block }];
         for (peers, messages) in [without, with].into_iter().zip(attack.messages_per_half) {
             let sends = messages.into_iter();
-            effects.extend(sends.map(|message| Effect::Send { peers: peers.clone(), message }));
+            effects.extend(sends.map(|message| Output::Send { peers: peers.clone(), message }));
         }
         effects
     }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::types::block::{Block, messages_root};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::{Slot, Timestamp};
@@ -133,7 +133,7 @@ impl ByzantineProposer {
     }
 
     /// Answers a request for something that is withheld. `None` if it is about anything else.
-    pub(crate) fn intercept_request(&self, peer: PeerId, message: &Message) -> Option<Vec<Effect>> {
+    pub(crate) fn intercept_request(&self, peer: PeerId, message: &Message) -> Option<Vec<Output>> {
         let is_withheld = |hash: &BlockHash| self.withheld_blocks.contains(hash);
         if let Message::WantBodies { points, .. } = message {
             return points.iter().any(|point| is_withheld(&point.hash)).then(Vec::new);
@@ -145,7 +145,7 @@ impl ByzantineProposer {
         let txs: Vec<Tx> = ids.iter().filter_map(|id| self.half_served.get(id)).cloned().collect();
         let (peers, _) = split_peers(vec![peer]);
         let is_served = !txs.is_empty() && !peers.is_empty();
-        is_served.then(|| vec![Effect::Send { peers, message: Rc::new(Message::Messages(txs)) }])
+        is_served.then(|| vec![Output::Send { peers, message: Rc::new(Message::Messages(txs)) }])
     }
 
     /// Keeps a block of the node until its proposal comes.
@@ -160,13 +160,13 @@ impl ByzantineProposer {
         peers: &[PeerId],
         message: &Message,
         view: &HostView,
-        out: &mut Vec<Effect>,
+        out: &mut Vec<Output>,
     ) -> bool {
         let own = self.key.public();
         let halves = <[_; 2]>::from(split_peers(peers.to_vec()));
         let mut send = |peers: &[PeerId], message: Rc<Message>| {
             out.extend(
-                (!peers.is_empty()).then(|| Effect::Send { peers: peers.to_vec(), message }),
+                (!peers.is_empty()).then(|| Output::Send { peers: peers.to_vec(), message }),
             );
         };
         if let Message::Vote(vote) = message {
@@ -206,7 +206,7 @@ impl ByzantineProposer {
         peer: PeerId,
         proposal: &Proposal,
         view: &HostView,
-    ) -> Option<Effect> {
+    ) -> Option<Output> {
         let (own, Vote { index, view: number, voter, .. }) = (self.key.public(), proposal.vote);
         let copies = self.is_active && self.attacks.contains(&ProposerAttack::CopyProposal);
         let is_worth_it = voter != own && number < COPIED_VIEWS_MAX;
@@ -218,7 +218,7 @@ impl ByzantineProposer {
             *self.counts.entry(ProposerAttack::CopyProposal).or_default() += 1;
         }
         let message = self.propose(proposal.checkpoint, turn, view);
-        Some(Effect::Send { peers: vec![peer], message })
+        Some(Output::Send { peers: vec![peer], message })
     }
 
     /// Draws an attack for a view in which the node proposes `checkpoint`. `block` is its block, if

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::contract::tables::{self, MainRecord, Table};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::hash::Hash;
@@ -93,7 +93,7 @@ impl ByzantineVoter {
         peer: PeerId,
         message: &Message,
         view: &HostView,
-    ) -> Vec<Effect> {
+    ) -> Vec<Output> {
         let mut said = message.votes().to_vec();
         for vote in said.iter_mut().filter(|vote| vote.step == Step::Propose) {
             self.proposed_ids_by_index.entry(vote.index).or_default().extend(vote.value);
@@ -113,11 +113,11 @@ impl ByzantineVoter {
         if votes.is_empty() {
             return Vec::new();
         }
-        vec![Effect::Send { peers: vec![peer], message: Rc::new(Message::Votes(votes)) }]
+        vec![Output::Send { peers: vec![peer], message: Rc::new(Message::Votes(votes)) }]
     }
 
     /// Returns what this voter sends in its coalition's newest fork attack.
-    pub(crate) fn send_attack(&mut self, peers: &[PeerId], view: &HostView) -> Vec<Effect> {
+    pub(crate) fn send_attack(&mut self, peers: &[PeerId], view: &HostView) -> Vec<Output> {
         self.coalition.send_attack(peers, &mut self.last_attack_number, view)
     }
 

@@ -1,9 +1,8 @@
 //! Checks that nothing leaves a host while a power cut could still take back what it rests on
 //! (`docs/protocol/13-storage.md`).
 
-use hypernode_core::contract::event::{Answer, Effect};
+use hypernode_core::contract::event::{Answer, Output};
 use hypernode_core::contract::tables::{Reader, Table};
-use hypernode_core::internal::Acknowledged;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::tx::{Body, Tx};
 
@@ -17,27 +16,24 @@ impl InvariantChecker {
         time: u64,
         index: usize,
         host: &Host,
-        effect: &Effect,
+        effect: &Output,
     ) {
         if !host.honest || host.disk.unflushed_count() == 0 {
             return;
         }
-        let what = match effect {
-            Effect::Guard(_) => "signs",
-            Effect::Reply { answer, .. } if is_acknowledgement(answer) => "acknowledges",
-            Effect::Send { message, .. } => {
-                if let Message::Messages(list) = &**message {
-                    self.check_records_flushed(time, index, host, list);
-                }
-                return;
+
+        if let Output::Send { message, .. } = effect {
+            if let Message::Messages(list) = &**message {
+                self.check_records_flushed(time, index, host, list);
             }
-            Effect::Reply { .. }
-            | Effect::Persist(_)
-            | Effect::Dial { .. }
-            | Effect::Resolve { .. }
-            | Effect::Close { .. }
-            | Effect::Note(_)
-            | Effect::Stop(_) => return,
+        }
+
+        let what = if matches!(effect, Output::Guard(_)) {
+            "signs"
+        } else if matches!(effect, Output::Reply { answer, .. } if is_acknowledgement(answer)) {
+            "acknowledges"
+        } else {
+            return;
         };
         self.blame(time, index, format!("{what} before its disk is flushed"));
     }
@@ -60,7 +56,7 @@ fn is_acknowledgement(answer: &Answer) -> bool {
     matches!(
         answer,
         Answer::Submitted(Ok(_))
-            | Acknowledged(Ok(()))
+            | Answer::Acknowledged(Ok(()))
             | Answer::Written(Ok(_))
             | Answer::WrittenAll(Ok(_))
     )

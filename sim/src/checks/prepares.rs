@@ -9,7 +9,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use hypernode_core::contract::event::Effect;
+use hypernode_core::contract::event::Output;
 use hypernode_core::contract::tables::{self, Batch, Table};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
@@ -35,10 +35,10 @@ impl InvariantChecker {
         &mut self,
         time: u64,
         host: &Host,
-        mut effects: impl Iterator<Item = &'a Effect> + Clone,
+        mut effects: impl Iterator<Item = &'a Output> + Clone,
     ) {
         let guard = effects.clone().find_map(|effect| {
-            if let Effect::Guard(SignRecord::Vote(vote)) = effect { Some(vote) } else { None }
+            if let Output::Guard(SignRecord::Vote(vote)) = effect { Some(vote) } else { None }
         });
         let Some(record) = guard.filter(|it| it.step == Step::Prepare && host.honest) else {
             return;
@@ -50,7 +50,7 @@ impl InvariantChecker {
             return;
         }
         let batch = effects.find_map(|effect| {
-            let Effect::Persist(batch) = effect else { return None };
+            let Output::Persist(batch) = effect else { return None };
             Some(batch)
         });
         let tips = self.voting_tips(host, batch);
@@ -246,13 +246,13 @@ mod tests {
 
     /// Builds a prepare of the correct checkpoint of `block`. `view` must be one that the run never
     /// reaches.
-    fn prepare(world: &mut World, view: u32, block: &Point) -> (VoteRecord, Effect) {
+    fn prepare(world: &mut World, view: u32, block: &Point) -> (VoteRecord, Output) {
         let genesis: Vec<ValidSeal> = world.checks.oracle.seals_at(0).cloned().collect();
         let before = genesis[0].checkpoint.id();
         let checkpoint = world.checks.oracle.checkpoints_at(&block.hash, &before)[0];
         let value = Some(checkpoint.id());
         let record = VoteRecord { index: 1, view, step: Step::Prepare, value, lock: None };
-        (record, Effect::Guard(SignRecord::Vote(record)))
+        (record, Output::Guard(SignRecord::Vote(record)))
     }
 
     fn is_good(world: &World, record: &VoteRecord) -> Option<bool> {
@@ -260,7 +260,7 @@ mod tests {
         world.checks.votes.valid_prepares.get(&position).copied()
     }
 
-    fn check_prepare(world: &mut World, effects: &[Effect]) {
+    fn check_prepare(world: &mut World, effects: &[Output]) {
         world.checks.check_prepare(world.now, &world.hosts[0], effects.iter());
     }
 
@@ -287,14 +287,14 @@ mod tests {
         let mut overlay = Overlay::new(&world.hosts[0].disk);
         overlay.delete(Table::Main, tables::height_key(tip.height));
         let batch = overlay.into_batch();
-        check_prepare(&mut world, &[of_older, Effect::Persist(batch.clone())]);
+        check_prepare(&mut world, &[of_older, Output::Persist(batch.clone())]);
         assert_eq!(is_good(&world, &older), Some(true));
-        check_prepare(&mut world, &[of_last.clone(), Effect::Persist(batch.clone())]);
+        check_prepare(&mut world, &[of_last.clone(), Output::Persist(batch.clone())]);
         assert_eq!(is_good(&world, &last), Some(false), "it was not noted before");
         // A vote that has been guarded stays valid when the chain changes.
         check_prepare(&mut world, from_ref(&of_last));
         world.checks.on_vote_sign_recorded(world.now, 0, &world.hosts[0], &last);
-        check_prepare(&mut world, &[of_last, Effect::Persist(batch)]);
+        check_prepare(&mut world, &[of_last, Output::Persist(batch)]);
         assert_eq!(is_good(&world, &last), Some(true));
         assert_eq!(world.checks.violations, []);
     }

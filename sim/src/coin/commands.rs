@@ -3,16 +3,12 @@
 
 use std::fmt;
 
-use hypernode_core::contract::event::Request;
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::internal::trust::{
-    Consent, ListRefusal, Objection, SignedList, Standstill, TrustList, check_list, list_input,
-    next_list, rival_list,
-};
-use hypernode_core::node::{Node, RestartRefusal};
+use hypernode_core::contract::event::{Input, Request};
+use hypernode_core::node::{Consent, Node, RestartRefusal, Standstill};
 use hypernode_core::types::address::Address;
-use hypernode_core::types::extension::restart::Restart;
 use hypernode_core::types::key::{PublicKey, SecretKey};
+use hypernode_core::types::message::restart::Restart;
+use hypernode_core::types::network::trust_list::{ListRefusal, SignedList, TrustList};
 
 use crate::participants::restart_keys;
 use crate::world::World;
@@ -34,7 +30,7 @@ pub(crate) enum Signed {
 /// Why a command has signed nothing.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Refusal {
-    Restart(Objection),
+    Restart(RestartRefusal),
     List(ListRefusal),
     /// The node trusts other keys than those that were given.
     OtherKeys,
@@ -94,9 +90,9 @@ impl<'a> Call<'a> {
                 let is_signed = restart.missing_signatures(node.network()) == 0;
                 is_signed.then(|| Signed::Restart(Box::new(restart))).ok_or(Refusal::OtherKeys)
             }
-            Err(Objection::NeedsList) if given.is_none() => self.trust(world, |_| {}),
+            Err(RestartRefusal::NeedsList) if given.is_none() => self.trust(world, |_| {}),
             Err(objection) => {
-                if objection == RestartRefusal::NoBlock.into() {
+                if objection == RestartRefusal::NoBlock {
                     world.request_blocking(self.host, Request::ForgeAlone);
                 }
                 Err(Refusal::Restart(objection))
@@ -111,7 +107,7 @@ impl<'a> Call<'a> {
         change: impl FnOnce(&mut TrustList),
     ) -> Result<Signed, Refusal> {
         let now = world.hosts[self.host].clock.now(world.now);
-        let mut list = next_list(node_of(world, self.host), now);
+        let mut list = node_of(world, self.host).next_list(now);
         change(&mut list);
         self.sign_list(world, list)
     }
@@ -119,9 +115,9 @@ impl<'a> Call<'a> {
     fn sign_list(&self, world: &World, list: TrustList) -> Result<Signed, Refusal> {
         let (node, now) = (node_of(world, self.host), world.hosts[self.host].clock.now(world.now));
         let mut signed = SignedList { list, signatures: Default::default() };
-        check_list(node, &signed, self.consent, now).map_err(Refusal::List)?;
+        node.check_list(&signed, self.consent, now).map_err(Refusal::List)?;
 
-        let rivals = rival_list(node).map_or(&[][..], |it| &it.restart_keys);
+        let rivals = node.rival_list().map_or(&[][..], |it| &it.restart_keys);
         let asked = [node.network().restart_keys(), &signed.list.restart_keys, rivals].concat();
         self.keys_among(&asked).for_each(|key| signed.sign(key, node.network()));
         let is_signed = signed.is_signed_for(node.network());
@@ -138,7 +134,7 @@ impl Signed {
     /// Hands this to a node, which spreads it.
     pub(crate) fn send(&self, world: &mut World, host: usize) {
         let input = match self {
-            Signed::List(signed) => list_input(signed.clone()),
+            Signed::List(signed) => Input::TrustList(Box::new(signed.clone())),
             Signed::Restart(restart) => {
                 let expected = world.checks.oracle.add_listed_checkpoint(&restart.to_listed());
                 if expected != Some(restart.checkpoint) {

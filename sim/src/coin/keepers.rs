@@ -5,8 +5,8 @@
 //! also slip: a node loses its power just when it should pass a restart on, or two of them send one
 //! each. Once all is healed, two runs of their command must be enough.
 
-use hypernode_core::internal::trust::{SignedList, TrustList, list_number};
 use hypernode_core::types::key::SecretKey;
+use hypernode_core::types::network::trust_list::{SignedList, TrustList};
 use hypernode_core::types::rng::Rng;
 
 use super::ROUND_MS;
@@ -132,7 +132,7 @@ impl Keepers {
 
     /// Sends a list again beside a node that has missed it. Returns whether there was one.
     fn repeat_list(&self, world: &mut World, host: usize, log: &mut Log) -> bool {
-        let number = list_number(node_of(world, host).network());
+        let number = node_of(world, host).network().list_number();
         let Some(missed) = self.lists.iter().find(|it| it.list.number > number) else {
             return false;
         };

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::internal::report::facts::Facts;
-use hypernode_core::internal::report::holder::Stage;
+use hypernode_core::report::facts::Facts;
+use hypernode_core::report::holder::Stage;
 use hypernode_core::types::rng::Rng;
 
 use super::ROUND_MS;

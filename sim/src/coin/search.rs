@@ -10,9 +10,9 @@
 
 use std::rc::Rc;
 
-use hypernode_core::internal::trust::{TrustList, list_number};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::SecretKey;
+use hypernode_core::types::network::trust_list::TrustList;
 use hypernode_core::types::rng::Rng;
 
 use super::commands::{
@@ -188,7 +188,7 @@ impl Trial {
             Step::RivalList(host) => {
                 let new_keys = [6, 7].map(|byte| SecretKey::from_seed([byte; 32]));
                 let new_keys = if host % 2 == 1 { &new_keys[..] } else { &[] };
-                list_number(node_of(&self.world, host).network()) == 0
+                node_of(&self.world, host).network().list_number() == 0
                     && self.send_list(host, &first_keys(), new_keys)
             }
             Step::Thief(host) => {
@@ -305,7 +305,7 @@ impl Trial {
     /// The keepers publish the file of their newest list, and its line.
     fn paste_newest_line(&mut self, host: usize) {
         let networks = running_hosts(&self.world).map(|it| node_of(&self.world, it).network());
-        let newest = networks.max_by_key(|it| list_number(it)).cloned();
+        let newest = networks.max_by_key(|it| it.list_number()).cloned();
         self.log.tell(self.world.now, format!("host {host} gets the newest join line"));
         self.world.hosts[host].network = newest;
         self.world.restart(host, 1_000);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use hypernode_core::types::compact::{CollectTree, CompactSort};
-use hypernode_core::types::extension::relay::FULL_MESH_MEMBERS_MAX;
+use hypernode_core::types::message::relay::FULL_MESH_MEMBERS_MAX;
 use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::rng::Rng;
 

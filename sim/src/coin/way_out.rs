@@ -4,10 +4,10 @@
 
 use std::cmp::Reverse;
 
-use hypernode_core::internal::trust::{Consent, ListRefusal, Objection, RestartRisk, rival_list};
-use hypernode_core::node::RestartRefusal;
+use hypernode_core::node::{Consent, RestartRefusal};
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::SecretKey;
+use hypernode_core::types::network::trust_list::{ListRefusal, RestartRisk};
 
 use super::commands::{Call, FORCE, PLAIN, Refusal, Signed, node_of, running_hosts, says};
 use crate::honest_network::{adopted_seal_index, round_ms};
@@ -171,19 +171,17 @@ impl WayOut {
 impl Advice {
     fn of(refusal: Refusal) -> Advice {
         match refusal {
-            Refusal::Restart(Objection::UndoesSeals(_))
+            Refusal::Restart(RestartRefusal::UndoesSeals(_))
             | Refusal::List(ListRefusal::UndoesSeals(_)) => Advice::KeepOrUndoSeals,
-            Refusal::Restart(Objection::CannotVote) | Refusal::OtherKeys => Advice::UseAnotherNode,
+            Refusal::Restart(RestartRefusal::CannotVote) | Refusal::OtherKeys => {
+                Advice::UseAnotherNode
+            }
             Refusal::List(ListRefusal::AddsRestart(_, RestartRisk::ReplacedKeys)) => {
                 Advice::AvoidThief
             }
-            Refusal::Restart(Objection::Refused(RestartRefusal::MayBeCutOff)) => {
-                Advice::CheckElsewhere
-            }
-            Refusal::Restart(Objection::Refused(RestartRefusal::VotersPresent)) => {
-                Advice::ForceLater
-            }
-            Refusal::Restart(Objection::Refused(RestartRefusal::NoBlock)) => Advice::AwaitBlock,
+            Refusal::Restart(RestartRefusal::MayBeCutOff) => Advice::CheckElsewhere,
+            Refusal::Restart(RestartRefusal::VotersPresent) => Advice::ForceLater,
+            Refusal::Restart(RestartRefusal::NoBlock) => Advice::AwaitBlock,
             Refusal::Restart(_) | Refusal::List(_) => Advice::Wait,
         }
     }
@@ -195,7 +193,7 @@ pub(super) fn advises_restart(world: &World) -> bool {
 }
 
 fn knows_rival(world: &World, host: usize) -> bool {
-    rival_list(node_of(world, host)).is_some()
+    node_of(world, host).rival_list().is_some()
 }
 
 fn running_members(world: &World) -> impl Iterator<Item = usize> {

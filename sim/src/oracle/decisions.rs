@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::internal::network::later_parameters_at_genesis;
 use hypernode_core::rules::decisions::{Ballot, Choice};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
@@ -42,7 +41,7 @@ impl GovernedState {
 
     pub(crate) fn at_genesis(registry: &[Registered], network: &Network) -> GovernedState {
         let mut decided = GovernedState::at_start(registry, &network.parameters);
-        let later = later_parameters_at_genesis(network).into_iter();
+        let later = network.later_parameters_at_genesis().into_iter();
         decided.parameter_values.extend(later.map(|it| (it.parameter, it.value)));
         decided
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::internal::network::begins_with_todays_rules;
 use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::header::Header;
@@ -25,8 +24,8 @@ impl Oracle {
             seals.push(self.genesis_seal_ref);
         }
         let has_tag = |tx: &Tx| {
-            let Body::Heartbeat { capacity, .. } = tx.body else { return false };
-            seals.iter().any(|seal| tag(seal, &tx.sender) == capacity)
+            let Body::Heartbeat { seal_tag, .. } = tx.body else { return false };
+            seals.iter().any(|seal| tag(seal, &tx.sender) == seal_tag)
         };
         let counting =
             messages.iter().filter(|tx| !is_new_ledger_network(&self.network) || has_tag(tx));
@@ -35,7 +34,7 @@ impl Oracle {
 }
 
 pub(super) fn is_new_ledger_network(network: &Network) -> bool {
-    begins_with_todays_rules(network) && network.source == Source::Ledger
+    network.begins_with_todays_rules() && network.source == Source::Ledger
 }
 
 /// The tag with which a heartbeat shows that its sender knows a seal.

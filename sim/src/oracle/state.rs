@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use hypernode_core::internal::network::genesis_rules;
 use hypernode_core::rules::sealed::{Commitment, Heard, Penalty, SealedState};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};
@@ -231,7 +230,7 @@ fn next_voters(
         // From revision 1 on, four voters are enough to release those who are no candidates.
         let is_candidate = |voter: &&Voter| next.iter().any(|it| it.public_key == voter.public_key);
         let stay: Vec<Voter> = old.iter().filter(is_candidate).copied().collect();
-        let releases = genesis_rules(network).is_some_and(|it| it.revision() > 0) && stay != *old;
+        let releases = network.genesis_rules().is_some_and(|it| it.revision() > 0) && stay != *old;
         let others = [stay, next].into_iter().find(|it| releases && it.len() > 3 && can_seal(it));
         return others.unwrap_or(old.clone());
     }

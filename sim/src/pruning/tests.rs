@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 
-use hypernode_core::contract::event::Effect;
+use hypernode_core::contract::event::Output;
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::status::JumpState;
 use hypernode_core::retention::item::ITEM_BYTES_MAX;
@@ -33,10 +33,10 @@ type Notes = Rc<RefCell<Vec<(usize, Note)>>>;
 struct Liar<F>(F);
 
 impl<F: FnMut(&PastQuestion, &mut PastAnswer, &ScriptContext)> Script for Liar<F> {
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         let Some((_, Message::WantPast { question, .. })) = context.received else { return };
         for effect in effects.iter_mut() {
-            if let Effect::Send { message, .. } = effect {
+            if let Output::Send { message, .. } = effect {
                 if let Message::Past { answer, .. } = Rc::make_mut(message) {
                     self.0(question, answer, context);
                 }
@@ -53,10 +53,10 @@ fn pruned_network(mut each_round: impl FnMut(&mut World, u64)) -> (World, Notes)
     let (mut world, notes) = (honest_network("pruned", &spec), Notes::default());
     let taken = notes.clone();
     world.event_observer = Some(Box::new(move |seen| {
-        let note = |effect: &Effect| {
-            if let Effect::Note(it) = effect { Some((seen.host, it.clone())) } else { None }
+        let note = |effect: &Output| {
+            if let Output::Note(it) = effect { Some((seen.host, it.clone())) } else { None }
         };
-        taken.borrow_mut().extend(seen.effects.iter().filter_map(note));
+        taken.borrow_mut().extend(seen.outputs.iter().filter_map(note));
     }));
     world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
     // Otherwise the liar would relay for a host that is isolated.

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Answer, Effect, Request, WriteOrder};
+use hypernode_core::contract::event::{Answer, Output, Request, WriteOrder};
 
 use crate::world::World;
 
@@ -26,8 +26,8 @@ impl Clients {
         let progress = Rc::new(RefCell::new(vec![Progress::MustWrite; world.hosts.len()]));
         let shared = progress.clone();
         world.event_observer = Some(Box::new(move |event| {
-            for effect in event.effects {
-                if let Effect::Reply { answer: Answer::Fresh(height), .. } = effect {
+            for effect in event.outputs {
+                if let Output::Reply { answer: Answer::Fresh(height), .. } = effect {
                     shared.borrow_mut()[event.host] =
                         if height.is_some() { Progress::Served } else { Progress::MustRead };
                 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::contract::event::{Answer, Request, WriteOrder, WriteRefusal};
+use hypernode_core::contract::event::{Answer, IdempotencyKey, Request, WriteOrder, WriteRefusal};
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::rng::Rng;
@@ -53,11 +53,13 @@ impl Clients {
             let (id, is_store_call) = (self.writes.len() as u64, self.rng.one_in(3));
             let is_alike = !is_store_call && self.rng.one_in(3);
             let content = if is_alike { "pay".to_owned() } else { format!("text {id}") };
-            let key = Some(hash("key", &[&id.to_be_bytes()]));
+            let kind =
+                if is_store_call { IdempotencyKey::expiring } else { IdempotencyKey::Lasting };
+            let key = Some(kind(hash("key", &[&id.to_be_bytes()])));
             let order = WriteOrder { topic: "sim".to_owned(), content, number: None, key };
             let mut write = Write {
                 host,
-                order: if is_store_call { order.expiring() } else { order },
+                order,
                 is_store_call,
                 accepted_at: None,
                 outcome: None,

@@ -5,7 +5,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Answer, Effect, Request};
+use hypernode_core::contract::event::{Answer, Output, Request};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::rng::Rng;
 
@@ -81,8 +81,8 @@ fn final_write_outlives_a_power_cut_of_all_and_no_fresh_read_denies_it() {
     }
     let seen = lowest_fresh.clone();
     world.event_observer = Some(Box::new(move |event| {
-        for effect in event.effects {
-            if let Effect::Reply { answer: Answer::Fresh(Some(height)), .. } = effect {
+        for effect in event.outputs {
+            if let Output::Reply { answer: Answer::Fresh(Some(height)), .. } = effect {
                 seen.set(seen.get().or(Some(*height)));
             }
         }

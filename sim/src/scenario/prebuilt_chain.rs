@@ -103,7 +103,7 @@ impl PrebuiltChain {
 fn heartbeats(participants: &Participants, round: Round) -> Vec<IdentifiedTx> {
     let hns = participants.keys.iter().take(participants.nodes);
     let of = |key| {
-        let body = Body::Heartbeat { version: 1, commitment: Hash::default(), capacity: 1 };
+        let body = Body::Heartbeat { version: 1, commitment: Hash::default(), seal_tag: 1 };
         let tx = Tx::sign(round, body, key, &participants.network, &participants.verifier);
         IdentifiedTx { id: tx.id(), tx }
     };

@@ -5,7 +5,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Answer, Effect, PeerId, Request, WriteOrder};
+use hypernode_core::contract::event::{Answer, Output, PeerId, Request, WriteOrder};
 use hypernode_core::contract::pruned;
 use hypernode_core::contract::snapshot::{self, Snapshot};
 use hypernode_core::contract::status::FreshReadFailure;
@@ -31,9 +31,9 @@ use crate::world::World;
 struct Liar(fn(&mut Message));
 
 impl Script for Liar {
-    fn tamper(&mut self, effects: &mut Vec<Effect>, _: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, _: &ScriptContext) {
         for effect in effects.iter_mut() {
-            if let Effect::Send { message, .. } = effect {
+            if let Output::Send { message, .. } = effect {
                 self.0(Rc::make_mut(message));
             }
         }
@@ -49,9 +49,9 @@ fn try_fresh_read(world: &mut World, host: usize) -> (Option<Height>, bool) {
     let seen = Rc::new(RefCell::new((None, false)));
     let noted = seen.clone();
     world.event_observer = Some(Box::new(move |event| {
-        for effect in event.effects {
-            noted.borrow_mut().1 |= matches!(effect, Effect::Persist(_) | Effect::Guard(_));
-            if let Effect::Reply { answer: Answer::Fresh(height), .. } = effect {
+        for effect in event.outputs {
+            noted.borrow_mut().1 |= matches!(effect, Output::Persist(_) | Output::Guard(_));
+            if let Output::Reply { answer: Answer::Fresh(height), .. } = effect {
                 noted.borrow_mut().0 = Some(*height);
             }
         }

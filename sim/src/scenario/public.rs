@@ -17,7 +17,7 @@ mod stalls;
 mod trust;
 mod week;
 
-use hypernode_core::contract::event::step::Input;
+use hypernode_core::contract::event::Input;
 use hypernode_core::contract::registry_status::{ReaderState, RegistrySource, StuckCause};
 use hypernode_core::finality::halt;
 use hypernode_core::node::RestartRefusal;

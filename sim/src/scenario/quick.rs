@@ -5,7 +5,7 @@
 
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::contract::tables;
-use hypernode_core::internal::report::health::Health;
+use hypernode_core::report::health::Health;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, Setting};

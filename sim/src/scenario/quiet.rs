@@ -6,8 +6,8 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event};
-use hypernode_core::internal::report::health::Health;
+use hypernode_core::contract::event::{Input, Output};
+use hypernode_core::report::health::Health;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::network::{BEAT_ROUNDS, Setting};
 use hypernode_core::types::rng::Rng;
@@ -77,7 +77,7 @@ fn idle_network_writes_nothing_between_beats_and_is_healthy() {
         (writes.clone(), world.participants.network.clock, world.round_start_time(0));
     world.event_observer = Some(Box::new(move |event| {
         let written =
-            event.effects.iter().filter(|it| matches!(it, Effect::Persist(_) | Effect::Guard(_)));
+            event.outputs.iter().filter(|it| matches!(it, Output::Persist(_) | Output::Guard(_)));
         seen.borrow_mut().extend(written.map(|_| (event.time + 1_000 - start) / clock.round_ms()));
     }));
     for round in ROUNDS_PER_BEAT + 3..=5 * ROUNDS_PER_BEAT + 2 {
@@ -214,7 +214,7 @@ fn idle_node_sleeps_through_short_slots_and_knows_that_they_needed_no_block() {
     let wakes = Rc::new(RefCell::new(0));
     let counter = wakes.clone();
     world.event_observer = Some(Box::new(move |it| {
-        *counter.borrow_mut() += u64::from(it.host == 0 && matches!(it.event, Event::Wake));
+        *counter.borrow_mut() += u64::from(it.host == 0 && matches!(it.event, Input::Wake));
     }));
     for round in 21..=40 {
         run_to(&mut world, round);

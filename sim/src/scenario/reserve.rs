@@ -5,16 +5,15 @@
 
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::{DiskReserve, Input};
-use hypernode_core::contract::event::{PeerId, Request, WriteOrder};
+use hypernode_core::contract::event::{DiskReserve, Input, PeerId, Request, WriteOrder};
 use hypernode_core::contract::pruned::{self, Floor};
 use hypernode_core::retention::policy::{Keep, Retention, Room};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::cold_key::{self, ColdOrder, Role};
 use hypernode_core::types::decision::Decision;
-use hypernode_core::types::extension::ExtensionMessage;
-use hypernode_core::types::extension::reserve::Refused;
 use hypernode_core::types::key::SecretKey;
+use hypernode_core::types::message::Message;
+use hypernode_core::types::message::reserve::Refused;
 
 use super::quick::{paced_network, switched_network};
 use super::quiet::{NODES, assert_no_violations};
@@ -101,7 +100,7 @@ fn vote_out(world: &mut World, hosts: std::ops::Range<usize>, member: Address) {
 /// Makes the hog's node forget what the others refuse, like a node that was changed or is too old.
 fn make_writer_ignore_refusals(world: &mut World) {
     for peer in (0..500).map(PeerId) {
-        let message = Rc::new(ExtensionMessage::Reserve(Refused::Nobody));
+        let message = Rc::new(Message::Reserve(Refused::Nobody));
         world.deliver(HEAVY_WRITER, Input::Received { peer, message, bytes: 6 }, 0);
     }
 }

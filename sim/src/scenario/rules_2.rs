@@ -5,8 +5,8 @@
 
 use hypernode_core::contract::event::Request;
 use hypernode_core::contract::tables::{self, Table};
-use hypernode_core::internal::registry::leavers;
-use hypernode_core::internal::report::health::Health;
+use hypernode_core::registry::leavers;
+use hypernode_core::report::health::Health;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, PRIVATE, Parameter, Setting};

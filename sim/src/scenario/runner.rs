@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::event::{Input, Output};
 use hypernode_core::contract::note::Note;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::{Round, Timestamp};
@@ -58,7 +58,7 @@ pub(crate) struct Observations {
 
 impl Observations {
     fn record(&mut self, seen: &ObservedEvent) {
-        if let Event::Received { message, .. } = seen.event {
+        if let Input::Received { message, .. } = seen.event {
             if let Message::Proposal(proposal) = &**message {
                 let value = proposal.checkpoint.id();
                 self.proposals.entry(value).or_default().insert(seen.host);
@@ -70,10 +70,10 @@ impl Observations {
                 self.announced_to.entry(header.hash()).or_default().insert(seen.host);
             }
         }
-        for effect in seen.effects {
-            if let Effect::Note(note) = effect {
+        for effect in seen.outputs {
+            if let Output::Note(note) = effect {
                 self.record_note(seen, note);
-            } else if let Effect::Send { message, .. } = effect {
+            } else if let Output::Send { message, .. } = effect {
                 self.record_votes(seen.host, message);
             }
         }

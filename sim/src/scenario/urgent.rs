@@ -6,10 +6,8 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::Output;
-use hypernode_core::contract::event::{Answer, Effect, PeerId, Request, WriteOrder, WriteRefusal};
+use hypernode_core::contract::event::{Answer, Output, PeerId, Request, WriteOrder, WriteRefusal};
 use hypernode_core::types::codec;
-use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::message::Message;
 
 use super::quick::{final_record_count, switched_network, time_write_ms};
@@ -73,10 +71,10 @@ fn large_records_cross_no_relayed_connection() {
 /// If an output sends whole messages, to whom, and how many bytes.
 fn sent_messages(output: &Output) -> Option<(&[PeerId], usize)> {
     if let Output::Send { peers, message } = output {
-        let ExtensionMessage::Records(list) = &**message else { return None };
+        let Message::Records(list) = &**message else { return None };
         return Some((peers, codec::encode(list).len()));
     }
-    let Output::Effect(Effect::Send { peers, message }) = output else { return None };
+    let Output::Send { peers, message } = output else { return None };
     match &**message {
         Message::Messages(list) => Some((peers, codec::encode(list).len())),
         Message::Bodies { bodies, .. } => Some((peers, codec::encode(bodies).len())),

@@ -4,10 +4,8 @@
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::contract::event::{Effect, Event, Fault, PeerId};
-use hypernode_core::internal::stored_restarts;
-use hypernode_core::internal::trust::{list_input, stored_lists};
+use hypernode_core::contract::event::{Fault, Input, Output, PeerId};
+use hypernode_core::finality::stored_restarts;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::Step;
@@ -65,7 +63,8 @@ impl World {
     /// carries its trust lists and restarts over.
     pub(crate) fn fetch_chain_again(&mut self, index: usize) {
         let host = &mut self.hosts[index];
-        let lists = host.node().into_iter().flat_map(stored_lists).cloned().map(list_input);
+        let lists = host.node().into_iter().flat_map(|node| node.stored_lists()).cloned();
+        let lists = lists.map(Box::new).map(Input::TrustList);
         let restarts = stored_restarts(&host.disk).into_iter().map(Box::new).map(Input::Restart);
         host.way_back = lists.chain(restarts).collect();
         host.last_vote_on_lost_chain = host.disk.signed.vote.map(|it| it.index);
@@ -145,7 +144,7 @@ impl World {
     /// Sends a message from a host to all its peers, bypassing its node.
     pub(crate) fn broadcast(&mut self, host: usize, message: Message) {
         let peers = self.ready_peers(host);
-        self.inject_effects(host, vec![Effect::Send { peers, message: Rc::new(message) }]);
+        self.apply_outputs(host, vec![Output::Send { peers, message: Rc::new(message) }]);
     }
 
     /// Gives a host a new IP address. Its old connections fall silent, and neither end is notified.
@@ -209,9 +208,7 @@ impl World {
 
 /// The connection from which an input was read.
 fn connection_of(input: &Input) -> Option<PeerId> {
-    let (Input::Received { peer, .. }
-    | Input::Event(Event::Received { peer, .. } | Event::Disconnected { peer, .. })) = input
-    else {
+    let (Input::Received { peer, .. } | Input::Disconnected { peer, .. }) = input else {
         return None;
     };
     Some(*peer)

@@ -3,11 +3,8 @@
 
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::{Input, Output};
-use hypernode_core::contract::event::{Answer, Effect, Event, Fault as PeerFault, PeerId};
+use hypernode_core::contract::event::{Answer, Fault as PeerFault, Input, Output};
 use hypernode_core::contract::note::Note;
-use hypernode_core::internal::compact::CompactMessage;
-use hypernode_core::internal::{set_voters_for_polling, signatures_of_last_event};
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::Timestamp;
@@ -18,8 +15,9 @@ use hypernode_core::types::sign::{ProtectionState, SignRecord};
 
 use super::submit::BLOCKING_REQUEST;
 use super::{Task, World};
+use crate::byzantine::FIRST_SIDE_KIND;
 use crate::disk::DiskError;
-use crate::host::{effects_of, unpack_votes};
+use crate::host::unpack_votes;
 use crate::participants::ORIGIN_UNIX_SECONDS;
 use crate::queue::NEVER;
 use crate::script::ObservedEvent;
@@ -76,7 +74,7 @@ impl World {
             Ok(mut node) => {
                 node.set_retention(host.retention, false);
                 if let Some(voters) = self.voters_for_polling {
-                    set_voters_for_polling(&mut node, voters);
+                    node.set_voters_for_polling(voters);
                 }
                 match &mut host.supervisor {
                     Some(supervisor) => supervisor.run(node),
@@ -98,8 +96,7 @@ impl World {
     }
 
     /// Passes one input to a host's node, carries out the outputs, and sets the node's timer.
-    pub(crate) fn deliver(&mut self, index: usize, input: impl Into<Input>, frame: u64) {
-        let input = input.into();
+    pub(crate) fn deliver(&mut self, index: usize, input: Input, frame: u64) {
         if let Some(waiting) = &mut self.hosts[index].frozen_inputs {
             return waiting.push((input, frame));
         }
@@ -114,18 +111,12 @@ impl World {
             return;
         }
         let time = self.now;
-        // Scripts and wrappers know only events.
         let unpacked = self.unpack_received_votes(index, &input);
-        let event = if let Input::Event(event) = &input { Some(event) } else { unpacked.as_ref() };
-        let event = event.unwrap_or(&Event::Wake);
+        let event = unpacked.as_ref().unwrap_or(&input);
         let mut script = self.hosts[index].script.take();
-        let compact = script.as_ref().and_then(|_| received_compact(&input));
         let hidden = script.as_mut().is_some_and(|script| {
             let context = self.context(index, event);
             context.received.is_some_and(|(from, message)| script.hides(from, message, &context))
-                || compact
-                    .as_ref()
-                    .is_some_and(|(from, it)| script.hides_compact(*from, it, &context))
         });
         let host = &mut self.hosts[index];
         host.script = script;
@@ -143,64 +134,57 @@ impl World {
         let overheard = is_tampered || self.event_observer.is_some();
         let heard = overheard.then(|| event.clone());
         let mut outputs = match answer {
-            Some(effects) => effects.into_iter().map(Output::Effect).collect(),
+            Some(outputs) => outputs,
             None if hidden => Vec::new(),
             None => node.step(host.clock.now(time), input, Vec::new(), &host.disk),
         };
-        host.processor.spend_event(time, signatures_of_last_event(node));
+        host.processor.spend_event(time, node.signatures_of_last_event());
         host.note_restarts();
         if let Some(event) = &heard {
             if is_tampered {
                 outputs = self.tamper(index, event, outputs);
             }
-            if let Some(mut script) = self.hosts[index].script.take() {
-                let context = self.context(index, event);
-                script.tamper_with_compact(&mut outputs, compact.as_ref(), &context);
-                self.hosts[index].script = Some(script);
-            }
             if let Some(observe) = &mut self.event_observer {
-                let effects: Vec<Effect> = effects_of(&outputs).cloned().collect();
-                let (outputs, effects) = (&outputs[..], &effects[..]);
-                observe(&ObservedEvent { time, host: index, outputs, event, effects });
+                observe(&ObservedEvent { time, host: index, event, outputs: &outputs });
             }
         }
         self.apply_outputs(index, outputs);
         self.set_timer(index);
     }
 
-    /// Lets a host's wrapper or script change the node's effects. Other outputs stay as they are,
-    /// and follow the effects.
-    fn tamper(&mut self, index: usize, event: &Event, outputs: Vec<Output>) -> Vec<Output> {
-        let outputs = outputs.into_iter().map(|output| self.with_votes_unpacked(index, output));
-        let (effects, rest): (Vec<Output>, Vec<Output>) =
-            outputs.partition(|output| matches!(output, Output::Effect(_)));
-        let mut effects: Vec<Effect> =
-            effects.into_iter().filter_map(Output::into_effect).collect();
+    /// Lets a host's wrapper or script change the node's outputs.
+    fn tamper(&mut self, index: usize, event: &Input, outputs: Vec<Output>) -> Vec<Output> {
+        let mut outputs =
+            Vec::from_iter(outputs.into_iter().map(|it| self.with_votes_unpacked(index, it)));
+
         if let Some(mut wrapper) = self.hosts[index].byzantine.take() {
-            effects = wrapper.tamper(effects, &self.host_view(index));
-            effects.extend(wrapper.extra_replies(event, &self.host_view(index)));
+            let (spared, exposed): (Vec<Output>, _) = outputs.into_iter().partition(is_spared);
+            outputs = wrapper.tamper(exposed, &self.host_view(index));
+            outputs.extend(wrapper.extra_replies(event, &self.host_view(index)));
+            outputs.extend(spared);
             self.hosts[index].byzantine = Some(wrapper);
             if self.coalition.take_new_attack() {
                 (0..self.hosts.len())
                     .for_each(|host| self.queue.add(self.now, Task::ForkAttack(host)));
             }
         }
+
         if let Some(mut script) = self.hosts[index].script.take() {
-            script.tamper(&mut effects, &self.context(index, event));
+            script.tamper(&mut outputs, &self.context(index, event));
             self.hosts[index].script = Some(script);
         }
-        effects.into_iter().map(Output::Effect).chain(rest).collect()
+        outputs
     }
 
-    /// Sends packed votes in the older form, which wrappers and scripts can read and withhold.
+    /// Sends packed votes one by one, so that wrappers and scripts can read and withhold them.
     fn with_votes_unpacked(&self, index: usize, output: Output) -> Output {
         let Output::Send { peers, message } = &output else { return output };
         let Some(votes) = unpack_votes(&self.hosts[index], message) else { return output };
-        Effect::Send { peers: peers.clone(), message: Rc::new(Message::Votes(votes)) }.into()
+        Output::Send { peers: peers.clone(), message: Rc::new(Message::Votes(votes)) }
     }
 
-    /// Packed votes as the event of their older form, if a wrapper or a script is there to read it.
-    fn unpack_received_votes(&self, index: usize, input: &Input) -> Option<Event> {
+    /// Packed votes one by one, if a wrapper or a script is there to read it.
+    fn unpack_received_votes(&self, index: usize, input: &Input) -> Option<Input> {
         let host = &self.hosts[index];
         let Input::Received { peer, message, bytes } = input else { return None };
         if host.byzantine.is_none() && host.script.is_none() {
@@ -208,7 +192,7 @@ impl World {
         }
 
         let message = Rc::new(Message::Votes(unpack_votes(host, message)?));
-        Some(Event::Received { peer: *peer, message, bytes: *bytes })
+        Some(Input::Received { peer: *peer, message, bytes: *bytes })
     }
 
     pub(super) fn set_timer(&mut self, index: usize) {
@@ -241,11 +225,6 @@ impl World {
         true
     }
 
-    /// Carries out effects that the host's node has not asked for.
-    pub(crate) fn inject_effects(&mut self, index: usize, effects: Vec<Effect>) {
-        self.apply_outputs(index, effects.into_iter().map(Output::Effect).collect());
-    }
-
     /// Carries out a node's outputs in order. The host may crash before or after each.
     pub(crate) fn apply_outputs(&mut self, index: usize, outputs: Vec<Output>) {
         let host = &mut self.hosts[index];
@@ -254,7 +233,7 @@ impl World {
         }
         if !outputs.is_empty() {
             host.trigger_crash(&outputs, self.now);
-            self.checks.check_prepare(self.now, host, effects_of(&outputs));
+            self.checks.check_prepare(self.now, host, outputs.iter());
         }
         let Some(supervisor) = &mut host.supervisor else { return };
         supervisor.queue(host.clock.now(self.now).mono, outputs);
@@ -272,37 +251,6 @@ impl World {
                 self.on_disk_write_failed(index, error);
             }
         }
-    }
-
-    fn apply_output(&mut self, index: usize, output: Output) -> Result<(), DiskError> {
-        match output {
-            Output::Effect(effect) => return self.apply_effect(index, effect),
-            Output::Append(batch) => {
-                self.trace.record_batch(index, &batch);
-                self.hosts[index].disk.append(&batch)?;
-                self.checks.on_persisted(self.now, index, &self.hosts[index], &batch);
-            }
-            Output::Flush => return self.flush_disk(index, JOURNAL_FLUSHES),
-            Output::Intake => return self.flush_disk(index, COMMIT_FLUSHES),
-            Output::Send { peers, message } => self.send_extension(index, &peers, message),
-            Output::DialMember { endpoint } => {
-                self.trace.record_effect(index, &Effect::Dial { endpoint });
-                self.dial(index, endpoint, true);
-            }
-            Output::OpenRelay { ticket, pair } => {
-                self.trace.record_relay_ticket(index, ticket);
-                self.open_relay(index, ticket, pair);
-            }
-            Output::DialRelay { endpoint, ticket, is_dialler } => {
-                self.trace.record_relay_ticket(index, ticket);
-                self.dial_relay(index, endpoint, ticket, is_dialler);
-            }
-            // The contract lets a driver skip what it does not know. `Punch` is skipped: these
-            // routers remember no dead connection, so the dials between the listening ports get
-            // through wherever it would.
-            _ => {}
-        }
-        Ok(())
     }
 
     fn flush_disk(&mut self, index: usize, flushes: u64) -> Result<(), DiskError> {
@@ -325,12 +273,13 @@ impl World {
         self.checks.on_seals_lost(index, &seals);
     }
 
-    fn apply_effect(&mut self, index: usize, effect: Effect) -> Result<(), DiskError> {
+    #[allow(clippy::too_many_lines, reason = "one table with a row for each output")]
+    fn apply_output(&mut self, index: usize, output: Output) -> Result<(), DiskError> {
         let time = self.now;
-        self.trace.record_effect(index, &effect);
-        self.checks.check_flushed_before(time, index, &self.hosts[index], &effect);
-        match effect {
-            Effect::Guard(record) => {
+        self.trace.record_output(index, &output);
+        self.checks.check_flushed_before(time, index, &self.hosts[index], &output);
+        match output {
+            Output::Guard(record) => {
                 self.hosts[index].spend_flushes(time, SIGN_STATE_FLUSHES);
                 if let SignRecord::Block(block) = &record {
                     self.checks.on_block_sign_recorded(time, index, &self.hosts[index], block);
@@ -343,23 +292,37 @@ impl World {
                     self.checks.on_vote_sign_recorded(time, index, &self.hosts[index], vote);
                 }
             }
-            Effect::Persist(batch) => {
+            Output::Persist(batch) => {
                 self.hosts[index].spend_flushes(time, COMMIT_FLUSHES);
                 self.hosts[index].disk.persist(&batch)?;
                 self.checks.on_persisted(time, index, &self.hosts[index], &batch);
             }
+            Output::Append(batch) => {
+                self.hosts[index].disk.append(&batch)?;
+                self.checks.on_persisted(time, index, &self.hosts[index], &batch);
+            }
+            Output::Flush => self.flush_disk(index, JOURNAL_FLUSHES)?,
+            Output::Intake => self.flush_disk(index, COMMIT_FLUSHES)?,
             // A reset follows this goodbye, and a busy peer fails to write before it reads it.
-            Effect::Send { peers, message }
+            Output::Send { peers, message }
                 if *message == Message::Bye(ByeReason::Timeout)
                     && peers.iter().all(|it| self.is_remote_host_busy(*it)) => {}
-            Effect::Send { peers, message } => self.send(index, &peers, message),
-            Effect::Dial { endpoint } => self.dial(index, endpoint, false),
-            Effect::Resolve { name, .. } => {
+            Output::Send { peers, message } => self.send(index, &peers, message),
+            Output::Dial { endpoint } => self.dial(index, endpoint, false),
+            Output::DialMember { endpoint } => self.dial(index, endpoint, true),
+            // These routers remember no dead connection, so the dials between the listening ports
+            // get through wherever this one would.
+            Output::Punch { .. } => {}
+            Output::OpenRelay { ticket, pair } => self.open_relay(index, ticket, pair),
+            Output::DialRelay { endpoint, ticket, is_dialler } => {
+                self.dial_relay(index, endpoint, ticket, is_dialler)
+            }
+            Output::Resolve { name, .. } => {
                 self.queue.add(time + DNS_LOOKUP_MS, Task::Resolved { host: index, name })
             }
-            Effect::Close { peer, .. } => self.close(peer, PeerFault::None),
-            Effect::Reply { id: BLOCKING_REQUEST, answer } => self.blocking_answer = Some(answer),
-            Effect::Reply { id, answer } => {
+            Output::Close { peer, .. } => self.close(peer, PeerFault::None),
+            Output::Reply { id: BLOCKING_REQUEST, answer } => self.blocking_answer = Some(answer),
+            Output::Reply { id, answer } => {
                 let round = usize::try_from(id.0).ok().and_then(|at| self.request_rounds.get(at));
                 let round = round.copied().unwrap_or_default();
                 self.checks.on_replied(time, index, &self.hosts[index], &answer, round);
@@ -369,8 +332,8 @@ impl World {
                     self.checks.acked_writes.push((index, round, text.clone()));
                 }
             }
-            Effect::Note(note) => self.check_note(index, &note),
-            Effect::Stop(reason) => {
+            Output::Note(note) => self.check_note(index, &note),
+            Output::Stop(reason) => {
                 self.checks.on_stopped(time, index, &self.hosts[index], reason);
                 self.kill(index, false);
                 self.hosts[index].should_run = false;
@@ -398,8 +361,14 @@ impl World {
     }
 }
 
-/// The compact message of an input, and its sender.
-fn received_compact(input: &Input) -> Option<(PeerId, CompactMessage)> {
-    let Input::Received { peer, message, .. } = input else { return None };
-    Some((*peer, CompactMessage::from_frame(message)?))
+/// Whether a Byzantine wrapper leaves this output alone. It then follows all others.
+fn is_spared(output: &Output) -> bool {
+    matches!(output, Output::Send { message, .. } if message.kind() >= FIRST_SIDE_KIND)
+        || matches!(
+            output,
+            Output::DialMember { .. }
+                | Output::Punch { .. }
+                | Output::OpenRelay { .. }
+                | Output::DialRelay { .. }
+        )
 }

@@ -1,7 +1,6 @@
 //! Starts and ends the faults of a plan.
 
 use hypernode_core::contract::event::{Fault as PeerFault, PeerId};
-use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::node::Node;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::rng::Rng;
@@ -238,14 +237,11 @@ impl World {
         let mut effects = Vec::new();
         if let Some(node) = self.hosts[index].node() {
             let ready = self.ready_peers(index);
-            effects = wrapper.send_unsolicited(
-                NodeStatus::of(node, now).tip.point,
-                ready,
-                &self.host_view(index),
-            );
+            effects =
+                wrapper.send_unsolicited(node.status(now).tip.point, ready, &self.host_view(index));
         }
         self.hosts[index].byzantine = Some(wrapper);
-        self.inject_effects(index, effects);
+        self.apply_outputs(index, effects);
         self.set_timer(index);
         let slot = self.participants.network.clock.slot_ms;
         let next = self.now + slot / 2 + self.rng.below(slot);
@@ -263,7 +259,7 @@ impl World {
         let Some(mut wrapper) = self.hosts[index].byzantine.take() else { return };
         let effects = wrapper.send_fork_attack(&ready, &self.host_view(index));
         self.hosts[index].byzantine = Some(wrapper);
-        self.inject_effects(index, effects);
+        self.apply_outputs(index, effects);
         self.set_timer(index);
     }
 
@@ -273,7 +269,7 @@ impl World {
         for index in 0..self.hosts.len() {
             let host = &self.hosts[index];
             let Some(node) = host.node().filter(|_| host.honest) else { continue };
-            let status = NodeStatus::of(node, host.clock.now(self.now));
+            let status = node.status(host.clock.now(self.now));
             self.checks.check_limits(self.now, index, &status);
             if self.checks.find_better_tip(index, host, self.now).is_some() {
                 let than = self.checks.tips[index];

@@ -3,17 +3,15 @@
 use std::rc::Rc;
 
 use hypernode_core::contract::discovery::DialFailure;
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::contract::event::{Event, Fault, PeerId};
+use hypernode_core::contract::event::{Fault, Input, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::extension::ExtensionMessage;
-use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::hash::hash;
-use hypernode_core::types::message::{FRAME_HEAD, Message, body_max};
+use hypernode_core::types::message::relay::Ticket;
+use hypernode_core::types::message::{FRAME_HEAD, KIND_LATER, Message, body_max};
 
 use super::{Task, World};
 use crate::host::{Host, unpack_votes};
-use crate::network::{Content, Delivery, Frame, Process, other_end};
+use crate::network::{Delivery, Frame, Process, other_end};
 use crate::router::Router;
 use crate::traffic::count_votes;
 
@@ -90,7 +88,7 @@ impl World {
     fn fail_pending_hole_punch(&mut self, host: usize, endpoint: Endpoint, dialled_by: u64) {
         let Host { incarnation, endpoint: own, .. } = self.hosts[host];
         if self.nat_holes.end_dial(own, endpoint, incarnation, dialled_by) {
-            self.deliver(host, Event::DialFailed { endpoint, why: DialFailure::Silent }, 0);
+            self.deliver(host, Input::DialFailed { endpoint, why: DialFailure::Silent }, 0);
         }
     }
 
@@ -132,7 +130,7 @@ impl World {
             if let ConnectionOrigin::Dialled(endpoint) | ConnectionOrigin::Punched(endpoint) =
                 origin
             {
-                let event = Event::DialFailed { endpoint, why: DialFailure::Handshake };
+                let event = Input::DialFailed { endpoint, why: DialFailure::Handshake };
                 self.deliver(self.net.end(peer).host, event, 0);
             }
             return;
@@ -184,12 +182,12 @@ impl World {
                 Endpoint { port, ..dialler }
             }
         };
-        self.deliver(host, Event::Connected { peer, endpoint, dialled, channel }, 0);
+        self.deliver(host, Input::Connected { peer, endpoint, dialled, channel }, 0);
     }
 
     pub(super) fn on_frame_arrived(&mut self, peer: PeerId, frame: Frame) {
         if !self.net.can_receive(peer) {
-            self.votes_lost += count_votes(&frame.content);
+            self.votes_lost += count_votes(&frame.message);
             return;
         }
         let (host, bytes) = (self.net.end(peer).host, frame.bytes);
@@ -197,16 +195,10 @@ impl World {
         if let Some(relay) = self.net.relay(peer) {
             self.traffic[relay.host].count_relayed(&frame);
         }
-        let input = match frame.content {
-            Content::Message(message) => {
-                if self.hosts[host].honest && !self.hosts[self.net.remote_host(peer)].honest {
-                    self.checks.on_byzantine_message(&message);
-                }
-                Event::Received { peer, message, bytes }.into()
-            }
-            Content::Extension(message) => Input::Received { peer, message, bytes },
-        };
-        self.deliver(host, input, frame.number);
+        if self.hosts[host].honest && !self.hosts[self.net.remote_host(peer)].honest {
+            self.checks.on_byzantine_message(&frame.message);
+        }
+        self.deliver(host, Input::Received { peer, message: frame.message, bytes }, frame.number);
     }
 
     /// Closes an end whose connection was lost, and notifies its node.
@@ -215,7 +207,7 @@ impl World {
             return;
         }
         self.close(peer, Fault::None);
-        self.deliver(self.net.end(peer).host, Event::Disconnected { peer, fault }, 0);
+        self.deliver(self.net.end(peer).host, Input::Disconnected { peer, fault }, 0);
     }
 
     /// Closes an end; the other one learns of it.
@@ -248,16 +240,23 @@ impl World {
 
     pub(super) fn send(&mut self, index: usize, peers: &[PeerId], message: Rc<Message>) {
         let bytes = message.to_frame();
-        let frame = self.make_traced_frame(index, peers, Content::Message(message.clone()), &bytes);
+        let frame = self.make_traced_frame(index, peers, message.clone(), &bytes);
         self.checks.on_sent(self.now, index, &self.hosts, &message);
-        if frame.number % DECODE_CHECK_ONE_IN == 0 || bytes.len() > 16 * 1024 {
+
+        // Later kinds are rare, so a sample would miss some of them.
+        let is_sampled = frame.number % DECODE_CHECK_ONE_IN == 0 || bytes.len() > 16 * 1024;
+        if is_sampled || message.kind() >= KIND_LATER && self.hosts[index].honest {
             self.check_frame(index, &message, &bytes);
         }
+
+        // Packed votes must not get past a fault that loses votes.
+        let unpacked = unpack_votes(&self.hosts[index], &message).map(Message::Votes);
+        let plain = unpacked.as_ref().unwrap_or(&message);
         self.trigger_vote_partition(&message, false);
         let drops = self.hosts[index].disconnects_after_bodies
             && matches!(&*message, Message::Bodies { .. });
         for peer in peers.iter().copied() {
-            if self.should_drop(&message, peer) || self.is_lost_before_crash(&message) {
+            if self.should_drop(plain, peer) || self.is_lost_before_crash(&message) {
                 continue;
             }
             self.traffic[index].sent(&frame);
@@ -270,44 +269,18 @@ impl World {
         self.trigger_crash_by_message(&message);
     }
 
-    /// Sends an extension frame. Each one is decoded again as a check.
-    pub(super) fn send_extension(
-        &mut self,
-        index: usize,
-        peers: &[PeerId],
-        message: Rc<ExtensionMessage>,
-    ) {
-        let (kind, bytes) = (message.kind(), message.to_frame());
-        let read = ExtensionMessage::from_body(kind, &bytes[FRAME_HEAD..]);
-        if self.hosts[index].honest && !read.is_ok_and(|read| read.as_ref() == Some(&message)) {
-            let what = format!("sends a frame of kind {kind} that no peer reads");
-            self.checks.blame(self.now, index, what);
-        }
-        self.checks.on_extension_sent(self.now, index, &self.hosts, &message);
-        // Packed votes must not get past a fault that loses votes.
-        let votes = unpack_votes(&self.hosts[index], &message).map(Message::Votes);
-        let frame = self.make_traced_frame(index, peers, Content::Extension(message), &bytes);
-        for peer in peers {
-            if votes.as_ref().is_some_and(|it| self.should_drop(it, *peer)) {
-                continue;
-            }
-            self.traffic[index].sent(&frame);
-            self.transmit(*peer, &frame);
-        }
-    }
-
     /// Numbers a frame, and adds it to the trace.
     fn make_traced_frame(
         &mut self,
         index: usize,
         peers: &[PeerId],
-        content: Content,
+        message: Rc<Message>,
         bytes: &[u8],
     ) -> Frame {
         self.frame_count += 1;
         self.trace.record_frame(index, peers, self.frame_count, bytes);
         let bytes = u32::try_from(bytes.len()).expect("frames are far below 4 GiB");
-        Frame { content, bytes, number: self.frame_count }
+        Frame { message, bytes, number: self.frame_count }
     }
 
     /// Checks that an encoded frame is within its size limit and decodes to the same message.

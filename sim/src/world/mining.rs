@@ -2,14 +2,13 @@
 
 use std::rc::Rc;
 
-use hypernode_core::contract::event::Event;
-use hypernode_core::contract::event::step::Output;
+use hypernode_core::contract::event::{Input, Output};
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::types::checkpoint::registry_digest;
 use hypernode_core::types::codec;
-use hypernode_core::types::extension::ExtensionMessage;
-use hypernode_core::types::extension::reading::ReadingMessage;
 use hypernode_core::types::hash::{Hash, hash};
+use hypernode_core::types::message::Message;
+use hypernode_core::types::message::reading::ReadingMessage;
 use hypernode_core::types::network::Source;
 
 use super::{Task, World};
@@ -57,7 +56,7 @@ impl World {
                 return;
             };
             let is_last = matches!(news, LedgerNews::Blocks { .. });
-            self.deliver(index, Event::Ledger(news), 0);
+            self.deliver(index, Input::Ledger(news), 0);
             if is_last {
                 return;
             }
@@ -78,7 +77,7 @@ impl World {
             let part =
                 ReadingMessage::RegistryPart { digest, entries: entries.clone(), is_last: true };
             outputs.extend([ReadingMessage::Readings(vec![reading]), part].map(|it| {
-                Output::Send { peers: vec![peer], message: Rc::new(ExtensionMessage::Reading(it)) }
+                Output::Send { peers: vec![peer], message: Rc::new(Message::Reading(it)) }
             }));
         }
         self.apply_outputs(host, outputs);

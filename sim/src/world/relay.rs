@@ -1,11 +1,10 @@
 //! Relays: a host with an open port joins two connections that show it the same ticket. The result
 //! is one connection of the network, which goes through that host.
 
-use hypernode_core::contract::event::step::RELAY_TICKET_LIFETIME_MS;
-use hypernode_core::contract::event::{Fault, PeerId};
+use hypernode_core::contract::event::{Fault, PeerId, RELAY_TICKET_LIFETIME_MS};
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::relay::Ticket;
 
 use super::link::ConnectionOrigin;
 use super::{Task, World};

@@ -1,6 +1,6 @@
 //! Requests that simulated clients and operators make: test reports, writes and votes.
 
-use hypernode_core::contract::event::{Answer, Event, Request, RequestId, WriteOrder};
+use hypernode_core::contract::event::{Answer, Input, Request, RequestId, WriteOrder};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::member_test::{Outcome, TestReport, TestRole};
@@ -68,7 +68,8 @@ impl World {
     /// The operator of a host votes for the switch. If the node is down or has rules 1, the operator
     /// tries again a slot later.
     pub(crate) fn vote_on_switch(&mut self, host: usize) {
-        let is_ready = self.hosts[host].node().is_some_and(|it| it.sealed_state().has_rules_2());
+        let is_ready =
+            self.hosts[host].node().is_some_and(|it| it.sealed_state().rule_set().has_rules_2());
         match self.round().filter(|_| is_ready) {
             Some(round) => self.send_request(host, round, Request::Upgrade { is_for: true }),
             None => {
@@ -114,13 +115,13 @@ impl World {
     /// Sends a request to a host's node. Returns `None` unless the node answers at once.
     pub(crate) fn request_blocking(&mut self, host: usize, request: Request) -> Option<Answer> {
         self.hosts[host].node()?;
-        self.deliver(host, Event::Request { id: BLOCKING_REQUEST, request }, 0);
+        self.deliver(host, Input::Request { id: BLOCKING_REQUEST, request }, 0);
         self.blocking_answer.take()
     }
 
     pub(crate) fn send_request(&mut self, host: usize, round: Round, request: Request) {
         let id = RequestId(self.request_rounds.len() as u64);
         self.request_rounds.push(round);
-        self.deliver(host, Event::Request { id, request }, 0);
+        self.deliver(host, Input::Request { id, request }, 0);
     }
 }

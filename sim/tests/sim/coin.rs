@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_sim::internal::{Outcome, SEQUENCES, run_coin, try_sequence};
-use hypernode_sim::{Mix, Options};
+use hypernode_sim::{Mix, Options, Outcome, SEQUENCES, run_coin, try_sequence};
 
 /// It has no factor in common with the number of sequences, so its multiples reach them all.
 const STRIDE: u64 = 1_009;

@@ -1,6 +1,6 @@
 //! Every member lists the outages that have really happened, with their causes, and no others.
 
-use hypernode_core::internal::homes::outages::OutageCause as Listed;
+use hypernode_core::homes::outages::OutageCause as Listed;
 use hypernode_seeds::seeds;
 use hypernode_sim::NetworkKind;
 use hypernode_sim::Router::{self, Open, Ordinary, Random};
@@ -55,7 +55,6 @@ fn listed_as(cause: OutageCause) -> Listed {
         PowerCut => Listed::Off,
         DeadLine => Listed::CutOff,
         Stop => Listed::Stopped,
-        other => unreachable!("no story has {other:?}"),
     }
 }
 

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hypernode_core::internal::report::reasons;
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::Status;
+use hypernode_core::report::reasons;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
 use rustix::process::{Signal, kill_process};
@@ -132,7 +132,7 @@ impl ApiClient {
     }
 
     /// The status of the node. Fails with the node's reasons if its storage has failed.
-    pub(crate) fn status(&self) -> Result<NodeStatus, Failure> {
+    pub(crate) fn status(&self) -> Result<Status, Failure> {
         let StatusDocument { status, verdict, .. } = self.fetch_json("/v1/status")?;
         status.ok_or_else(|| {
             let texts: Vec<String> = verdict.reasons.into_iter().map(|it| it.text).collect();

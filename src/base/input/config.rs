@@ -8,10 +8,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use hypernode_core::internal::Coin;
 use hypernode_core::types::host_port;
 use hypernode_core::types::network::Network;
-use hypernode_core::types::pow::AddressForms;
+use hypernode_core::types::pow::{AddressForms, Coin};
 
 use super::{home, network_file};
 use crate::base::exit::Exit;

@@ -3,8 +3,8 @@
 
 use std::path::Path;
 
-use hypernode_core::internal::trust::{ListMark, list_number};
 use hypernode_core::types::compact::CompactSort;
+use hypernode_core::types::network::trust_list::ListMark;
 use hypernode_core::types::network::{Network, NetworkError};
 
 use super::stored_toml;
@@ -78,12 +78,12 @@ pub(crate) fn parse(text: &str) -> Result<Network, NetworkError> {
 /// restarts that a newer trust list has voided.
 pub(crate) fn updated(path: &Path, given: &Network) -> Result<Option<String>, Failure> {
     let (present, mut merged) = (load_file(path)?, given.clone());
-    if list_number(given) < list_number(&present) {
+    if given.list_number() < present.list_number() {
         let message = "this join line or file is older than the node's, and may name lost keys";
         return Err(Failure::new(Exit::Failed, "older_line", message)
             .action("take the newest one from the coin's own site"));
     }
-    let newer_list = ListMark::of(given).filter(|it| it.number > list_number(&present));
+    let newer_list = ListMark::of(given).filter(|it| it.number > present.list_number());
     let kept =
         present.checkpoints.iter().filter(|it| !newer_list.is_some_and(|list| list.voids(it)));
     merged.checkpoints.extend(kept.cloned());

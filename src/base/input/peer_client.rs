@@ -4,7 +4,7 @@ use std::net::ToSocketAddrs;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode_core::contract::event::{Event, PeerId};
+use hypernode_core::contract::event::{Input, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostPort;
@@ -98,24 +98,24 @@ async fn exchange_hello<'a>(
     let key = secret::generate()?;
     tcp.dial(endpoint);
     loop {
-        match tcp.next().await {
-            Event::Connected { peer, channel, .. } => {
+        match tcp.next_input().await {
+            Input::Connected { peer, channel, .. } => {
                 let hello = Hello::sign(&key, &network_id, (&channel, true), &Verifier::default());
                 tcp.send(&[peer], &Message::Hello(hello));
             }
-            Event::DialFailed { .. } => {
+            Input::DialFailed { .. } => {
                 let counts = tcp.refused().counts();
                 let (why, action) = explain_dial_failure(counts.keys().next().copied());
                 return Err(unreachable_failure(name, why, action));
             }
-            Event::Received { peer, message, .. } => {
+            Input::Received { peer, message, .. } => {
                 if let Message::Hello(hello) = &*message {
                     let hello = hello.clone();
                     return Ok(PeerClient { tcp, peer, host_name: name, endpoint, hello });
                 }
                 fail_if_bye(name, &message)?;
             }
-            Event::Disconnected { .. } => return Err(closed_failure(name)),
+            Input::Disconnected { .. } => return Err(closed_failure(name)),
             _ => {}
         }
     }
@@ -129,12 +129,12 @@ impl PeerClient<'_> {
     /// Waits for the node's next message. A `Bye` or a closed connection is an error.
     pub(crate) async fn receive(&mut self) -> Result<Rc<Message>, Failure> {
         loop {
-            match self.tcp.next().await {
-                Event::Received { message, .. } => {
+            match self.tcp.next_input().await {
+                Input::Received { message, .. } => {
                     fail_if_bye(self.host_name, &message)?;
                     return Ok(message);
                 }
-                Event::Disconnected { .. } => return Err(closed_failure(self.host_name)),
+                Input::Disconnected { .. } => return Err(closed_failure(self.host_name)),
                 _ => {}
             }
         }

@@ -1,8 +1,8 @@
 //! `round`: whose slots a round has, and what became of them.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::internal::report::reasons;
-use hypernode_core::internal::report::turns::TurnOutcome;
+use hypernode_core::report::reasons;
+use hypernode_core::report::turns::TurnOutcome;
 use hypernode_core::types::clock::Timestamp;
 
 use crate::base::exit::Exit;

@@ -1,8 +1,7 @@
 //! Whether anybody would tell the owner when something is wrong, in the words of `status` and
 //! `check`.
 
-use hypernode_core::contract::status::AlertStatus;
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::{AlertStatus, Status};
 
 use crate::base::check::{Finding, Level};
 use crate::settings::contact::{why_not_public, why_unusable};
@@ -18,7 +17,7 @@ const NOBODY_TELLS: &str = "nobody would tell you when this board vanishes";
 
 /// Describes which alerts the owner would get. A note is a limit that the owner may intend, and a
 /// warning means that wanted messages would not arrive.
-pub(crate) fn describe(status: &NodeStatus) -> Vec<Finding> {
+pub(crate) fn describe(status: &Status) -> Vec<Finding> {
     let Some(alerts) = &status.alerts else { return Vec::new() };
     if let Some(why) = alerts.contact.as_ref().and_then(why_unusable) {
         let advice = "correct `contact` in the configuration, and restart the node";
@@ -61,7 +60,7 @@ pub(crate) fn describe(status: &NodeStatus) -> Vec<Finding> {
 }
 
 /// Describes which members would alert the owner if this node went offline.
-fn describe_watchers(status: &NodeStatus, alerts: &AlertStatus) -> String {
+fn describe_watchers(status: &Status, alerts: &AlertStatus) -> String {
     let tell = "would tell you when this board vanishes";
     let (able, unable) = (alerts.watchers.join(", "), alerts.cannot_send.join(", "));
     if status.ledger.is_some() {
@@ -74,7 +73,7 @@ fn describe_watchers(status: &NodeStatus, alerts: &AlertStatus) -> String {
 }
 
 /// Says why no member watches. On a public network the owner neither knows them nor can ask them.
-fn explain_no_watchers(status: &NodeStatus, alerts: &AlertStatus) -> Finding {
+fn explain_no_watchers(status: &Status, alerts: &AlertStatus) -> Finding {
     let note = |why: &str| Finding::note(SUBJECT, format!("{NOBODY_TELLS}: {why}"));
     let warning = |why: &str| Finding { level: Level::Warning, ..note(why) };
 

@@ -1,11 +1,10 @@
 //! `duties`: the slots of a node: which it will forge, which it forged, lost or missed, and why.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::contract::status::{Duties as Report, Duty};
-use hypernode_core::internal::report::ages::{idle_ms_until_next_beat, seal_age};
-use hypernode_core::internal::report::signing::why_unsigned;
-use hypernode_core::internal::report::status::NodeStatus;
-use hypernode_core::internal::report::turns::{PastTurn, TurnOutcome};
+use hypernode_core::contract::status::{Duties as Report, Duty, Status};
+use hypernode_core::report::ages::{idle_ms_until_next_beat, seal_age};
+use hypernode_core::report::signing::why_unsigned;
+use hypernode_core::report::turns::{PastTurn, TurnOutcome};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::compact::CompactSort;
 use serde::Serialize;
@@ -45,7 +44,7 @@ pub(crate) struct Duties {
 
 /// A node's status, with the rounds around the current one.
 struct Schedule {
-    status: NodeStatus,
+    status: Status,
     turns: Option<TurnsDocument>,
     /// From the last round, whose vote may still run, to the next one. Empty before the network
     /// begins.
@@ -96,7 +95,7 @@ impl Duties {
         };
 
         let will_forge = schedule.rounds.iter().flat_map(upcoming_slots).collect();
-        let NodeStatus { masternode, time, .. } = schedule.status;
+        let Status { masternode, time, .. } = schedule.status;
         let why_unsigned = why_unsigned(&schedule.status);
         let idle_ms = idle_ms_until_next_beat(&schedule.status);
         let may_change = schedule_may_change(&schedule.status);
@@ -148,7 +147,7 @@ fn upcoming_slots(document: &RoundDocument) -> impl Iterator<Item = ToCome> {
 }
 
 /// Whether the others may have drawn the jurors from a seal that this node lacks.
-pub(super) fn schedule_may_change(status: &NodeStatus) -> bool {
+pub(super) fn schedule_may_change(status: &Status) -> bool {
     status.sync.behind || seal_age(status) >= Some(2)
 }
 

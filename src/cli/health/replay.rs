@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::internal::report::judge::judge;
+use hypernode_core::report::judge::judge;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
 use serde_json::json;

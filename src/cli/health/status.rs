@@ -6,11 +6,10 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::note::{ClockDistrust, Ruling};
 use hypernode_core::contract::status::{
-    ClockStatus, ConflictStatus, EvidenceStatus, PeerCounts, SealStatus, SyncStatus,
+    ClockStatus, ConflictStatus, EvidenceStatus, PeerCounts, SealStatus, Status, SyncStatus,
 };
-use hypernode_core::internal::report::ages::{idle_ms_until_next_beat, seal_age};
-use hypernode_core::internal::report::health::{Health, Verdict};
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::report::ages::{idle_ms_until_next_beat, seal_age};
+use hypernode_core::report::health::{Health, Verdict};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::text::plain;
@@ -56,7 +55,7 @@ const TEXT_WIDTH: usize = COLUMNS - 10;
 /// Show how a node is: health, standing, next turn, earnings, seal, peers.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "status")]
-pub(crate) struct Status {
+pub(crate) struct StatusCommand {
     /// look again each second
     #[argh(switch)]
     pub watch: bool,
@@ -139,7 +138,7 @@ impl Lines {
     }
 }
 
-impl Status {
+impl StatusCommand {
     /// Prints the status once, or each second with `--watch`.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let api = global.client()?;
@@ -202,7 +201,7 @@ fn render(
 
 /// When the network begins, if it has not begun. The node does not report that, so it is read from
 /// the configured network file. A node that `--api` names may be on another network.
-fn find_future_start(global: &GlobalOptions, report: &NodeStatus) -> Option<Timestamp> {
+fn find_future_start(global: &GlobalOptions, report: &Status) -> Option<Timestamp> {
     if report.round.is_some() || global.api.is_some() {
         return None;
     }
@@ -307,13 +306,13 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
     lines.put("uptime", words(report.uptime_ms) + &writes);
 }
 
-fn beat_interval_ms(report: &NodeStatus) -> Option<u64> {
+fn beat_interval_ms(report: &Status) -> Option<u64> {
     let quiet = report.beats.filter(|beats| beats.beat_rounds > 1);
     quiet.map(|beats| beats.beat_rounds * report.round_ms)
 }
 
 /// The lines about peers, about members that are missing among them, and about our own port.
-fn add_connections(lines: &mut Lines, report: &NodeStatus) {
+fn add_connections(lines: &mut Lines, report: &Status) {
     let peers = report.peers;
     let PeerCounts { to_dial, dial_list, sharing_tip, dialled, accepted, .. } = peers;
     let banned = match peers.banned {
@@ -347,7 +346,7 @@ fn add_connections(lines: &mut Lines, report: &NodeStatus) {
 }
 
 /// Adds the lines that say who would alert the owner.
-fn add_alerts(lines: &mut Lines, report: &NodeStatus) {
+fn add_alerts(lines: &mut Lines, report: &Status) {
     let mut label = "alerts";
     for Finding { level, message, action, .. } in alerts::describe(report) {
         let text = action.map(|it| format!("{message}; {it}")).unwrap_or(message);
@@ -418,15 +417,15 @@ fn paint(health: Health, text: &str, style: Style) -> String {
 
 /// Who this node is. Other commands and other people ask for the address, so it is shown beside the
 /// name.
-fn describe_identity(report: &NodeStatus, style: Style) -> String {
-    let NodeStatus { name, address, network, .. } = report;
+fn describe_identity(report: &Status, style: Style) -> String {
+    let Status { name, address, network, .. } = report;
     match name {
         Some(name) => format!("{} on {network}, {address}", style.bold(name)),
         None => format!("{} on {network}", style.bold(address)),
     }
 }
 
-fn round_and_slot(report: &NodeStatus) -> String {
+fn round_and_slot(report: &Status) -> String {
     match (report.round, report.slot) {
         (Some(round), Some(slot)) => {
             if let Some(ms) = idle_ms_until_next_beat(report) {
@@ -472,7 +471,7 @@ fn describe_sync(sync: &SyncStatus) -> String {
     text
 }
 
-fn add_duties(lines: &mut Lines, report: &NodeStatus, turns: Option<&TurnsDocument>) {
+fn add_duties(lines: &mut Lines, report: &Status, turns: Option<&TurnsDocument>) {
     let (duties, now_ms) = (&report.duties, report.time.0);
     let verb = if beat_interval_ms(report).is_some() { "may forge" } else { "forges" };
     let next = match duties.next {

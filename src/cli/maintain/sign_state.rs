@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::internal::report::signing::advice;
+use hypernode_core::report::signing::advice;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenReason, VoteRecord};

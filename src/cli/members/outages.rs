@@ -1,8 +1,8 @@
 //! `outages`: lists when members were out, and why.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::internal::homes::line::VerdictKind;
-use hypernode_core::internal::homes::outages::{Outage, OutageCause};
+use hypernode_core::homes::line::VerdictKind;
+use hypernode_core::homes::outages::{Outage, OutageCause};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::name::title;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hypernode_core::internal::report::reasons;
+use hypernode_core::report::reasons;
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::internal::Coin;
 use hypernode_core::types::cold_key::ColdAnswer;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::network::{Network, Profile, Source};
+use hypernode_core::types::pow::Coin;
 
 use super::{hints, launch, mailbox_question};
 use crate::base::exit::Exit;

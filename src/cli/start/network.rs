@@ -1,15 +1,12 @@
 //! `network`: creates or shows a network, checks its file, or computes a checkpoint for it.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::internal::Coin;
-use hypernode_core::internal::network::{GenesisRules, genesis_rules};
-use hypernode_core::internal::trust::list_number;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{
-    Constants, Founder, LedgerReader, LedgerRules, Listed, Network as Definition, Parameter,
-    Parameters, Source,
+    Constants, Founder, GenesisRules, LedgerReader, LedgerRules, Listed, Network as Definition,
+    Parameter, Parameters, Source,
 };
-use hypernode_core::types::pow::AddressForms;
+use hypernode_core::types::pow::{AddressForms, Coin};
 use serde::Serialize;
 
 use crate::base::exit::Exit;
@@ -170,13 +167,13 @@ fn report(network: &Definition) -> NetworkReport<'_> {
         checkpoints: network.checkpoints.iter().map(checkpoint_row).collect(),
         constants: &network.constants,
         parameters: network.parameters,
-        rules: genesis_rules(network),
+        rules: network.genesis_rules(),
         ledger: (network.source == Source::Ledger).then_some(&network.ledger),
         ledger_addresses: (network.source == Source::Ledger).then(|| network.address_forms()),
         collateral: (network.source == Source::Ledger).then(|| network.collateral()),
         readers: network.readers(),
         restart_keys: network.restart_keys(),
-        trust_list: list_number(network),
+        trust_list: network.list_number(),
         register_with: network.register_command(),
         coin: Coin::of(network).map(Coin::to_string),
     }
@@ -230,7 +227,7 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
         out.line(format_args!("restart key  {key}"))?;
     }
     if !network.restart_keys().is_empty() {
-        let number = list_number(network);
+        let number = network.list_number();
         out.line(format_args!(
             "trust list   {number}; `hypernode network trust` shows the node's newest"
         ))?;
@@ -254,7 +251,7 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
         ("constants", toml::to_string(&network.constants)),
         ("parameters", toml::to_string(&network.parameters)),
     ];
-    let rules = genesis_rules(network).map(|rules| ("rules", toml::to_string(&rules)));
+    let rules = network.genesis_rules().map(|rules| ("rules", toml::to_string(&rules)));
     for (name, table) in rules.into_iter().chain(tables) {
         out.line(format_args!("\n[{name}]"))?;
         out.text(table.expect("they are plain data"))?;

@@ -6,8 +6,8 @@ use std::process::Command;
 use std::rc::Rc;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::internal::network::key_comments;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::network::key_comments;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};

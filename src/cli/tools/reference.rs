@@ -5,8 +5,8 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use hypernode_core::internal::report::health::Reason;
-use hypernode_core::internal::report::reasons::{
+use hypernode_core::report::health::Reason;
+use hypernode_core::report::reasons::{
     ReasonKind, is_for_maintainers, is_unsteady, patience_rounds,
 };
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::compact::CollectTree;
-use hypernode_sim::internal::{COIN_NODES_MIN, draw_coin_options, shrink_coin};
 use hypernode_sim::{
-    CLOSED_PORTS_NODES_MAX, Mix, NODES_MAX, Options, ROUNDS_MAX, Report, SwitchReport,
+    CLOSED_PORTS_NODES_MAX, COIN_NODES_MIN, Mix, NODES_MAX, Options, ROUNDS_MAX, Report,
+    SwitchReport, draw_coin_options, shrink_coin,
 };
 use serde::Serialize;
 
@@ -225,7 +225,7 @@ fn run_coin(options: &Options, mut printer: Printer) -> CommandResult {
             "--nodes: with --coin, at least {COIN_NODES_MIN} are needed"
         )));
     }
-    let run = hypernode_sim::internal::run_coin(options);
+    let run = hypernode_sim::run_coin(options);
     let counts = list(run.counts.clone().into_iter().collect());
     printer.line(&format!("on the coin's network: {}", counts.replace('_', " ")))?;
     if !run.report.violations.is_empty() {

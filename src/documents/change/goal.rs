@@ -1,6 +1,6 @@
 //! Turns what a holder asks for into a goal, and finds the changes that nobody has asked for yet.
 
-use hypernode_core::internal::report::holder::Stage;
+use hypernode_core::report::holder::Stage;
 use hypernode_core::rules::registry::WEIGHT_MAX;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::network::Network;

@@ -1,15 +1,13 @@
 //! All that a change is planned from, as plain data.
 
-use hypernode_core::contract::event::step::IntendedRegistration;
-use hypernode_core::internal::Coin;
-use hypernode_core::internal::network::begins_with_todays_rules;
-use hypernode_core::internal::report::holder::{HolderStatus, RegistrationStatus, Stage};
+use hypernode_core::contract::event::IntendedRegistration;
 use hypernode_core::node::Node;
+use hypernode_core::report::holder::{HolderStatus, RegistrationStatus, Stage};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::{REGISTRY_MAX, Registered};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::Network;
-use hypernode_core::types::pow::PowAddress;
+use hypernode_core::types::pow::{Coin, PowAddress};
 use serde::{Deserialize, Serialize};
 
 use crate::documents::join_line;
@@ -202,7 +200,7 @@ impl NetworkTerms {
             unit: unit_of(network),
             round_ms: network.clock.round_ms(),
             blocks_to_count: network.ledger.depth.saturating_add(network.ledger.step / 2),
-            needs_endpoint: !begins_with_todays_rules(network),
+            needs_endpoint: !network.begins_with_todays_rules(),
             is_full: registered >= REGISTRY_MAX,
         }
     }

@@ -4,7 +4,7 @@
 //! and before that the owner must hold enough for the new one and for both fees. On Bitcoin's
 //! relatives a registration ends when its collateral is spent, and one transaction does both.
 
-use hypernode_core::internal::report::holder::{Stage, registration_fee};
+use hypernode_core::report::holder::{Stage, registration_fee};
 use hypernode_core::types::pow::{OrderKind, coins};
 
 use super::situation::{Entry, Sender, Situation};

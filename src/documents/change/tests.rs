@@ -1,7 +1,7 @@
 //! Holders who do only what the plan says. On Bismuth, the shipped registry judges what they send.
 
-use hypernode_core::contract::event::step::IntendedRegistration;
-use hypernode_core::internal::report::holder::registration_fee;
+use hypernode_core::contract::event::IntendedRegistration;
+use hypernode_core::report::holder::registration_fee;
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::rules::registry::Registry;
 use hypernode_core::types::address::Address;
@@ -97,8 +97,7 @@ impl Ledger {
         let is_own = |it: &Registered| it.address.to_string() == node(seed);
         let own = self.entry().filter(is_own);
         let other = self.entry().filter(|it| !is_own(it));
-        let mut given = IntendedRegistration::default();
-        given.owner = Some(OWNER.to_owned());
+        let given = IntendedRegistration { owner: Some(OWNER.to_owned()), ..Default::default() };
 
         Situation {
             terms: NetworkTerms {
@@ -171,8 +170,7 @@ fn owners() -> impl Iterator<Item = (u8, i128)> {
 
 fn on_litecoin(situation: Situation) -> Situation {
     let sender = Sender::Tool("--network LINE".to_owned());
-    let mut given = IntendedRegistration::default();
-    given.reward = Some(PAYEE.to_owned());
+    let given = IntendedRegistration { reward: Some(PAYEE.to_owned()), ..Default::default() };
     let ledger = situation.ledger.map(|it| LedgerNow { other_node: None, balance: None, ..it });
     Situation { terms: NetworkTerms { sender, ..situation.terms }, given, ledger, ..situation }
 }

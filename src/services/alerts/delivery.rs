@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use ct_codecs::{Base64, Encoder};
-use hypernode_core::internal::homes::alert_limits::SEND_MS_MAX;
+use hypernode_core::homes::alert_limits::SEND_MS_MAX;
 use serde_json::Value;
 use tempfile::NamedTempFile;
 

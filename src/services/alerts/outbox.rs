@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use hypernode_core::internal::homes::alert_limits::{
+use hypernode_core::homes::alert_limits::{
     DAILY_ALARMS_MAX, DAILY_MISSED_SLOT_ALERTS_MAX, OVER_LIMIT_WAIT_MS,
 };
 use hypernode_core::types::contact::Contact;

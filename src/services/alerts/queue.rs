@@ -5,7 +5,7 @@
 //! A message leaves the queue after one attempt, and its [`Source`] offers it again if that has
 //! failed. Only the source knows whether it is still true, or whether another board has sent it.
 
-use hypernode_core::internal::homes::alert_limits::{MONITOR_RETRY_MS, RETRY_MS, SEND_MS_MAX};
+use hypernode_core::homes::alert_limits::{MONITOR_RETRY_MS, RETRY_MS, SEND_MS_MAX};
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::text::plain;

@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 use std::process;
 use std::time::{Duration, Instant};
 
-use hypernode_core::internal::homes::alert_limits::SEND_MS_MAX;
+use hypernode_core::homes::alert_limits::SEND_MS_MAX;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::text::plain;
 use rustix::fs::{Access, access};

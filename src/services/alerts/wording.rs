@@ -1,7 +1,7 @@
 //! The sentences about boards that are away or back. They are for readers who know what a power cut
 //! is, and nothing about nodes.
 
-use hypernode_core::internal::homes::line::VerdictKind;
+use hypernode_core::homes::line::VerdictKind;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_monitors::LocalTime;
 use jiff::tz::TimeZone;

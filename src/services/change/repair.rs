@@ -7,7 +7,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use hypernode_core::contract::event::step::RestoredKey;
+use hypernode_core::contract::event::RestoredKey;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::sign::{ProtectionState, SignState, UnprovenReason};

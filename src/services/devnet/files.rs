@@ -5,7 +5,6 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 
-use hypernode_core::internal::network::{with_private_records, with_todays_rules};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
@@ -277,9 +276,9 @@ fn new_network(
     }
     let network = match options.kind {
         Kind::Members => {
-            with_todays_rules(&network, Profile::Devnet).and_then(|it| with_private_records(&it))
+            network.with_todays_rules(Profile::Devnet).and_then(|it| it.with_private_records())
         }
-        Kind::Ledger | Kind::Coin => with_todays_rules(&network, Profile::Ledger),
+        Kind::Ledger | Kind::Coin => network.with_todays_rules(Profile::Ledger),
     };
     Ok(network.expect(VALID))
 }
@@ -360,7 +359,6 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::internal::network::genesis_rules;
     use hypernode_core::types::network::SLOTS_MAX;
 
     use super::*;
@@ -415,7 +413,7 @@ mod tests {
                 let options = NetworkOptions { nodes, slot_seconds, slots, kind };
                 let origin = Timestamp::from_secs(1_800_000_000);
                 let files = DevnetFiles::make(&directory, options, origin).unwrap();
-                let rules = genesis_rules(&files.network).expect("it has today's rules");
+                let rules = files.network.genesis_rules().expect("it has today's rules");
                 assert_eq!(rules.is_private(), kind == Kind::Members);
                 assert_eq!((files.kind, files.nodes.len()), (kind, usize::from(nodes)));
                 assert_eq!(files.network.readers().is_empty(), kind != Kind::Coin);

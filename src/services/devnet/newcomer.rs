@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use hypernode_core::internal::report::holder::Stage;
+use hypernode_core::report::holder::Stage;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::pow::OrderKind;

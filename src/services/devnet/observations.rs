@@ -3,9 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::contract::status::{Duty, OpenSeal};
-use hypernode_core::internal::report::health::Health;
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::{Duty, OpenSeal, Status};
+use hypernode_core::report::health::Health;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::compact::{CollectTree, CompactSort};
@@ -39,7 +38,7 @@ const MISS_REASON_UNKNOWN: &str = "unknown";
 pub(crate) struct Observations {
     network: Network,
     members: Vec<(String, Address)>,
-    statuses: Vec<Option<Box<NodeStatus>>>,
+    statuses: Vec<Option<Box<Status>>>,
     pub health: Vec<Option<Health>>,
     holders: Vec<Option<Box<MasternodeDocument>>>,
     blocks: BTreeMap<(Round, Slot, BlockHash), RecentBlock>,
@@ -138,7 +137,7 @@ impl Observations {
     }
 
     /// The last status of a node; `None` when it did not answer.
-    pub(crate) fn status(&self, node: usize) -> Option<&NodeStatus> {
+    pub(crate) fn status(&self, node: usize) -> Option<&Status> {
         self.statuses.get(node).and_then(|status| status.as_deref())
     }
 
@@ -173,7 +172,7 @@ impl Observations {
     /// Whether all nodes have found their peers, and are in round 0 or have a recent block.
     /// Otherwise a node refuses writes.
     pub(crate) fn are_nodes_up_to_date(&self) -> bool {
-        let is_up_to_date = |status: &NodeStatus| {
+        let is_up_to_date = |status: &Status| {
             status.peers.dial_list >= status.peers.to_dial
                 && status
                     .round
@@ -182,7 +181,7 @@ impl Observations {
         self.statuses.iter().all(|status| status.as_deref().is_some_and(is_up_to_date))
     }
 
-    fn record_status(&mut self, node: usize, status: &NodeStatus) {
+    fn record_status(&mut self, node: usize, status: &Status) {
         if let Some(place) = status.round.zip(status.slot) {
             self.nodes_heard_in_slot.insert((place.0, place.1, node));
             let address = status.juror.map(|key| self.network.address_of(&key));

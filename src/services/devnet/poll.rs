@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hypernode_core::internal::report::health::Health;
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::Status;
+use hypernode_core::report::health::Health;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::point::Point;
 use serde::de::DeserializeOwned;
@@ -32,7 +32,7 @@ pub(crate) struct PollResult {
     /// Index of the member.
     pub node: usize,
     /// `None` if the node did not answer, or its storage has failed.
-    pub status: Option<Box<NodeStatus>>,
+    pub status: Option<Box<Status>>,
     pub health: Option<Health>,
     /// The node's registration and shares, on a network with a ledger.
     pub holder: Option<Box<MasternodeDocument>>,
@@ -134,7 +134,7 @@ fn poll_forever(
 }
 
 /// Has a node write a sample record. Returns whether the node accepted it.
-fn write_sample_record(socket: &Path, status: &NodeStatus) -> bool {
+fn write_sample_record(socket: &Path, status: &Status) -> bool {
     let (others, height) =
         (format_count(status.peers.masternodes as u64, "member"), status.tip.point.height);
     let content = format!("I am connected to {others}, and our chain has {height} blocks");

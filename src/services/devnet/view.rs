@@ -4,9 +4,9 @@
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
-use hypernode_core::internal::report::health::Health;
-use hypernode_core::internal::report::holder::Stage;
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::Status;
+use hypernode_core::report::health::Health;
+use hypernode_core::report::holder::Stage;
 use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
 
 use super::files::{DevnetFiles, DevnetNode, Kind};
@@ -509,7 +509,7 @@ fn describe_wait(until: Timestamp, now: Timestamp) -> String {
 }
 
 /// Describes when a node forges next.
-fn describe_next_duty(status: &NodeStatus, now: Timestamp) -> String {
+fn describe_next_duty(status: &Status, now: Timestamp) -> String {
     let Some(next) = status.duties.next else { return String::new() };
     let when = describe_wait(next.starts_at, now);
     let place = match status.round == Some(next.round) {

@@ -2,10 +2,9 @@
 
 use std::path::Path;
 
-use hypernode_core::internal::network::is_reader;
-use hypernode_core::internal::trust::ListMark;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::DAY_MS;
+use hypernode_core::types::network::trust_list::ListMark;
 use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::sign::{ProtectionState, UnprovenReason};
 
@@ -161,7 +160,7 @@ pub(super) fn role(layers: &Layers) -> Role {
 
     let has_rare_chain = match (layers.settings(), key_file(layers).key()) {
         (Ok(it), Some(key)) => {
-            it.ledger.is_some() || it.keep == Keep::All || is_reader(&network, &key)
+            it.ledger.is_some() || it.keep == Keep::All || network.is_reader(&key)
         }
         _ => true,
     };

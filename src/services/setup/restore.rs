@@ -3,10 +3,10 @@
 
 use std::fmt;
 
-use hypernode_core::internal::Coin;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::{ClockSource, Network, Source};
+use hypernode_core::types::pow::Coin;
 use hypernode_core::types::text::plain;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

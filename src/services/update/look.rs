@@ -12,8 +12,8 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::internal::report::health::Health;
-use hypernode_core::internal::report::reasons::{AlertKind, ReasonKind};
+use hypernode_core::report::health::Health;
+use hypernode_core::report::reasons::{AlertKind, ReasonKind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

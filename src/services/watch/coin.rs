@@ -7,8 +7,8 @@
 
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::Duty;
-use hypernode_core::internal::report::holder::{AnswerSource, HolderStatus, Stage};
-use hypernode_core::internal::report::reasons::{is_for_maintainers, patience_rounds};
+use hypernode_core::report::holder::{AnswerSource, HolderStatus, Stage};
+use hypernode_core::report::reasons::{is_for_maintainers, patience_rounds};
 use hypernode_core::types::key::PublicKey;
 
 use crate::services::alerts::message::Event;

@@ -6,13 +6,12 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use hypernode_core::contract::status::Duty;
-use hypernode_core::internal::homes::line::{LineState, VerdictKind};
-use hypernode_core::internal::report::health::{Health, Reason, Verdict};
-use hypernode_core::internal::report::holder::{HolderStatus, Stage};
-use hypernode_core::internal::report::reasons::{AlertKind, ReasonKind, is_unsteady};
-use hypernode_core::internal::report::status::NodeStatus;
-use hypernode_core::internal::report::turns::PastTurn;
+use hypernode_core::contract::status::{Duty, Status};
+use hypernode_core::homes::line::{LineState, VerdictKind};
+use hypernode_core::report::health::{Health, Reason, Verdict};
+use hypernode_core::report::holder::{HolderStatus, Stage};
+use hypernode_core::report::reasons::{AlertKind, ReasonKind, is_unsteady};
+use hypernode_core::report::turns::PastTurn;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::name::title;
@@ -486,7 +485,7 @@ impl PollFindings {
         let told = told.filter(|it| !(is_reachable && it.code == "port_closed"));
         self.conditions.extend(told.map(|reason| health_condition(reason, self.is_public)));
 
-        if let Some(NodeStatus { duties, disk, uptime_ms, ports, .. }) = status.status {
+        if let Some(Status { duties, disk, uptime_ms, ports, .. }) = status.status {
             let own = members.members.iter().find(|it| it.address == members.own);
             self.home_ips = own.map(|it| it.ips.clone()).unwrap_or_default();
             self.home_ips.extend(ports.iter().map(|it| it.endpoint.ip));

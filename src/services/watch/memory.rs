@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::Duty;
-use hypernode_core::internal::homes::line::VerdictKind;
-use hypernode_core::internal::report::reasons::ReasonKind;
-use hypernode_core::internal::report::turns::{PastTurn, TurnOutcome};
+use hypernode_core::homes::line::VerdictKind;
+use hypernode_core::report::reasons::ReasonKind;
+use hypernode_core::report::turns::{PastTurn, TurnOutcome};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
 use serde::{Deserialize, Serialize};

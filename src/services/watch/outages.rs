@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::internal::homes::line::VerdictKind;
+use hypernode_core::homes::line::VerdictKind;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::watch::Occasion;
 use serde::{Deserialize, Serialize};

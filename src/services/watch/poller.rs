@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use hypernode_core::internal::homes::line::LineState;
+use hypernode_core::homes::line::LineState;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::watch::Occasion;
 

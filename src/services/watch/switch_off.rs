@@ -3,7 +3,7 @@
 //! The alarm about the end of a registration comes at once, and usually says to keep the board
 //! running. Hours later the network no longer needs it, and nothing else would say so.
 
-use hypernode_core::internal::report::holder::{HolderStatus, Stage};
+use hypernode_core::report::holder::{HolderStatus, Stage};
 
 use crate::documents::change::ChangeDocument;
 use crate::settings::change::ChangeKind;

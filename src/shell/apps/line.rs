@@ -6,15 +6,15 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use hypernode_core::contract::event::PeerId;
-use hypernode_core::internal::homes::line::{
+use hypernode_core::homes::line::{
     HomeLine, LineState, Observations, REPORT_BYTES_MAX, TestResult,
 };
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Monotonic, Now};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::{Endpoint, Family};
-use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::Message;
 use hypernode_core::types::network::{ClockSource, Source};
 use smol::channel::{self, Receiver, Sender};
 use smol::future;
@@ -76,7 +76,7 @@ impl LineApp {
                 let tick = self.handle.ticker.next();
                 for (peer, frame) in self.step(&start_test, &mut was_down) {
                     // Sending fails only when the driver has stopped.
-                    let _ = frames.send((peer, ExtensionMessage::Line(frame))).await;
+                    let _ = frames.send((peer, Message::LineVerdicts(frame))).await;
                 }
                 // The next step follows at once, so that state and verdicts always agree.
                 let tested = async {

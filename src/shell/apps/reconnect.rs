@@ -42,9 +42,9 @@ pub(crate) struct ReconnectApp {
 
 impl ReconnectApp {
     /// Notes which mailbox a peer uses. A newcomer may say so before we know that it is a member.
-    pub(super) fn on_frame(&self, node: &Node, peer: PeerId, frame: &[u8]) {
+    pub(super) fn on_mailbox(&self, node: &Node, peer: PeerId, url: &str) {
         let (mut choices, connected) = (self.choices.borrow_mut(), node.ready_peers());
-        let text = std::str::from_utf8(frame).ok().filter(|it| it.len() <= URL_BYTES_MAX);
+        let text = Some(url).filter(|it| it.len() <= URL_BYTES_MAX);
         let choice = text.and_then(|it| MailboxChoice::parse(it).ok());
         choices.insert(peer, choice.unwrap_or(MailboxChoice::Off));
         choices.retain(|peer, _| connected.contains(peer));

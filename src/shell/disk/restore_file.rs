@@ -4,7 +4,7 @@
 use std::io;
 use std::path::Path;
 
-use hypernode_core::contract::event::step::RestoredKey;
+use hypernode_core::contract::event::RestoredKey;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::hash::{Hash, hash};
 use serde::{Deserialize, Serialize};

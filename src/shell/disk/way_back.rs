@@ -11,13 +11,14 @@
 use std::io;
 use std::path::Path;
 
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::internal::trust::{SignedList, follow_lists, list_input};
+use hypernode_core::contract::event::Input;
+use hypernode_core::finality::follow_lists;
 use hypernode_core::types::contact::Contact;
-use hypernode_core::types::extension::restart::Restart;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostPort;
+use hypernode_core::types::message::restart::Restart;
 use hypernode_core::types::network::Network;
+use hypernode_core::types::network::trust_list::SignedList;
 use serde::{Deserialize, Serialize};
 
 use super::json_file;
@@ -78,7 +79,7 @@ impl WayBack {
     /// What the core is told at each start. Restarts come last, since a list decides which count.
     pub(crate) fn inputs(&self) -> impl Iterator<Item = Input> {
         let restarts = self.restarts.iter().map(|it| Input::Restart(Box::new(it.clone())));
-        self.lists.iter().cloned().map(list_input).chain(restarts)
+        self.lists.iter().cloned().map(|list| Input::TrustList(Box::new(list))).chain(restarts)
     }
 
     /// Returns whether any of the lists is new. Saved ones stay, since a new database has none until

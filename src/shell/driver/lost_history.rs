@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use hypernode_core::contract::event::step::RestoredKey;
+use hypernode_core::contract::event::RestoredKey;
 use hypernode_core::contract::tables;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::sign::{ProtectionState, SignState, UnprovenReason};

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::Input;
+use hypernode_core::contract::event::Input;
 use hypernode_core::types::network::Network;
 use log::LevelFilter;
 

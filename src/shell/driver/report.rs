@@ -1,8 +1,8 @@
 //! Describes the node's status in words: one line for the service manager, and several for the log
 //! on SIGUSR1. Both work even when the API socket does not.
 
-use hypernode_core::internal::report::health::{Health, Verdict};
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::Status;
+use hypernode_core::report::health::{Health, Verdict};
 use hypernode_core::types::clock::{Monotonic, Now};
 use log::Level;
 
@@ -79,13 +79,13 @@ impl Driver {
     }
 }
 
-fn summary(status: &NodeStatus) -> String {
+fn summary(status: &Status) -> String {
     let peers = status.peers.dialled + status.peers.accepted;
     let (height, seal) = (status.tip.point.height, &status.seal);
     format!("height {height}, seal {}, {peers} peers", seal.newest_index())
 }
 
-fn report_lines(status: &NodeStatus) -> Vec<String> {
+fn report_lines(status: &Status) -> Vec<String> {
     let mut lines = vec![summary(status)];
 
     let at = match (status.round, status.slot) {

@@ -3,8 +3,7 @@
 
 use std::path::PathBuf;
 
-use hypernode_core::internal::stored_restarts;
-use hypernode_core::internal::trust::{list_number, recent_hosts, stored_lists};
+use hypernode_core::finality::stored_restarts;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{DAY_MS, Monotonic};
 
@@ -83,7 +82,7 @@ impl Safeguards {
 
         let is_due = now >= self.next_check_at;
         if let Ok(node) = engine.node() {
-            let numbers = (list_number(node.network()), node.newest_seal().index);
+            let numbers = (node.network().list_number(), node.newest_seal().index);
             let is_first_seal = !self.way_back.has_had_chain() && node.sealed_height().0 > 0;
             let has_changed = std::mem::replace(&mut self.checked, numbers) != numbers;
             if (has_changed || is_first_seal) && !is_due {
@@ -116,7 +115,7 @@ impl Safeguards {
         }
         if now >= self.next_hosts_at {
             self.next_hosts_at = now.plus(HOSTS_INTERVAL_MS);
-            self.is_unsaved |= self.way_back.add_hosts(&Vec::from_iter(recent_hosts(node)));
+            self.is_unsaved |= self.way_back.add_hosts(&Vec::from_iter(node.recent_hosts()));
         }
         self.save_way_back();
     }
@@ -131,9 +130,9 @@ impl Safeguards {
 
     /// Notes the trust lists, whether the node is alone, and hosts that cannot wait.
     fn note_chain(&mut self, node: &Node) {
-        self.is_unsaved |= self.way_back.add_lists(stored_lists(node));
+        self.is_unsaved |= self.way_back.add_lists(node.stored_lists());
 
-        let hosts = Vec::from_iter(recent_hosts(node));
+        let hosts = Vec::from_iter(node.recent_hosts());
         if self.way_back.has_stale_hosts(&hosts) {
             self.is_unsaved |= self.way_back.add_hosts(&hosts);
         }

@@ -1,7 +1,7 @@
 //! Reports to the task supervisor the state of those jobs that have no task of their own.
 
 use hypernode_core::contract::discovery::DialFailure;
-use hypernode_core::contract::event::Event;
+use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 
 use super::Driver;
@@ -20,26 +20,21 @@ impl Driver {
         }
     }
 
-    /// Updates the state of the dialler and ledger jobs from an event, before the core gets it.
-    pub(super) fn update_jobs_from_event(&self, event: &Event) {
-        match event {
-            Event::DialFailed { why: why @ DialFailure::Busy, .. } => {
-                self.tasks.set_failure(Job::Dialler, Some(&why.to_string()));
-            }
-            Event::DialFailed { .. } | Event::Connected { .. } => {
-                self.tasks.set_failure(Job::Dialler, None)
-            }
-            Event::Ledger(LedgerNews::Fault(fault)) if *fault != LedgerFault::Locked => {
+    /// Updates the state of the dialler and ledger jobs from an input, before the core gets it.
+    pub(super) fn update_jobs_from_input(&self, input: &Input) {
+        if let Input::DialFailed { why: why @ DialFailure::Busy, .. } = input {
+            self.tasks.set_failure(Job::Dialler, Some(&why.to_string()));
+        } else if let Input::DialFailed { .. } | Input::Connected { .. } = input {
+            self.tasks.set_failure(Job::Dialler, None);
+        }
+
+        let Input::Ledger(news) = input else { return };
+        match news {
+            LedgerNews::Fault(fault) if *fault != LedgerFault::Locked => {
                 self.tasks.set_failure(Job::Ledger, Some(&fault.to_string()));
             }
-            Event::Ledger(LedgerNews::Blocks { .. }) => self.tasks.set_failure(Job::Ledger, None),
-            Event::Wake
-            | Event::Received { .. }
-            | Event::Disconnected { .. }
-            | Event::Ledger(_)
-            | Event::LedgerSummary(_)
-            | Event::Discovery(_)
-            | Event::Request { .. } => {}
+            LedgerNews::Blocks { .. } => self.tasks.set_failure(Job::Ledger, None),
+            _ => {}
         }
     }
 

@@ -19,7 +19,7 @@
 
 use std::cell::Cell;
 
-use hypernode_core::contract::event::step::{DiskReserve, Input};
+use hypernode_core::contract::event::{DiskReserve, Input};
 use hypernode_core::contract::status::DiskStatus;
 use hypernode_core::node::Node;
 use hypernode_core::retention::policy::{DEFAULT_KEEP_MS, Keep, Retention, Room};

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::mem::discriminant;
 
-use hypernode_core::contract::event::step::Input;
+use hypernode_core::contract::event::Input;
 
 /// A queue with at most one input about each subject, which is its bound.
 #[derive(Default)]
@@ -69,7 +69,7 @@ fn is_same_subject(one: &Input, other: &Input) -> bool {
     match (one, other) {
         (Input::MemberMoved { member: a, .. }, Input::MemberMoved { member: b, .. }) => a == b,
         // Each trust list and each restart is a subject of its own.
-        (Input::Received { message: a, .. }, Input::Received { message: b, .. }) => a == b,
+        (Input::TrustList(a), Input::TrustList(b)) => a == b,
         (Input::Restart(a), Input::Restart(b)) => a == b,
         _ => discriminant(one) == discriminant(other),
     }
@@ -77,12 +77,10 @@ fn is_same_subject(one: &Input, other: &Input) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::rc::Rc;
-
-    use hypernode_core::contract::event::PeerId;
-    use hypernode_core::contract::event::step::{IntendedRegistration, RestoredKey};
-    use hypernode_core::types::extension::ExtensionMessage;
+    use hypernode_core::contract::event::{IntendedRegistration, RestoredKey};
     use hypernode_core::types::key::PublicKey;
+    use hypernode_core::types::network::Network;
+    use hypernode_core::types::network::trust_list::{SignedList, TrustList};
 
     use super::*;
     use crate::documents::keepers::RestartDocument;
@@ -120,17 +118,6 @@ mod tests {
     }
 
     #[test]
-    fn input_without_an_encoding_can_be_set() {
-        let message = Rc::new(ExtensionMessage::Mailbox(vec![1]));
-        let mut queue = InputQueue::default();
-
-        queue.set(Input::Readers(Vec::new()));
-        queue.set(Input::Received { peer: PeerId(0), message, bytes: 0 });
-
-        assert_eq!(queue.waiting.len(), 2);
-    }
-
-    #[test]
     fn several_restarts_all_wait() {
         let released = include_str!("../../../tests/released/0.6.0/public/restart.json");
         let document: RestartDocument = serde_json::from_str(released).unwrap();
@@ -148,8 +135,8 @@ mod tests {
     #[test]
     fn several_trust_lists_wait_in_their_order() {
         let list = |number| {
-            let message = Rc::new(ExtensionMessage::Mailbox(vec![number]));
-            Input::Received { peer: PeerId(0), message, bytes: 0 }
+            let list = TrustList { number, ..TrustList::after(&Network::main()) };
+            Input::TrustList(Box::new(SignedList { list, signatures: Default::default() }))
         };
         let mut queue = InputQueue::default();
         [1, 2, 2, 3].into_iter().for_each(|number| queue.push(list(number)));

@@ -7,8 +7,8 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::internal::report::facts::Facts;
-use hypernode_core::internal::report::health::Verdict;
+use hypernode_core::report::facts::Facts;
+use hypernode_core::report::health::Verdict;
 use hypernode_core::types::clock::{Height, Monotonic, Now};
 
 use super::Engine;

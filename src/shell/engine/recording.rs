@@ -14,8 +14,7 @@ mod replay;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use hypernode_core::contract::event::step::Output;
-use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::retention::policy::Retention;
 use hypernode_core::types::clock::{Now, Timestamp};
@@ -56,10 +55,10 @@ enum RecordedInput {
     Wake,
     /// A message from a peer: the sender, the length reported to the core, and the frame.
     Received(PeerId, u32, Vec<u8>),
-    /// Any other `Event`, in JSON.
+    /// Any other input, in JSON.
     Other(String),
-    /// An `Input` that is not an `Event`, in JSON.
-    Input(String),
+    /// The same. Files of 0.7.0 have this for some kinds of input.
+    AlsoOther(String),
 }
 
 /// The core's `Setup`, without the secret key.
@@ -92,42 +91,31 @@ fn digest(output: &Output) -> Option<EffectDigest> {
         hasher.update(bytes);
     };
 
-    let effect = match output {
-        Output::Effect(effect) => effect,
-        Output::Send { peers, message } => {
-            add(&message.to_frame());
-            add(json(peers).as_bytes());
-            let name = format!("send {}", message.kind());
-            return Some(EffectDigest(name, hasher.finish().leading_u64()));
-        }
-        Output::DialMember { endpoint } | Output::Punch { endpoint } => {
-            &Effect::Dial { endpoint: *endpoint }
-        }
-        other => {
-            add(format!("{other:?}").as_bytes());
-            return Some(EffectDigest("relay".to_owned(), hasher.finish().leading_u64()));
-        }
-    };
-
-    let (name, rest) = match effect {
-        Effect::Note(_) => return None,
-        Effect::Persist(batch) => {
+    let (name, rest) = match output {
+        // Only the supervisor asks for the last three.
+        Output::Note(_) | Output::Append(_) | Output::Flush | Output::Intake => return None,
+        Output::Persist(batch) => {
             for ((table, key), value) in &batch.0 {
                 let parts = [table.name().as_bytes(), key].into_iter();
                 parts.chain(value.as_deref()).for_each(&mut add);
             }
             ("store".to_owned(), String::new())
         }
-        Effect::Send { peers, message } => {
+        Output::Send { peers, message } => {
             add(&message.to_frame());
             (format!("send {}", message.kind()), json(peers))
         }
-        Effect::Guard(record) => ("sign".to_owned(), json(record)),
-        Effect::Dial { endpoint } => ("dial".to_owned(), json(endpoint)),
-        Effect::Resolve { name, member } => ("resolve".to_owned(), json(&(name, member))),
-        Effect::Close { peer, reason } => ("close".to_owned(), json(&(peer, reason))),
-        Effect::Reply { id, answer } => ("reply".to_owned(), json(&(id, answer))),
-        Effect::Stop(reason) => ("stop".to_owned(), json(reason)),
+        Output::Guard(record) => ("sign".to_owned(), json(record)),
+        Output::Dial { endpoint }
+        | Output::DialMember { endpoint }
+        | Output::Punch { endpoint } => ("dial".to_owned(), json(endpoint)),
+        Output::OpenRelay { .. } | Output::DialRelay { .. } => {
+            ("relay".to_owned(), format!("{output:?}"))
+        }
+        Output::Resolve { name, member } => ("resolve".to_owned(), json(&(name, member))),
+        Output::Close { peer, reason } => ("close".to_owned(), json(&(peer, reason))),
+        Output::Reply { id, answer } => ("reply".to_owned(), json(&(id, answer))),
+        Output::Stop(reason) => ("stop".to_owned(), json(reason)),
     };
 
     add(rest.as_bytes());

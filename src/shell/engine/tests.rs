@@ -3,10 +3,10 @@
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use hypernode_core::contract::event::{Event, PeerId};
+use hypernode_core::contract::event::{Input, PeerId};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables::{Batch, Table};
-use hypernode_core::internal::report::judge::judge;
+use hypernode_core::report::judge::judge;
 use hypernode_core::types::clock::{DAY_MS, Height, Round, Slot};
 use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::message::ByeReason;
@@ -55,30 +55,30 @@ fn engine(dir: &tempfile::TempDir) -> Engine {
     Engine::open(parts, now(0)).expect("an empty database is a good one")
 }
 
-fn record(slot: u32, byte: u8) -> Effect {
+fn record(slot: u32, byte: u8) -> Output {
     let hash = BlockHash(Hash([byte; 32]));
-    Effect::Guard(SignRecord::Block(BlockRecord { round: Round(1), slot: Slot(slot), hash }))
+    Output::Guard(SignRecord::Block(BlockRecord { round: Round(1), slot: Slot(slot), hash }))
 }
 
 fn vote(view: u32) -> VoteRecord {
     VoteRecord { index: 1, view, step: SealStep::Prepare, value: None, lock: None }
 }
 
-fn persist(key: &[u8]) -> Effect {
-    Effect::Persist(Batch([((Table::Duties, key.to_vec()), Some(vec![1]))].into()))
+fn persist(key: &[u8]) -> Output {
+    Output::Persist(Batch([((Table::Duties, key.to_vec()), Some(vec![1]))].into()))
 }
 
 /// A write that fails because its key is too long. It stands in for a full disk.
-fn failing_persist() -> Effect {
+fn failing_persist() -> Output {
     persist(&[1; 600])
 }
 
-fn perform(engine: &mut Engine, now: Now, effects: Vec<Effect>) -> StepOutcome {
-    engine.perform_outputs(now, effects.into_iter().map(Output::Effect).collect())
+fn perform(engine: &mut Engine, now: Now, effects: Vec<Output>) -> StepOutcome {
+    engine.perform_outputs(now, effects)
 }
 
 fn wake(engine: &mut Engine, now: Now) -> StepOutcome {
-    engine.step(now, Event::Wake.into(), Vec::new())
+    engine.step(now, Input::Wake, Vec::new())
 }
 
 #[track_caller]
@@ -86,22 +86,19 @@ fn assert_core_failed(step: &StepOutcome) {
     assert!(step.is_lost && step.outward.is_empty() && step.stop.is_none(), "{step:?}");
 }
 
-fn send() -> Effect {
+fn send() -> Output {
     let message = Rc::new(Message::Ping { nonce: 1 });
-    Effect::Send { peers: vec![PeerId(1)], message }
+    Output::Send { peers: vec![PeerId(1)], message }
 }
 
 #[test]
 fn outward_effects_are_returned_in_order() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut engine = engine(&dir);
-    let close = Effect::Close { peer: PeerId(1), reason: ByeReason::Full };
+    let close = Output::Close { peer: PeerId(1), reason: ByeReason::Full };
     let step = perform(&mut engine, now(1), vec![record(1, 1), persist(b"k"), send(), close]);
     assert!(!step.is_lost);
-    assert!(matches!(
-        step.outward[..],
-        [Output::Effect(Effect::Send { .. }), Output::Effect(Effect::Close { .. })]
-    ));
+    assert!(matches!(step.outward[..], [Output::Send { .. }, Output::Close { .. }]));
     let read = engine.read(|db| db.get(Table::Duties, b"k"));
     assert_eq!(read.expect("the disk is fine"), Some(vec![1]));
 }
@@ -162,8 +159,8 @@ fn every_setting_is_in_force_after_a_storage_failure() {
             keep: Keep::For(u64::from(n) * DAY_MS),
             ..Settings::defaults(Rc::clone(&network))
         };
-        let mut registration = IntendedRegistration::default();
-        registration.ip = Some(Ipv4Addr::new(198, 51, 100, n));
+        let registration =
+            IntendedRegistration { ip: Some(Ipv4Addr::new(198, 51, 100, n)), ..Default::default() };
         engine.apply_settings(&settings, registration);
     };
     let assert_in_force = |engine: &Engine, at: Now, n: u8| {
@@ -202,7 +199,7 @@ fn newest_received_blocks_are_remembered() {
         let point = Point { height: Height(height), hash: BlockHash(Hash::default()) };
         let (round, slot, forger) = (Round(1), Slot(1), PublicKey([1; 32]));
         let note = Note::BlockStored { point, round, slot, forger, messages: 0 };
-        perform(&mut engine, now(1), vec![Effect::Note(note)]);
+        perform(&mut engine, now(1), vec![Output::Note(note)]);
     }
     let heights: Vec<u64> = engine.recent().map(|block| block.point.height.0).collect();
     assert_eq!(heights, (45..=300).collect::<Vec<u64>>());
@@ -211,7 +208,7 @@ fn newest_received_blocks_are_remembered() {
     perform(
         &mut engine,
         now(1),
-        vec![Effect::Note(Note::Forged { point, round, slot, messages: 3 })],
+        vec![Output::Note(Note::Forged { point, round, slot, messages: 3 })],
     );
     let own = engine.recent().last().expect("our own block is one of them");
     assert_eq!((own.point, own.forger, own.messages), (point, engine.parts.key.public(), 3));
@@ -237,7 +234,7 @@ fn refused_signature_is_counted_and_never_sent() {
     let hash = BlockHash(Hash([1; 32]));
     let asked = SignRecord::Block(BlockRecord { round: Round(1), slot: Slot(1), hash });
     let note = Note::SignatureRefused { asked };
-    perform(&mut engine, now(3), vec![Effect::Note(note)]);
+    perform(&mut engine, now(3), vec![Output::Note(note)]);
     assert_eq!(engine.refused_signature_count, 3, "those that the core refuses itself count too");
 }
 
@@ -247,9 +244,9 @@ fn older_sign_state_written_over_the_file_itself_is_noticed() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let file = dir.path().join("sign/sign-state");
         let mut first = engine(&dir);
-        perform(&mut first, now(1), vec![Effect::Guard(SignRecord::Vote(vote(1))), persist(b"k")]);
+        perform(&mut first, now(1), vec![Output::Guard(SignRecord::Vote(vote(1))), persist(b"k")]);
         let backup = std::fs::read(&file).expect("it is there");
-        perform(&mut first, now(2), vec![Effect::Guard(SignRecord::Vote(vote(2)))]);
+        perform(&mut first, now(2), vec![Output::Guard(SignRecord::Vote(vote(2)))]);
         // A later write brings the vote to the database, or a stop in order does.
         if is_written {
             perform(&mut first, now(3), vec![persist(b"l")]);

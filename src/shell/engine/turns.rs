@@ -4,9 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use hypernode_core::contract::status::Duties;
-use hypernode_core::internal::TurnView;
-use hypernode_core::internal::report::turns::{TurnCounts, TurnOutcome};
-use hypernode_core::node::Node;
+use hypernode_core::node::{Node, TurnView};
+use hypernode_core::report::turns::{TurnCounts, TurnOutcome};
 use hypernode_core::types::clock::Timestamp;
 
 use crate::documents::TurnsDocument;

@@ -6,7 +6,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use hypernode_core::internal::report::health::Reason;
+use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now};
 
 use crate::shell::disk::login_file::LoginFile;
@@ -128,7 +128,7 @@ impl DamagedFiles {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::internal::report::health::Health;
+    use hypernode_core::report::health::Health;
     use hypernode_core::types::clock::Timestamp;
 
     use super::*;

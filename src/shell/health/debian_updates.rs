@@ -5,7 +5,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use hypernode_core::internal::report::health::Reason;
+use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 
 pub(super) const APT_DIR: &str = "/var/lib/apt";

@@ -8,10 +8,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 
-use hypernode_core::internal::report::ages::is_following;
-use hypernode_core::internal::report::health::{Health, Reason};
-use hypernode_core::internal::report::signing::why_unsigned;
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::report::ages::is_following;
+use hypernode_core::report::health::{Health, Reason};
+use hypernode_core::report::signing::why_unsigned;
 use hypernode_core::types::clock::{Monotonic, Now, words};
 use hypernode_core::types::text::plain;
 use hypernode_runner::{Phase, Report};
@@ -103,9 +102,9 @@ impl KeySpaces {
     ) -> Vec<Reason> {
         let can_run_key_spaces = !self.reports.is_empty()
             && engine.node().is_ok_and(|node| {
-                let status = NodeStatus::of(node, now);
+                let status = node.status(now);
                 let signs = status.masternode && why_unsigned(&status).is_none();
-                node.sealed_state().has_rules_2() && signs && is_following(&status)
+                node.sealed_state().rule_set().has_rules_2() && signs && is_following(&status)
             });
         let store = tasks.reports().into_iter().find(|task| task.name == "store");
         let mut reasons = self.check(&NodeCondition { now: now.mono, store, can_run_key_spaces });

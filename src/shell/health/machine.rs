@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use hypernode_core::internal::report::health::Reason;
+use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
 use hypernode_core::types::key::PublicKey;
 use rustix::fs::{Access, access};

@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
-use hypernode_core::internal::report::health::Reason;
+use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
 use serde::Deserialize;

@@ -12,8 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_net::TcpStream;
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::contract::event::{Event, Fault, PeerId};
+use hypernode_core::contract::event::{Fault, Input, PeerId};
 use hypernode_core::types::message::{Message, QUORUM_BYTES_MAX};
 use hypernode_http::timeout;
 use rustix::buffer::spare_capacity;
@@ -22,7 +21,7 @@ use smol::channel::{Receiver, Sender};
 use smol::{Async, LocalExecutor, Task};
 
 use super::byte_count;
-use super::frame::{DecodedFrame, FrameDecoder, Owed};
+use super::frame::{FrameDecoder, Owed};
 use super::noise::{Channel, Opener, RECORD_PLAIN_MAX, Sealer};
 use super::read_rate_limit::ReadRateLimit;
 use super::send_queue::CountedFrame;
@@ -82,7 +81,7 @@ impl<T> Inbox<T> {
     }
 
     async fn report_disconnect(&self, fault: Fault) {
-        self.put(Event::Disconnected { peer: self.peer, fault }.into()).await;
+        self.put(Input::Disconnected { peer: self.peer, fault }).await;
     }
 }
 
@@ -98,10 +97,10 @@ impl Connection {
         rate_limit: ReadRateLimit,
     ) -> Connection {
         let convert = |input| {
-            if let Input::Event(Event::Received { message, bytes, .. }) = input {
+            if let Input::Received { message, bytes, .. } = input {
                 return Some(ConnectionEvent::Message(message, bytes));
             }
-            let Input::Event(Event::Disconnected { fault, .. }) = input else { return None };
+            let Input::Disconnected { fault, .. } = input else { return None };
             Some(ConnectionEvent::End(fault))
         };
         let inbox = Inbox { peer, events, convert };
@@ -164,19 +163,13 @@ impl Connection {
         message: &Message,
         frame: &Rc<CountedFrame>,
     ) -> Result<(), Stuck> {
-        self.send_frame(frame)?;
-        self.expected_responses.asked(message);
-        Ok(())
-    }
-
-    /// Queues a frame that asks for no large answer.
-    pub(super) fn send_frame(&self, frame: &Rc<CountedFrame>) -> Result<(), Stuck> {
         if self.waiting() + frame.cost() > SEND_QUEUE_BYTES_MAX {
             return Err(Stuck);
         }
         self.queued_bytes.push(frame);
         // This fails only if the writer task has failed, which reports the disconnection itself.
         let _ = self.send_queue.try_send(Rc::clone(&frame.frame));
+        self.expected_responses.asked(message);
         Ok(())
     }
 
@@ -240,17 +233,10 @@ async fn read_loop<T>(
 
         let mut messages = 0;
         loop {
-            match decoder.take_frame() {
+            match decoder.take() {
                 Ok(Some((message, bytes))) => {
                     messages += 1;
-                    let input = match message {
-                        DecodedFrame::Message(it) => {
-                            Event::Received { peer, message: Rc::new(it), bytes }.into()
-                        }
-                        DecodedFrame::Extension(it) => {
-                            Input::Received { peer, message: Rc::new(it), bytes }
-                        }
-                    };
+                    let input = Input::Received { peer, message: Rc::new(message), bytes };
                     if !inbox.put(input).await {
                         return Fault::None;
                     }

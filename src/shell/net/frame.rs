@@ -7,7 +7,6 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::message::{self, FRAME_HEAD, FrameError, Message};
 
 /// The kinds whose frames may be larger than control messages.
@@ -40,12 +39,6 @@ pub struct FrameDecoder {
     current_kind_and_length: Option<(u8, usize)>,
     /// Bytes still to come of a skipped frame. Invariant: 0 while `current_kind_and_length` is set.
     bytes_to_skip: usize,
-}
-
-/// The content of a frame.
-pub(super) enum DecodedFrame {
-    Message(Message),
-    Extension(ExtensionMessage),
 }
 
 /// Why a peer's stream cannot be decoded. The connection is then closed.
@@ -115,20 +108,7 @@ impl FrameDecoder {
     }
 
     /// The next message and the bytes of its frame; nothing when more plaintext is needed.
-    /// Extensions are skipped.
     pub fn take(&mut self) -> Result<Option<(Message, u32)>, DecodeError> {
-        loop {
-            match self.take_frame()? {
-                Some((DecodedFrame::Message(message), bytes)) => return Ok(Some((message, bytes))),
-                Some((DecodedFrame::Extension(_), _)) => {}
-                None => return Ok(None),
-            }
-        }
-    }
-
-    /// The content and the bytes of the next frame of a known kind; nothing when more plaintext is
-    /// needed.
-    pub(super) fn take_frame(&mut self) -> Result<Option<(DecodedFrame, u32)>, DecodeError> {
         loop {
             debug_assert!(self.bytes_to_skip == 0 || self.current_kind_and_length.is_none());
             let rest = &self.buffer[self.consumed_bytes..];
@@ -150,7 +130,7 @@ impl FrameDecoder {
                     return Err(DecodeError::Unasked(kind));
                 }
                 self.consumed_bytes += FRAME_HEAD;
-                if Message::is_skipped(kind) && !ExtensionMessage::is_known(kind) {
+                if Message::is_skipped(kind) {
                     // A later version may send kinds that we do not know. Their bodies are dropped as
                     // they arrive.
                     self.bytes_to_skip = length;
@@ -161,12 +141,7 @@ impl FrameDecoder {
             };
 
             let Some(body) = rest.get(..length) else { return Ok(None) };
-            let message = if ExtensionMessage::is_known(kind) {
-                ExtensionMessage::from_body(kind, body).map(|it| it.map(DecodedFrame::Extension))
-            } else {
-                Message::from_body(kind, body).map(|it| it.map(DecodedFrame::Message))
-            };
-            let message = message.map_err(DecodeError::Frame)?;
+            let message = Message::from_body(kind, body).map_err(DecodeError::Frame)?;
 
             self.consumed_bytes += length;
             self.current_kind_and_length = None;

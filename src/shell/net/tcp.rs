@@ -12,20 +12,18 @@ use std::rc::Rc;
 
 use async_net::TcpListener;
 use hypernode_core::contract::discovery::DialFailure;
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::contract::event::{Event, Fault, PeerId};
+use hypernode_core::contract::event::{Fault, Input, PeerId};
 use hypernode_core::p2p::peers::MemberAddresses;
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::extension::ExtensionMessage;
-use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::relay::Ticket;
 use hypernode_core::types::message::{BODIES_BYTES_MAX, Message, QUORUM_BYTES_MAX};
 use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 use smol::{Async, LocalExecutor, Task};
 
-use super::connection::{Connection, Inbox, QueuedBytes, Stuck};
+use super::connection::{Connection, Inbox, QueuedBytes};
 use super::connection_limits::{ConnectionLimits, DialSlot, Refused};
 use super::noise::{Preamble, RECORD_PLAIN_MAX, Role, StaticKey};
 use super::read_rate_limit::{PeerClass, ReadRateLimit, Strangers};
@@ -89,7 +87,7 @@ pub struct Tcp {
     /// The id of the newest connection. Ids are never reused.
     last_peer_id: u64,
     /// Failed dials and disconnections that we caused ourselves and have yet to report.
-    pending_events: VecDeque<Event>,
+    pending_events: VecDeque<Input>,
     closing_connections: Vec<Task<()>>,
 }
 
@@ -174,26 +172,8 @@ impl Tcp {
         self.context.refused.clone()
     }
 
-    /// Waits for the next event, skipping other inputs. Cancel-safe.
-    pub async fn next(&mut self) -> Event {
-        loop {
-            if let Input::Event(event) = self.next_input().await {
-                return event;
-            }
-        }
-    }
-
-    /// Returns the next event if one is ready, skipping other inputs.
-    pub fn try_next(&mut self) -> Option<Event> {
-        loop {
-            if let Input::Event(event) = self.try_next_input()? {
-                return Some(event);
-            }
-        }
-    }
-
     /// Waits for the next input for the core. Cancel-safe.
-    pub(crate) async fn next_input(&mut self) -> Input {
+    pub async fn next_input(&mut self) -> Input {
         loop {
             if let Some(event) = self.try_next_input() {
                 return event;
@@ -217,7 +197,7 @@ impl Tcp {
     pub(crate) fn try_next_input(&mut self) -> Option<Input> {
         loop {
             if let Some(event) = self.pending_events.pop_front() {
-                return Some(event.into());
+                return Some(event);
             }
             let event = match self.setup_events.try_recv() {
                 Ok(event) => self.on_setup_event(event),
@@ -281,7 +261,7 @@ impl Tcp {
             }
             None => self
                 .pending_events
-                .push_back(Event::DialFailed { endpoint, why: DialFailure::Busy }),
+                .push_back(Input::DialFailed { endpoint, why: DialFailure::Busy }),
         }
     }
 
@@ -299,26 +279,13 @@ impl Tcp {
     /// follows.
     pub fn send(&mut self, peers: &[PeerId], message: &Message) {
         let frame = CountedFrame::new(Rc::new(message.to_frame()), &self.total_queued_bytes);
-        self.queue_for_peers(peers, |connection| connection.send_counted(message, &frame));
-    }
-
-    /// Like [`Tcp::send`], for an extension.
-    pub(crate) fn send_extension(&mut self, peers: &[PeerId], message: &ExtensionMessage) {
-        let frame = CountedFrame::new(Rc::new(message.to_frame()), &self.total_queued_bytes);
-        self.queue_for_peers(peers, |connection| connection.send_frame(&frame));
-    }
-
-    fn queue_for_peers(
-        &mut self,
-        peers: &[PeerId],
-        send: impl Fn(&Connection) -> Result<(), Stuck>,
-    ) {
         for peer in peers {
             let Some((connection, _)) = self.connections.get(peer) else { continue };
-            if send(connection).is_err() {
+            if connection.send_counted(message, &frame).is_err() {
                 self.drop_stuck(*peer);
             }
         }
+
         while self.total_queued_bytes.get() > self.total_queued_bytes_max {
             let fullest =
                 self.connections.iter().max_by_key(|(_, (connection, _))| connection.waiting());
@@ -330,7 +297,7 @@ impl Tcp {
     fn drop_stuck(&mut self, peer: PeerId) {
         if let Some((connection, _)) = self.connections.remove(&peer) {
             connection.abandon();
-            self.pending_events.push_back(Event::Disconnected { peer, fault: Fault::Stuck });
+            self.pending_events.push_back(Input::Disconnected { peer, fault: Fault::Stuck });
         }
     }
 
@@ -339,7 +306,7 @@ impl Tcp {
     pub fn close(&mut self, peer: PeerId) {
         // Of the pending events, only a disconnect names a peer.
         self.pending_events
-            .retain(|it| !matches!(it, Event::Disconnected { peer: of, .. } if *of == peer));
+            .retain(|it| !matches!(it, Input::Disconnected { peer: of, .. } if *of == peer));
         if let Some((connection, slot)) = self.connections.remove(&peer) {
             self.closing_connections.retain(|task| !task.is_finished());
             if self.closing_connections.len() >= CLOSING_CONNECTIONS_MAX {
@@ -412,7 +379,7 @@ impl Tcp {
             SetupEvent::Connected { endpoint, link, slot } => {
                 let (dialled, channel) = (slot.is_some(), link.channel.hash);
                 let peer = self.start_connection(link, slot);
-                Some(Event::Connected { peer, endpoint, dialled, channel }.into())
+                Some(Input::Connected { peer, endpoint, dialled, channel })
             }
 
             SetupEvent::Relayed { ticket, link, slot } => {
@@ -424,9 +391,7 @@ impl Tcp {
                 })
             }
 
-            SetupEvent::Failed { endpoint, why } => {
-                Some(Event::DialFailed { endpoint, why }.into())
-            }
+            SetupEvent::Failed { endpoint, why } => Some(Input::DialFailed { endpoint, why }),
         }
     }
 
@@ -452,7 +417,7 @@ impl Tcp {
         if !self.connections.contains_key(&peer) {
             return None;
         }
-        if matches!(input, Input::Event(Event::Disconnected { .. })) {
+        if matches!(input, Input::Disconnected { .. }) {
             self.connections.remove(&peer);
         }
         Some(input)

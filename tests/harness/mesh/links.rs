@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use hypernode_core::contract::discovery::DialFailure;
-use hypernode_core::contract::event::step::{Input, Output};
-use hypernode_core::contract::event::{Answer, Effect, Event, Fault, PeerId};
+use hypernode_core::contract::event::{Answer, Fault, Input, Output, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
 
@@ -46,21 +45,17 @@ impl Links {
         let mut reply = None;
         for output in outputs {
             match output {
-                Output::Effect(Effect::Send { .. }) | Output::Send { .. }
-                    if self.silenced == Some(from) => {}
-                Output::Effect(Effect::Send { peers, message }) => self.send(&peers, |peer| {
-                    Event::Received { peer, message: message.clone(), bytes: BYTES }.into()
-                }),
+                Output::Send { .. } if self.silenced == Some(from) => {}
                 Output::Send { peers, message } => self.send(&peers, |peer| Input::Received {
                     peer,
                     message: message.clone(),
                     bytes: BYTES,
                 }),
-                Output::Effect(Effect::Dial { endpoint })
+                Output::Dial { endpoint }
                 | Output::DialMember { endpoint }
                 | Output::Punch { endpoint } => self.dial(from, endpoint),
-                Output::Effect(Effect::Close { peer, .. }) => self.hang_up(peer.0),
-                Output::Effect(Effect::Reply { answer, .. }) => reply = Some(answer),
+                Output::Close { peer, .. } => self.hang_up(peer.0),
+                Output::Reply { answer, .. } => reply = Some(answer),
                 // Every port is open, so nobody needs a relay or a name server.
                 _ => {}
             }
@@ -76,8 +71,8 @@ impl Links {
 
     fn dial(&mut self, from: usize, endpoint: Endpoint) {
         let Some(&to) = self.listening.iter().find(|it| self.endpoints[**it] == endpoint) else {
-            let refused = Event::DialFailed { endpoint, why: DialFailure::Refused };
-            return self.inputs.push_back((from, refused.into()));
+            let refused = Input::DialFailed { endpoint, why: DialFailure::Refused };
+            return self.inputs.push_back((from, refused));
         };
         self.dial_count += 1;
         let channel = hash("channel", &[&self.dial_count.to_be_bytes()]);
@@ -85,14 +80,14 @@ impl Links {
         for (node, endpoint, dialled) in [(from, endpoint, true), (to, source, false)] {
             let peer = PeerId(2 * self.dial_count + u64::from(dialled));
             self.ends.insert(peer.0, node);
-            let connected = Event::Connected { peer, endpoint, dialled, channel };
-            self.inputs.push_back((node, connected.into()));
+            let connected = Input::Connected { peer, endpoint, dialled, channel };
+            self.inputs.push_back((node, connected));
         }
     }
 
     fn hang_up(&mut self, end: u64) {
         self.ends.remove(&end);
-        let event = Event::Disconnected { peer: PeerId(end ^ 1), fault: Fault::None };
-        self.inputs.extend(self.ends.remove(&(end ^ 1)).map(|node| (node, event.into())));
+        let event = Input::Disconnected { peer: PeerId(end ^ 1), fault: Fault::None };
+        self.inputs.extend(self.ends.remove(&(end ^ 1)).map(|node| (node, event)));
     }
 }

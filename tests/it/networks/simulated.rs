@@ -1,7 +1,6 @@
 //! A few seeds of the simulator, with its faults. `cargo sim` runs its other tests.
 
-use hypernode_sim::internal::run_coin;
-use hypernode_sim::{Mix, Options, run_switch};
+use hypernode_sim::{Mix, Options, run_coin, run_switch};
 
 #[test]
 fn small_networks_keep_every_rule_through_random_faults() {

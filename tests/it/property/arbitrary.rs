@@ -92,8 +92,8 @@ fn body() -> impl Strategy<Value = Body> {
     let report = (test_id(), outcome, any::<u16>())
         .prop_map(|(test, outcome, took_ms)| TestReport { test, outcome, took_ms });
     prop_oneof![
-        (any::<u32>(), hash(), any::<u16>()).prop_map(|(version, commitment, capacity)| {
-            Body::Heartbeat { version, commitment, capacity }
+        (any::<u32>(), hash(), any::<u16>()).prop_map(|(version, commitment, seal_tag)| {
+            Body::Heartbeat { version, commitment, seal_tag }
         }),
         vec(report, 0..4).prop_map(Body::TestReports),
         vec(decision(), 0..4).prop_map(Body::Ballot),

@@ -20,7 +20,7 @@ use crate::harness::sample::{Sample, any_hash, identified, key};
 /// A message from a small set, so that keys often collide.
 fn unsigned(round: u64, sender: u8, kind: Option<u32>) -> Tx {
     let body = match kind {
-        None => Body::Heartbeat { version: 1, commitment: Hash([0; 32]), capacity: 1 },
+        None => Body::Heartbeat { version: 1, commitment: Hash([0; 32]), seal_tag: 1 },
         Some(0) => Body::TestReports(Vec::new()),
         Some(_) => Body::Ballot(Vec::new()),
     };
@@ -102,7 +102,7 @@ fn candidate() -> impl Strategy<Value = Candidate> {
 fn make(sample: &Sample, candidate: &Candidate) -> Option<Tx> {
     let keys = sample.keys();
     let beat = |key, round, commitment| {
-        sample.tx(key, round, Body::Heartbeat { version: 1, commitment, capacity: 1 })
+        sample.tx(key, round, Body::Heartbeat { version: 1, commitment, seal_tag: 1 })
     };
     Some(match candidate {
         Candidate::Heartbeat { sender, round } => {

@@ -316,7 +316,7 @@ fn list_lengths_are_checked_before_memory_is_reserved() {
 fn largest_block_of_heartbeats_or_ballots_stays_below_the_limit_of_bytes() {
     let sample = Sample::new(&[1]);
     let heartbeat =
-        Body::Heartbeat { version: u32::MAX, commitment: Hash([1; 32]), capacity: u16::MAX };
+        Body::Heartbeat { version: u32::MAX, commitment: Hash([1; 32]), seal_tag: u16::MAX };
     let name = Name::parse("abcdefghijklmnopqrst").expect("a long name");
     let member = sample.network.address_of(&sample.keys()[0].public());
     let ballot = Body::Ballot(vec![Decision::Admit { member, name, weight: 3 }; BALLOT_MAX]);

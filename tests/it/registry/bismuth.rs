@@ -9,9 +9,9 @@ use std::process::{Output, Stdio};
 use std::rc::Rc;
 
 use hypernode::shell::disk::ledger::Watch;
-use hypernode_core::contract::event::Event;
+use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::internal::registry::ledger::LedgerFollower;
+use hypernode_core::registry::ledger::LedgerFollower;
 use hypernode_core::types::network::Network;
 use serde_json::json;
 
@@ -179,8 +179,8 @@ fn second_start_goes_on_from_the_summary_of_a_ledger_in_bismuths_order() {
         let (mut watch, mut blocks) = (Watch::new(&ledger.path(), ledger.dir.path(), 1_000), 0);
         while !follower.is_current() {
             match watch.look(&follower) {
-                Event::LedgerSummary(bytes) => follower.resume(&bytes),
-                Event::Ledger(news) => blocks += follower.receive(&news).len(),
+                Input::LedgerSummary(bytes) => follower.resume(&bytes),
+                Input::Ledger(news) => blocks += follower.receive(&news).len(),
                 other => panic!("{other:?}"),
             }
         }

@@ -168,7 +168,7 @@ fn forger_that_cannot_reveal_its_commitment_does_not_forge() {
     let body = hypernode_core::types::tx::Body::Heartbeat {
         version: 1,
         commitment: any_hash("nobody knows"),
-        capacity: 1,
+        seal_tag: 1,
     };
     history.forge(1, 0, &[sample.tx(forger, 1, body)]);
     let rules = sample.rules();

@@ -26,10 +26,8 @@ pub struct Definitions {
 impl Definitions {
     pub fn parse(files: &[Source]) -> Definitions {
         let mut definitions = Definitions::default();
-        // The commands and the released views have their own types, often with the API's names.
-        let files = files
-            .iter()
-            .filter(|it| !it.path.starts_with("src/cli/") && !it.path.contains("/compat/"));
+        // The commands have their own types, often with the API's names.
+        let files = files.iter().filter(|it| !it.path.starts_with("src/cli/"));
         for file in files.filter(|it| it.text.contains("serde::")) {
             let Some(module) = module_path(&file.path) else { continue };
             for item in syn::parse_file(&file.text).unwrap().items {
@@ -91,7 +89,6 @@ impl Definitions {
         }
         let import = self.imports.get(&(module.to_owned(), path.to_owned()));
         let path = absolute_path(import.map_or(path, String::as_str), module);
-        let path = path.replace("::internal::", "::");
         let (parent, name) = path.rsplit_once("::").unwrap_or(("", &path));
         let mut found: Vec<_> = self.all.iter().filter(|it| it.item.ident == name).collect();
         if found.len() > 1 && !parent.is_empty() {

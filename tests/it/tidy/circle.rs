@@ -9,11 +9,8 @@ use super::source::Source;
 pub fn circles(files: &[Source]) -> Vec<String> {
     let modules: BTreeMap<String, &Source> =
         files.iter().filter_map(|file| Some((module(file)?, file))).collect();
-    // A module only re-exports its released views (`promise.rs`).
     let imported = |name: &str, file: &Source| {
-        let shipped = imports(file)
-            .into_iter()
-            .filter(|import| !import.is_of_tests && !import.path.contains("::compat::"));
+        let shipped = imports(file).into_iter().filter(|import| !import.is_of_tests);
         // Of the modules that a path leads into, the innermost is the last by name.
         let found = shipped.filter_map(|import| modules.keys().rfind(|it| is_in(&import.path, it)));
         found.filter(|it| !is_in(it, name) && !is_in(name, it)).cloned().collect()

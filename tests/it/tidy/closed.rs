@@ -3,9 +3,9 @@
 
 use super::source::{Source, has_word};
 
-/// The enums whose matches may have no wildcard arm. `Message` is not among them, since new frames
-/// go into `ExtensionMessage`.
-const CLOSED: [&str; 5] = ["Event::", "Effect::", "ExtensionMessage::", "Note::", "Body::"];
+/// The enums whose matches may have no wildcard arm. `Message` is not among them, since most code
+/// looks at a few of its fifty kinds. Its codec and its routing name them all.
+const CLOSED: [&str; 4] = ["Input::", "Output::", "Note::", "Body::"];
 
 /// An open block of a match: whether an arm names a closed enum, and the line of an arm that takes
 /// everything.

@@ -20,9 +20,8 @@ const LAYERED: [&str; 8] = [
     "hypernode::cli",
 ];
 
-/// Modules that are not layers: the released views, and what tests share.
-const EXEMPT: [&str; 3] =
-    ["hypernode_core::compat", "hypernode::compat", "hypernode_core::fixture"];
+/// What tests share is no layer.
+const EXEMPT: [&str; 1] = ["hypernode_core::fixture"];
 
 const SENTENCE: &str = "May import:";
 

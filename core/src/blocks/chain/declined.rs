@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use crate::rules::written::record_number;
 use crate::types::clock::Height;
-use crate::types::extension::reserve::Refused;
+use crate::types::message::reserve::Refused;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
 

@@ -17,11 +17,6 @@ impl Chain {
         self.seals.beats_at(&self.state().anchor_of(round))
     }
 
-    /// Whether the newest adopted seal has rules 2.
-    pub fn has_rules_2(&self) -> bool {
-        self.sealed().state.has_rules_2()
-    }
-
     /// The rules that hold after the newest adopted seal.
     pub(crate) fn rule_set(&self) -> RuleSet {
         self.sealed().state.rule_set()

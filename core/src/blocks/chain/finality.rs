@@ -406,7 +406,8 @@ impl Chain {
         // The builder cannot go on from a new seal, and takes megabytes among thousands of members.
         self.cached_builder.take();
 
-        let is_switch = state.has_rules_2() && !self.sealed().state.has_rules_2();
+        let is_switch =
+            state.rule_set().has_rules_2() && !self.sealed().state.rule_set().has_rules_2();
         if is_switch {
             db.put(Table::OwnRecords, RowKind::Switch.key(&[]), &seal.index);
         }

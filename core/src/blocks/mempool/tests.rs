@@ -34,8 +34,8 @@ impl Fixture {
         self.builder.network.clock.start_of(Round(round), Slot(0))
     }
 
-    fn heartbeat(&self, number: u8, round: u64, capacity: u16) -> Tx {
-        self.builder.heartbeat(&fixture::key(number), Round(round), capacity)
+    fn heartbeat(&self, number: u8, round: u64, seal_tag: u16) -> Tx {
+        self.builder.heartbeat(&fixture::key(number), Round(round), seal_tag)
     }
 
     fn accept(&mut self, tx: &Tx, wall: Timestamp) -> Result<(), Refusal> {

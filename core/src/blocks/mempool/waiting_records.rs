@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::types::clock::Round;
 use crate::types::compact::CompactSort;
-use crate::types::extension::reserve::Refused;
 use crate::types::hash::TxId;
 use crate::types::key::PublicKey;
+use crate::types::message::reserve::Refused;
 
 #[derive(Debug, Default)]
 pub(crate) struct WaitingRecords {

@@ -31,9 +31,9 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
-use crate::types::extension::compact::{CompactMessage, Positions};
 use crate::types::hash::TxId;
 use crate::types::message::Message;
+use crate::types::message::compact::{CompactMessage, Positions};
 use crate::types::tx::Tx;
 
 /// Which peer has announced which message, and whom we have asked.
@@ -439,7 +439,7 @@ fn send_request(ctx: &mut EventContext, peer: PeerId, names: &[TxName]) {
     match names.first().and_then(TxName::series) {
         Some(series) => {
             let want = CompactMessage::Want(series, Positions::new(positions));
-            ctx.out.send_extension(vec![peer], want.to_frame());
+            ctx.out.send(peer, Message::Compact(want));
         }
         None => ctx.out.send(peer, Message::Want(ids)),
     }

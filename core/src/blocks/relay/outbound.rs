@@ -10,8 +10,8 @@ use crate::blocks::mempool::Mempool;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::p2p::peers::{Peer, Peers};
-use crate::types::extension::compact::{CompactMessage, Positions};
 use crate::types::hash::TxId;
+use crate::types::message::compact::{CompactMessage, Positions};
 use crate::types::message::{IDS_MAX, Message};
 use crate::types::tx::{Body, Tx};
 
@@ -83,7 +83,7 @@ impl Relay {
         let NumberedTxs { positions, others } = self.numbering.number(ids, mempool);
         for (series, positions) in positions {
             let have = CompactMessage::Have(series, Positions::new(positions));
-            ctx.out.send_extension(to.to_vec(), have.to_frame());
+            ctx.out.broadcast(to.to_vec(), Message::Compact(have));
         }
         self.announce_by_id(ctx, &others, to);
     }

@@ -9,8 +9,8 @@ use super::{OpenInstance, VoterInputs};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::types::clock::Monotonic;
-use crate::types::extension::relay::FULL_MESH_MEMBERS_MAX;
 use crate::types::message::Message;
+use crate::types::message::relay::FULL_MESH_MEMBERS_MAX;
 
 impl OpenInstance {
     /// We have entered a view or cast a vote, so the voting is not stalled.

@@ -7,8 +7,7 @@ use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
 use crate::consensus::{Consensus, ConsensusOutcome, HeldVotes, VoteRequest, VoterInputs};
-use crate::contract::event::step::Output;
-use crate::contract::event::{Effect, Fault, PeerId};
+use crate::contract::event::{Fault, Output, PeerId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::limits::Limits;
 use crate::contract::tables::Overlay;
@@ -19,11 +18,11 @@ use crate::registry::ledger::LedgerFollower;
 use crate::registry::readers::{Readers, RegistrySources};
 use crate::types::clock::Round;
 use crate::types::endpoint::Endpoint;
-use crate::types::extension::compact::CompactMessage;
-use crate::types::extension::relay::RelayMessage;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::message::Message;
+use crate::types::message::compact::CompactMessage;
+use crate::types::message::relay::RelayMessage;
 use crate::types::network::Network;
 use crate::types::rng::Rng;
 use crate::types::seal::{Step, Vote};
@@ -182,7 +181,7 @@ impl Cluster<'_> {
 
             let mut ctx = coin.context(self.now, &voter.disk);
             voter.consensus.send_latest_votes(&mut ctx, id);
-            let outputs = ctx.out.take_outputs(ctx.db.into_batch());
+            let outputs = ctx.out.take(ctx.db.into_batch());
             self.carry_out(at, outputs);
         }
     }
@@ -274,7 +273,7 @@ impl Cluster<'_> {
             is_away: &|_| false,
         };
         let outcomes = consensus.tick(&mut ctx, &inputs, &mut signed);
-        let (due, outputs) = (consensus.due().0, ctx.out.take_outputs(ctx.db.into_batch()));
+        let (due, outputs) = (consensus.due().0, ctx.out.take(ctx.db.into_batch()));
         disk.signed = signed;
 
         self.carry_out(at, outputs);
@@ -293,17 +292,15 @@ impl Cluster<'_> {
 
     fn carry_out(&mut self, at: usize, outputs: Vec<Output>) {
         for output in outputs {
-            if let Output::Effect(Effect::Send { peers, message }) = output {
-                self.send(at, &peers, message.to_frame().len(), &message);
-            } else if let Output::Send { peers, message } = output {
-                let Some(CompactMessage::Votes(packed)) = CompactMessage::from_frame(&message)
-                else {
-                    panic!("{message:?}")
+            if let Output::Send { peers, message } = output {
+                let Message::Compact(CompactMessage::Votes(packed)) = &*message else {
+                    self.send(at, &peers, message.to_frame().len(), &message);
+                    continue;
                 };
                 let voters = self.coin.certificates.electorate();
                 let votes = packed.unpack(|it| Some(voters.voter(it)?.public_key));
                 self.send(at, &peers, message.to_frame().len(), &Rc::new(Message::Votes(votes)));
-            } else if let Output::Effect(Effect::Persist(batch)) = output {
+            } else if let Output::Persist(batch) = output {
                 self.voters[at].disk.write(batch);
             }
         }

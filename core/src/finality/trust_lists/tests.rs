@@ -23,7 +23,7 @@ impl Board {
         self.lists.add(&mut ctx, &peers, signed.clone());
         let batch = ctx.db.into_batch();
         self.disk.write(batch);
-        list_number(self.lists.network())
+        self.lists.network().list_number()
     }
 
     fn meet(&mut self, other: &Board) {

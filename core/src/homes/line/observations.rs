@@ -36,7 +36,6 @@ pub struct ProbeEvidence {
 
 /// An open connection with a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MemberLink {
     pub peer: PeerId,
     pub key: PublicKey,

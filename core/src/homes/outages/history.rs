@@ -15,7 +15,6 @@ const SINGLE_WITNESS_TOLERANCE_MS: u64 = 2 * 60_000;
 /// Why a member was offline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum OutageCause {
     /// The member lost power or crashed: it started again without having stopped cleanly.
     Off,
@@ -30,7 +29,6 @@ pub enum OutageCause {
 
 /// A period in which a member was offline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Outage {
     pub from: Timestamp,
     /// When the outage ended. `None` while it lasts.
@@ -47,7 +45,6 @@ pub struct Outage {
 /// A period in which a member reached nobody, and we cannot tell whose fault that was: its own, or
 /// that of the only member that it was connected with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct UnattributedOutage {
     pub other: Address,
     pub from: Timestamp,
@@ -57,7 +54,6 @@ pub struct UnattributedOutage {
 
 /// For how long a member was online and offline, and for how long neither is known.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Tally {
     pub present_ms: u64,
     pub out_ms: u64,

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Timestamp};
 use crate::types::compact::CompactSort;
-use crate::types::extension::outage::{
+use crate::types::message::outage::{
     Entry, LOG_ENTRIES_MAX, LOST_LINKS_MAX, Log, OutageObservation,
 };
 

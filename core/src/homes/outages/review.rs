@@ -26,7 +26,7 @@ use super::timeline::{Span, Timeline};
 use crate::types::address::Address;
 use crate::types::clock::Timestamp;
 use crate::types::compact::CollectTree;
-use crate::types::extension::outage::{Entry, Log, OutageObservation};
+use crate::types::message::outage::{Entry, Log, OutageObservation};
 
 /// Two members date the same loss up to this far apart, because each has last heard the other at a
 /// different ping.

@@ -18,7 +18,7 @@ use crate::types::address::Address;
 use crate::types::clock::Timestamp;
 use crate::types::codec;
 use crate::types::compact::{CollectTree, CompactSort};
-use crate::types::extension::outage::{Entry, Log};
+use crate::types::message::outage::{Entry, Log};
 
 const OUTAGE_KEY_PREFIX: &[u8] = b"outages";
 

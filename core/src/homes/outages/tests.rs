@@ -2,13 +2,12 @@
 //! seconds.
 
 use super::*;
-use crate::contract::event::step::Output;
-use crate::contract::event::{Effect, Outbox};
+use crate::contract::event::{Outbox, Output};
 use crate::contract::event_context::SignatureBudget;
 use crate::contract::tables::{self, Overlay};
 use crate::fixture::Disk;
 use crate::homes::watchers::Watched;
-use crate::types::extension::outage::{Entry, OutageObservation};
+use crate::types::message::outage::{Entry, OutageObservation};
 
 const START: u64 = 2_000_000_000;
 /// A connection on which nothing arrives ends after this time.
@@ -177,12 +176,12 @@ impl Homes {
         let (db, out, budget) = (Overlay::new(disk), Outbox::default(), SignatureBudget::default());
         let mut ctx = EventContext { now, db, out, budget };
         event(outages, &mut ctx);
-        for output in ctx.out.take_outputs(ctx.db.into_batch()) {
-            if let Output::Effect(Effect::Persist(batch)) = output {
+        for output in ctx.out.take(ctx.db.into_batch()) {
+            if let Output::Persist(batch) = output {
                 self.boards[member].disk.write(batch);
                 self.boards[member].writes += 1;
             } else if let Output::Send { peers, message } = output {
-                let ExtensionMessage::Outage(message) = &*message else { panic!("{message:?}") };
+                let Message::Outage(message) = &*message else { panic!("{message:?}") };
                 for to in peers.iter().map(|it| usize::try_from(it.0).unwrap()) {
                     self.frames += 1;
                     self.deliver(member, to, message);

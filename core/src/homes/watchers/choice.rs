@@ -13,9 +13,9 @@ use crate::rules::sealed::SealedState;
 use crate::types::clock::{DAY_MS, Monotonic, Now};
 use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::contact::Contact;
-use crate::types::extension::preferences::OwnerWishes;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
+use crate::types::message::preferences::OwnerWishes;
 use crate::types::name::title;
 use crate::types::network::Network;
 use crate::types::version::FIRST_WATCHED_BY_READERS;
@@ -234,8 +234,8 @@ impl Watchers {
         // An inherited watcher keeps the wishes that it has, and learns no new second contact.
         let is_coin = self.readers.is_some();
         if is_watcher && (!is_coin || self.is_reader(&member)) {
-            for frame in self.wishes.iter().flat_map(|it| it.to_frames(is_coin)) {
-                ctx.out.send_extension(vec![peer.id], frame);
+            for message in self.wishes.iter().flat_map(|it| it.to_messages(is_coin)) {
+                ctx.out.send(peer.id, message);
             }
         }
 

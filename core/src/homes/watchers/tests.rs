@@ -3,7 +3,7 @@
 use super::*;
 use crate::contract::event::PeerId;
 use crate::fixture::{self, ChainBuilder, Disk};
-use crate::types::extension::preferences::AlertPreferences;
+use crate::types::message::preferences::AlertPreferences;
 use crate::types::watch::WatchMessage;
 
 const OLD: &str = "https://ntfy.sh/old";

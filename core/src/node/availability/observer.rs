@@ -15,8 +15,8 @@ use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::Timestamp;
 use crate::types::compact::CollectTree;
-use crate::types::extension::outage::LOG_ENTRIES_MAX;
 use crate::types::key::PublicKey;
+use crate::types::message::outage::LOG_ENTRIES_MAX;
 use crate::types::network::Source;
 use crate::types::point::SealRef;
 

@@ -12,10 +12,9 @@ use crate::p2p::peers::{Peer, Peers};
 use crate::rules::refusal::Refusal;
 use crate::types::clock::{Now, Round};
 use crate::types::codec;
-use crate::types::extension::compact::{PackedVotes, Positions, Series};
-use crate::types::extension::{ExtensionMessage, PUSHED_BYTES_MAX, PUSHED_RECORDS_MAX};
 use crate::types::hash::TxId;
-use crate::types::message::{ByeReason, IDS_MAX};
+use crate::types::message::compact::{PackedVotes, Positions, Series};
+use crate::types::message::{ByeReason, IDS_MAX, Message, PUSHED_BYTES_MAX, PUSHED_RECORDS_MAX};
 use crate::types::network::RuleSet;
 use crate::types::seal::Vote;
 use crate::types::tx::{Body, Tx, TxKey};
@@ -144,13 +143,13 @@ impl Blocks {
         for tx in records {
             let bytes = codec::encode(&tx).len();
             if frame.len() == PUSHED_RECORDS_MAX || frame_bytes + bytes > PUSHED_BYTES_MAX {
-                ctx.out.send_extension(to.clone(), ExtensionMessage::Records(take(&mut frame)));
+                ctx.out.broadcast(to.clone(), Message::Records(take(&mut frame)));
                 frame_bytes = 0;
             }
             frame.push(tx);
             frame_bytes += bytes;
         }
-        ctx.out.send_extension(to, ExtensionMessage::Records(frame));
+        ctx.out.broadcast(to, Message::Records(frame));
     }
 
     /// Checks in one batch the signatures of the new messages, up to the first that the mempool would

@@ -3,19 +3,15 @@
 
 use std::rc::Rc;
 
-use crate::contract::event::step::Input;
-use crate::contract::event::{Event, PeerId};
+use crate::contract::event::{Input, PeerId};
 use crate::types::codec::{self, CodecError};
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::compact::CompactMessage;
-use crate::types::extension::trust::TrustMessage;
 use crate::types::message::{FRAME_HEAD, FrameError, KIND_LATER, Message, body_max};
 use crate::types::rng::Rng;
 
 const NOISE_BYTES: usize = 600;
 const ATTEMPTS_MAX: usize = 10_000;
 
-/// What a frame carries. The last two travel inside an extension's bytes, which noise rarely hits.
+/// What a frame carries. The last two travel inside a frame's bytes, which noise rarely hits.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Content {
     Kind(u8),
@@ -27,7 +23,7 @@ impl Content {
     pub(super) fn all() -> Vec<Content> {
         let is_known = |kind: &u8| match *kind {
             ..KIND_LATER => body_max(*kind).is_ok(),
-            kind => !Message::is_skipped(kind) || ExtensionMessage::is_known(kind),
+            kind => !Message::is_skipped(kind),
         };
         let kinds = (0..=u8::MAX).filter(is_known).map(Content::Kind);
         kinds.chain([Content::Compact, Content::Trust]).collect()
@@ -41,8 +37,8 @@ pub(super) fn draw(content: Content, peer: PeerId, familiar: &[Vec<u8>], rng: &m
         let noise = draw_noise(familiar, rng);
         let frame = match content {
             Content::Kind(kind) => return decode_start(kind, &noise, peer),
-            Content::Compact => codec::decode_start::<CompactMessage>(&noise).ok()?.to_frame(),
-            Content::Trust => codec::decode_start::<TrustMessage>(&noise).ok()?.to_frame(),
+            Content::Compact => Message::Compact(codec::decode_start(&noise).ok()?),
+            Content::Trust => Message::Trust(codec::decode_start(&noise).ok()?),
         };
         decode(frame.kind(), &frame.to_frame()[FRAME_HEAD..], peer).ok()
     };
@@ -81,9 +77,6 @@ fn decode_start(kind: u8, noise: &[u8], peer: PeerId) -> Option<Input> {
 
 fn decode(kind: u8, body: &[u8], peer: PeerId) -> Result<Input, FrameError> {
     let bytes = u32::try_from(FRAME_HEAD + body.len()).expect("short");
-    if let Some(message) = ExtensionMessage::from_body(kind, body)? {
-        return Ok(Input::Received { peer, message: Rc::new(message), bytes });
-    }
-    let message = Message::from_body(kind, body)?.expect("the kind is known");
-    Ok(Event::Received { peer, message: Rc::new(message), bytes }.into())
+    let message = Message::from_body(kind, body)?.ok_or(FrameError::Kind(kind))?;
+    Ok(Input::Received { peer, message: Rc::new(message), bytes })
 }

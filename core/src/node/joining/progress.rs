@@ -24,10 +24,10 @@ use crate::node::signing::Signing;
 use crate::p2p::peers::Peer;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Round, Slot};
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::join::{JoinMessage, JoinReport, JoinStage};
 use crate::types::invitation::JoinRequest;
 use crate::types::key::PublicKey;
+use crate::types::message::Message;
+use crate::types::message::join::{JoinMessage, JoinReport, JoinStage};
 use crate::types::name::title;
 use crate::types::tx::{Body, Statement, Subject, TxKey};
 use crate::validator::slot_schedule::FORGE_UNTIL_SLOT_PERCENT;
@@ -133,7 +133,7 @@ impl Joining {
 
     /// Sends a member the open requests, the revocations, and our operator's refusals, which it
     /// forgets at each restart.
-    pub(in crate::node) fn greet(&self, ctx: &mut EventContext, replica: &Replica, member: &Peer) {
+    pub(in crate::node) fn greet(&self, ctx: &mut EventContext, member: &Peer) {
         self.join_requests.greet(ctx, member);
         let invitations = self.join_requests.contested().map(|it| it.invitation);
         for invitation in invitations.filter(|it| self.join_requests.is_declined(it)) {
@@ -190,15 +190,16 @@ impl Joining {
         to: Vec<PeerId>,
     ) {
         if self.join_requests.is_declined(&invitation) {
-            ctx.out
-                .send_extension(to, ExtensionMessage::Join(JoinMessage::Declined { invitation }));
+            ctx.out.broadcast(to, Message::JoinProgress(JoinMessage::Declined { invitation }));
         }
     }
 
     fn ask_for_reports(&mut self, ctx: &mut EventContext, replica: &Replica) {
         for peer in replica.peers.ready().map(|peer| peer.id) {
-            if !self.join_reports.received.contains_key(&peer) {
-                self.join_reports.received.insert(peer, None);
+            if let std::collections::btree_map::Entry::Vacant(e) =
+                self.join_reports.received.entry(peer)
+            {
+                e.insert(None);
                 send(ctx, peer, JoinMessage::Ask);
             }
         }
@@ -312,7 +313,7 @@ impl Joining {
 }
 
 fn send(ctx: &mut EventContext, to: PeerId, message: JoinMessage) {
-    ctx.out.send_extension(vec![to], ExtensionMessage::Join(message));
+    ctx.out.broadcast(vec![to], Message::JoinProgress(message));
 }
 
 fn is_newcomer(replica: &Replica) -> bool {

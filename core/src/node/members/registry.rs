@@ -14,10 +14,10 @@ use crate::registry::own_readings::OwnReadings;
 use crate::registry::readers::Readers;
 use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::clock::{Monotonic, Now, Round, Slot};
-use crate::types::extension::compact::RegistryChanges;
-use crate::types::extension::reading::ReadingMessage;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
+use crate::types::message::compact::RegistryChanges;
+use crate::types::message::reading::ReadingMessage;
 use crate::types::network::LedgerReader;
 
 /// The list is stuck when this many seals in a row have ignored a change. A single one does that

@@ -23,7 +23,6 @@ const OUTDATED_MEMBERS_SHOWN_MAX: usize = 16;
 
 /// How far a network of rules 2 is on its way to the switch (§22).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SwitchStatus {
     /// Calls in blocks above this height run by the new rules. Null before the switch.
     pub height: Option<Height>,
@@ -97,7 +96,7 @@ impl Members {
         replica: &Replica,
         now: Now,
     ) -> Option<SwitchStatus> {
-        let state = Some(replica.sealed_state()).filter(|state| state.has_rules_2())?;
+        let state = Some(replica.sealed_state()).filter(|state| state.rule_set().has_rules_2())?;
         if let height @ Some(_) = state.rule_switch_height() {
             return Some(SwitchStatus { height, ..SwitchStatus::default() });
         }
@@ -117,10 +116,10 @@ impl Members {
             || !replica.blocks.sync().was_refused_by_peer
             || !storage.is_behind(replica, now.mono);
         is_served.then(|| RulesStatus {
-            version: 1 + u8::from(state.has_rules_2()),
+            version: 1 + u8::from(state.rule_set().has_rules_2()),
             pace_ms: state.min_block_interval_ms(),
             private: self.is_network_private(replica),
-            upgrade: (!state.has_rules_2()).then(|| self.upgrade_status(replica, now)),
+            upgrade: (!state.rule_set().has_rules_2()).then(|| self.upgrade_status(replica, now)),
         })
     }
 

@@ -7,12 +7,11 @@
 //!   copy a pending registration with another address, and would then earn on this board.
 //!   A block would earn too, so the node forges only if the chain would otherwise stand still.
 
-use crate::contract::event::step::IntendedRegistration;
+use crate::contract::event::IntendedRegistration;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned;
 use crate::contract::tables::{Reader, RowKind};
 use crate::node::replica::Replica;
-use crate::rules::heard::has_strict_shares;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Monotonic, Round};
 use crate::types::hash::hash;
@@ -112,7 +111,7 @@ impl Earning {
             }
         };
         let is_founders = entry.since == 0;
-        if !has_strict_shares(network) || is_founders || has_worked_for_it() {
+        if !network.has_strict_shares() || is_founders || has_worked_for_it() {
             return false;
         }
 

@@ -1,7 +1,7 @@
 //! Keeps a key from a backup file listening until `validator/restored_key.rs` lets it sign, and asks
 //! the members for the votes that it may have cast.
 
-use crate::contract::event::step::{RestoreProgress, RestoreStage, RestoredKey};
+use crate::contract::event::{RestoreProgress, RestoreStage, RestoredKey};
 use crate::contract::event_context::EventContext;
 use crate::node::replica::Replica;
 use crate::types::clock::{Now, Round};

@@ -14,8 +14,7 @@
 //! No timer runs while the journal is empty.
 
 use super::write_path::WritePath;
-use crate::contract::event::step::Output;
-use crate::contract::event::{Answer, Effect};
+use crate::contract::event::{Answer, Output};
 use crate::contract::tables::Batch;
 use crate::types::clock::Monotonic;
 
@@ -53,7 +52,7 @@ impl FlushSchedule {
         }
 
         for output in outputs {
-            if let Output::Effect(Effect::Persist(batch)) = output {
+            if let Output::Persist(batch) = output {
                 self.write(now, batch, &mut rewritten);
                 continue;
             }
@@ -76,7 +75,7 @@ impl FlushSchedule {
     fn write(&mut self, now: Monotonic, batch: Batch, outputs: &mut Vec<Output>) {
         let path = WritePath::for_batch(&batch);
         if path == WritePath::Direct {
-            return self.commit(now, Effect::Persist(batch).into(), outputs);
+            return self.commit(now, Output::Persist(batch), outputs);
         }
         outputs.push(Output::Append(batch));
         let flush_at = *self.flush_at.get_or_insert(now.plus(FLUSH_DELAY_MS));
@@ -102,11 +101,11 @@ impl FlushSchedule {
 
 /// Whether all batches before this output must be on disk when it is carried out.
 fn relies_on_earlier_batches(output: &Output) -> bool {
-    if let Output::Effect(Effect::Reply { answer, .. }) = output {
+    if let Output::Reply { answer, .. } = output {
         // These two answers only read what is final, and no power cut here can change that.
         return !matches!(answer, Answer::Fresh(_) | Answer::SnapshotPart(_));
     }
-    matches!(output, Output::Effect(Effect::Guard(_)))
+    matches!(output, Output::Guard(_))
 }
 
 #[cfg(test)]

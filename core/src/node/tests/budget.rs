@@ -38,7 +38,7 @@ impl Fixture {
         let mut test =
             Fixture { builder, node, disk, now_ms, most: 0, sent: Vec::new(), closed: None };
         let (endpoint, channel) = (fixture::endpoint(2), Hash([9; 32]));
-        test.handle(Event::Connected { peer: PEER, endpoint, dialled: false, channel });
+        test.handle(Input::Connected { peer: PEER, endpoint, dialled: false, channel });
         let hello = test.builder.hello(&fixture::key(2), channel, false);
         test.say(Message::Hello(hello));
         test
@@ -46,24 +46,32 @@ impl Fixture {
 
     fn say(&mut self, message: Message) {
         let bytes = u32::try_from(message.to_frame().len()).expect("short");
-        self.handle(Event::Received { peer: PEER, message: Rc::new(message), bytes });
+        self.handle(Input::Received { peer: PEER, message: Rc::new(message), bytes });
     }
 
-    fn handle(&mut self, event: Event) {
+    fn handle(&mut self, event: Input) {
         let before = self.node.replica.verifier.checks();
-        let effects = self.node.handle(now(&self.builder, self.now_ms), event, &self.disk);
+        let effects =
+            self.node.step(now(&self.builder, self.now_ms), event, Vec::new(), &self.disk);
         self.most = self.most.max(self.node.replica.verifier.checks() - before);
         for effect in effects {
             match effect {
-                Effect::Persist(batch) => self.disk.write(batch),
-                Effect::Send { message, .. } => self.sent.push((*message).clone()),
-                Effect::Close { reason, .. } => self.closed = Some(reason),
-                Effect::Guard(_)
-                | Effect::Dial { .. }
-                | Effect::Resolve { .. }
-                | Effect::Reply { .. }
-                | Effect::Note(_)
-                | Effect::Stop(_) => {}
+                Output::Persist(batch) => self.disk.write(batch),
+                Output::Send { message, .. } => self.sent.push((*message).clone()),
+                Output::Close { reason, .. } => self.closed = Some(reason),
+                Output::Guard(_)
+                | Output::Dial { .. }
+                | Output::DialMember { .. }
+                | Output::Punch { .. }
+                | Output::OpenRelay { .. }
+                | Output::DialRelay { .. }
+                | Output::Resolve { .. }
+                | Output::Reply { .. }
+                | Output::Note(_)
+                | Output::Stop(_)
+                | Output::Append(_)
+                | Output::Flush
+                | Output::Intake => {}
             }
         }
     }
@@ -105,7 +113,7 @@ fn messages_with_many_signatures_are_taken_in_over_several_events() {
             answered += 1;
         }
         test.now_ms += 50;
-        test.handle(Event::Wake);
+        test.handle(Input::Wake);
     }
     println!("{answered} answers, at most {} signatures in an event", test.most);
     assert_eq!(test.closed, None);
@@ -122,7 +130,7 @@ fn masternode_that_delivers_endless_variants_of_its_heartbeat_is_closed() {
     let mut test = Fixture::new();
     let variant = |number: u64| {
         let commitment = hash("variant", &[&number.to_be_bytes()]);
-        let body = Body::Heartbeat { version: 1, commitment, capacity: 1 };
+        let body = Body::Heartbeat { version: 1, commitment, seal_tag: 1 };
         let (network, verifier) = (&test.builder.network, &test.builder.verifier);
         Tx::sign(Round(ROUND), body, &fixture::key(2), network, verifier)
     };

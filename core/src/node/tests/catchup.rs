@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::super::Node;
-use crate::contract::event::{Effect, Event, Fault, PeerId};
+use crate::contract::event::{Fault, Input, Output, PeerId};
 use crate::contract::note::{Note, Ruling};
 use crate::fetch::serve;
 use crate::fetch::sync::WINDOW_MAX;
@@ -167,33 +167,40 @@ impl World {
         }
     }
 
-    fn handle(&mut self, event: Event) {
+    fn handle(&mut self, event: Input) {
         let now = at(&self.builder.network, self.ms);
-        let effects = self.node.handle(now, event, &self.disk);
+        let effects = self.node.step(now, event, Vec::new(), &self.disk);
         self.perform(effects);
     }
 
-    fn perform(&mut self, effects: Vec<Effect>) {
+    fn perform(&mut self, effects: Vec<Output>) {
         for effect in effects {
             match effect {
-                Effect::Guard(record) => {
+                Output::Guard(record) => {
                     self.disk.signed.admit(record).expect("nothing is signed twice");
                 }
-                Effect::Persist(batch) => self.disk.write(batch),
-                Effect::Send { peers, message } => {
+                Output::Persist(batch) => self.disk.write(batch),
+                Output::Send { peers, message } => {
                     for peer in peers {
                         self.send(peer, &message);
                     }
                 }
-                Effect::Close { peer, reason } => self.closed.push((peer, reason)),
-                Effect::Stop(_) => panic!("no peer has our key: {effect:?}"),
-                Effect::Note(Note::SealConflict { index, ruling }) => {
+                Output::Close { peer, reason } => self.closed.push((peer, reason)),
+                Output::Stop(_) => panic!("no peer has our key: {effect:?}"),
+                Output::Note(Note::SealConflict { index, ruling }) => {
                     self.conflicts.push((index, ruling));
                 }
-                Effect::Dial { .. }
-                | Effect::Reply { .. }
-                | Effect::Note(_)
-                | Effect::Resolve { .. } => {}
+                Output::Dial { .. }
+                | Output::DialMember { .. }
+                | Output::Punch { .. }
+                | Output::OpenRelay { .. }
+                | Output::DialRelay { .. }
+                | Output::Resolve { .. }
+                | Output::Reply { .. }
+                | Output::Note(_)
+                | Output::Append(_)
+                | Output::Flush
+                | Output::Intake => {}
             }
         }
         assert!(
@@ -219,7 +226,7 @@ impl World {
     fn receive(&mut self, peer: PeerId, message: Message) {
         if self.closed.iter().all(|(other, _)| *other != peer) {
             let bytes = u32::try_from(message.to_frame().len()).expect("short");
-            self.handle(Event::Received { peer, message: Rc::new(message), bytes });
+            self.handle(Input::Received { peer, message: Rc::new(message), bytes });
         }
     }
 
@@ -235,7 +242,7 @@ impl World {
         let number = u8::try_from(peer.0).expect("few");
         let channel = Hash([number; 32]);
         let endpoint = fixture::endpoint(number);
-        self.handle(Event::Connected { peer, endpoint, dialled: false, channel });
+        self.handle(Input::Connected { peer, endpoint, dialled: false, channel });
         let hello = self.builder.hello(&key(number), channel, false);
         self.receive(peer, Message::Hello(hello));
         self.show(peer);
@@ -248,7 +255,7 @@ impl World {
 
     fn leave(&mut self, peer: PeerId) {
         self.servers.remove(&peer);
-        self.handle(Event::Disconnected { peer, fault: Fault::None });
+        self.handle(Input::Disconnected { peer, fault: Fault::None });
     }
 
     /// Runs until `until` holds, for at most `most_ms`. Returns whether it holds.
@@ -266,7 +273,7 @@ impl World {
                     let (_, peer, message) = self.under_way.remove(first);
                     self.receive(peer, message);
                 }
-                _ => self.handle(Event::Wake),
+                _ => self.handle(Input::Wake),
             }
         }
         until(self)

@@ -52,10 +52,10 @@ fn network_with_own_slot() -> (Rc<Network>, Slot) {
 
 impl World {
     fn submit(&mut self, index: usize, founder: u8, round: Round) {
-        let body = Body::Heartbeat { version: 1, commitment: Hash::default(), capacity: 1 };
+        let body = Body::Heartbeat { version: 1, commitment: Hash::default(), seal_tag: 1 };
         let tx = Tx::sign(round, body, &fixture::key(founder), &self.network, &self.verifier);
         let request = Request::Submit(Box::new(tx));
-        self.deliver(index, Event::Request { id: RequestId(1), request });
+        self.deliver(index, Input::Request { id: RequestId(1), request });
     }
 
     /// The senders of the messages in the mempool of node 0.
@@ -72,8 +72,8 @@ impl World {
     fn die_after(&mut self, count: usize) -> (BlockRecord, usize) {
         self.now_ms += 100;
         let now = self.now();
-        let effects = self.nodes[0].handle(now, Event::Wake, &self.disks[0]);
-        let Some(Effect::Guard(SignRecord::Block(signed))) = effects.first().cloned() else {
+        let effects = self.nodes[0].step(now, Input::Wake, Vec::new(), &self.disks[0]);
+        let Some(Output::Guard(SignRecord::Block(signed))) = effects.first().cloned() else {
             panic!("it forges, and guards first: {effects:?}");
         };
         let all = effects.len();
@@ -91,7 +91,7 @@ impl World {
         self.now_ms += 300;
         self.down = None;
         self.nodes[0] = self.open(0);
-        self.deliver(1, Event::Disconnected { peer: PeerId(1), fault: Fault::None });
+        self.deliver(1, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
         assert!(!self.senders().contains(&self.address(BEFORE)), "another mempool");
         self.submit(0, AFTER, round);
     }

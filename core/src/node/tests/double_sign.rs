@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use super::{SLOT_MS, World, network};
-use crate::contract::event::{Effect, Event, Fault, PeerId, StopReason};
+use crate::contract::event::{Fault, Input, Output, PeerId, StopReason};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::MissReason;
 use crate::contract::status::SignProtection;
@@ -99,7 +99,7 @@ impl World {
     /// Restarts node 0, and tells node 1 that the connection has ended.
     fn restart(&mut self) {
         self.nodes[0] = self.open(0);
-        self.deliver(1, Event::Disconnected { peer: PeerId(1), fault: Fault::None });
+        self.deliver(1, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
     }
 }
 
@@ -114,12 +114,12 @@ fn sign_state_older_than_own_vote_in_the_newest_seal_is_noticed_at_start() {
         world.run_until(3 * ROUND_MS);
         assert!(world.nodes[0].status(world.now()).seal.index > 1);
         world.restart();
-        world.deliver(0, Event::Wake);
+        world.deliver(0, Input::Wake);
         assert_eq!(world.disks[0].signed.protection, ProtectionState::Proven, "it is up to date");
         let sealed = world.nodes[0].status(world.now()).seal.index;
         forget(&mut world.disks[0].signed);
         world.restart();
-        world.deliver(0, Event::Wake);
+        world.deliver(0, Input::Wake);
         let signed = world.disks[0].signed;
         assert_eq!(signed.protection, ProtectionState::Unproven(UnprovenReason::Older));
         let held = signed.vote.map(|vote| vote.index);
@@ -165,7 +165,7 @@ fn waiting_node_goes_past_a_vote_that_a_second_node_had_cast() {
     assert_eq!(signed.vote.map(|vote| (vote.view, vote.step)), Some((at.1, at.2)));
     let vote = Vote::sign(at, value, &fixture::key(1), &world.network, &world.verifier);
     let effects = say(&mut world, 9, Message::Votes(vec![vote]));
-    assert!(!effects.iter().any(|effect| matches!(effect, Effect::Stop(_))), "{effects:?}");
+    assert!(!effects.iter().any(|effect| matches!(effect, Output::Stop(_))), "{effects:?}");
     let status = world.nodes[0].status(world.now()).sign_state;
     assert_eq!(status.protection, SignProtection::Waiting);
     assert_eq!(status.vote.map(|vote| vote.view), Some(3));
@@ -190,22 +190,22 @@ fn node_whose_key_signs_elsewhere_stops_after_all_is_on_disk() {
     };
     let header = header.sign(&fixture::key(1), &world.network, &world.verifier);
     let effects = hear(&mut world, header);
-    let Some(Effect::Guard(SignRecord::Correction(state))) = effects.first() else {
+    let Some(Output::Guard(SignRecord::Correction(state))) = effects.first() else {
         panic!("on disk before all else: {effects:?}")
     };
     assert_eq!(state.protection, ProtectionState::Unproven(UnprovenReason::Elsewhere));
-    assert!(matches!(effects.last(), Some(Effect::Stop(StopReason::KeyElsewhere))), "{effects:?}");
+    assert!(matches!(effects.last(), Some(Output::Stop(StopReason::KeyElsewhere))), "{effects:?}");
     assert!(!world.nodes[0].status(world.now()).sign_state.proven);
     // Even if the driver ignores `Stop`, the node signs nothing in the following slots.
     let forged = world.nodes[0].status(world.now()).duties.forged;
     for _ in 0..30 {
         world.now_ms += SLOT_MS / 2;
         let now = world.now();
-        let effects = world.nodes[0].handle(now, Event::Wake, &world.disks[0]);
-        let signs = |effect: &Effect| {
+        let effects = world.nodes[0].step(now, Input::Wake, Vec::new(), &world.disks[0]);
+        let signs = |effect: &Output| {
             matches!(
                 effect,
-                Effect::Guard(
+                Output::Guard(
                     SignRecord::Block(_) | SignRecord::Vote(_) | SignRecord::Heartbeat(_)
                 )
             )
@@ -216,7 +216,7 @@ fn node_whose_key_signs_elsewhere_stops_after_all_is_on_disk() {
 }
 
 /// Connects a new peer that announces this block, and returns the effects of node 0.
-fn hear(world: &mut World, header: SignedHeader) -> Vec<Effect> {
+fn hear(world: &mut World, header: SignedHeader) -> Vec<Output> {
     greet(world, 9, 3);
     say(world, 9, Message::NewBlock { header, ids: vec![] })
 }
@@ -226,26 +226,26 @@ fn hear(world: &mut World, header: SignedHeader) -> Vec<Effect> {
 fn greet(world: &mut World, peer: u64, number: u8) {
     let (peer, dialled, channel) = (PeerId(peer), false, Hash([7; 32]));
     let endpoint = Endpoint { port: 9, ..fixture::endpoint(2) };
-    let connected = Event::Connected { peer, endpoint, dialled, channel };
+    let connected = Input::Connected { peer, endpoint, dialled, channel };
     let hello =
         ChainBuilder::new(world.network.clone()).hello(&fixture::key(number), channel, dialled);
     let now = world.now();
-    let _ = world.nodes[0].handle(now, connected, &world.disks[0]);
+    let _ = world.nodes[0].step(now, connected, Vec::new(), &world.disks[0]);
     let _ = say(world, peer.0, Message::Hello(hello));
 }
 
 /// Delivers a peer's message to node 0, and returns the effects.
-fn say(world: &mut World, peer: u64, message: Message) -> Vec<Effect> {
+fn say(world: &mut World, peer: u64, message: Message) -> Vec<Output> {
     let bytes = u32::try_from(message.to_frame().len()).expect("short");
-    let event = Event::Received { peer: PeerId(peer), message: Rc::new(message), bytes };
+    let event = Input::Received { peer: PeerId(peer), message: Rc::new(message), bytes };
     let now = world.now();
-    world.nodes[0].handle(now, event, &world.disks[0])
+    world.nodes[0].step(now, event, Vec::new(), &world.disks[0])
 }
 
 /// The connections that these effects close, each with the reason.
-fn closed(effects: &[Effect]) -> Vec<(PeerId, ByeReason)> {
+fn closed(effects: &[Output]) -> Vec<(PeerId, ByeReason)> {
     let closed = effects.iter().filter_map(|effect| {
-        if let Effect::Close { peer, reason } = effect { Some((*peer, *reason)) } else { None }
+        if let Output::Close { peer, reason } = effect { Some((*peer, *reason)) } else { None }
     });
     closed.collect()
 }
@@ -378,14 +378,14 @@ struct Clocked {
 }
 
 impl Clocked {
-    fn handle(&mut self, event: Event) -> Vec<Effect> {
+    fn handle(&mut self, event: Input) -> Vec<Output> {
         let now = Now { wall: self.wall, mono: self.mono, synchronised: true };
-        let effects = self.world.nodes[0].handle(now, event, &self.world.disks[0]);
+        let effects = self.world.nodes[0].step(now, event, Vec::new(), &self.world.disks[0]);
         for effect in &effects {
-            if let Effect::Persist(batch) = effect {
+            if let Output::Persist(batch) = effect {
                 self.world.disks[0].write(batch.clone());
             }
-            if let Effect::Guard(record) = effect {
+            if let Output::Guard(record) = effect {
                 let admitted = self.world.disks[0].signed.admit(*record);
                 self.world.disks[0].signed = admitted.expect("nothing is signed twice");
             }
@@ -398,7 +398,7 @@ impl Clocked {
         let end = self.world.network.clock.start_of(Round(round), Slot(0));
         while self.wall.plus(200) < end {
             (self.wall, self.mono) = (self.wall.plus(100), self.mono.plus(100));
-            self.handle(Event::Wake);
+            self.handle(Input::Wake);
         }
     }
 }
@@ -433,12 +433,12 @@ fn heartbeat_that_we_sent_with_the_clock_ahead_is_not_taken_for_that_of_a_second
         it.run_until(13);
         let (peer, channel) = (PeerId(9), Hash([7; 32]));
         let endpoint = fixture::endpoint(2);
-        it.handle(Event::Connected { peer, endpoint, dialled: false, channel });
+        it.handle(Input::Connected { peer, endpoint, dialled: false, channel });
         let hello = ChainBuilder::new(network).hello(&fixture::key(2), channel, false);
         for message in [Message::Hello(hello), Message::Messages(vec![last])] {
             let effects =
-                it.handle(Event::Received { peer, message: Rc::new(message), bytes: 200 });
-            let stops = effects.iter().any(|effect| matches!(effect, Effect::Stop(_)));
+                it.handle(Input::Received { peer, message: Rc::new(message), bytes: 200 });
+            let stops = effects.iter().any(|effect| matches!(effect, Output::Stop(_)));
             assert!(
                 !stops,
                 "after a restart: {restarts}, without its database: {loses_database}: {effects:?}"

@@ -4,9 +4,9 @@
 
 use super::*;
 use crate::contract::discovery::DialFailure;
+use crate::contract::status::Status;
 use crate::contract::tables::Overlay;
 use crate::fixture::ChainBuilder;
-use crate::report::status::NodeStatus;
 use crate::types::block::messages_root;
 use crate::types::evidence::OffenceKind;
 use crate::types::hash::TxId;
@@ -51,7 +51,7 @@ impl Line {
 
     fn connect_offender(&mut self, index: usize) {
         let (endpoint, channel) = (fixture::endpoint(OFFENDER), Hash([9; 32]));
-        let connected = Event::Connected { peer: STRANGER, endpoint, dialled: false, channel };
+        let connected = Input::Connected { peer: STRANGER, endpoint, dialled: false, channel };
         self.deliver(index, connected);
         let hello =
             ChainBuilder::new(self.network.clone()).hello(&fixture::key(OFFENDER), channel, false);
@@ -89,14 +89,14 @@ impl Line {
     fn say_to(&mut self, index: usize, message: Message) {
         let bytes = u32::try_from(message.to_frame().len()).expect("short");
         let message = Rc::new(message);
-        self.deliver(index, Event::Received { peer: STRANGER, message, bytes });
+        self.deliver(index, Input::Received { peer: STRANGER, message, bytes });
     }
 
-    fn deliver(&mut self, index: usize, event: Event) {
+    fn deliver(&mut self, index: usize, event: Input) {
         let mut events = VecDeque::from([(index, event)]);
         while let Some((index, event)) = events.pop_front() {
             let now = self.now();
-            for effect in self.nodes[index].handle(now, event, &self.disks[index]) {
+            for effect in self.nodes[index].step(now, event, Vec::new(), &self.disks[index]) {
                 events.extend(self.perform(index, effect));
             }
         }
@@ -104,34 +104,34 @@ impl Line {
 
     /// Carries out a node's effect, and returns the resulting events. A neighbour's peer id is its
     /// index plus one.
-    fn perform(&mut self, index: usize, effect: Effect) -> Vec<(usize, Event)> {
+    fn perform(&mut self, index: usize, effect: Output) -> Vec<(usize, Input)> {
         let name = |index: usize| PeerId(index as u64 + 1);
         match effect {
-            Effect::Guard(record) => {
+            Output::Guard(record) => {
                 let admitted = self.disks[index].signed.admit(record);
                 self.disks[index].signed = admitted.expect("nothing is signed twice");
             }
-            Effect::Persist(batch) => self.disks[index].write(batch),
-            Effect::Send { peers, message } => {
+            Output::Persist(batch) => self.disks[index].write(batch),
+            Output::Send { peers, message } => {
                 let bytes = u32::try_from(message.to_frame().len()).expect("short");
                 let near = (0..3).filter(|other| peers.contains(&name(*other)));
                 if index == MIDDLE && peers.contains(&name(END)) {
                     self.sent.push((*message).clone());
                 }
-                let event = |message| Event::Received { peer: name(index), message, bytes };
+                let event = |message| Input::Received { peer: name(index), message, bytes };
                 return near.map(|other| (other, event(message.clone()))).collect();
             }
-            Effect::Dial { endpoint } => {
+            Output::Dial { endpoint } | Output::DialMember { endpoint } => {
                 let right = u8::try_from(index + 2).expect("few");
                 if index == END || endpoint != fixture::endpoint(right) {
                     return vec![(
                         index,
-                        Event::DialFailed { endpoint, why: DialFailure::Refused },
+                        Input::DialFailed { endpoint, why: DialFailure::Refused },
                     )];
                 }
                 let channel = Hash([right; 32]);
                 let far = fixture::endpoint(right - 1);
-                let connected = |peer, endpoint, dialled| Event::Connected {
+                let connected = |peer, endpoint, dialled| Input::Connected {
                     peer: name(peer),
                     endpoint,
                     dialled,
@@ -143,9 +143,15 @@ impl Line {
                 ];
             }
             // The offender answers no ping, so its connection may be closed.
-            Effect::Close { peer: STRANGER, .. } => {}
-            Effect::Close { .. } | Effect::Stop(_) => panic!("no reason to close: {effect:?}"),
-            Effect::Resolve { .. } | Effect::Reply { .. } | Effect::Note(_) => {}
+            Output::Close { peer: STRANGER, .. } => {}
+            Output::Close { .. } | Output::Stop(_) => panic!("no reason to close: {effect:?}"),
+            Output::Resolve { .. } | Output::Reply { .. } | Output::Note(_) => {}
+            Output::Punch { .. }
+            | Output::OpenRelay { .. }
+            | Output::DialRelay { .. }
+            | Output::Append(_)
+            | Output::Flush
+            | Output::Intake => {}
         }
         Vec::new()
     }
@@ -154,13 +160,13 @@ impl Line {
         for _ in 0..ms / 100 {
             self.now_ms += 100;
             for index in 0..self.nodes.len() {
-                self.deliver(index, Event::Wake);
+                self.deliver(index, Input::Wake);
             }
         }
     }
 
-    fn status(&self, index: usize) -> NodeStatus {
-        NodeStatus::of(&self.nodes[index], self.now())
+    fn status(&self, index: usize) -> Status {
+        self.nodes[index].status(self.now())
     }
 
     /// The offences that a node shows, and whether its chain holds them.

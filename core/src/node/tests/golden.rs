@@ -4,11 +4,10 @@
 //! core writes no file, so a test that fails prints what it has made.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
 
 use serde_json::{Value, json};
 
-use crate::contract::event::WriteOrder;
+use crate::contract::event::IdempotencyKey;
 use crate::fixture::key;
 use crate::rules::heard::{EarlierSeals, heartbeat_tag};
 use crate::rules::sealed::Anchor;
@@ -18,27 +17,26 @@ use crate::types::clock::{Height, Round, Timestamp};
 use crate::types::codec;
 use crate::types::cold_key::{ColdAnswer, ColdKey, ColdMessage, ColdOrder, ColdRefusal, Role};
 use crate::types::contact::Contact;
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::compact::{
-    CompactMessage, EqualVotes, PackedVotes, Positions, RegistryChanges, Series, VotersTag,
-};
-use crate::types::extension::inquiry::{
-    EndCause, Ending, Facts, InquiryMessage, LedgerReport, Question, RefusedRow, Reply,
-};
-use crate::types::extension::join::{JoinMessage, JoinReport, JoinStage};
-use crate::types::extension::outage::{Entry, Log, OutageMessage, OutageObservation};
-use crate::types::extension::preferences::{AlertPreferences, OwnerWishes};
-use crate::types::extension::reading::{Reading, ReadingMessage};
-use crate::types::extension::relay::{RelayMessage, Ticket};
-use crate::types::extension::reserve::Refused;
-use crate::types::extension::restart::{Restart, RestartMessage};
-use crate::types::extension::trust::{TrustMessage, TrustSummary};
 use crate::types::hash::{BlockHash, Hash, hash};
 use crate::types::hex;
 use crate::types::invitation::{OpenInvitation, Revocation};
 use crate::types::key::{Signature, Verifier};
+use crate::types::message::compact::{
+    CompactMessage, EqualVotes, PackedVotes, Positions, RegistryChanges, Series, VotersTag,
+};
+use crate::types::message::inquiry::{
+    EndCause, Ending, Facts, InquiryMessage, LedgerReport, Question, RefusedRow, Reply,
+};
+use crate::types::message::join::{JoinMessage, JoinReport, JoinStage};
+use crate::types::message::outage::{Entry, Log, OutageMessage, OutageObservation};
+use crate::types::message::preferences::{AlertPreferences, OwnerWishes};
+use crate::types::message::reading::{Reading, ReadingMessage};
+use crate::types::message::relay::{RelayMessage, Ticket};
+use crate::types::message::reserve::Refused;
+use crate::types::message::restart::{Restart, RestartMessage};
 use crate::types::message::space::{SnapshotPart, SpaceMessage};
-use crate::types::message::{FRAME_HEAD, KIND_LATER, Message, parse_head};
+use crate::types::message::trust::{TrustMessage, TrustSummary};
+use crate::types::message::{KIND_LATER, Message};
 use crate::types::name::Name;
 use crate::types::network::trust_list::{SignedList, TrustList};
 use crate::types::network::{LedgerReader, Network};
@@ -190,61 +188,37 @@ struct Frames {
 }
 
 impl Frames {
-    fn add<T: PartialEq + Debug>(
-        &mut self,
-        name: &str,
-        message: T,
-        encode: impl Fn(&T) -> Vec<u8>,
-        decode: impl Fn(u8, &[u8]) -> Option<T>,
-    ) {
-        let frame = encode(&message);
-        let (head, body) = frame.split_first_chunk::<FRAME_HEAD>().unwrap();
-        let (kind, length) = parse_head(*head).unwrap();
-        assert_eq!((length, decode(kind, body)), (body.len(), Some(message)), "{name}");
-
-        self.kinds.insert(kind);
+    fn add(&mut self, name: &str, message: Message) {
+        let frame = message.to_frame();
+        self.kinds.insert(message.kind());
+        assert_eq!(Message::from_frame(&frame), Some(message), "{name}");
         assert_eq!(self.bytes.insert(name.to_owned(), hex::encode(&frame)), None, "{name}");
     }
 
-    fn message(&mut self, name: &str, message: Message) {
-        let decode = |kind, body: &[u8]| Message::from_body(kind, body).unwrap();
-        self.add(name, message, Message::to_frame, decode);
-    }
-
-    fn extension(&mut self, name: &str, message: ExtensionMessage) {
-        self.add(name, message, ExtensionMessage::to_frame, decode_extension);
-    }
-
     fn compact(&mut self, name: &str, message: CompactMessage) {
-        let decode = |kind, body: &[u8]| CompactMessage::from_frame(&decode_extension(kind, body)?);
-        self.add(name, message, |it| it.to_frame().to_frame(), decode);
+        self.add(name, Message::Compact(message));
     }
 
     fn trust(&mut self, name: &str, message: TrustMessage) {
-        let decode = |kind, body: &[u8]| TrustMessage::from_frame(&decode_extension(kind, body)?);
-        self.add(name, message, |it| it.to_frame().to_frame(), decode);
+        self.add(name, Message::Trust(message));
     }
-}
-
-fn decode_extension(kind: u8, body: &[u8]) -> Option<ExtensionMessage> {
-    ExtensionMessage::from_body(kind, body).unwrap()
 }
 
 fn add_announcements(frames: &mut Frames) {
     let sending = Sending { mail: true, pages: false, has_failed: false };
-    frames.message("sending", Message::Sending(sending));
+    frames.add("sending", Message::Sending(sending));
     let sending = Sending { mail: false, pages: false, has_failed: true };
-    frames.message("sending_failed", Message::Sending(sending));
+    frames.add("sending_failed", Message::Sending(sending));
 
     let invitation = OpenInvitation { key: key(50).public(), until_hour: 472_222 };
     let revocation = Revocation::sign(&key(1), invitation, &friends().id(), &Verifier::default());
-    frames.message("revoked", Message::Revoked(vec![revocation]));
+    frames.add("revoked", Message::Revoked(vec![revocation]));
 
-    frames.message("recoveries", Message::Recoveries(restart(11, &coin()).to_listed().to_toml()));
+    frames.add("recoveries", Message::Recoveries(restart(11, &coin()).to_listed().to_toml()));
 }
 
 fn add_spaces(frames: &mut Frames) {
-    let mut add = |name, message| frames.message(name, Message::Space(message));
+    let mut add = |name, message| frames.add(name, Message::Space(message));
     let request = 300;
     add("space_want_index", SpaceMessage::WantIndex { request });
     add("space_index", SpaceMessage::Index { request, index: 7 });
@@ -256,7 +230,7 @@ fn add_spaces(frames: &mut Frames) {
 }
 
 fn add_cold_keys(frames: &mut Frames) {
-    let mut add = |name, message| frames.message(name, Message::Cold(message));
+    let mut add = |name, message| frames.add(name, Message::Cold(message));
     add("cold_ask", ColdMessage::Ask(key(20).public()));
 
     for (name, role) in [("cold_order_board", Role::Board), ("cold_order_cold", Role::Cold)] {
@@ -286,7 +260,7 @@ fn add_cold_keys(frames: &mut Frames) {
 }
 
 fn add_relays(frames: &mut Frames) {
-    let mut add = |name, message| frames.extension(name, ExtensionMessage::Relay(message));
+    let mut add = |name, message| frames.add(name, Message::Relay(message));
     let (member, ticket) = (key(2).public(), Ticket::from_bytes([7; 32]));
     add("relay_want", RelayMessage::Want { member });
     add("relay_offer", RelayMessage::Offer { member, ticket });
@@ -294,7 +268,7 @@ fn add_relays(frames: &mut Frames) {
 }
 
 fn add_outages(frames: &mut Frames) {
-    let mut add = |name, message| frames.extension(name, ExtensionMessage::Outage(message));
+    let mut add = |name, message| frames.add(name, Message::Outage(message));
     add("outage_offer", OutageMessage::Offer(any_hash("log")));
     add("outage_want", OutageMessage::Want);
 
@@ -314,7 +288,7 @@ fn add_outages(frames: &mut Frames) {
 }
 
 fn add_joins(frames: &mut Frames) {
-    let mut add = |name, message| frames.extension(name, ExtensionMessage::Join(message));
+    let mut add = |name, message| frames.add(name, Message::JoinProgress(message));
     add("join_ask", JoinMessage::Ask);
     add("join_declined", JoinMessage::Declined { invitation: key(50).public() });
 
@@ -343,21 +317,21 @@ fn add_joins(frames: &mut Frames) {
 }
 
 fn add_records(frames: &mut Frames) {
-    frames.extension("reserve_nobody", ExtensionMessage::Reserve(Refused::Nobody));
-    frames.extension("reserve_member", ExtensionMessage::Reserve(Refused::Member(key(2).public())));
-    frames.extension("reserve_everybody", ExtensionMessage::Reserve(Refused::Everybody));
+    frames.add("reserve_nobody", Message::Reserve(Refused::Nobody));
+    frames.add("reserve_member", Message::Reserve(Refused::Member(key(2).public())));
+    frames.add("reserve_everybody", Message::Reserve(Refused::Everybody));
 
     let record = Record { number: 300, topic: "notes".to_owned(), content: "hello".to_owned() };
     let tx = Tx::sign(Round(3), Body::Record(record), &key(1), &friends(), &Verifier::default());
-    frames.extension("records", ExtensionMessage::Records(vec![tx]));
+    frames.add("records", Message::Records(vec![tx]));
 }
 
 /// The frames that the core passes on to its driver.
 fn add_driver_frames(frames: &mut Frames) {
-    frames.extension("monitor", ExtensionMessage::Monitor(vec![7; 5]));
-    frames.extension("line", ExtensionMessage::Line(vec![8; 5]));
-    frames.extension("mailbox", ExtensionMessage::Mailbox(b"https://example.org".to_vec()));
-    frames.extension("mailbox_none", ExtensionMessage::Mailbox(Vec::new()));
+    frames.add("monitor", Message::Monitor(vec![7; 5]));
+    frames.add("line", Message::LineVerdicts(vec![8; 5]));
+    frames.add("mailbox", Message::Mailbox("https://example.org".to_owned()));
+    frames.add("mailbox_none", Message::Mailbox(String::new()));
 
     let contact = Contact::parse("mailto:anna@example.org").unwrap();
     let preferences = AlertPreferences::new(Some(contact), Some("Europe/Berlin".to_owned()));
@@ -366,14 +340,14 @@ fn add_driver_frames(frames: &mut Frames) {
         (["preferences", "board_name"], wishes),
         (["preferences_none", "board_name_none"], OwnerWishes::default()),
     ] {
-        let [preferences, board_name] = wishes.to_frames(true).try_into().unwrap();
-        frames.extension(names[0], preferences);
-        frames.extension(names[1], board_name);
+        let [preferences, board_name] = wishes.to_messages(true).try_into().unwrap();
+        frames.add(names[0], preferences);
+        frames.add(names[1], board_name);
     }
 }
 
 fn add_readings(frames: &mut Frames) {
-    let mut add = |name, message| frames.extension(name, ExtensionMessage::Reading(message));
+    let mut add = |name, message| frames.add(name, Message::Reading(message));
     add("reading_subscribe", ReadingMessage::Subscribe);
 
     let (digest, block) = (any_hash("registry"), Some(any_hash("block")));
@@ -386,14 +360,14 @@ fn add_readings(frames: &mut Frames) {
 }
 
 fn add_restarts(frames: &mut Frames) {
-    let mut add = |name, message| frames.extension(name, ExtensionMessage::Restart(message));
+    let mut add = |name, message| frames.add(name, Message::Restart(message));
     add("restart_have", RestartMessage::Have(vec![any_hash("restart")]));
     add("restart_want", RestartMessage::Want(any_hash("restart")));
     add("restart", RestartMessage::Restart(Box::new(restart(11, &coin()))));
 }
 
 fn add_inquiries(frames: &mut Frames) {
-    let mut add = |name, message| frames.extension(name, ExtensionMessage::Inquiry(message));
+    let mut add = |name, message| frames.add(name, Message::Inquiry(message));
     let question = Question { owner: Some(PowAddress([5; 28])), ip: Some([203, 0, 113, 1].into()) };
     add("inquiry_ask", InquiryMessage::Ask(question));
     add(
@@ -473,7 +447,7 @@ fn add_trust_lists(frames: &mut Frames) {
 }
 
 #[test]
-fn frames_of_every_extension_keep_their_bytes() {
+fn frames_of_every_later_kind_keep_their_bytes() {
     let mut frames = Frames::default();
     add_announcements(&mut frames);
     add_spaces(&mut frames);
@@ -490,10 +464,17 @@ fn frames_of_every_extension_keep_their_bytes() {
     add_trust_lists(&mut frames);
 
     // `frames.json` has the kinds 99 to 101.
-    let is_known = |kind: &u8| !Message::is_skipped(*kind) || ExtensionMessage::is_known(*kind);
+    let is_known = |kind: &u8| !Message::is_skipped(*kind);
     let known = (KIND_LATER..=u8::MAX).filter(is_known).filter(|it| !(99..=101).contains(it));
     assert_eq!(frames.kinds, known.collect(), "a kind without golden bytes");
     compare(EXTENSIONS, "frames", &json!(frames.bytes));
+}
+
+#[test]
+fn node_that_starts_over_keeps_its_frame() {
+    let frame = b"\x71\x00\x00\x00\x0e\x0dstarting over";
+    assert_eq!(Message::StartingOver.to_frame(), frame);
+    assert_eq!(Message::from_frame(frame), Some(Message::StartingOver));
 }
 
 #[test]
@@ -542,12 +523,10 @@ fn restarts_and_trust_lists_keep_their_signatures() {
 
 #[test]
 fn expiring_write_keeps_its_idempotency_key() {
-    let (topic, content) = ("notes".to_owned(), "hello".to_owned());
     let plain = any_hash("key");
-    let order = WriteOrder { topic, content, number: None, key: Some(plain) };
-
-    let expiring = order.expiring().key.unwrap();
-    assert!(WriteOrder::is_expiring_key(&expiring) && !WriteOrder::is_expiring_key(&plain));
+    let expiring = Hash::from(IdempotencyKey::expiring(plain));
+    assert_eq!(IdempotencyKey::from(plain), IdempotencyKey::Lasting(plain));
+    assert_eq!(IdempotencyKey::from(expiring), IdempotencyKey::expiring(plain));
 
     let made = json!({ "plain": plain.to_string(), "expiring": expiring.to_string() });
     compare(TODAYS_RULES, "idempotency_keys", &made);
@@ -557,8 +536,8 @@ fn expiring_write_keeps_its_idempotency_key() {
 fn heartbeat_of_a_coin_keeps_its_proof_of_life() {
     let (coin, sender) = (coin(), key(1));
     let seal = SealRef { index: 300, checkpoint: any_hash("checkpoint") };
-    let capacity = heartbeat_tag(&seal, &sender.public());
-    let body = Body::Heartbeat { version: 0x0102_0003, commitment: any_hash("secret"), capacity };
+    let seal_tag = heartbeat_tag(&seal, &sender.public());
+    let body = Body::Heartbeat { version: 0x0102_0003, commitment: any_hash("secret"), seal_tag };
     let heartbeat = Tx::sign(Round(301), body, &sender, &coin, &Verifier::default());
 
     let bytes = codec::encode(&heartbeat);
@@ -570,6 +549,6 @@ fn heartbeat_of_a_coin_keeps_its_proof_of_life() {
     assert!(!is_heard_after(SealRef { checkpoint: any_hash("other"), ..seal }));
 
     let id = heartbeat.id().to_string();
-    let made = json!({ "tag": capacity, "bytes": hex::encode(&bytes), "id": id });
+    let made = json!({ "tag": seal_tag, "bytes": hex::encode(&bytes), "id": id });
     compare(TODAYS_RULES, "heartbeat", &made);
 }

@@ -51,28 +51,35 @@ impl Fixture {
     fn say(&mut self, founder: u8, message: Message) -> Vec<Message> {
         let bytes = u32::try_from(message.to_frame().len()).expect("short");
         let (peer, message) = (PeerId(founder.into()), Rc::new(message));
-        self.handle(founder, Event::Received { peer, message, bytes })
+        self.handle(founder, Input::Received { peer, message, bytes })
     }
 
-    fn handle(&mut self, founder: u8, event: Event) -> Vec<Message> {
+    fn handle(&mut self, founder: u8, event: Input) -> Vec<Message> {
         let mut heard = Vec::new();
-        for effect in self.node.handle(self.now, event, &self.disk) {
+        for effect in self.node.step(self.now, event, Vec::new(), &self.disk) {
             match effect {
-                Effect::Guard(record) => {
+                Output::Guard(record) => {
                     let admitted = self.disk.signed.admit(record);
                     self.disk.signed = admitted.expect("nothing is signed twice");
                 }
-                Effect::Persist(batch) => self.disk.write(batch),
-                Effect::Send { peers, message } if peers.contains(&PeerId(founder.into())) => {
+                Output::Persist(batch) => self.disk.write(batch),
+                Output::Send { peers, message } if peers.contains(&PeerId(founder.into())) => {
                     heard.push((*message).clone());
                 }
-                Effect::Close { reason, .. } => self.closed.push(reason),
-                Effect::Stop(why) => panic!("no reason to stop: {why:?}"),
-                Effect::Send { .. }
-                | Effect::Dial { .. }
-                | Effect::Resolve { .. }
-                | Effect::Reply { .. }
-                | Effect::Note(_) => {}
+                Output::Close { reason, .. } => self.closed.push(reason),
+                Output::Stop(why) => panic!("no reason to stop: {why:?}"),
+                Output::Send { .. }
+                | Output::Dial { .. }
+                | Output::DialMember { .. }
+                | Output::Punch { .. }
+                | Output::OpenRelay { .. }
+                | Output::DialRelay { .. }
+                | Output::Resolve { .. }
+                | Output::Reply { .. }
+                | Output::Note(_)
+                | Output::Append(_)
+                | Output::Flush
+                | Output::Intake => {}
             }
         }
         heard
@@ -81,7 +88,7 @@ impl Fixture {
     fn connect(&mut self, founder: u8) {
         let (channel, endpoint) = (Hash([founder; 32]), fixture::endpoint(founder));
         let peer = PeerId(founder.into());
-        self.handle(founder, Event::Connected { peer, endpoint, dialled: false, channel });
+        self.handle(founder, Input::Connected { peer, endpoint, dialled: false, channel });
         let hello = self.builder.hello(&fixture::key(founder), channel, false);
         self.say(founder, Message::Hello(hello));
     }
@@ -183,7 +190,7 @@ impl Fixture {
                 heard.extend(self.say(4, answer));
             }
             self.now.mono = self.now.mono.plus(100);
-            heard.extend(self.handle(4, Event::Wake));
+            heard.extend(self.handle(4, Input::Wake));
         }
         self.node.replica.chain().round_of_full(&end(fork), &self.disk).is_some()
     }

@@ -41,7 +41,7 @@ fn status_names_the_voters_that_sealing_waits_for() {
     let mut world = World::of_coin(2);
     world.run_until(6 * SLOT_MS);
     world.down = Some(1);
-    world.deliver(0, Event::Disconnected { peer: PeerId(1), fault: Fault::None });
+    world.deliver(0, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
     let seal = |world: &World| world.nodes[0].status(world.now()).seal;
     assert_eq!((seal(&world).index, seal(&world).age_rounds), (1, Some(1)));
     assert_eq!(seal(&world).open, None, "nothing is to be sealed");
@@ -59,7 +59,7 @@ fn status_names_the_voters_that_sealing_waits_for() {
 
     world.down = None;
     for node in [0, 1] {
-        world.deliver(node, Event::Disconnected { peer: PeerId(1), fault: Fault::None });
+        world.deliver(node, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
     }
     world.run_until(18 * SLOT_MS);
     let seal = seal(&world);
@@ -78,7 +78,7 @@ fn status_names_a_voter_that_dies_between_two_of_its_votes() {
             world.down == Some(0)
         };
         let slots = [6, 12].into_iter().find(is_dead_after).expect("two seals have three votes");
-        world.deliver(1, Event::Disconnected { peer: PeerId(1), fault: Fault::None });
+        world.deliver(1, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
         world.run_until((slots + 2) * SLOT_MS);
         let open = world.nodes[1].status(world.now()).seal.open.expect("it cannot seal alone");
         let dead = world.network.address_of(&fixture::key(1).public()).to_string();
@@ -97,7 +97,7 @@ fn view_without_its_proposer_fails_and_the_next_one_is_reported() {
     assert_eq!(world.entered, [], "each proposer was there");
 
     world.down = Some(1);
-    world.deliver(0, Event::Disconnected { peer: PeerId(1), fault: Fault::None });
+    world.deliver(0, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
     world.run_until(12 * 6 * SLOT_MS);
     let seal = world.nodes[0].status(world.now()).seal;
     assert!(seal.index >= 10 && seal.age_rounds <= Some(2), "it seals alone: {seal:?}");
@@ -125,7 +125,7 @@ fn dies_voting(is_coin: bool, vote: usize, effects: usize, away_ms: u64) -> bool
     world.run_until(voting_ms + away_ms);
     world.down = None;
     world.nodes[0] = world.open(0);
-    world.deliver(1, Event::Disconnected { peer: PeerId(1), fault: Fault::None });
+    world.deliver(1, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
     world.run_until(voting_ms + away_ms + 2 * 6 * SLOT_MS);
 
     let case = format!("coin: {is_coin}, vote {vote}, {effects} effects, back after {away_ms} ms");

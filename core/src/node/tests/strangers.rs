@@ -3,15 +3,13 @@
 
 mod reader;
 
-use crate::contract::event::step::Input;
-use crate::contract::event::{Event, PeerId, Request, RequestId};
+use crate::contract::event::{Input, PeerId, Request, RequestId};
 use crate::fixture;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Slot};
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::inquiry::{InquiryMessage, Question};
-use crate::types::extension::reading::ReadingMessage;
-use crate::types::extension::restart::RestartMessage;
+use crate::types::message::inquiry::{InquiryMessage, Question};
+use crate::types::message::reading::ReadingMessage;
+use crate::types::message::restart::RestartMessage;
 use crate::types::message::{Message, Tip, body_max};
 use crate::types::seal::Seal;
 use reader::{ROUND, Reader, input_of};
@@ -29,15 +27,15 @@ const RESTART: u8 = 111;
 const INQUIRY: u8 = 112;
 
 fn subscribe() -> Vec<u8> {
-    ExtensionMessage::Reading(ReadingMessage::Subscribe).to_frame()
+    Message::Reading(ReadingMessage::Subscribe).to_frame()
 }
 
 fn want_registry(reader: &Reader) -> Vec<u8> {
-    ExtensionMessage::Reading(ReadingMessage::WantRegistry(reader.registry)).to_frame()
+    Message::Reading(ReadingMessage::WantRegistry(reader.registry)).to_frame()
 }
 
 fn restart_frame(message: RestartMessage) -> Vec<u8> {
-    ExtensionMessage::Restart(message).to_frame()
+    Message::Restart(message).to_frame()
 }
 
 fn tip_at(checkpoint: &Checkpoint) -> Vec<u8> {
@@ -79,7 +77,10 @@ fn samples(kind: u8) -> Vec<Vec<u8>> {
         // The last two patterns hold a name.
         let patterns = [[0, 0], [1, 1], [1, b'a'], [b'a', 1]].map(|it| it.repeat(200));
         let bodies = (0..400).flat_map(|length| patterns.each_ref().map(|it| &it[..length]));
-        let mut frames = bodies.map(|rest| [&[kind, 0, 0, 0, 0, variant], rest].concat());
+        let mut frames = bodies.map(|rest| {
+            let length = u32::try_from(1 + rest.len()).unwrap().to_be_bytes();
+            [&[kind][..], &length, &[variant], rest].concat()
+        });
         frames.find(|frame| input_of(PeerId(0), frame).is_some())
     };
     (0..6).filter_map(of_variant).collect()
@@ -88,10 +89,7 @@ fn samples(kind: u8) -> Vec<Vec<u8>> {
 /// The kinds come from the decoder, so a new one is tested as soon as it can be received.
 #[test]
 fn no_kind_of_frame_causes_work_while_the_budget_is_used_up() {
-    let is_known = |kind: &u8| {
-        body_max(*kind).is_ok()
-            && (!Message::is_skipped(*kind) || ExtensionMessage::is_known(*kind))
-    };
+    let is_known = |kind: &u8| body_max(*kind).is_ok() && !Message::is_skipped(*kind);
     let (mut reader, strangers) = with_strangers(1_000, 24);
     strangers.iter().for_each(|peer| reader.receive(*peer, &want_registry(&reader)));
     let before = (reader.bytes_sent, reader.checks());
@@ -160,7 +158,7 @@ fn greeting_of_a_stranger_does_not_grow_with_the_mempool() {
     for number in 2..=40 {
         let tx = reader.builder.heartbeat(&fixture::key(number), ROUND, 1);
         let request = Request::Submit(Box::new(tx));
-        reader.step(Event::Request { id: RequestId(1), request }.into());
+        reader.step(Input::Request { id: RequestId(1), request });
     }
     reader.wait(10_000);
     assert!(reader.node.replica.blocks.mempool().waiting().count() >= 39);
@@ -174,7 +172,7 @@ fn greeting_of_a_stranger_does_not_grow_with_the_mempool() {
 #[test]
 fn reader_answers_200_unregistered_boards_on_their_first_visit() {
     let mut reader = Reader::new(200);
-    let ask = ExtensionMessage::Inquiry(InquiryMessage::Ask(Question::default())).to_frame();
+    let ask = Message::Inquiry(InquiryMessage::Ask(Question::default())).to_frame();
     for _ in 0..200 {
         let board = reader.connect(false);
         reader.receive(board, &subscribe());

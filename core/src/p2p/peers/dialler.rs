@@ -51,8 +51,7 @@ use std::ops::RangeInclusive;
 
 use super::Peer;
 use crate::contract::discovery::DialFailure;
-use crate::contract::event::step::Output;
-use crate::contract::event::{Outbox, PeerId};
+use crate::contract::event::{Outbox, Output, PeerId};
 use crate::contract::status::TriedHost;
 use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::compact::CollectTree;

@@ -32,18 +32,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Peer, Peers};
-use crate::contract::event::PeerId;
-use crate::contract::event::step::{Output, RELAY_TICKET_LIFETIME_MS};
+use crate::contract::event::{Output, PeerId, RELAY_TICKET_LIFETIME_MS};
 use crate::contract::event_context::EventContext;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::compact::CollectTree;
 use crate::types::endpoint::Endpoint;
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::relay::{FULL_MESH_MEMBERS_MAX, RelayMessage, Ticket};
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
-use crate::types::message::ByeReason;
+use crate::types::message::relay::{FULL_MESH_MEMBERS_MAX, RelayMessage, Ticket};
+use crate::types::message::{ByeReason, Message};
 use crate::types::network::Source;
 
 /// How long a member may be missing until the one with the lower key asks a relay. The other one
@@ -289,7 +287,7 @@ impl Peers {
                 untold.push(peer.id);
             }
         }
-        ctx.out.send_extension(untold, ExtensionMessage::Relay(RelayMessage::Port { is_open }));
+        ctx.out.broadcast(untold, Message::Relay(RelayMessage::Port { is_open }));
     }
 
     /// The members that are connected directly, and have not said that their ports are closed.
@@ -323,10 +321,7 @@ impl Peers {
 
             if it.ask_at <= now {
                 let relay = relays[it.request_count % relays.len()];
-                ctx.out.send_extension(
-                    vec![relay],
-                    ExtensionMessage::Relay(RelayMessage::Want { member }),
-                );
+                ctx.out.broadcast(vec![relay], Message::Relay(RelayMessage::Want { member }));
                 it.request_count += 1;
                 // The wait doubles each time that all relays have been asked.
                 let turns = (it.request_count / relays.len()).min(16);
@@ -370,7 +365,7 @@ impl Peers {
         ctx.out.push(Output::OpenRelay { ticket, pair });
         for (to, member) in [(from, member), (other, asker)] {
             let offer = RelayMessage::Offer { member, ticket };
-            ctx.out.send_extension(vec![to], ExtensionMessage::Relay(offer));
+            ctx.out.broadcast(vec![to], Message::Relay(offer));
         }
     }
 

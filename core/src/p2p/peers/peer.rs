@@ -9,10 +9,10 @@ use crate::rules::names::Names;
 use crate::types::address::Address;
 use crate::types::clock::{Height, Monotonic, Now, Timestamp};
 use crate::types::endpoint::Endpoint;
-use crate::types::extension::restart::VoidedRestart;
-use crate::types::extension::trust::TrustSummary;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::key::PublicKey;
+use crate::types::message::restart::VoidedRestart;
+use crate::types::message::trust::TrustSummary;
 use crate::types::message::{ByeReason, Hello, Tip};
 use crate::types::version;
 

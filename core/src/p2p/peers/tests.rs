@@ -1,7 +1,7 @@
 //! Who may stay connected, for how long, and whom we dial when.
 
 use crate::contract::discovery::DialFailure;
-use crate::contract::event::{Effect, Fault, PeerId};
+use crate::contract::event::{Fault, Output, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::limits::Limits;
 use crate::contract::tables::Batch;
@@ -37,7 +37,7 @@ impl Fixture {
         &mut self,
         ms: u64,
         act: impl FnOnce(&ChainBuilder, &mut Peers, &mut EventContext) -> T,
-    ) -> (T, Vec<Effect>) {
+    ) -> (T, Vec<Output>) {
         let mut ctx = fixture::event_context(&self.builder.network, ms, &self.disk);
         let result = act(&self.builder, &mut self.peers, &mut ctx);
         (result, ctx.out.take(Batch::default()))
@@ -56,7 +56,11 @@ impl Fixture {
     fn dialled(&mut self, ms: u64) -> Vec<Endpoint> {
         let (_, effects) = self.at(ms, |_, peers, ctx| peers.tick(ctx));
         let dials = effects.into_iter().filter_map(|effect| {
-            if let Effect::Dial { endpoint } = effect { Some(endpoint) } else { None }
+            if let Output::Dial { endpoint } | Output::DialMember { endpoint } = effect {
+                Some(endpoint)
+            } else {
+                None
+            }
         });
         dials.collect()
     }
@@ -496,7 +500,7 @@ fn dial_that_leads_to_a_connected_member_ends_before_that_member_learns_who_we_a
             test.at(1, |builder, peers, ctx| builder.connect(peers, ctx, 2, 2, true));
         let bye = Message::Bye(ByeReason::Duplicate);
         let says_more =
-            |it: &Effect| matches!(it, Effect::Send { message, .. } if **message != bye);
+            |it: &Output| matches!(it, Output::Send { message, .. } if **message != bye);
         assert!(!effects.iter().any(says_more), "{effects:?}");
         assert_eq!(test.peers.member(&fixture::key(2).public()), Some(PeerId(1)));
     }

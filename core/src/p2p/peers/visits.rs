@@ -13,9 +13,9 @@ use super::{Peer, Peers};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::types::clock::Monotonic;
-use crate::types::extension::compact::CompactMessage;
 use crate::types::key::PublicKey;
-use crate::types::message::Hello;
+use crate::types::message::compact::CompactMessage;
+use crate::types::message::{Hello, Message};
 
 impl Peers {
     /// All connections whose peers have proven their keys, with the visits.
@@ -37,7 +37,7 @@ impl Peers {
 
         if let Some(peer) = self.peers.get_mut(&id).filter(|_| is_visit) {
             peer.is_visit = true;
-            ctx.out.send_extension(vec![id], CompactMessage::Visit.to_frame());
+            ctx.out.send(id, Message::Compact(CompactMessage::Visit));
         }
     }
 

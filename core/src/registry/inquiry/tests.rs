@@ -3,9 +3,9 @@
 use super::*;
 use crate::fixture;
 use crate::types::clock::Timestamp;
-use crate::types::extension::inquiry::Facts;
 use crate::types::hash::hash;
 use crate::types::key::SecretKey;
+use crate::types::message::inquiry::Facts;
 use crate::types::pow::LedgerTip;
 
 const START: Now = Now { wall: Timestamp(1 << 40), mono: Monotonic(0), synchronised: true };
@@ -71,8 +71,8 @@ fn one_reader_cannot_keep_an_old_report_alive() {
 fn answer_with_a_long_text_or_an_absurd_amount_is_malformed() {
     let is_decoded = |report| {
         let reply = InquiryMessage::Reply(Box::new(Reply { seen_at: None, report: Some(report) }));
-        let frame = ExtensionMessage::Inquiry(reply).to_frame();
-        ExtensionMessage::from_body(112, &frame[5..]).is_ok_and(|it| it.is_some())
+        let frame = Message::Inquiry(reply).to_frame();
+        Message::from_body(112, &frame[5..]).is_ok_and(|it| it.is_some())
     };
     assert!(is_decoded(truth()));
     assert!(!is_decoded(LedgerReport { balance: i128::MIN, ..truth() }));

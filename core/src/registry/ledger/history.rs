@@ -15,7 +15,7 @@ use crate::rules::registration::Verdict;
 use crate::rules::registry::{Applied, Change, Registry};
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
-use crate::types::extension::inquiry::shorten;
+use crate::types::message::inquiry::shorten;
 use crate::types::network::Network;
 use crate::types::pow::{AddressForms, COIN, Order, OrderKind, PowAddress, PowBlock};
 

@@ -12,7 +12,7 @@ use crate::rules::registry::Registry;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Monotonic, Now, Round, Timestamp};
-use crate::types::extension::inquiry::{
+use crate::types::message::inquiry::{
     EndCause, Ending, Facts, LedgerReport, Question, RefusedRow, TEXT_BYTES_MAX, shorten,
 };
 use crate::types::network::Network;
@@ -20,7 +20,6 @@ use crate::types::pow::{LedgerTip, Order, OrderKind, PowAddress, coins, units_of
 
 /// What a node has read in its ledger up to some height, for the `registry` commands.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LedgerExtract {
     pub height: u64,
     /// The rows that register or unregister, in ledger order.

@@ -10,9 +10,10 @@ use crate::registry::own_readings::send;
 use crate::rules::registry::WEIGHT_MAX;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, registry_digest};
 use crate::types::clock::{Monotonic, Round};
-use crate::types::extension::compact::{CompactMessage, RegistryChanges};
-use crate::types::extension::reading::{Reading, ReadingMessage};
 use crate::types::hash::Hash;
+use crate::types::message::Message;
+use crate::types::message::compact::{CompactMessage, RegistryChanges};
+use crate::types::message::reading::{Reading, ReadingMessage};
 use crate::types::network::LedgerReader;
 
 pub(super) struct Reader {
@@ -115,7 +116,7 @@ impl Reader {
         let to = vec![subscription.peer];
         if !subscription.have_changes_failed {
             let request = CompactMessage::WantChanges { registry: digest, since: held };
-            ctx.out.send_extension(to, request.to_frame());
+            ctx.out.broadcast(to, Message::Compact(request));
         } else {
             send(ctx, to, ReadingMessage::WantRegistry(digest));
         }

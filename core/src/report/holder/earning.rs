@@ -3,13 +3,12 @@
 
 use super::{HolderInputs, HolderStatus, QuorumState, Stage, Warning};
 use crate::report::signing;
-use crate::rules::heard::has_strict_shares;
 use crate::types::checkpoint::Registered;
 
 impl HolderInputs<'_> {
     /// Adds to the answers what keeps the node from earning under `entry`, its registration.
     pub(super) fn explain_earnings(&self, answers: &mut HolderStatus, entry: Option<&Registered>) {
-        let Some(entry) = entry.filter(|_| has_strict_shares(self.network)) else { return };
+        let Some(entry) = entry.filter(|_| self.network.has_strict_shares()) else { return };
         let (registration, is_refused) = (&mut answers.registration, (self.is_refused)(entry));
         if is_refused {
             let next = "It sends no heartbeats, because they would earn for another address.";

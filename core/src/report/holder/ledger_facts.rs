@@ -7,7 +7,6 @@ use crate::types::checkpoint::Registered;
 
 /// The facts of a ledger that is not stale, about this node and the owner that it was given.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LedgerFacts {
     /// The node's registration after the newest block.
     pub entry: Option<Registered>,

@@ -20,7 +20,6 @@ const THIN_MARGIN_PERCENT: u64 = 10;
 
 /// When this node forges.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Turn {
     /// The start of its next slot. Slots are drawn only for this round and the next.
     pub at: Option<Timestamp>,
@@ -39,7 +38,6 @@ const STALE_LEDGER_ADVICE: &str = "Check that the PoW node runs and is in sync. 
 
 /// The newest block of the node's own ledger, or else of its readers' ledgers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LedgerFreshness {
     pub source: AnswerSource,
     pub height: Option<u64>,
@@ -51,7 +49,6 @@ pub struct LedgerFreshness {
 
 /// How much of the voters' weight may still fail before seals stop.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct QuorumMargin {
     pub state: QuorumState,
     /// The weight of all voters.
@@ -72,7 +69,6 @@ pub struct QuorumMargin {
 /// How near the network is to a standstill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum QuorumState {
     Safe,
     /// The loss of one voter, or of a tenth of the weight, could stop seals.

@@ -11,10 +11,9 @@ use serde::{Deserialize, Serialize};
 use super::{AnswerSource, HolderInputs, NETWORK_IS_FULL};
 use crate::contract::status::{SignProtection, Standing};
 use crate::report::signing;
-use crate::rules::heard::has_strict_shares;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
 use crate::types::clock::{Round, Timestamp, words};
-use crate::types::extension::inquiry::{EndCause, Ending, Facts, RefusedRow};
+use crate::types::message::inquiry::{EndCause, Ending, Facts, RefusedRow};
 use crate::types::pow::{OrderKind, coins};
 use crate::types::text::plain;
 
@@ -24,7 +23,6 @@ const NEWCOMER_ROUNDS: u64 = 2;
 /// The stages of a registration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Stage {
     /// No seal has the node, and no ledger can be asked.
     Unknown,
@@ -44,7 +42,6 @@ pub enum Stage {
 
 /// Where the registration of this node stands.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RegistrationStatus {
     pub stage: Stage,
     pub title: String,
@@ -70,7 +67,6 @@ pub struct RegistrationStatus {
 
 /// A registration, with its addresses as the wallet writes them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RegisteredEntry {
     pub owner: String,
     pub reward: String,
@@ -215,7 +211,7 @@ impl HolderInputs<'_> {
         if is_founder {
             let mut message =
                 "This node seals as a founder. No registration of it is in force.".to_owned();
-            if has_strict_shares(self.network) && self.state.registered(&self.address).is_none() {
+            if self.network.has_strict_shares() && self.state.registered(&self.address).is_none() {
                 message += " So it earns nothing.";
             }
             let next = "Keep it running, and register it if you have not, or it loses its place to \
@@ -444,7 +440,7 @@ impl HolderInputs<'_> {
                 Stage::Ending,
                 "Keep the node running. A seal has yet to take that in, and to decide whether its vote is still needed.",
             ),
-            (None, Some(_)) if has_strict_shares(self.network) => (
+            (None, Some(_)) if self.network.has_strict_shares() => (
                 Stage::Ending,
                 "It earns nothing any more, but seals still need its vote. Keep it running until others take over.",
             ),

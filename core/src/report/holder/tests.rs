@@ -2,14 +2,14 @@
 
 use super::*;
 use crate::contract::registry_status::RegistrySource;
+use crate::contract::status::Status;
 use crate::fixture;
 use crate::report::facts::Facts as NodeFacts;
 use crate::report::health::Reason;
 use crate::report::judge::judge;
-use crate::report::status::NodeStatus;
 use crate::rules::sealed::genesis_state;
 use crate::types::clock::{Round, Slot, Timestamp};
-use crate::types::extension::inquiry::{LedgerReport, Question};
+use crate::types::message::inquiry::{LedgerReport, Question};
 
 const BOARD: Address = Address([255; 25]);
 /// The endpoint in the board's registration. Its peers see it at 8.8.8.8.
@@ -26,7 +26,7 @@ fn answers_with_owner(members: usize, own: Option<u64>, owner: Option<String>) -
 }
 
 fn answers_in(
-    status: &NodeStatus,
+    status: &Status,
     members: usize,
     own: Option<u64>,
     owner: Option<String>,
@@ -37,7 +37,7 @@ fn answers_in(
 
 fn answers_on(
     network: &Network,
-    status: &NodeStatus,
+    status: &Status,
     members: usize,
     own: Option<u64>,
     intended: &IntendedRegistration,

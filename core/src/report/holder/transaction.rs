@@ -23,7 +23,6 @@ pub const NETWORK_IS_FULL: &str = "The network is full: it has room for 4,096 me
 
 /// The transaction that registers this node, and whether it would be accepted. Amounts are coins.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RegisterTransaction {
     /// The owner, who must send it.
     pub from: Option<String>,
@@ -53,7 +52,6 @@ pub struct RegisterTransaction {
 
 /// The transaction that unregisters this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LeaveTransaction {
     pub from: String,
     pub operation: String,
@@ -62,7 +60,6 @@ pub struct LeaveTransaction {
 
 /// Something about a registration that its holder probably does not want.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Warning {
     pub code: String,
     pub message: String,

@@ -2,7 +2,7 @@
 
 use crate::contract::note::ClockDistrust;
 use crate::contract::status::{
-    EvidenceStatus, HaltStatus, OpenSeal, RulesStatus, Standing, UpdateStatus,
+    EvidenceStatus, HaltStatus, OpenSeal, RulesStatus, Standing, Status, UpdateStatus,
 };
 use crate::fixture;
 use crate::report::ages::seal_age;
@@ -10,7 +10,7 @@ use crate::report::facts::Facts;
 use crate::report::health::Health::{self, Degraded, Halted, Healthy, Starting, Syncing};
 use crate::report::health::{Reason, Verdict};
 use crate::report::signing::why_unsigned;
-use crate::report::status::{NodeStatus, STARTUP_GRACE_MS};
+use crate::report::status::STARTUP_GRACE_MS;
 use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::evidence::OffenceKind;
 use crate::types::name::Name;
@@ -21,12 +21,12 @@ use crate::types::sign::UnprovenReason;
 const SLOT_MS: u64 = 2_000;
 const ROUND_MS: u64 = 12_000;
 
-fn judge(status: &NodeStatus) -> Verdict {
+fn judge(status: &Status) -> Verdict {
     super::judge(&Facts::of_status(status.clone()))
 }
 
 /// The status of a healthy masternode, one of four, in round 30. The round before is sealed.
-fn healthy_status() -> NodeStatus {
+fn healthy_status() -> Status {
     let mut status = fixture::status();
     (status.masternode, status.uptime_ms) = (true, 3_600_000);
     status.round = Some(Round(30));
@@ -60,7 +60,7 @@ fn prepared(round: Round) -> Option<OpenSeal> {
     open_seal(100, false).map(|open| OpenSeal { prepared_round: Some(round), ..open })
 }
 
-fn disconnect_all(status: &mut NodeStatus) {
+fn disconnect_all(status: &mut Status) {
     let peers = &mut status.peers;
     (peers.dialled, peers.accepted, peers.masternodes) = (0, 0, 0);
     (peers.dial_list, peers.sharing_tip) = (0, 0);
@@ -70,12 +70,12 @@ fn update(since: Option<u64>) -> Option<UpdateStatus> {
     Some(UpdateStatus { parameter: 9, since: since.map(Timestamp) })
 }
 
-fn behind(status: &mut NodeStatus) {
+fn behind(status: &mut Status) {
     (status.sync.behind, status.sync.target) = (true, Some(900));
     (status.seal.age_rounds, status.tip.round) = (Some(25), Some(Round(5)));
 }
 
-type Change = fn(&mut NodeStatus);
+type Change = fn(&mut Status);
 
 /// Each case: its name, the change that is made to the status of a healthy node, the health
 /// expected, and the codes of the reasons.
@@ -346,7 +346,12 @@ fn reason_not_to_sign_is_given_only_to_masternodes_that_cannot_sign() {
 fn voters_that_run_are_not_called_away() {
     let mut status = healthy_status();
     let missing = vec!["tB".to_owned(), "tC".to_owned()];
-    let late = OpenSeal { missing, missing_count: 2, ..open_seal(20, true).unwrap() };
+    let late = OpenSeal {
+        missing,
+        missing_names: vec![None; 2],
+        missing_count: 2,
+        ..open_seal(20, true).unwrap()
+    };
 
     status.seal.open = Some(OpenSeal { running_count: 1, present_percent: 60, ..late.clone() });
     let Reason { code, text, .. } = judge(&status).reasons.remove(0);
@@ -368,7 +373,7 @@ fn silent_voters_are_named_and_the_node_itself_before_others() {
         late.missing_names = vec![None, Name::parse("cleo").ok()];
     }
     status.seal.open = late;
-    let said = |status: &NodeStatus| judge(status).reasons.remove(0).text;
+    let said = |status: &Status| judge(status).reasons.remove(0).text;
     assert!(said(&status).contains("not heard: tB, cleo and 1 more; tell their operators"));
     assert!(!said(&status).contains("members gone"));
     status.seal.age_rounds = Some(2 * crate::types::clock::DAY_MS / status.round_ms);

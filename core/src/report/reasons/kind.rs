@@ -48,7 +48,6 @@ pub struct ReasonKind {
 
 /// A reason in words for an owner who has no terminal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Explanation {
     pub title: &'static str,
     /// What to do. `None` if the reason's own text says it better, since that has the figures.
@@ -60,7 +59,6 @@ pub struct Explanation {
 
 /// The event under which `hypernode watch` reports a reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum AlertKind {
     Trouble,
     SealLate,

@@ -5,7 +5,6 @@ use crate::rules::sealed::{Heard, genesis_state};
 use crate::types::clock::Round;
 use crate::types::compact::CompactSort;
 use crate::types::network::Profile;
-use crate::types::network::file::with_todays_rules;
 use crate::types::pow::PowAddress;
 
 /// What has become of a member.
@@ -26,7 +25,7 @@ use Role::{LongAway, Newcomer, Seller, Silent, Voter as Stays};
 type Group = (usize, Role, u8);
 
 fn coin(revision: u64) -> Network {
-    let text = with_todays_rules(&Network::main(), Profile::Ledger).unwrap().to_toml();
+    let text = Network::main().with_todays_rules(Profile::Ledger).unwrap().to_toml();
     Network::parse(&text.replace("revision = 1", &format!("revision = {revision}"))).unwrap()
 }
 

@@ -4,6 +4,10 @@
 //! The kind comes first, and each kind has a limit. So a frame that is too long is refused before
 //! memory is reserved for its body. Kinds from 64 up may be unknown to a peer: a node skips those
 //! that it does not know.
+//!
+//! Each message has a kind of its own, except those in `frame/bundled.rs`.
+
+mod bundled;
 
 use std::fmt;
 
@@ -12,14 +16,15 @@ use serde::de::DeserializeOwned;
 
 use super::past::{OLD_BLOCKS_PER_ANSWER_MAX, PastAnswer, SEALS_PER_BASE_MAX};
 use super::{
-    BODIES_MAX, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, Message, QUORUM_BYTES_MAX, RECOVERIES_BYTES_MAX,
-    REVOCATIONS_PER_MESSAGE_MAX, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES,
-    TX_IDS_PER_BLOCK_MAX, VOTES_MAX,
+    BODIES_MAX, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, Message, PUSHED_RECORDS_MAX, QUORUM_BYTES_MAX,
+    RECOVERIES_BYTES_MAX, REVOCATIONS_PER_MESSAGE_MAX, SEALS_BYTES_MAX, SEALS_MAX,
+    STATE_PART_BYTES, TX_IDS_PER_BLOCK_MAX, VOTES_MAX,
 };
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::codec::{self, CodecError};
 use crate::types::member_test::{BANDWIDTH_BYTES, TestAnswer, TestMessage};
 use crate::types::seal::{Quorum, Seal};
+use crate::types::tx::Body;
 use crate::types::watch::{WATCHERS_MAX, WatchMessage};
 
 /// The length of a frame's head in bytes: one for the kind and four for the body's length.
@@ -92,7 +97,7 @@ impl Message {
 
     /// Whether frames of this kind are skipped unread.
     pub fn is_skipped(kind: u8) -> bool {
-        kind >= KIND_LATER && !matches!(kind, 96..=103)
+        kind >= KIND_LATER && !matches!(kind, 96..=115)
     }
 
     /// Encodes the message as a frame: its kind, its length and its body.
@@ -100,7 +105,7 @@ impl Message {
         self.encode(EncodeMode::Frame).1
     }
 
-    /// Decodes a message. None if its kind belongs to a later version.
+    /// Decodes a message. None if it belongs to a later version.
     pub fn from_body(kind: u8, body: &[u8]) -> Result<Option<Message>, FrameError> {
         let body = FrameBody { bytes: body, bytes_max: body_max(kind)? };
         let message =
@@ -111,6 +116,13 @@ impl Message {
             }
             message => Ok(message),
         }
+    }
+
+    /// Decodes a whole frame. `None` if it is invalid, or belongs to a later version.
+    pub fn from_frame(frame: &[u8]) -> Option<Message> {
+        let (head, body) = frame.split_first_chunk()?;
+        let (kind, length) = parse_head(*head).ok()?;
+        Message::from_body(kind, body).ok()?.filter(|_| length == body.len())
     }
 
     /// Returns the message's kind and, if `mode` asks for it, its frame. `decode` is the inverse.
@@ -159,9 +171,26 @@ impl Message {
             Message::Past { request, answer } => mode.encode(101, &(request, answer)),
             Message::Space(message) => mode.encode(102, message),
             Message::Cold(message) => mode.encode(103, message),
+            Message::Relay(message) => mode.encode(104, message),
+            Message::Outage(message) => mode.encode(105, message),
+            Message::JoinProgress(message) => mode.encode(106, message),
+            Message::Reserve(refused) => mode.encode(107, refused),
+            Message::Monitor(bytes) => mode.encode(108, bytes),
+            Message::Records(list) => mode.encode(109, list),
+            Message::Reading(message) => mode.encode(110, message),
+            Message::Restart(message) => mode.encode(111, message),
+            Message::Inquiry(message) => mode.encode(112, message),
+            Message::LineVerdicts(bytes) => mode.encode(113, bytes),
+            Message::BoardName(name) => mode.encode(113, &bundled::encode_board_name(name)),
+            Message::StartingOver => mode.encode(113, &bundled::STARTING_OVER),
+            Message::Mailbox(url) => mode.encode(114, url),
+            Message::Trust(message) => mode.encode_with(114, || bundled::encode_trust(message)),
+            Message::Compact(message) => mode.encode_with(114, || bundled::encode_compact(message)),
+            Message::Preferences(preferences) => mode.encode(115, preferences),
         }
     }
 
+    #[allow(clippy::too_many_lines, reason = "one table with a row for each kind of message")]
     fn decode(kind: u8, body: &FrameBody) -> Result<Option<Message>, CodecError> {
         Ok(Some(match kind {
             1 => Message::Hello(body.decode()?),
@@ -223,6 +252,18 @@ impl Message {
             101 => body.decode().map(|(request, answer)| Message::Past { request, answer })?,
             102 => Message::Space(body.decode()?),
             103 => Message::Cold(body.decode()?),
+            104 => Message::Relay(body.decode()?),
+            105 => Message::Outage(body.decode()?),
+            106 => Message::JoinProgress(body.decode()?),
+            107 => Message::Reserve(body.decode()?),
+            108 => Message::Monitor(body.decode()?),
+            109 => Message::Records(body.decode()?),
+            110 => Message::Reading(body.decode()?),
+            111 => Message::Restart(body.decode()?),
+            112 => Message::Inquiry(body.decode()?),
+            113 => return Ok(bundled::decode_kind_113(body.decode()?)),
+            114 => return Ok(bundled::decode_kind_114(body.decode()?)),
+            115 => Message::Preferences(body.decode()?),
             _ => return Ok(None),
         }))
     }
@@ -271,13 +312,23 @@ impl Message {
                 }
                 PastAnswer::Blocks { blocks, .. } => blocks.len() <= OLD_BLOCKS_PER_ANSWER_MAX,
             },
+            Message::Outage(message) => message.is_within_limits(),
+            Message::JoinProgress(message) => message.is_within_limits(),
+            Message::Records(list) => {
+                list.len() <= PUSHED_RECORDS_MAX
+                    && list.iter().all(|tx| matches!(tx.body, Body::Record(_)))
+            }
+            Message::Reading(message) => message.is_within_limits(),
+            Message::Restart(message) => message.is_within_limits(),
+            Message::Inquiry(message) => message.is_within_limits(),
+            Message::Preferences(preferences) => preferences.is_within_limits(),
             _ => true,
         }
     }
 }
 
 /// Builds a frame of this kind around the canonical bytes of `body`.
-pub(crate) fn encode_frame(kind: u8, body: &impl Serialize) -> Vec<u8> {
+fn encode_frame(kind: u8, body: &impl Serialize) -> Vec<u8> {
     let mut frame = codec::encode_with_prefix(&[kind, 0, 0, 0, 0], body);
     let length = u32::try_from(frame.len() - FRAME_HEAD).expect("limits are far below 4 GiB");
     frame[1..FRAME_HEAD].copy_from_slice(&length.to_be_bytes());
@@ -293,9 +344,14 @@ enum EncodeMode {
 
 impl EncodeMode {
     fn encode(self, kind: u8, body: &impl Serialize) -> (u8, Vec<u8>) {
+        self.encode_with(kind, || body)
+    }
+
+    /// Like `encode`, for a body that takes work to make.
+    fn encode_with<T: Serialize>(self, kind: u8, body: impl FnOnce() -> T) -> (u8, Vec<u8>) {
         match self {
             EncodeMode::KindOnly => (kind, Vec::new()),
-            EncodeMode::Frame => (kind, encode_frame(kind, body)),
+            EncodeMode::Frame => (kind, encode_frame(kind, &body())),
         }
     }
 }

@@ -136,6 +136,32 @@ impl fmt::Display for NetworkError {
 impl std::error::Error for NetworkError {}
 
 impl Network {
+    /// A network like this one that begins with the settings of a profile. It has another id.
+    pub fn with_todays_rules(&self, profile: Profile) -> Result<Network, NetworkError> {
+        let mut settings = profile.settings_to_vote_for();
+        settings.push(profile.beat_rounds_setting(&self.clock));
+        let mut network = self.clone();
+        for Setting { parameter, value } in &settings {
+            if let (Some(known), Ok(value)) = (Parameter::of(*parameter), u32::try_from(*value)) {
+                network.parameters.set(known, value);
+            }
+        }
+
+        settings.retain(|it| it.parameter != super::PRIVATE || self.source == Source::Members);
+        let rules = GenesisRules::from_settings(&settings);
+        // Among friends the revision changes nothing, so it is left out.
+        let has_ledger = self.source == Source::Ledger;
+        network.genesis_rules = Some(if has_ledger { rules.with_newest_revision() } else { rules });
+        network.profile = Some(profile);
+        validate(to_file(&network))
+    }
+
+    /// A new network with today's rules, changed so that only its members can read.
+    pub fn with_private_records(&self) -> Result<Network, NetworkError> {
+        let genesis_rules = self.genesis_rules.map(GenesisRules::with_private_records);
+        validate(to_file(&Network { genesis_rules, ..self.clone() }))
+    }
+
     /// Reads a network from the text of its file, and checks every bound.
     pub fn parse(text: &str) -> Result<Network, NetworkError> {
         let file: NetworkFile = toml::from_str(text).map_err(|error| syntax_error(text, &error))?;
@@ -231,47 +257,6 @@ impl Network {
         };
         encode_definition(self, source)
     }
-}
-
-/// The later parameters with which a network begins. There are none if its file is of the older
-/// form.
-pub fn later_parameters_at_genesis(network: &Network) -> Vec<Setting> {
-    network.genesis_rules.map_or(Vec::new(), GenesisRules::settings)
-}
-
-/// The table `[rules]` of a network's file, if it has one.
-pub fn genesis_rules(network: &Network) -> Option<GenesisRules> {
-    network.genesis_rules
-}
-
-/// Whether a network needs no upgrade, because its file has the table `[rules]`.
-pub fn begins_with_todays_rules(network: &Network) -> bool {
-    network.genesis_rules.is_some()
-}
-
-/// A network like this one that begins with the settings of a profile. It has another id.
-pub fn with_todays_rules(network: &Network, profile: Profile) -> Result<Network, NetworkError> {
-    let mut settings = profile.settings_to_vote_for();
-    settings.push(profile.beat_rounds_setting(&network.clock));
-    let mut network = network.clone();
-    for Setting { parameter, value } in &settings {
-        if let (Some(known), Ok(value)) = (Parameter::of(*parameter), u32::try_from(*value)) {
-            network.parameters.set(known, value);
-        }
-    }
-    settings.retain(|it| it.parameter != super::PRIVATE || network.source == Source::Members);
-    let rules = GenesisRules::from_settings(&settings);
-    // Among friends the revision changes nothing, so it is left out.
-    let has_ledger = network.source == Source::Ledger;
-    network.genesis_rules = Some(if has_ledger { rules.with_newest_revision() } else { rules });
-    network.profile = Some(profile);
-    validate(to_file(&network))
-}
-
-/// A new network with today's rules, changed so that only its members can read.
-pub fn with_private_records(network: &Network) -> Result<Network, NetworkError> {
-    let genesis_rules = network.genesis_rules.map(GenesisRules::with_private_records);
-    validate(to_file(&Network { genesis_rules, ..network.clone() }))
 }
 
 /// Whether a network accepts `Bis1` addresses although its definition does not say so.

@@ -1,24 +1,27 @@
-//! Which rules hold on a network, and in what they differ. There are three sets: rules 1, rules 2,
-//! and rules 2 after the switch (§22).
+//! Which rules hold on a network, and in what they differ.
+//!
+//! A new network has today's rules from its first block. A stored one may have older rules in two
+//! ways. Its members can upgrade from rules 1 to rules 2, and then make the switch (§22): the sealed
+//! state gives that as a [`RuleSet`]. And some rules were fixed for good by the form of its file,
+//! which the methods of [`Network`] below give.
 //!
 //! Only this file knows which version has brought which rule. Other code asks for the rule that it
-//! needs, and keeps no copy of the answer. The version itself matters only for voting on an
-//! upgrade.
+//! needs, and keeps no copy of the answer. The version itself matters only for voting on an upgrade.
 
 use super::parameter::{BEAT_ROUNDS, SWITCH_PARAMETER_ID, Setting};
+use super::{GenesisRules, Network, Source};
 
 /// A version of the protocol's rules. A network never goes back to an earlier one.
 ///
 /// No node votes for the switch under rules 1, but a seal that decides it there is valid. All
 /// releases must read such a state alike, so neither field implies the other.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct RuleSet {
+pub struct RuleSet {
     rules_2: bool,
     switch: bool,
 }
 
 impl RuleSet {
-    pub(crate) const V1: RuleSet = RuleSet { rules_2: false, switch: false };
     pub(crate) const V2: RuleSet = RuleSet { rules_2: true, switch: false };
 
     /// The rules that hold once the members have decided on these settings.
@@ -28,7 +31,7 @@ impl RuleSet {
     }
 
     /// Whether the members have decided on rules 2.
-    pub(crate) fn has_rules_2(self) -> bool {
+    pub fn has_rules_2(self) -> bool {
         self.rules_2
     }
 
@@ -43,7 +46,7 @@ impl RuleSet {
     }
 
     /// Whether a block can be sealed before its round is over.
-    pub(crate) fn has_quick_seals(self) -> bool {
+    pub fn has_quick_seals(self) -> bool {
         self.rules_2
     }
 
@@ -64,7 +67,7 @@ impl RuleSet {
 
     /// Whether records can carry calls of programs. They may then be longer, have a larger quota,
     /// and be pruned.
-    pub(crate) fn has_program_records(self) -> bool {
+    pub fn has_program_records(self) -> bool {
         self.rules_2
     }
 
@@ -101,5 +104,43 @@ impl RuleSet {
     /// Whether blocks and seals may wait in the journal.
     pub(crate) fn allows_journal(self) -> bool {
         self.switch
+    }
+}
+
+impl Network {
+    /// The table `[rules]` of the network's file, if it has one.
+    pub fn genesis_rules(&self) -> Option<GenesisRules> {
+        self.genesis_rules
+    }
+
+    /// Whether the network needs no upgrade, because its file has the table `[rules]`.
+    pub fn begins_with_todays_rules(&self) -> bool {
+        self.genesis_rules.is_some()
+    }
+
+    /// The later parameters with which the network begins. A file of the older form has none.
+    pub fn later_parameters_at_genesis(&self) -> Vec<Setting> {
+        self.genesis_rules.map_or(Vec::new(), GenesisRules::settings)
+    }
+
+    /// Whether a registration must name an IP address that no other member has.
+    pub fn registers_unique_ips(&self) -> bool {
+        self.genesis_rules.is_none()
+    }
+
+    /// Whether heartbeats need a tag, and only registered members earn shares.
+    pub(crate) fn has_strict_shares(&self) -> bool {
+        self.source == Source::Ledger && self.genesis_rules.is_some()
+    }
+
+    /// Whether a member without a ledger may decline a test that asks for a sample of it.
+    pub(crate) fn may_decline_ledger_samples(&self) -> bool {
+        self.genesis_rules.is_some()
+    }
+
+    /// Whether voters that have left the ledger's registry, or have long been away, lose their votes
+    /// even if no other voter can be spared.
+    pub(crate) fn releases_without_a_spare(&self) -> bool {
+        self.genesis_rules.is_some_and(|rules| rules.revision() >= 1)
     }
 }

@@ -13,7 +13,7 @@ use super::{LedgerReader, Listed, Network, NetworkError, RESTART_KEYS_MAX};
 use crate::types::codec;
 use crate::types::hash::{Hash, hash};
 use crate::types::host_port::{HostPort, PEERS_MAX};
-use crate::types::key::{PublicKey, SecretKey, Signature};
+use crate::types::key::{PublicKey, Purpose, SecretKey, Signature};
 
 /// The most restarts that a node stores. A later checkpoint has to be listed in the network file.
 pub(crate) const RESTARTS_MAX: usize = 128;
@@ -21,8 +21,6 @@ pub(crate) const RESTARTS_MAX: usize = 128;
 pub(crate) const TRUST_LISTS_MAX: usize = 128;
 /// A list that reunites two lists of one number is signed by the keys of all three.
 pub(crate) const SIGNATURES_MAX: usize = 3 * RESTART_KEYS_MAX;
-/// The tag of §1 for the id and the signatures of a list.
-const TAG: &str = "trust-list";
 const MARK_LABEL: &str = "Trust list";
 
 /// Whom the nodes of a network trust from now on.
@@ -87,7 +85,7 @@ impl TrustList {
         let mut restarts = mark.map(|it| it.restarts.clone()).unwrap_or_default();
         restarts.extend(followed.map(|it| it.checkpoint.id()));
         TrustList {
-            number: list_number(network).saturating_add(1),
+            number: network.list_number().saturating_add(1),
             previous: mark.map(|it| it.digest),
             readers: network.readers.clone(),
             restart_keys: network.restart_keys.clone(),
@@ -98,14 +96,15 @@ impl TrustList {
 
     /// What the keys sign, and their keepers compare.
     pub fn id(&self) -> Hash {
-        hash(TAG, &[&codec::encode(self)])
+        hash("trust-list", &[&codec::encode(self)])
     }
 }
 
 impl SignedList {
     /// Adds the signature of a key.
     pub fn sign(&mut self, key: &SecretKey, network: &Network) {
-        self.signatures.insert(key.public(), key.sign_tagged(TAG, &network.id(), &self.list.id()));
+        let signature = key.sign(Purpose::TrustList, &network.id(), &[&self.list.id().0]);
+        self.signatures.insert(key.public(), signature);
     }
 
     /// Names the list together with its signatures, so that nobody can pass it on without them.
@@ -120,7 +119,7 @@ impl SignedList {
             && self
                 .signatures
                 .iter()
-                .all(|(key, it)| key.verify_tagged(TAG, &network.id(), &id, it))
+                .all(|(key, it)| key.verify(Purpose::TrustList, &network.id(), &[&id.0], it))
     }
 
     /// How many more of these keys have to sign for a majority. It verifies no signature.
@@ -228,7 +227,9 @@ pub enum RestartRisk {
     SealedOn,
 }
 
-/// The number of the list that is in force, or 0 while the network has had none.
-pub fn list_number(network: &Network) -> u32 {
-    ListMark::of(network).map_or(0, |mark| mark.number)
+impl Network {
+    /// The number of the list that is in force, or 0 while the network has had none.
+    pub fn list_number(&self) -> u32 {
+        ListMark::of(self).map_or(0, |mark| mark.number)
+    }
 }

@@ -24,7 +24,6 @@ const RESTART_KEY_LABEL: &str = "Restart key";
 
 /// A node with a PoW ledger, whose word on the registry counts. Its text is `PUBLIC-KEY@HOST:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LedgerReader {
     pub key: PublicKey,
     pub host: HostPort,
@@ -63,6 +62,12 @@ impl fmt::Display for LedgerReader {
 }
 
 impl Network {
+    /// Whether the network names this key as a reader. Readers that this node is configured to ask in
+    /// their place do not count.
+    pub fn is_reader(&self, key: &PublicKey) -> bool {
+        self.readers.iter().any(|reader| reader.key == *key)
+    }
+
     /// The readers. A node without a fresh ledger believes what more than half of them say.
     pub fn readers(&self) -> &[LedgerReader] {
         &self.readers
@@ -134,12 +139,6 @@ impl Network {
         }
         check_list(keys, max).map_err(error)
     }
-}
-
-/// Whether the network names this key as a reader. Readers that a node is configured to ask in
-/// their place do not count.
-pub fn is_reader(network: &Network, key: &PublicKey) -> bool {
-    network.readers.iter().any(|reader| reader.key == *key)
 }
 
 /// Refuses too many keys, and a key that would count twice. The error has that key's position.

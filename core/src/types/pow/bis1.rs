@@ -18,7 +18,6 @@ const DISPLAY_PREFIX: &str = "Bis1?";
 /// Which addresses can own a masternode or get its rewards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum AddressForms {
     /// 56 lower-case hex digits, the address of an RSA key.
     #[default]

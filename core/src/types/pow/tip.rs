@@ -21,7 +21,6 @@ const PAUSE_MEDIANS_MAX: u64 = 8;
 
 /// The newest block of a ledger, and the pace of the blocks before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LedgerTip {
     pub height: u64,
     pub mined_at: Timestamp,

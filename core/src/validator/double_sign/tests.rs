@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use crate::contract::event::{Effect, StopReason};
+use crate::contract::event::{Output, StopReason};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, ForeignSignature, Note};
 use crate::contract::status::SignProtection;
@@ -95,18 +95,23 @@ impl Fixture {
         let mut outcome = Outcome::default();
         for effect in ctx.out.take(ctx.db.into_batch()) {
             match effect {
-                Effect::Guard(SignRecord::Correction(state)) => outcome.guarded = Some(state),
-                Effect::Note(note) => outcome.notes.push(note),
-                Effect::Stop(reason) => outcome.stop = Some(reason),
-                Effect::Guard(
-                    SignRecord::Block(_) | SignRecord::Vote(_) | SignRecord::Heartbeat(_),
-                )
-                | Effect::Persist(_)
-                | Effect::Send { .. }
-                | Effect::Dial { .. }
-                | Effect::Resolve { .. }
-                | Effect::Close { .. }
-                | Effect::Reply { .. } => panic!("double_sign only watches: {effect:?}"),
+                Output::Guard(SignRecord::Correction(state)) => outcome.guarded = Some(state),
+                Output::Note(note) => outcome.notes.push(note),
+                Output::Stop(reason) => outcome.stop = Some(reason),
+                Output::Guard(_)
+                | Output::Persist(_)
+                | Output::Send { .. }
+                | Output::Dial { .. }
+                | Output::DialMember { .. }
+                | Output::Punch { .. }
+                | Output::OpenRelay { .. }
+                | Output::DialRelay { .. }
+                | Output::Resolve { .. }
+                | Output::Close { .. }
+                | Output::Reply { .. }
+                | Output::Append(_)
+                | Output::Flush
+                | Output::Intake => panic!("double_sign only watches: {effect:?}"),
             }
         }
         assert!(outcome.guarded.is_none_or(|state| state == self.signed), "on disk as in memory");
@@ -154,7 +159,7 @@ impl Fixture {
     }
 
     fn heartbeat_of(&self, round: u64) -> Message {
-        let body = Body::Heartbeat { version: 1, commitment: Hash::default(), capacity: 1 };
+        let body = Body::Heartbeat { version: 1, commitment: Hash::default(), seal_tag: 1 };
         let key = &fixture::key(OWN);
         Message::Messages(vec![Tx::sign(Round(round), body, key, &self.network, &self.verifier)])
     }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::SlotSchedule;
 use crate::blocks::chain::Chain;
 use crate::blocks::mempool::Mempool;
-use crate::contract::event::{Effect, PeerId};
+use crate::contract::event::{Output, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
 use crate::fixture::{self, ChainBuilder, Disk};
@@ -65,7 +65,7 @@ impl Fixture {
     }
 
     /// Runs `SlotSchedule::tick` once. If that forges a block, stores it and updates the sign state.
-    fn tick(&mut self, ms: u64) -> (Option<ForgedBlock>, Vec<Effect>) {
+    fn tick(&mut self, ms: u64) -> (Option<ForgedBlock>, Vec<Output>) {
         let disk = self.disk.clone();
         let mut ctx = fixture::event_context(&self.builder.network, START + ms, &disk);
         let inputs = ForgeInputs {
@@ -90,9 +90,9 @@ impl Fixture {
         let EventContext { db, mut out, .. } = ctx;
         let effects = out.take(db.into_batch());
         for effect in &effects {
-            if let Effect::Guard(record) = effect {
+            if let Output::Guard(record) = effect {
                 self.signed = self.signed.admit(*record).expect("nothing is signed twice");
-            } else if let Effect::Persist(batch) = effect {
+            } else if let Output::Persist(batch) = effect {
                 self.disk.write(batch.clone());
             }
         }
@@ -110,7 +110,7 @@ impl Fixture {
         let (forged, effects) = self.tick(ms);
         assert!(forged.is_none());
         effects.iter().find_map(|effect| {
-            if let Effect::Note(Note::SlotMissed { why, .. }) = effect { Some(*why) } else { None }
+            if let Output::Note(Note::SlotMissed { why, .. }) = effect { Some(*why) } else { None }
         })
     }
 
@@ -153,7 +153,7 @@ fn block_is_forged_once_between_10_and_80_percent_of_the_slot() {
     assert_eq!(test.duty.due_in_ms(wall(&test, 0)), 1_000);
     let (forged, effects) = test.tick(1_000);
     assert_eq!(forged.expect("its time").block.header.header.slot, Slot(0));
-    assert!(matches!(effects[..2], [Effect::Guard(_), Effect::Persist(_)]), "before all else");
+    assert!(matches!(effects[..2], [Output::Guard(_), Output::Persist(_)]), "before all else");
     test.tick(1_001);
     assert_eq!(test.duty.due_in_ms(wall(&test, 1_001)), SLOT_MS - 1_001, "the next slot");
     assert!(test.tick(SLOT_MS + 1_000).0.is_some());
@@ -427,7 +427,7 @@ fn slots_that_pass_while_the_process_is_stopped_count_as_missed() {
     assert!(test.tick(1_000).0.is_some());
     let (forged, effects) = test.tick(4 * SLOT_MS + 1_000);
     let passed = effects.iter().filter_map(|effect| {
-        let Effect::Note(Note::SlotMissed { slot, why, .. }) = effect else { return None };
+        let Output::Note(Note::SlotMissed { slot, why, .. }) = effect else { return None };
         Some((slot.0, *why))
     });
     let why = MissReason::NotRunning;

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::types::block::messages_root;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, TxId, hash};
@@ -118,7 +118,7 @@ impl Script for HeaderSender {
         header.header.forger == self.key.public()
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         let key = self.key.public();
         let is_hidden = |forger, round| forger == key && round == ATTACK_ROUND;
         let own = |it: &SignedHeader| is_hidden(it.header.forger, it.header.round);
@@ -143,7 +143,7 @@ impl Script for HeaderSender {
             if let Message::NewBlock { header, .. } = &*message {
                 self.announced_hashes.borrow_mut().push(header.hash());
             }
-            effects.push(Effect::Send { peers: context.ready.clone(), message });
+            effects.push(Output::Send { peers: context.ready.clone(), message });
         }
     }
 }

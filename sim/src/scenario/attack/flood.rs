@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::types::block::messages_root;
 use hypernode_core::types::clock::{Height, Round, Slot};
@@ -83,11 +83,11 @@ impl Script for Flooder {
         matches!(message, Message::Want(ids) if ids.iter().any(|id| self.evidence_txs.contains_key(id)))
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         if context.view.time >= self.starts_at && self.evidence_txs.is_empty() {
             self.make_evidence(context);
             let ids: Vec<TxId> = self.evidence_txs.keys().copied().collect();
-            effects.extend(ids.chunks(IDS_MAX).map(|ids| Effect::Send {
+            effects.extend(ids.chunks(IDS_MAX).map(|ids| Output::Send {
                 peers: context.ready.clone(),
                 message: Rc::new(Message::Have(ids.to_vec())),
             }));
@@ -97,7 +97,7 @@ impl Script for Flooder {
                 ids.iter().filter_map(|id| self.evidence_txs.get(id).cloned()).collect();
             if !asked.is_empty() {
                 let message = Rc::new(Message::Messages(asked));
-                effects.push(Effect::Send { peers: vec![peer], message });
+                effects.push(Output::Send { peers: vec![peer], message });
             }
         }
     }

@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::tables;
 use hypernode_core::types::clock::{Round, Slot};
@@ -99,10 +99,10 @@ impl Withholder {
     }
 
     /// Whether this event is the moment to publish the withheld block of `round`.
-    fn should_publish(&self, context: &ScriptContext, effects: &[Effect], round: Round) -> bool {
+    fn should_publish(&self, context: &ScriptContext, effects: &[Output], round: Round) -> bool {
         match self.publish_when {
             Moment::Sealed => effects.iter().any(|effect| {
-                matches!(effect, Effect::Note(Note::Sealed { round: of, .. }) if *of == round)
+                matches!(effect, Output::Note(Note::Sealed { round: of, .. }) if *of == round)
             }),
             Moment::Committed => {
                 let Some((_, message)) = context.received else { return false };
@@ -119,7 +119,7 @@ impl Script for Withholder {
         self.published.borrow().iter().any(|(point, ..)| points.contains(point))
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         let due = self
             .held
             .as_ref()
@@ -133,14 +133,14 @@ impl Script for Withholder {
         if let Some(held) = self.held.take_if(|_| due) {
             let body = held.body.unwrap_or_default();
             self.published.borrow_mut().push((held.point, held.round, body));
-            effects.push(Effect::Send { peers: context.ready.clone(), message: held.announcement });
+            effects.push(Output::Send { peers: context.ready.clone(), message: held.announcement });
         }
         if let Some((peer, Message::WantBodies { request, points })) = context.received {
             let shown = self.published.borrow();
             let body = shown.iter().find(|(point, ..)| points.first() == Some(point));
             if let Some((.., body)) = body {
                 let answer = Message::Bodies { request: *request, bodies: vec![body.clone()] };
-                effects.push(Effect::Send { peers: vec![peer], message: Rc::new(answer) });
+                effects.push(Output::Send { peers: vec![peer], message: Rc::new(answer) });
             }
         }
     }

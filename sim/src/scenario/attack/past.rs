@@ -4,7 +4,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::contract::tables::{self, StoredSeal, Table};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
@@ -85,9 +85,9 @@ impl Script for FalseSealServer {
         self.seal_request(context).is_some()
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         for effect in effects.iter_mut().filter(|_| context.view.time >= self.starts_at) {
-            let Effect::Send { message, .. } = effect else { continue };
+            let Output::Send { message, .. } = effect else { continue };
             if let Message::Tip(tip) = &**message {
                 let mut tip = *tip;
                 tip.seal.index = CLAIMED_SEAL_INDEX;
@@ -103,7 +103,7 @@ impl Script for FalseSealServer {
             let is_newcomer = context.view.net.remote_host(peer) == NEWCOMER;
             self.answers_total_and_newcomer.set((all + 1, newcomer + u64::from(is_newcomer)));
             let message = Rc::new(Message::Seals { request, seals });
-            effects.push(Effect::Send { peers: vec![peer], message });
+            effects.push(Output::Send { peers: vec![peer], message });
         }
     }
 }

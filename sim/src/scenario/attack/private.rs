@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::{BlockHash, Hash};
@@ -77,7 +77,7 @@ impl PrivateProposer {
         peers: Vec<PeerId>,
         message: Rc<Message>,
         context: &ScriptContext,
-    ) -> Vec<Effect> {
+    ) -> Vec<Output> {
         let own = self.key.public();
         if let Message::NewBlock { header, .. } = &*message {
             let (hash, fields) = (header.hash(), &header.header);
@@ -99,7 +99,7 @@ impl PrivateProposer {
         } else if let Message::Headers { request, headers } = &*message {
             if headers.iter().any(|header| self.is_hidden(&header.hash())) {
                 let message = Rc::new(Message::Gone { request: *request });
-                return vec![Effect::Send { peers, message }];
+                return vec![Output::Send { peers, message }];
             }
         } else if let Message::Proposal(proposal) = &*message {
             if proposal.vote.voter == own && proposal.prepared.is_none() {
@@ -114,10 +114,10 @@ impl PrivateProposer {
             });
             if let Some(value) = forged {
                 let vote = self.sign((vote.index, vote.view, Step::Prepare), value, context);
-                return vec![Effect::Send { peers, message: Rc::new(Message::Vote(vote)) }];
+                return vec![Output::Send { peers, message: Rc::new(Message::Vote(vote)) }];
             }
         }
-        vec![Effect::Send { peers, message }]
+        vec![Output::Send { peers, message }]
     }
 
     fn sign(&self, step: (u64, u32, Step), value: Hash, context: &ScriptContext) -> Vote {
@@ -132,7 +132,7 @@ impl PrivateProposer {
         peers: &[PeerId],
         proposal: &Proposal,
         context: &ScriptContext,
-    ) -> Option<Vec<Effect>> {
+    ) -> Option<Vec<Output>> {
         let round = proposal.checkpoint.round;
         let block = self.blocks.values_mut().find(|block| block.round == round)?;
         let (index, view) = (proposal.vote.index, proposal.vote.view);
@@ -148,7 +148,7 @@ impl PrivateProposer {
             self.attempts.borrow_mut().push(attempt);
         }
         let messages = [announcement, Rc::new(Message::Proposal(Box::new(forged)))];
-        let send = |message| Effect::Send { peers: peers.to_vec(), message };
+        let send = |message| Output::Send { peers: peers.to_vec(), message };
         Some(messages.into_iter().map(send).collect())
     }
 }
@@ -158,9 +158,9 @@ impl Script for PrivateProposer {
         message.votes().iter().any(|vote| vote.voter == self.key.public())
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         for effect in std::mem::take(effects) {
-            if let Effect::Send { peers, message } = effect {
+            if let Output::Send { peers, message } = effect {
                 effects.extend(self.send(peers, message, context));
             } else {
                 effects.push(effect);

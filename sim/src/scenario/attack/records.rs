@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables;
-use hypernode_core::internal::compact::CompactMessage;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::message::Message;
+use hypernode_core::types::message::compact::CompactMessage;
 use hypernode_core::types::tx::{Statement, TxKey};
 
 use crate::checks::Violation;
@@ -93,17 +93,14 @@ impl Script for Censor {
             return is_known && !network.clock.is_finished(tip.round, context.view.now.wall);
         }
         // A writer pushes its records unasked.
-        matches!(message, Message::Have(_) | Message::Messages(_) | Message::NewBlock { .. })
-    }
-
-    fn hides_compact(
-        &mut self,
-        from: PeerId,
-        message: &CompactMessage,
-        context: &ScriptContext,
-    ) -> bool {
-        matches!(message, CompactMessage::Have(..))
-            && context.view.net.remote_host(from) >= self.attacker_count
+        matches!(
+            message,
+            Message::Have(_)
+                | Message::Compact(CompactMessage::Have(..))
+                | Message::Messages(_)
+                | Message::Records(_)
+                | Message::NewBlock { .. }
+        )
     }
 }
 

@@ -2,7 +2,7 @@
 //! (`docs/protocol.md` §10): each view whose proposer is one of them is lost, and the seal has to
 //! come in a later one.
 
-use hypernode_core::contract::event::Effect;
+use hypernode_core::contract::event::Output;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::Message;
 
@@ -41,9 +41,9 @@ struct Saboteur {
 }
 
 impl Script for Saboteur {
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         for effect in effects {
-            let Effect::Send { peers, message } = effect else { continue };
+            let Output::Send { peers, message } = effect else { continue };
             let mut votes = message.votes().iter();
             if votes.any(|vote| vote.voter == self.own_key && vote.index % 2 == 0) {
                 let half = usize::from(matches!(**message, Message::Proposal(_)));

@@ -10,11 +10,10 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::Output;
-use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::contract::note::Note;
-use hypernode_core::internal::compact::{CompactMessage, Series};
 use hypernode_core::types::hash::{TxId, hash};
+use hypernode_core::types::message::compact::{CompactMessage, Series};
 use hypernode_core::types::message::{IDS_MAX, Message};
 
 use crate::checks::Violation;
@@ -96,7 +95,7 @@ impl Silencer {
         Rc::new(Message::Have(ids.collect()))
     }
 
-    fn flood(&mut self, to: &[PeerId], now: u64, effects: &mut Vec<Effect>) {
+    fn flood(&mut self, to: &[PeerId], now: u64, effects: &mut Vec<Output>) {
         for peer in to {
             let next = self.next_flood_at.get(peer).copied();
             if next.is_some_and(|next| now < next) {
@@ -105,7 +104,7 @@ impl Silencer {
             let frames = if next.is_none() { INITIAL_FLOOD_FRAMES } else { REPEAT_FLOOD_FRAMES };
             for _ in 0..frames {
                 effects
-                    .push(Effect::Send { peers: vec![*peer], message: self.announce_fake_ids() });
+                    .push(Output::Send { peers: vec![*peer], message: self.announce_fake_ids() });
             }
             self.next_flood_at.insert(*peer, now + FLOOD_INTERVAL_MS);
         }
@@ -115,15 +114,16 @@ impl Silencer {
 impl Script for Silencer {
     fn hides(&mut self, _: PeerId, message: &Message, context: &ScriptContext) -> bool {
         context.view.time >= self.starts_at
-            && matches!(message, Message::Have(_) | Message::Want(_))
+            && (is_want(message)
+                || matches!(message, Message::Have(_) | Message::Compact(CompactMessage::Have(..))))
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         let now = context.view.time;
         if now < self.starts_at {
             return;
         }
-        if let Some((peer, Message::Want(_))) = context.received {
+        if let Some((peer, _)) = context.received.filter(|(_, it)| is_want(it)) {
             self.count_request(peer, context);
         }
         let victims = self.victims(context);
@@ -136,51 +136,23 @@ impl Script for Silencer {
             let new = ids.iter().copied().filter(|id| self.announced.insert(*id));
             let message = Rc::new(Message::Have(new.collect()));
             if !matches!(&*message, Message::Have(ids) if ids.is_empty()) && !victims.is_empty() {
-                effects.push(Effect::Send { peers: victims, message });
+                effects.push(Output::Send { peers: victims, message });
             }
-        } else if matches!(message, Message::Want(_)) && self.trick == Trick::Empty {
+        } else if let Message::Compact(CompactMessage::Have(series, positions)) = message {
+            let known = self.announced_numbers.len();
+            self.announced_numbers.extend(positions.iter().map(|at| (*series, at)));
+            if self.announced_numbers.len() > known {
+                effects.push(Output::Send { peers: victims, message: Rc::new(message.clone()) });
+            }
+        } else if is_want(message) && self.trick == Trick::Empty {
             let message = Rc::new(Message::Messages(Vec::new()));
-            effects.push(Effect::Send { peers: vec![peer], message });
+            effects.push(Output::Send { peers: vec![peer], message });
         }
     }
+}
 
-    fn hides_compact(
-        &mut self,
-        _: PeerId,
-        message: &CompactMessage,
-        context: &ScriptContext,
-    ) -> bool {
-        context.view.time >= self.starts_at
-            && matches!(message, CompactMessage::Have(..) | CompactMessage::Want(..))
-    }
-
-    fn tamper_with_compact(
-        &mut self,
-        outputs: &mut Vec<Output>,
-        received: Option<&(PeerId, CompactMessage)>,
-        context: &ScriptContext,
-    ) {
-        match received.filter(|_| context.view.time >= self.starts_at) {
-            Some((_, have @ CompactMessage::Have(series, positions)))
-                if self.trick != Trick::MadeUp =>
-            {
-                let known = self.announced_numbers.len();
-                self.announced_numbers.extend(positions.iter().map(|at| (*series, at)));
-                if self.announced_numbers.len() > known {
-                    let message = Rc::new(have.to_frame());
-                    outputs.push(Output::Send { peers: self.victims(context), message });
-                }
-            }
-            Some((peer, CompactMessage::Want(..))) => {
-                self.count_request(*peer, context);
-                if self.trick == Trick::Empty {
-                    let message = Rc::new(Message::Messages(Vec::new()));
-                    outputs.push(Effect::Send { peers: vec![*peer], message }.into());
-                }
-            }
-            _ => {}
-        }
-    }
+fn is_want(message: &Message) -> bool {
+    matches!(message, Message::Want(_) | Message::Compact(CompactMessage::Want(..)))
 }
 
 /// Runs a network in which the first `attackers` members try to silence the others. Each node dials
@@ -219,8 +191,8 @@ pub fn silence(
     let heard = AcceptTimes::default();
     let notes = heard.clone();
     world.event_observer = Some(Box::new(move |seen: &ObservedEvent| {
-        for effect in seen.effects {
-            let Effect::Note(Note::MessageAccepted { id }) = effect else { continue };
+        for effect in seen.outputs {
+            let Output::Note(Note::MessageAccepted { id }) = effect else { continue };
             notes.borrow_mut().entry(*id).or_default().entry(seen.host).or_insert(seen.time);
         }
     }));

@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::contract::tables;
 use hypernode_core::types::block::messages_root;
 use hypernode_core::types::clock::{Round, Slot};
@@ -84,7 +84,7 @@ impl Script for VoteWithholder {
         self.withholds(message, context)
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         drop_sends(effects, |message| self.withholds(message, context));
     }
 }
@@ -123,11 +123,11 @@ impl Script for ChainServer {
         self.vote_withholder.withholds(message, context) || self.answer(message).is_some()
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         self.vote_withholder.tamper(effects, context);
         if let Some((peer, message)) = context.received {
             let answer = self.answer(message).map(Rc::new);
-            effects.extend(answer.map(|message| Effect::Send { peers: vec![peer], message }));
+            effects.extend(answer.map(|message| Output::Send { peers: vec![peer], message }));
         }
         let Some(last) = self.chain.borrow().last().cloned() else { return };
         // From now on the attacker announces nothing of the public chain.
@@ -141,13 +141,13 @@ impl Script for ChainServer {
             // Claim more than the real weight, or nobody would ask for the chain.
             let weight = u64::from(u32::MAX);
             let tip = Tip { point, round, slot, weight, seal: fields.seal, forger: None };
-            effects.push(Effect::Send { peers, message: Rc::new(Message::Tip(tip)) });
+            effects.push(Output::Send { peers, message: Rc::new(Message::Tip(tip)) });
         }
     }
 }
 
-fn announces_tip(effect: &Effect) -> bool {
-    let Effect::Send { message, .. } = effect else { return false };
+fn announces_tip(effect: &Output) -> bool {
+    let Output::Send { message, .. } = effect else { return false };
     matches!(**message, Message::Tip(_) | Message::NewBlock { .. })
 }
 

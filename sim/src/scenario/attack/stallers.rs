@@ -5,7 +5,7 @@
 
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::message::{ByeReason, Message};
@@ -136,22 +136,22 @@ impl Staller {
     }
 
     /// Returns the disconnects, dials and delayed answers whose time has come.
-    fn take_timed_effects(&mut self, now: u64) -> Vec<Effect> {
+    fn take_timed_effects(&mut self, now: u64) -> Vec<Output> {
         let mut effects = Vec::new();
         let hangs_up = self.strategy == Stalling::HangsUp;
         let late =
             self.last_request.filter(|(at, _)| hangs_up && now >= at + JUST_BELOW_TIMEOUT_MS);
         if let Some((_, peer)) = late {
-            effects.push(Effect::Close { peer, reason: ByeReason::Stopping });
+            effects.push(Output::Close { peer, reason: ByeReason::Stopping });
             (self.last_request, self.dial_at) = (None, Some(now + 500));
         }
         if self.dial_at.take_if(|at| now >= *at).is_some() {
-            effects.push(Effect::Dial { endpoint: self.victim_endpoint });
+            effects.push(Output::Dial { endpoint: self.victim_endpoint });
         }
         let (due, held): (Vec<_>, _) =
             self.delayed_answers.drain(..).partition(|(at, ..)| now >= *at);
         self.delayed_answers = held;
-        effects.extend(due.into_iter().map(|(_, peer, message)| Effect::Send {
+        effects.extend(due.into_iter().map(|(_, peer, message)| Output::Send {
             peers: vec![peer],
             message: Rc::new(message),
         }));
@@ -160,7 +160,7 @@ impl Staller {
 }
 
 impl Script for Staller {
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         let now = context.view.time;
         let is_late_one = |peer: &PeerId| context.view.net.remote_host(*peer) == LATE_HOST;
         if let Some((peer, message)) = context.received {
@@ -174,17 +174,17 @@ impl Script for Staller {
             self.dial_at = Some(now + REDIAL_MS);
         }
         for effect in std::mem::replace(effects, self.take_timed_effects(now)) {
-            let Effect::Send { peers, message } = effect else {
+            let Output::Send { peers, message } = effect else {
                 effects.push(effect);
                 continue;
             };
             let (late, others): (Vec<_>, Vec<_>) = peers.into_iter().partition(is_late_one);
             for peer in late {
                 let message = self.stall_message(&message, peer, now);
-                effects.extend(message.map(|message| Effect::Send { peers: vec![peer], message }));
+                effects.extend(message.map(|message| Output::Send { peers: vec![peer], message }));
             }
             if !others.is_empty() {
-                effects.push(Effect::Send { peers: others, message });
+                effects.push(Output::Send { peers: others, message });
             }
         }
     }

@@ -9,10 +9,9 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::Output;
-use hypernode_core::contract::event::{Effect, PeerId};
-use hypernode_core::internal::compact::CompactMessage;
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::types::message::Message;
+use hypernode_core::types::message::compact::CompactMessage;
 use hypernode_core::types::tx::TxKey;
 
 use crate::checks::Violation;
@@ -46,19 +45,9 @@ pub struct Unheard {
 struct Victim;
 
 impl Script for Victim {
-    fn tamper(&mut self, effects: &mut Vec<Effect>, _: &ScriptContext) {
-        drop_sends(effects, |message| matches!(message, Message::Have(_)));
-    }
-
-    fn tamper_with_compact(
-        &mut self,
-        outputs: &mut Vec<Output>,
-        _: Option<&(PeerId, CompactMessage)>,
-        _: &ScriptContext,
-    ) {
-        outputs.retain(|output| {
-            let Output::Send { message, .. } = output else { return true };
-            !matches!(CompactMessage::from_frame(message), Some(CompactMessage::Have(..)))
+    fn tamper(&mut self, effects: &mut Vec<Output>, _: &ScriptContext) {
+        drop_sends(effects, |message| {
+            matches!(message, Message::Have(_) | Message::Compact(CompactMessage::Have(..)))
         });
     }
 }
@@ -70,17 +59,7 @@ struct Attacker {
 
 impl Script for Attacker {
     fn hides(&mut self, from: PeerId, message: &Message, context: &ScriptContext) -> bool {
-        matches!(message, Message::Have(_))
-            && !self.coalition.contains(&context.view.net.remote_host(from))
-    }
-
-    fn hides_compact(
-        &mut self,
-        from: PeerId,
-        message: &CompactMessage,
-        context: &ScriptContext,
-    ) -> bool {
-        matches!(message, CompactMessage::Have(..))
+        matches!(message, Message::Have(_) | Message::Compact(CompactMessage::Have(..)))
             && !self.coalition.contains(&context.view.net.remote_host(from))
     }
 }

@@ -79,7 +79,7 @@ fn count_blocks_and_slots(world: &World) -> (u64, u64) {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::internal::report::health::Health;
+    use hypernode_core::report::health::Health;
 
     use super::*;
     use crate::host::{CrashTrigger, ScheduledCrash};

@@ -7,7 +7,6 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::internal::network::genesis_rules;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::name::Name;
@@ -127,7 +126,7 @@ fn count_empty_slots(world: &mut World, rounds: u64, shut_out: &BTreeSet<usize>)
 /// The hosts that can follow the chain: on a private network the members by the newest seal, and on
 /// any other all.
 fn followers(world: &World) -> Vec<usize> {
-    let is_private = genesis_rules(&world.participants.network).is_some_and(|it| it.is_private());
+    let is_private = world.participants.network.genesis_rules().is_some_and(|it| it.is_private());
     let state = state_of(world, foremost_host(world));
     let state = state.as_ref().unwrap_or(&world.participants.anchor.state);
     let is_member = |host: &usize| state.member(&world.participants.address(*host)).is_some();

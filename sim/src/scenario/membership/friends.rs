@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Answer, Effect, Event, Request, RequestId};
+use hypernode_core::contract::event::{Answer, Input, Output, Request, RequestId};
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::tables::Table;
 use hypernode_core::types::clock::Timestamp;
@@ -45,16 +45,16 @@ struct AlertLog {
 
 impl AlertLog {
     fn record(&mut self, event: &ObservedEvent) {
-        for effect in event.effects {
-            if let Effect::Note(Note::MemberAway { member, .. }) = effect {
+        for effect in event.outputs {
+            if let Output::Note(Note::MemberAway { member, .. }) = effect {
                 self.away_reports.push((event.time, event.host, *member));
-            } else if let Effect::Persist(batch) = effect {
+            } else if let Output::Persist(batch) = effect {
                 let is_about = batch.0.keys().any(|(table, _)| *table == Table::Watched);
                 self.disk_writes += usize::from(is_about);
-            } else if let Effect::Send { peers, message } = effect {
+            } else if let Output::Send { peers, message } = effect {
                 let is_about = matches!(&**message, Message::Watch(_));
                 self.frames_sent += if is_about { peers.len() } else { 0 };
-            } else if let Effect::Reply {
+            } else if let Output::Reply {
                 id: ALERT_POLL_REQUEST,
                 answer: Answer::Watched(notices),
             } = effect
@@ -113,7 +113,7 @@ impl Friends {
 
     fn send_watch_call(&mut self, host: usize, id: RequestId, call: WatchCall) {
         let request = Request::Watch(Box::new(call));
-        self.world.deliver(host, Event::Request { id, request }, 0);
+        self.world.deliver(host, Input::Request { id, request }, 0);
     }
 
     /// A host loses its power.

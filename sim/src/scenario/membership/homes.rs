@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::contract::status::Status;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
@@ -38,9 +38,9 @@ impl Script for Liar {
         matches!(message, Message::Addresses(AddressMessage::Probe(_)))
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         for effect in effects.iter_mut() {
-            let Effect::Send { message, .. } = effect else { continue };
+            let Output::Send { message, .. } = effect else { continue };
             if let Message::Addresses(AddressMessage::Summary { digests, .. }) = **message {
                 let yours = [10, 255, 66, 66].into();
                 *message = Rc::new(Message::Addresses(AddressMessage::Summary { yours, digests }));
@@ -49,7 +49,7 @@ impl Script for Liar {
         if let Some((peer, &Message::Addresses(AddressMessage::Probe(endpoint)))) = context.received
         {
             let message = Rc::new(Message::Addresses(AddressMessage::Probed(endpoint, self.0)));
-            effects.push(Effect::Send { peers: vec![peer], message });
+            effects.push(Output::Send { peers: vec![peer], message });
         }
     }
 }
@@ -68,7 +68,7 @@ impl Homes {
         let counted = dial_counts.clone();
         world.event_observer = Some(Box::new(move |event| {
             for output in event.outputs {
-                if let Some(Effect::Dial { endpoint }) = output.clone().into_effect() {
+                if let Output::Dial { endpoint } | Output::DialMember { endpoint } = output {
                     *counted.borrow_mut().entry(endpoint.ip).or_default() += 1;
                 }
             }
@@ -132,7 +132,7 @@ impl Homes {
 
     /// The status of a host that runs.
     pub fn status(&self, host: usize) -> Status {
-        self.world.status(host).expect("the host runs").into()
+        self.world.status(host).expect("the host runs")
     }
 
     /// How many members a host that runs is connected with, not counting relayed connections.

@@ -6,20 +6,18 @@ mod new_keys;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::Output;
-use hypernode_core::contract::event::{InvitationOrder, Request};
+use hypernode_core::contract::event::{InvitationOrder, Output, Request};
 use hypernode_core::contract::status::Standing;
-use hypernode_core::internal::report::health::{Health, Verdict};
 use hypernode_core::membership::admission::AdmissionProgress;
 use hypernode_core::node::Node;
+use hypernode_core::report::health::{Health, Verdict};
 use hypernode_core::types::clock::{DAY_MS, Round};
 use hypernode_core::types::decision::Decision;
-use hypernode_core::types::extension::ExtensionMessage;
-use hypernode_core::types::extension::join::{JoinMessage, JoinStage};
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::{JoinRequest, OpenInvitation};
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::message::Message;
+use hypernode_core::types::message::join::{JoinMessage, JoinStage};
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Network;
 
@@ -290,12 +288,12 @@ fn no_time_is_promised_while_too_few_voters_run() {
 fn newcomer_does_not_believe_a_stranger_and_knows_nothing_without_members() {
     let mut village = JoiningNetwork::running("stranger", 1, 2);
     // The stranger repeats to the newcomer what the founder has told it.
-    let reports: Rc<RefCell<Vec<Rc<ExtensionMessage>>>> = Rc::default();
+    let reports: Rc<RefCell<Vec<Rc<Message>>>> = Rc::default();
     let seen = reports.clone();
     village.world.event_observer = Some(Box::new(move |event| {
         for output in event.outputs {
             if let Output::Send { message, .. } = output {
-                let is_report = matches!(**message, ExtensionMessage::Join(JoinMessage::Report(_)));
+                let is_report = matches!(**message, Message::JoinProgress(JoinMessage::Report(_)));
                 seen.borrow_mut().extend(is_report.then(|| message.clone()));
             }
         }

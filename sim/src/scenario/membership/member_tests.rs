@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::event::{Input, Output, PeerId};
 use hypernode_core::rules::figures::MemberFigures;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::member_test::{
@@ -71,9 +71,9 @@ impl Script for Behaviour {
             && (*self == Behaviour::PraiseEachOther || *self == Behaviour::AnswersSome && is_odd)
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         for effect in effects.iter_mut() {
-            let Effect::Send { peers, message } = effect else { continue };
+            let Output::Send { peers, message } = effect else { continue };
             let Message::Test(test) = Rc::make_mut(message) else { continue };
             match (*self, test) {
                 (Behaviour::Pesters, TestMessage::Question(_)) => *peers = context.ready.repeat(50),
@@ -116,7 +116,7 @@ pub fn tested(
     let received = Rc::new(RefCell::new(Vec::new()));
     let noted = received.clone();
     world.event_observer = Some(Box::new(move |seen: &ObservedEvent| {
-        let Event::Received { peer, message, bytes } = seen.event else { return };
+        let Input::Received { peer, message, bytes } = seen.event else { return };
         if let Message::Test(TestMessage::Answer { nonce, .. }) = **message {
             noted.borrow_mut().push((*peer, seen.host, nonce, *bytes as usize > BANDWIDTH_BYTES));
         }

@@ -1,14 +1,13 @@
 //! Reads the list of outages from a member of a [`Village`], so that a test can compare it with the
 //! outages that it has caused.
 
-use hypernode_core::internal::homes::outages::OutageCause;
+use hypernode_core::homes::outages::OutageCause;
 use hypernode_core::types::clock::Timestamp;
 
 use crate::village::Village;
 
 /// An outage as a node lists it, in virtual seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ListedOutage {
     pub host: usize,
     pub from: u64,

@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::Effect;
+use hypernode_core::contract::event::Output;
 use hypernode_core::contract::note::Note;
 
 use crate::checks::Violation;
@@ -46,7 +46,7 @@ pub fn vanish(seed: &str, kind: NetworkKind, nodes: usize, loss: u64) -> Vanishe
     let seen: Rc<RefCell<Vec<PresenceReport>>> = Rc::default();
     let (noted, victim) = (seen.clone(), world.participants.keys[VICTIM].public());
     world.event_observer = Some(Box::new(move |event| {
-        for effect in event.effects {
+        for effect in event.outputs {
             let note = |is_away, member| {
                 let (time, reporter, is_about_victim) = (event.time, event.host, member == victim);
                 noted.borrow_mut().push(PresenceReport {
@@ -56,9 +56,9 @@ pub fn vanish(seed: &str, kind: NetworkKind, nodes: usize, loss: u64) -> Vanishe
                     is_about_victim,
                 });
             };
-            if let Effect::Note(Note::MemberAway { member, .. }) = effect {
+            if let Output::Note(Note::MemberAway { member, .. }) = effect {
                 note(true, *member);
-            } else if let Effect::Note(Note::MemberBack { member, .. }) = effect {
+            } else if let Output::Note(Note::MemberBack { member, .. }) = effect {
                 note(false, *member);
             }
         }

@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::contract::event::{Answer, Request};
+use hypernode_core::contract::event::{Answer, Input, Request};
 use hypernode_core::contract::status::AlertStatus;
 use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::types::clock::Timestamp;

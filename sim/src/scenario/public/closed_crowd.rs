@@ -3,9 +3,9 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::Effect;
+use hypernode_core::contract::event::Output;
 use hypernode_core::contract::note::Note;
-use hypernode_core::internal::report::health::Health;
+use hypernode_core::report::health::Health;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::{ProtectionState, SignState};
@@ -74,8 +74,8 @@ impl Stage {
         let members = Rc::new(RefCell::new(Vec::new()));
         let noted = Rc::clone(&members);
         self.world.event_observer = Some(Box::new(move |event| {
-            for effect in event.effects {
-                if let Effect::Note(Note::MemberAway { member, .. }) = effect {
+            for effect in event.outputs {
+                if let Output::Note(Note::MemberAway { member, .. }) = effect {
                     noted.borrow_mut().push(*member);
                 }
             }

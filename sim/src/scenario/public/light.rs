@@ -4,23 +4,20 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::Output;
-use hypernode_core::contract::event::{Effect, PeerId};
-use hypernode_core::internal::compact::CompactMessage;
-use hypernode_core::types::extension::ExtensionMessage;
-use hypernode_core::types::extension::reading::ReadingMessage;
+use hypernode_core::contract::event::Output;
 use hypernode_core::types::message::Message;
+use hypernode_core::types::message::compact::CompactMessage;
+use hypernode_core::types::message::reading::ReadingMessage;
 
 use super::closed_crowd::launch;
 use super::stage::{SERVERS, Stage};
 use crate::honest_network::all_sealed_round;
-use crate::network::Content;
 
 const MEMBERS: usize = 60;
 const OPEN_PORTS: usize = 30;
 
 /// The frames that were sent over each connection, in both directions.
-type Conversations = BTreeMap<u64, Vec<Content>>;
+type Conversations = BTreeMap<u64, Vec<Message>>;
 
 impl Stage {
     /// Runs some rounds, and returns all frames that were sent in them.
@@ -28,10 +25,15 @@ impl Stage {
         let heard = Rc::new(RefCell::new(Conversations::new()));
         let noted = Rc::clone(&heard);
         self.world.event_observer = Some(Box::new(move |event| {
-            for (peers, content) in event.outputs.iter().filter_map(frame_in) {
+            for output in event.outputs {
+                let Output::Send { peers, message } = output else { continue };
                 for peer in peers {
                     // The two ends of a connection differ in the lowest bit.
-                    noted.borrow_mut().entry(peer.0 >> 1).or_default().push(content.clone());
+                    noted
+                        .borrow_mut()
+                        .entry(peer.0 >> 1)
+                        .or_default()
+                        .push(Message::clone(message));
                 }
             }
         }));
@@ -47,26 +49,12 @@ impl Stage {
     }
 }
 
-fn frame_in(output: &Output) -> Option<(&[PeerId], Content)> {
-    if let Output::Send { peers, message } = output {
-        return Some((peers, Content::Extension(Rc::clone(message))));
-    }
-    let Output::Effect(Effect::Send { peers, message }) = output else { return None };
-    Some((peers, Content::Message(Rc::clone(message))))
-}
-
-fn compact_in(content: &Content) -> Option<CompactMessage> {
-    let Content::Extension(frame) = content else { return None };
-    CompactMessage::from_frame(frame)
-}
-
-fn count(all: &Conversations, is_counted: impl Fn(&Content) -> bool) -> usize {
+fn count(all: &Conversations, is_counted: impl Fn(&Message) -> bool) -> usize {
     all.values().flatten().filter(|it| is_counted(it)).count()
 }
 
-fn is_registry_part(content: &Content) -> bool {
-    let Content::Extension(frame) = content else { return false };
-    matches!(**frame, ExtensionMessage::Reading(ReadingMessage::RegistryPart { .. }))
+fn is_registry_part(message: &Message) -> bool {
+    matches!(message, Message::Reading(ReadingMessage::RegistryPart { .. }))
 }
 
 #[test]
@@ -77,10 +65,9 @@ fn visits_carry_only_questions_and_a_new_registry_travels_as_its_changes() {
     let all = stage.overhear(3);
     assert!(stage.is_registry_current() && !stage.votes(50));
 
-    let is_greeting = |it: &Content| matches!(it.message(), Some(Message::Floor(_)));
+    let is_greeting = |it: &Message| matches!(it, Message::Floor(_));
     let mut visits = all.clone();
-    visits
-        .retain(|_, frames| frames.iter().any(|it| compact_in(it) == Some(CompactMessage::Visit)));
+    visits.retain(|_, frames| frames.contains(&Message::Compact(CompactMessage::Visit)));
     let begun = visits.len();
     visits.retain(|_, frames| !frames.iter().any(is_greeting));
     assert!(visits.len() > MEMBERS && 10 * visits.len() > 9 * begun, "{} of {begun}", visits.len());
@@ -88,10 +75,10 @@ fn visits_carry_only_questions_and_a_new_registry_travels_as_its_changes() {
     // Hello, ping, pong and bye; contacts and their confirmations; readings, restarts, inquiries, and
     // compact messages.
     let allowed = BTreeSet::from([1, 2, 3, 16, 29, 96, 110, 111, 112, 114]);
-    let kinds = BTreeSet::from_iter(visits.values().flatten().map(Content::kind));
+    let kinds = BTreeSet::from_iter(visits.values().flatten().map(Message::kind));
     assert!(kinds.is_subset(&allowed), "{kinds:?}");
 
-    let changes = count(&all, |it| matches!(compact_in(it), Some(CompactMessage::Changes { .. })));
+    let changes = count(&all, |it| matches!(it, Message::Compact(CompactMessage::Changes { .. })));
     assert!(changes >= MEMBERS - SERVERS - 1, "{changes}");
     assert_eq!(count(&all, is_registry_part), 0);
     stage.check();
@@ -104,15 +91,15 @@ fn heartbeats_go_by_number_and_votes_are_packed() {
     assert!(all_sealed_round(&stage.world, 0..70, stage.round()));
     stage.assert_all_are_well();
 
-    let by_number = count(&all, |it| matches!(compact_in(it), Some(CompactMessage::Have(..))));
-    let by_id = count(&all, |it| matches!(it.message(), Some(Message::Have(_))));
+    let by_number = count(&all, |it| matches!(it, Message::Compact(CompactMessage::Have(..))));
+    let by_id = count(&all, |it| matches!(it, Message::Have(_)));
     assert!(by_number > 20 * by_id, "{by_number} announcements by number, and {by_id} by id");
 
-    let packed = count(&all, |it| matches!(compact_in(it), Some(CompactMessage::Votes(_))));
-    let whole = count(&all, |it| matches!(it.message(), Some(Message::Votes(_))));
+    let packed = count(&all, |it| matches!(it, Message::Compact(CompactMessage::Votes(_))));
+    let whole = count(&all, |it| matches!(it, Message::Votes(_)));
     assert!(packed > 20 * whole, "{packed} answers are packed, and {whole} are not");
 
-    let fetched = count(&all, |it| matches!(it.message(), Some(Message::Seals { .. })));
+    let fetched = count(&all, |it| matches!(it, Message::Seals { .. }));
     assert!(fetched < 2 * 70 / 10, "{fetched} seals were fetched by voters");
     stage.check();
 }

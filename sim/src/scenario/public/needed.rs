@@ -1,7 +1,7 @@
 //! A voter loses its sign state while no seal can be made without it (`docs/operate/sign-state.md`).
 
-use hypernode_core::contract::event::step::{Input, RestoredKey};
-use hypernode_core::internal::report::health::Health;
+use hypernode_core::contract::event::{Input, RestoredKey};
+use hypernode_core::report::health::Health;
 use hypernode_core::types::sign::{ProtectionState, SignState, UnprovenReason};
 
 use super::closed_crowd::launch;

@@ -3,11 +3,10 @@
 
 mod drawn;
 
-use hypernode_core::contract::event::Effect;
-use hypernode_core::contract::event::step::{Input, IntendedRegistration};
-use hypernode_core::internal::registry::leavers;
-use hypernode_core::internal::report::facts::Facts;
-use hypernode_core::internal::report::holder::HolderStatus;
+use hypernode_core::contract::event::{Input, IntendedRegistration, Output};
+use hypernode_core::registry::leavers;
+use hypernode_core::report::facts::Facts;
+use hypernode_core::report::holder::HolderStatus;
 use hypernode_core::rules::figures::Figures;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::message::Message;
@@ -26,7 +25,7 @@ const VOTERS: usize = 7;
 struct Withhold(fn(&Message) -> bool);
 
 impl Script for Withhold {
-    fn tamper(&mut self, effects: &mut Vec<Effect>, _: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, _: &ScriptContext) {
         drop_sends(effects, self.0);
     }
 }

@@ -2,13 +2,13 @@
 
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::Input;
+use hypernode_core::contract::event::Input;
 use hypernode_core::contract::registry_status::RegistryStatus;
 use hypernode_core::contract::tables;
-use hypernode_core::node::{Node, RestartRefusal};
+use hypernode_core::node::{Node, RestartRefusal, Standstill};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::extension::restart::Restart;
+use hypernode_core::types::message::restart::Restart;
 use hypernode_core::types::rng::Rng;
 
 use crate::honest_network::{START_WINDOW_MS, WARM_UP_MS, adopted_seal_index, seal_of, state_of};
@@ -84,9 +84,10 @@ impl Stage {
     ) -> Result<Restart, RestartRefusal> {
         let (node, machine) = (self.node(host), &self.world.hosts[host]);
         let now = machine.clock.now(self.world.now);
-        let mut restart = node.draft_restart(is_forced, now, &machine.disk)?;
+        let standstill = Standstill::find(node, &[], is_forced, now)?;
+        let mut restart = standstill.examine(None, &machine.disk)?;
         restart_keys()[1..].iter().for_each(|key| restart.sign(key, node.network()));
-        node.check_restart(&restart, is_forced, now, &machine.disk).map(|()| restart)
+        standstill.examine(Some(&restart), &machine.disk)
     }
 
     /// Hands a restart to a host, without asking again whether it is still needed.

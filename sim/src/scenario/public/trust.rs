@@ -1,8 +1,9 @@
 //! A trust list voids a restart that some nodes hold. `coin/search.rs` tries all short stories.
 
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::internal::trust::{Consent, ListRefusal, RestartRisk, TrustList, list_number};
+use hypernode_core::contract::event::Input;
+use hypernode_core::node::Consent;
 use hypernode_core::types::hash::Hash;
+use hypernode_core::types::network::trust_list::{ListRefusal, RestartRisk, TrustList};
 use hypernode_core::types::rng::Rng;
 
 use super::stage::{HOSTS, Stage};
@@ -204,7 +205,10 @@ fn nodes_that_a_list_has_divided_say_so_and_the_next_list_reunites_them() {
         stage.start_newcomer();
         stage.run_rounds(4);
         assert_eq!(hosts_that_warn(&stage), 0, "{seed}");
-        assert!(stage.running().all(|host| list_number(stage.node(host).network()) == 2), "{seed}");
+        assert!(
+            stage.running().all(|host| stage.node(host).network().list_number() == 2),
+            "{seed}"
+        );
         assert!(all_sealed_round(&stage.world, stage.running(), stage.round() - 1), "{seed}");
         stage.check();
     }

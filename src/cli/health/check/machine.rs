@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
-use hypernode_core::internal::report::signing::advice;
+use hypernode_core::report::signing::advice;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{ClockSource, Source};

@@ -1,9 +1,9 @@
 //! Turns the status of a running node into findings for `check`.
 
-use hypernode_core::internal::report::health::{Health, Reason};
-use hypernode_core::internal::report::holder::{HolderStatus, Stage};
-use hypernode_core::internal::report::reasons::is_wait;
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::Status;
+use hypernode_core::report::health::{Health, Reason};
+use hypernode_core::report::holder::{HolderStatus, Stage};
+use hypernode_core::report::reasons::is_wait;
 use hypernode_core::types::name::title;
 use hypernode_core::types::peer_record::PortState;
 
@@ -57,10 +57,7 @@ pub(crate) fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) ->
 
 /// The members that are away, or else those that this node has failed to reach. These are notes,
 /// since nothing is wrong here.
-pub(crate) fn missing_members(
-    status: Option<&NodeStatus>,
-    mut messages: Vec<String>,
-) -> Vec<Finding> {
+pub(crate) fn missing_members(status: Option<&Status>, mut messages: Vec<String>) -> Vec<Finding> {
     for member in status.into_iter().flat_map(reach::notable_unreached) {
         let name = title(member.name, &member.address);
         if !messages.iter().any(|it| it.starts_with(&format!("{name} "))) {
@@ -115,20 +112,20 @@ fn health_findings(document: &StatusDocument) -> Vec<Finding> {
 
 /// The ports at which other members have reached the node. A closed one is among the reasons of its
 /// health.
-fn open_ports(status: &NodeStatus) -> impl Iterator<Item = Finding> {
+fn open_ports(status: &Status) -> impl Iterator<Item = Finding> {
     let open = status.ports.iter().filter(|port| port.state == Some(PortState::Open));
     open.map(|port| Finding::good("port", reach::describe_port(port)))
 }
 
 /// A note on the database's size. The warning about a nearly full one comes from the node's health.
-fn database_size_finding(status: &NodeStatus) -> Option<Finding> {
+fn database_size_finding(status: &Status) -> Option<Finding> {
     let message = Some(storage::describe_storage(status).join("; ")).filter(|it| !it.is_empty())?;
     Some(Finding::note("size", message))
 }
 
 /// Reports who can read records. A network with a PoW ledger is public on purpose, and gets no
 /// finding.
-fn read_access_finding(status: &NodeStatus) -> Option<Finding> {
+fn read_access_finding(status: &Status) -> Option<Finding> {
     let rules = status.rules.as_ref().filter(|_| status.ledger.is_none())?;
     if rules.private {
         return Some(Finding::good("readers", "this node serves records only to members"));
@@ -141,7 +138,7 @@ fn read_access_finding(status: &NodeStatus) -> Option<Finding> {
     Some(Finding::note("readers", message).with_action(action))
 }
 
-fn check_clock_offset(status: &NodeStatus) -> Option<Finding> {
+fn check_clock_offset(status: &Status) -> Option<Finding> {
     let offset =
         status.clock.peers_offset_ms.filter(|ms| ms.unsigned_abs() > CLOCK_OFFSET_WARN_MS)?;
     let way = if offset > 0 { "behind" } else { "ahead of" };
@@ -151,7 +148,7 @@ fn check_clock_offset(status: &NodeStatus) -> Option<Finding> {
 
 /// A turn that the running node has missed is a warning. A lost block, or a turn that passed while
 /// it was off, is only a note.
-fn check_turns(turns: &TurnsDocument, status: &NodeStatus) -> Option<Finding> {
+fn check_turns(turns: &TurnsDocument, status: &Status) -> Option<Finding> {
     let note = Finding::note("duties", turns.describe_last_failure(status.time)?);
     let mut missed = turns.recent.iter().filter(|it| it.why.is_some());
     let is_warning = missed.any(|it| status.time.since(it.starts_at) <= status.uptime_ms);

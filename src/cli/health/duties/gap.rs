@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use hypernode_core::internal::report::ages::idle_ms_until_next_beat;
+use hypernode_core::report::ages::idle_ms_until_next_beat;
 use hypernode_core::types::clock::Timestamp;
 
 use super::{Schedule, is_beat, upcoming_slots};

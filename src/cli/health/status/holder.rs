@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use hypernode_core::internal::report::health::{Health, Verdict};
-use hypernode_core::internal::report::holder::{
+use hypernode_core::report::health::{Health, Verdict};
+use hypernode_core::report::holder::{
     HolderStatus, QuorumState, RegisterTransaction, RegistrationStatus, Stage, Warning,
 };
 use hypernode_core::types::clock::Timestamp;

@@ -2,8 +2,7 @@
 //! cannot reach others.
 
 use hypernode_core::contract::discovery::{DialFailure, Mapping};
-use hypernode_core::contract::status::{PortStatus, TriedHost, UnreachedMember};
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::{PortStatus, Status, TriedHost, UnreachedMember};
 use hypernode_core::types::peer_record::PortState;
 
 /// One of our endpoints, and what members and router say about it.
@@ -29,7 +28,7 @@ pub(crate) fn describe_port(port: &PortStatus) -> String {
 }
 
 /// The unreached members that concern the owner. Strangers do only while too few are connected.
-pub(crate) fn notable_unreached(status: &NodeStatus) -> &[UnreachedMember] {
+pub(crate) fn notable_unreached(status: &Status) -> &[UnreachedMember] {
     let has_enough = status.peers.dial_list >= status.peers.needed.max(1);
     if status.ledger.is_some() && has_enough { &[] } else { &status.unreached }
 }

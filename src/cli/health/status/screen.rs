@@ -3,10 +3,10 @@
 //! The answers to the daily questions always have their place. Problems and advice share the rows
 //! that are left, the most urgent first, and the last line counts those that found no room.
 
-use hypernode_core::internal::report::ages::seal_age;
-use hypernode_core::internal::report::health::Health;
-use hypernode_core::internal::report::holder::Stage;
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::Status;
+use hypernode_core::report::ages::seal_age;
+use hypernode_core::report::health::Health;
+use hypernode_core::report::holder::Stage;
 use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::text::plain;
 
@@ -144,7 +144,7 @@ fn notes(full: &Lines) -> Vec<String> {
         .collect()
 }
 
-fn add_standing(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
+fn add_standing(lines: &mut Lines, answer: &StatusDocument, report: &Status) {
     let who = lines
         .names
         .name(report.name, &report.address)
@@ -162,7 +162,7 @@ fn add_standing(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus)
     }
 }
 
-fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
+fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &Status) {
     if !report.masternode && report.duties.recent.is_empty() {
         return;
     }
@@ -212,7 +212,7 @@ fn add_earnings(lines: &mut Lines, holder: &MasternodeDocument) {
     present_payee(&holder.status).iter().for_each(|it| lines.add_unwrapped("reward to", it));
 }
 
-fn add_network(lines: &mut Lines, answer: &StatusDocument, report: &NodeStatus) {
+fn add_network(lines: &mut Lines, answer: &StatusDocument, report: &Status) {
     lines.add(
         "now",
         &format!("{}, height {}", round_and_slot(report), report.tip.point.height),
@@ -260,7 +260,7 @@ fn cut(text: &str, rows_max: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::internal::report::health::{Reason, Verdict};
+    use hypernode_core::report::health::{Reason, Verdict};
     use hypernode_core::types::clock::Timestamp;
 
     use super::*;

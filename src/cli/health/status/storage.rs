@@ -1,14 +1,13 @@
 //! What `status` and `check` say of the size of the database, and of the blocks that it holds.
 
-use hypernode_core::contract::status::{DiskLimit, DiskStatus, JumpState, KeptStatus};
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::{DiskLimit, DiskStatus, JumpState, KeptStatus, Status};
 use hypernode_core::types::clock::{DAY_MS, Height, Timestamp};
 
 use crate::units::duration::words;
 use crate::units::number::format_bytes;
 
 /// One sentence on the database's size and one on its blocks. A replay knows no size.
-pub(crate) fn describe_storage(status: &NodeStatus) -> Vec<String> {
+pub(crate) fn describe_storage(status: &Status) -> Vec<String> {
     let size = status.disk.map(|disk| describe_database_size(&disk, status.time));
     let will_prune = status.disk.map(|disk| disk.will_prune);
     size.into_iter()

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::contract::event::step::RestoreStage;
+use hypernode_core::contract::event::RestoreStage;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};

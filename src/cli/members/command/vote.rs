@@ -12,8 +12,8 @@
 use hypernode_core::membership::admission::AdmissionProgress;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::compact::CompactSort;
-use hypernode_core::types::extension::join::JoinStage;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::join::JoinStage;
 use hypernode_core::types::name::{Name, is_called, title};
 
 use super::list;

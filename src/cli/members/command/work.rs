@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::Status;
 use hypernode_core::rules::figures::LATENCY_BOUNDS_MS;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::compact::CollectTree;
@@ -73,12 +73,7 @@ impl MonthlyMemberStats {
 }
 
 /// Fetches the figures between `from` and `to` days ago. `None` for days before the network began.
-fn fetch_figures(
-    api: &ApiClient,
-    status: &NodeStatus,
-    from: u64,
-    to: u64,
-) -> Option<FiguresDocument> {
+fn fetch_figures(api: &ApiClient, status: &Status, from: u64, to: u64) -> Option<FiguresDocument> {
     let last = status.seal.round.0;
     let rounds = |days: u64| days * DAY_MS / status.round_ms;
     let to = last.checked_sub(rounds(to))?;

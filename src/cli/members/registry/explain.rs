@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::internal::report::holder::NETWORK_IS_FULL;
+use hypernode_core::report::holder::NETWORK_IS_FULL;
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::types::checkpoint::{REGISTRY_MAX, Registered};
 use hypernode_core::types::compact::CompactSort;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
-use hypernode_core::internal::registry::ledger::LedgerFollower;
+use hypernode_core::registry::ledger::LedgerFollower;
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::rules::registry::Applied;
 use hypernode_core::types::pow::PowBlock;

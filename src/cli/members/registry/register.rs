@@ -4,16 +4,13 @@ use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::internal::Coin;
-use hypernode_core::internal::network::begins_with_todays_rules;
-use hypernode_core::internal::report::holder::NETWORK_IS_FULL;
-use hypernode_core::internal::report::holder::{read_registration, registration_fee};
+use hypernode_core::report::holder::{NETWORK_IS_FULL, read_registration, registration_fee};
 use hypernode_core::rules::registration::{Registration, Verdict};
 use hypernode_core::rules::registry::WEIGHT_MAX;
 use hypernode_core::types::checkpoint::REGISTRY_MAX;
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::network::Network;
-use hypernode_core::types::pow::{COIN, Order, OrderKind, coins};
+use hypernode_core::types::pow::{COIN, Coin, Order, OrderKind, coins};
 use hypernode_core::types::text::plain;
 use serde::Serialize;
 
@@ -163,7 +160,7 @@ impl Register {
         let ip = self.ip_in_data(&network)?;
         let reward = self.reward.as_ref().map(|it| format!(",reward={it}")).unwrap_or_default();
         // Under today's rules, 0.0.0.0 stands for an IP that is left out.
-        let may_leave_out = begins_with_todays_rules(&network);
+        let may_leave_out = network.begins_with_todays_rules();
         let is_left_out = may_leave_out && ip == NO_IP;
         let port = self.port.as_deref().unwrap_or(if is_left_out { "0" } else { "6969" });
         let data = format!("{ip}:{port}:{address}{reward}");
@@ -219,7 +216,7 @@ impl Register {
 
     /// The IP as the transaction writes it.
     fn ip_in_data(&self, network: &Network) -> Result<String, Failure> {
-        if !begins_with_todays_rules(network) {
+        if !network.begins_with_todays_rules() {
             return self.ip.clone().ok_or_else(|| {
                 Failure::usage("on this network, a check without a node needs --ip")
                     .action("to ask the running node, give only --owner")
@@ -278,7 +275,7 @@ impl Register {
             Verdict::BadData if has_colon_in_ip => {
                 "it would be refused: --ip takes an IPv4 address alone, and --port the port"
             }
-            Verdict::BadIp if begins_with_todays_rules(network) => {
+            Verdict::BadIp if network.begins_with_todays_rules() => {
                 "it would be refused: give --ip a public address without a port, or leave it out"
             }
             Verdict::BadAddress => &format!(

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use hypernode_core::contract::status::LedgerState;
-use hypernode_core::internal::registry::ledger::LedgerExtract;
-use hypernode_core::internal::report::holder::{HolderStatus, Stage};
+use hypernode_core::registry::ledger::LedgerExtract;
+use hypernode_core::report::holder::{HolderStatus, Stage};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::text::plain;
 

@@ -1,14 +1,13 @@
 //! Finds what would go wrong at the launch of a network, as far as its file tells. What a PoW
 //! ledger tells is in `ledger_check.rs`.
 
-use hypernode_core::internal::Coin;
-use hypernode_core::internal::network::{begins_with_todays_rules, genesis_rules, is_reader};
-use hypernode_core::internal::report::trust::OLDER_FORM_FLAWS;
+use hypernode_core::report::trust::OLDER_FORM_FLAWS;
 use hypernode_core::types::clock::{Slot, Timestamp};
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Founder, Network, Source};
+use hypernode_core::types::pow::Coin;
 
 use crate::documents::join_line;
 use crate::units::duration::words;
@@ -57,7 +56,7 @@ pub(super) fn launch_time(network: &Network) -> Timestamp {
 
 /// The risk in the rules of a network without a ledger that has not begun yet.
 pub(super) fn check_new_members_rules(network: &Network) -> Option<Risk> {
-    let (code, message, action) = match genesis_rules(network) {
+    let (code, message, action) = match network.genesis_rules() {
         _ if network.source != Source::Members => return None,
         None => (
             "older_form",
@@ -96,7 +95,7 @@ pub(super) fn find_trust_risks(network: &Network) -> Vec<Risk> {
 /// What is no mistake, but must be known by whoever launches the network.
 pub(super) fn notes(network: &Network) -> Vec<String> {
     let mut notes = Vec::new();
-    if network.source == Source::Members && !begins_with_todays_rules(network) {
+    if network.source == Source::Members && !network.begins_with_todays_rules() {
         notes.push(
             "without a table [rules], the file has the older form, so the network has to upgrade \
              before writes are final at once. Only a new network can add the table"
@@ -117,7 +116,7 @@ pub(super) fn notes(network: &Network) -> Vec<String> {
     }
 
     let is_ipv4 = |host: &HostPort| host.endpoint().is_some_and(|it| it.ip.is_ipv4());
-    if begins_with_todays_rules(network) && join_line::hosts(network).iter().all(is_ipv4) {
+    if network.begins_with_todays_rules() && join_line::hosts(network).iter().all(is_ipv4) {
         notes.push(
             "boards with only IPv6 cannot join until `peers` names a server's IPv6 address"
                 .to_owned(),
@@ -125,7 +124,7 @@ pub(super) fn notes(network: &Network) -> Vec<String> {
     }
 
     let has_only_command = network.register_command().is_some() && Coin::of(network).is_none();
-    if has_only_command && begins_with_todays_rules(network) {
+    if has_only_command && network.begins_with_todays_rules() {
         notes.push(
             "on one of Bitcoin's relatives, set `coin` to what `hypernode-wallet check` prints: \
              holders can then use any wallet, and see their own addresses. The id stays the same"
@@ -157,14 +156,14 @@ pub(super) fn founder_title(network: &Network, founder: &Founder) -> String {
 /// The data with which a founder registers. It has an IP only if the file gives an IPv4 endpoint.
 pub(super) fn registration_data(network: &Network, founder: &Founder) -> String {
     let endpoint = founder.endpoint.filter(|endpoint| endpoint.ip.is_ipv4());
-    let missing = if begins_with_todays_rules(network) { "0.0.0.0:0" } else { "IP:PORT" };
+    let missing = if network.begins_with_todays_rules() { "0.0.0.0:0" } else { "IP:PORT" };
     let endpoint = endpoint.map_or(missing.to_owned(), |endpoint| endpoint.to_string());
     format!("{endpoint}:{}", network.address_of(&founder.public_key))
 }
 
 /// Names the flaws of older rules while they can still be avoided.
 fn check_rules(network: &Network) -> Vec<Risk> {
-    let (code, key, message, change) = match genesis_rules(network).map(|it| it.revision()) {
+    let (code, key, message, change) = match network.genesis_rules().map(|it| it.revision()) {
         None => (
             "older_form",
             "source",
@@ -226,7 +225,7 @@ fn check_endpoints(network: &Network) -> Vec<Risk> {
             }
             // Under today's rules, IPv6 and shared addresses can be registered. But many homes can
             // dial only IPv4.
-            Some(ip) if begins_with_todays_rules(network) => match ip.is_ipv6() {
+            Some(ip) if network.begins_with_todays_rules() => match ip.is_ipv6() {
                 true => (
                     "endpoint_ipv6",
                     "has an IPv6 address, which many homes cannot reach".to_owned(),
@@ -252,7 +251,7 @@ fn check_endpoints(network: &Network) -> Vec<Risk> {
 
 fn check_readers(network: &Network) -> Vec<Risk> {
     // A file of the older form names its readers in comments, which begin with this label.
-    let label = if begins_with_todays_rules(network) { "readers" } else { "Ledger reader" };
+    let label = if network.begins_with_todays_rules() { "readers" } else { "Ledger reader" };
 
     let readers = network.readers();
     let too_few = match readers.len() {
@@ -270,7 +269,7 @@ fn check_readers(network: &Network) -> Vec<Risk> {
         )),
         _ => None,
     };
-    let action = match begins_with_todays_rules(network) {
+    let action = match network.begins_with_todays_rules() {
         true => {
             "name three nodes with a ledger in `readers = [\"PUBLIC-KEY@HOST\", …]`, above the tables"
         }
@@ -306,7 +305,7 @@ fn check_readers(network: &Network) -> Vec<Risk> {
 
 fn check_restart_keys(network: &Network) -> Vec<Risk> {
     // A file of the older form names its restart keys in comments, which begin with this label.
-    let label = if begins_with_todays_rules(network) { "restart_keys" } else { "Restart key" };
+    let label = if network.begins_with_todays_rules() { "restart_keys" } else { "Restart key" };
 
     let too_few = match network.restart_keys().len() {
         0 => Some((
@@ -323,7 +322,7 @@ fn check_restart_keys(network: &Network) -> Vec<Risk> {
         )),
         _ => None,
     };
-    let action = match begins_with_todays_rules(network) {
+    let action = match network.begins_with_todays_rules() {
         true => {
             "let three people run `hypernode key new FILE`, and name their keys in `restart_keys = [\"PUBLIC-KEY\", …]`, above the tables"
         }
@@ -335,7 +334,7 @@ fn check_restart_keys(network: &Network) -> Vec<Risk> {
 
     for key in network.restart_keys() {
         if network.founders.iter().any(|founder| founder.public_key == *key)
-            || is_reader(network, key)
+            || network.is_reader(key)
         {
             let message =
                 format!("{key} is a node's key, so it is lost or stolen with that server");

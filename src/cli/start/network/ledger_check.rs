@@ -6,14 +6,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
-use hypernode_core::internal::Coin;
-use hypernode_core::internal::registry::leavers::find_entry;
-use hypernode_core::internal::registry::ledger::LedgerFollower;
+use hypernode_core::registry::leavers::find_entry;
+use hypernode_core::registry::ledger::LedgerFollower;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{Founder, Network};
+use hypernode_core::types::pow::Coin;
 
 use super::launch_check::{Risk, founder_title, launch_time, registration_data};
 use crate::base::text::output::{escape_path, shell_quote};

@@ -5,8 +5,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::internal::Coin;
-use hypernode_core::internal::network::with_todays_rules;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
@@ -15,6 +13,7 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{
     ClockSource, Constants, Founder, Network, NetworkError, Profile,
 };
+use hypernode_core::types::pow::Coin;
 use serde::Serialize;
 
 use super::clock_check;
@@ -318,7 +317,7 @@ impl New {
             self.prefix.unwrap_or(Constants::default().prefix),
         );
         let mut network = Network::parse(&text)
-            .and_then(|it| with_todays_rules(&it, self.profile()))
+            .and_then(|it| it.with_todays_rules(self.profile()))
             .map_err(|error| invalid_network(&error))?;
         if self.is_public() {
             self.complete_public(&mut network)?;

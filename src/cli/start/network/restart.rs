@@ -11,12 +11,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::internal::trust::list_number;
 use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::types::checkpoint::Voter;
 use hypernode_core::types::clock::Round;
-use hypernode_core::types::extension::restart;
 use hypernode_core::types::hash::Hash;
+use hypernode_core::types::message::restart;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
@@ -188,7 +187,7 @@ impl Restart {
         let answer = keeper::ask_own_node::<RestartDocument>(global, "/v1/restart/check", &order)?;
         let Some(checked) = answer else {
             FILE.go_on_unchecked(
-                self.unchecked || self.key.is_empty() || list_number(&network) == 0,
+                self.unchecked || self.key.is_empty() || network.list_number() == 0,
             )?;
             return Ok(RestartDocument { votes: None, undone_seals: None, ..given });
         };

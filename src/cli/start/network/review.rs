@@ -3,10 +3,11 @@
 use std::fmt;
 use std::path::Path;
 
-use hypernode_core::internal::network::{begins_with_todays_rules, is_reader, key_comments};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::network::{ClockSource, Network, NetworkError, Profile, Source};
+use hypernode_core::types::network::{
+    ClockSource, Network, NetworkError, Profile, Source, key_comments,
+};
 use serde::Serialize;
 use toml::de::{DeTable, DeValue};
 
@@ -126,7 +127,7 @@ fn ignored_keys(network: &Network, text: &str) -> impl Iterator<Item = Finding> 
         word.to_ascii_lowercase().parse::<PublicKey>().is_ok_and(|key| {
             let is_id = key.0 == network.id().0
                 || network.checkpoints.iter().any(|it| it.checkpoint.id().0 == key.0);
-            !is_id && !network.restart_keys().contains(&key) && !is_reader(network, &key)
+            !is_id && !network.restart_keys().contains(&key) && !network.is_reader(&key)
         })
     };
     let is_suspect = move |(_, line): &(usize, &str)| {
@@ -134,7 +135,7 @@ fn ignored_keys(network: &Network, text: &str) -> impl Iterator<Item = Finding> 
             && line.trim_start().starts_with('#')
             && line.split([' ', ':', '@', '"']).any(is_ignored)
     };
-    let action = match begins_with_todays_rules(network) {
+    let action = match network.begins_with_todays_rules() {
         true => MOVE_KEY,
         false => "begin it with \"# Ledger reader:\" or \"# Restart key:\"",
     };
@@ -154,7 +155,7 @@ fn doubtful_comments(network: &Network, text: &str) -> impl Iterator<Item = Find
                 "this comment has no key, so it counts as a note",
                 "if it is one, begin it with other words",
             ),
-            true if begins_with_todays_rules(network) => {
+            true if network.begins_with_todays_rules() => {
                 ("a tool that rewrites the file may drop this comment with its key", MOVE_KEY)
             }
             true => return None,

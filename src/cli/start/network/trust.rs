@@ -12,9 +12,9 @@ mod text;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::internal::trust::{TrustList, list_number};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::network::trust_list::TrustList;
 use hypernode_core::types::network::{LedgerReader, Network};
 use serde::Serialize;
 
@@ -143,7 +143,7 @@ impl Trust {
         let network = FILE.parse_network(&document.network)?;
         let signers = Signers::of(&document, &network, self);
         // If the network has this list's number already, nothing is left to sign or to save.
-        let is_in_force = list_number(&network) == document.next.list.number;
+        let is_in_force = network.list_number() == document.next.list.number;
         if !is_in_force {
             self.check_readers_stay(&document.next.list, &network)?;
             for key in keys.among(&signers.all(), &network)? {
@@ -337,7 +337,7 @@ impl TrustReport {
         let signed = &document.next;
         let after = signed.apply_to(network).map_err(|error| FILE.changed().with_cause(&error))?;
         Ok(TrustReport {
-            in_force: list_number(network),
+            in_force: network.list_number(),
             list: signed.list.clone(),
             id: signed.list.id(),
             missing_signatures: signers.missing(signed),

@@ -4,8 +4,7 @@ use std::rc::Rc;
 
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::MissReason;
-use hypernode_core::contract::status::{Duties, TipStatus};
-use hypernode_core::internal::report::status::NodeStatus;
+use hypernode_core::contract::status::{Duties, Status, TipStatus};
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::rules::plan::Plan;
 use hypernode_core::rules::sealed::Anchor;
@@ -36,7 +35,7 @@ fn point(height: u64, fork: u8) -> Point {
 }
 
 /// The status of a node that has just been opened for the first time.
-fn opened(network: &Network) -> NodeStatus {
+fn opened(network: &Network) -> Status {
     let folder = tempfile::tempdir().expect("a folder");
     let store = Store::open(folder.path(), network.id(), 1 << 20).expect("it is made");
     let setup = Setup {
@@ -56,13 +55,13 @@ fn opened(network: &Network) -> NodeStatus {
     };
     let now = Now { wall: network.clock.origin, mono: Monotonic(0), synchronised: true };
     let node = Node::open(setup, now, &store.reader()).expect("nothing is damaged yet");
-    NodeStatus::of(&node, now)
+    node.status(now)
 }
 
 struct World {
     files: DevnetFiles,
     record: Observations,
-    opened: NodeStatus,
+    opened: Status,
 }
 
 impl World {
@@ -77,10 +76,10 @@ impl World {
         RecentBlock { point, round, slot, forger, forger_name, messages: 0 }
     }
 
-    fn status(&self, node: usize, at: (u64, u32), tip: Point, recent: Vec<Duty>) -> NodeStatus {
+    fn status(&self, node: usize, at: (u64, u32), tip: Point, recent: Vec<Duty>) -> Status {
         let (round, slot) = (Round(at.0), Slot(at.1));
         let member = &self.files.nodes[node];
-        NodeStatus {
+        Status {
             address: member.address.to_string(),
             public_key: self.files.network.founders[node].public_key,
             time: self.files.network.clock.start_of(round, slot),

@@ -1,6 +1,6 @@
 //! What an owner's own board says around outages.
 
-use hypernode_core::internal::homes::line::LineState;
+use hypernode_core::homes::line::LineState;
 use hypernode_core::types::key::PublicKey;
 use hypernode_monitors::probe::Delivery;
 use serde_json::{Value, json};

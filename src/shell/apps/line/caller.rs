@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use async_net::TcpStream;
-use hypernode_core::internal::homes::line::TestResult;
+use hypernode_core::homes::line::TestResult;
 use smol::future::{self, FutureExt};
 
 use crate::shell::outbound::guard::{self, Allowed, HostError};

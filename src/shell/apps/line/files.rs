@@ -10,7 +10,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use hypernode_core::internal::homes::line::{Boot, RunMark, Verdicts};
+use hypernode_core::homes::line::{Boot, RunMark, Verdicts};
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::hash;

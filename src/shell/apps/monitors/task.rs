@@ -6,10 +6,10 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use hypernode_core::contract::event::PeerId;
-use hypernode_core::internal::homes::line::{LineState, ProbeEvidence};
+use hypernode_core::homes::line::{LineState, ProbeEvidence};
 use hypernode_core::types::clock::Monotonic;
-use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::Message;
 use hypernode_monitors::{Line, LineEvidence};
 use smol::{LocalExecutor, Task, Timer};
 
@@ -100,7 +100,7 @@ impl MonitorTask {
             let Some(frames) = self.step() else { return };
             for (peer, frame) in frames {
                 // Sending fails only when the driver has stopped.
-                let _ = app.frames.send((peer, ExtensionMessage::Monitor(frame))).await;
+                let _ = app.frames.send((peer, Message::Monitor(frame))).await;
             }
             self.write_incidents().await;
             let earliest = handle.now().mono.plus(STEP_GAP_MS);

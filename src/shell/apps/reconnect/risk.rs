@@ -1,7 +1,7 @@
 //! Warns while a new address would split the network. Afterwards it is too late to agree on a way.
 //! Also words the warning for when a closed port has split it.
 
-use hypernode_core::internal::report::health::Reason;
+use hypernode_core::report::health::Reason;
 
 use crate::settings::mailbox::MailboxChoice;
 

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::Input;
+use hypernode_core::contract::event::Input;
 use hypernode_core::types::host_port::{HostPort, is_home_name};
 use hypernode_core::types::key::Verifier;
 use hypernode_core::types::network::Source;

@@ -9,7 +9,7 @@
 //! A [`RollCall`] needs further letters. They have limits of their own, so that they never hold up
 //! a new address.
 
-use hypernode_core::internal::Allowance;
+use hypernode_core::types::allowance::Allowance;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;

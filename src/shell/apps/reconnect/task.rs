@@ -4,14 +4,13 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode_core::contract::event::PeerId;
-use hypernode_core::contract::event::step::Input;
+use hypernode_core::contract::event::{Input, PeerId};
 use hypernode_core::node::Node;
 use hypernode_core::node::whereabouts::Whereabouts;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::compact::CompactSort;
-use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::Message;
 use hypernode_core::types::network::Source;
 use smol::Timer;
 use smol::channel::Sender;
@@ -164,8 +163,7 @@ impl Task {
         let mut told = self.told.borrow_mut();
         told.retain(|(peer, _)| node.is_masternode_peer(*peer));
         for (peer, _) in node.connected_members() {
-            let send =
-                || self.frames.try_send((peer, ExtensionMessage::Mailbox(server.into()))).is_ok();
+            let send = || self.frames.try_send((peer, Message::Mailbox(server.into()))).is_ok();
             if told.iter().all(|it| it.0 != peer) && send() {
                 told.push((peer, self.now()));
             }

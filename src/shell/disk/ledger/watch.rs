@@ -7,9 +7,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use hypernode_core::contract::event::Event;
+use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::internal::registry::ledger::{LedgerFollower, SUMMARY_BYTES_MAX};
+use hypernode_core::registry::ledger::{LedgerFollower, SUMMARY_BYTES_MAX};
 use smol::Timer;
 
 use super::{LedgerFile, now};
@@ -60,11 +60,11 @@ impl Watch {
     }
 
     /// Reads the blocks after the follower's tip. One without a tip first gets the summary.
-    pub fn look(&mut self, follower: &LedgerFollower) -> Event {
+    pub fn look(&mut self, follower: &LedgerFollower) -> Input {
         if follower.tip().is_none() && !self.has_tried_stored_summary {
             self.has_tried_stored_summary = true;
             if let Some(bytes) = self.read_summary() {
-                return Event::LedgerSummary(bytes);
+                return Input::LedgerSummary(bytes);
             }
         }
         let news = self.file.read(follower.tip(), READ_BUDGET);
@@ -77,7 +77,7 @@ impl Watch {
         if is_over {
             self.next_poll_at += self.poll_interval;
         }
-        Event::Ledger(news)
+        Input::Ledger(news)
     }
 
     /// Delays the next poll by one pause, and lets it offer the summary again.

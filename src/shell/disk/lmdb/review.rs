@@ -12,7 +12,7 @@ use hypernode_core::contract::tables::{
 };
 use hypernode_core::finality::conflicting_certificates::ConflictingCertificate;
 use hypernode_core::finality::halt::HaltRecord;
-use hypernode_core::internal::homes::watchers::Watched;
+use hypernode_core::homes::watchers::Watched;
 use hypernode_core::membership::ballot::OwnBallot;
 use hypernode_core::membership::join_requests::Invited;
 use hypernode_core::p2p::address_book;

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use hypernode_core::contract::event::step::DiskReserve;
+use hypernode_core::contract::event::DiskReserve;
 use hypernode_core::contract::status::DiskLimit;
 use hypernode_core::retention::policy::Room;
 

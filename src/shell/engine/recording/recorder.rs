@@ -7,8 +7,7 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use hypernode_core::contract::event::step::{Input, Output};
-use hypernode_core::contract::event::{Event, Request, RequestId};
+use hypernode_core::contract::event::{Input, Output, Request, RequestId};
 use hypernode_core::contract::tables::{self, Reader, Table};
 use hypernode_core::node::Setup;
 use hypernode_core::retention::policy::Retention;
@@ -110,16 +109,12 @@ impl Recorder {
         input: &Input,
         requests: &[(RequestId, Request)],
     ) {
-        let input = if let Input::Event(Event::Received { peer, message, bytes }) = input {
+        let input = if let Input::Received { peer, message, bytes } = input {
             RecordedInput::Received(*peer, *bytes, message.to_frame())
-        } else if let Input::Received { peer, message, bytes } = input {
-            RecordedInput::Received(*peer, *bytes, message.to_frame())
-        } else if matches!(input, Input::Event(Event::Wake)) {
+        } else if matches!(input, Input::Wake) {
             RecordedInput::Wake
-        } else if let Input::Event(event) = input {
-            RecordedInput::Other(json(event))
         } else {
-            RecordedInput::Input(json(input))
+            RecordedInput::Other(json(input))
         };
         self.write(&Entry::Event(now, input, json(&requests)));
     }

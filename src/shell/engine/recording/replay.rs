@@ -8,17 +8,15 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::{Input, Output};
-use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::event::{Input, Output};
 use hypernode_core::contract::tables::{Reader, Table};
-use hypernode_core::internal::report::facts::Facts;
 use hypernode_core::node::{Node, Setup};
+use hypernode_core::report::facts::Facts;
 use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::codec;
-use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::key::{SecretKey, Verifier};
+use hypernode_core::types::message::Message;
 use hypernode_core::types::message::space::SnapshotPart;
-use hypernode_core::types::message::{FRAME_HEAD, Message, parse_head};
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
@@ -221,10 +219,7 @@ impl Replay {
         let replayed: Vec<EffectDigest> = effects.iter().filter_map(digest).collect();
         if let Some(recorded) = recorded.filter(|it| **it != replayed) {
             let names = |all: &[EffectDigest]| all.iter().map(|it| it.0.clone()).collect();
-            let input = match decode(input)? {
-                Input::Event(event) => format!("{event:?} {requests}"),
-                input => format!("{input:?} {requests}"),
-            };
+            let input = format!("{:?} {requests}", decode(input)?);
             self.difference = Some(Difference {
                 event: self.events,
                 at: now.wall,
@@ -242,22 +237,12 @@ impl Replay {
 
 fn decode(input: &RecordedInput) -> io::Result<Input> {
     Ok(match input {
-        RecordedInput::Wake => Event::Wake.into(),
-        RecordedInput::Other(json) => Input::Event(serde_json::from_slice(json.as_bytes())?),
-        RecordedInput::Input(json) => serde_json::from_slice(json.as_bytes())?,
-        RecordedInput::Received(peer, bytes, frame) => decode_frame(*peer, *bytes, frame)
-            .ok_or_else(|| corruption_error("it has a message of a newer program"))?,
-    })
-}
-
-fn decode_frame(peer: PeerId, bytes: u32, frame: &[u8]) -> Option<Input> {
-    let (head, body) = frame.split_first_chunk::<FRAME_HEAD>()?;
-    let (kind, _) = parse_head(*head).ok()?;
-    Some(match ExtensionMessage::from_body(kind, body).ok()? {
-        Some(message) => Input::Received { peer, message: Rc::new(message), bytes },
-        None => {
-            let message = Rc::new(Message::from_body(kind, body).ok()??);
-            Event::Received { peer, message, bytes }.into()
+        RecordedInput::Wake => Input::Wake,
+        RecordedInput::Other(json) | RecordedInput::AlsoOther(json) => serde_json::from_str(json)?,
+        RecordedInput::Received(peer, bytes, frame) => {
+            let message = Message::from_frame(frame)
+                .ok_or_else(|| corruption_error("it has a message of a newer program"))?;
+            Input::Received { peer: *peer, message: Rc::new(message), bytes: *bytes }
         }
     })
 }
@@ -296,7 +281,7 @@ fn corruption_error(why: impl ToString) -> io::Error {
 
 impl MemoryDatabase {
     fn apply_writes(&mut self, output: Output) {
-        let Output::Effect(Effect::Persist(batch)) = output else { return };
+        let Output::Persist(batch) = output else { return };
         for ((table, key), value) in batch.0 {
             let rows = self.tables.entry(table).or_default();
             match value {

@@ -4,17 +4,14 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::contract::event::PeerId;
-use hypernode_core::internal::report::health::Reason;
 use hypernode_core::node::Node;
+use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::{Now, Timestamp};
-use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::Message;
 
 use crate::documents::{KnownCauses, display_name};
 
-/// A node that starts over sends this before its goodbye, in a frame for verdicts about its line.
-/// It is no valid list of verdicts, so it cannot be taken for one.
-const STARTING_OVER: &[u8] = b"starting over";
 /// The announcement explains only an absence that begins within this time.
 const GOODBYE_WITHIN_MS: u64 = 60_000;
 
@@ -29,21 +26,16 @@ pub(crate) struct AbsenceCauses {
     started_over: BTreeMap<PublicKey, Timestamp>,
 }
 
-/// The frame with which a node announces that it starts over.
-pub(crate) fn start_over_frame() -> ExtensionMessage {
-    ExtensionMessage::Line(STARTING_OVER.to_vec())
-}
-
 impl AbsenceCauses {
-    /// Notes a member's announcement, and ignores all other frames.
-    pub(crate) fn on_frame(
+    /// Notes a member's announcement, and ignores all other messages.
+    pub(crate) fn on_message(
         &mut self,
         node: &Node,
         now: Timestamp,
         peer: PeerId,
-        frame: &ExtensionMessage,
+        message: &Message,
     ) {
-        if matches!(frame, ExtensionMessage::Line(bytes) if bytes == STARTING_OVER) {
+        if *message == Message::StartingOver {
             let (state, network) = (node.sealed_state(), node.network());
             self.started_over.retain(|key, _| state.member(&network.address_of(key)).is_some());
             let sender = node.connected_members().find(|(id, _)| *id == peer);
@@ -63,19 +55,5 @@ impl AbsenceCauses {
             started_over: started_over.map(|(key, _)| name(key)).collect(),
             outdated: outdated.iter().map(name).collect(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use hypernode_core::internal::homes::line::HomeLine;
-
-    use super::*;
-
-    #[test]
-    fn announcement_is_not_taken_for_verdicts() {
-        let mut line = HomeLine::default();
-        line.on_frame(PublicKey([1; 32]), STARTING_OVER);
-        assert_eq!(line.verdicts.members().count(), 0);
     }
 }

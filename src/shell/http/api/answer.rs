@@ -3,7 +3,7 @@
 use hyper::StatusCode;
 use hyper::body::Bytes;
 use hypernode_core::contract::event::{Answer, Request};
-use hypernode_core::internal::report::health::Health;
+use hypernode_core::report::health::Health;
 use serde::Serialize;
 
 use super::{ApiContext, ApiError, Submission};

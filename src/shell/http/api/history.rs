@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 
-use hypernode_core::internal::report::health::Health;
+use hypernode_core::report::health::Health;
 use hypernode_core::types::clock::{Monotonic, Timestamp};
 
 use super::ApiContext;

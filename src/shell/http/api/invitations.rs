@@ -4,10 +4,8 @@
 use std::net::IpAddr;
 
 use hypernode_core::contract::discovery::Mapping;
-use hypernode_core::contract::event::{InvitationOrder, Request};
+use hypernode_core::contract::event::{Answer, InvitationOrder, Request};
 use hypernode_core::contract::status::PortStatus;
-use hypernode_core::internal::Acknowledged;
-use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::node::Node;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::compact::CompactSort;
@@ -67,7 +65,7 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     };
     let open = engine.read(|db| node.open_invitations(db, now))?;
     let invitations = open.into_iter().map(describe).collect();
-    let port = describe_port(&NodeStatus::of(node, now).ports, engine.listen());
+    let port = describe_port(&node.status(now).ports, engine.listen());
     ok("hypernode.invitations/1", InvitationsDocument { invitations, port })
 }
 
@@ -245,13 +243,13 @@ fn summarize_revocation(node: &Node, invitations: &[OpenInvitation]) -> EndedInv
 
 async fn submit_order(context: &ApiContext, order: InvitationOrder) -> Result<(), ApiError> {
     match ask_core(context, Request::Invitation(Box::new(order))).await? {
-        Acknowledged(Ok(())) => Ok(()),
-        Acknowledged(Err(Refusal::PoolFull)) => Err(ApiError::unprocessable(
+        Answer::Acknowledged(Ok(())) => Ok(()),
+        Answer::Acknowledged(Err(Refusal::PoolFull)) => Err(ApiError::unprocessable(
             "not_revoked",
             "not all could be revoked: a member can revoke 64 invitations of its own in two weeks, and none that has expired",
             "an invitation admits nobody: decline the requests that you do not want",
         )),
-        Acknowledged(Err(_)) => Err(ApiError::cannot_invite()),
+        Answer::Acknowledged(Err(_)) => Err(ApiError::cannot_invite()),
         _ => Err(no_storage_error()),
     }
 }

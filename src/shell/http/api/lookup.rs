@@ -6,13 +6,13 @@
 use std::collections::BTreeSet;
 
 use hypernode_core::contract::tables::{self, Reader};
-use hypernode_core::internal::Coin;
 use hypernode_core::node::Node;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::{Hash, TxId};
 use hypernode_core::types::hex;
 use hypernode_core::types::network::{Network, Source};
+use hypernode_core::types::pow::Coin;
 
 use super::ApiError;
 use super::request::{ApiRequest, parse_number};

@@ -3,12 +3,11 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use hypernode_core::contract::event::Request;
-use hypernode_core::internal::Coin;
-use hypernode_core::internal::network::begins_with_todays_rules;
-use hypernode_core::internal::report::holder::HolderStatus;
 use hypernode_core::node::Node;
+use hypernode_core::report::holder::HolderStatus;
 use hypernode_core::types::clock::{DAY_MS, Round};
 use hypernode_core::types::network::Source;
+use hypernode_core::types::pow::Coin;
 
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
@@ -61,7 +60,7 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
             parse_reward(&typed, forms, coin.as_ref()).map_err(|why| refuse("bad_reward", why))?;
     }
     if let Some(typed) = ip {
-        let is_only_a_hint = begins_with_todays_rules(request.engine().network());
+        let is_only_a_hint = request.engine().network().begins_with_todays_rules();
         intended.ip = parse_ip(typed.trim(), is_only_a_hint)?;
     }
 

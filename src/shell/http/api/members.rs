@@ -2,11 +2,8 @@
 //! are gone for good.
 
 use hypernode_core::contract::event::{Answer, Request};
-use hypernode_core::internal::Acknowledged;
-use hypernode_core::internal::OutageView;
-use hypernode_core::internal::network::begins_with_todays_rules;
-use hypernode_core::internal::report::status::NodeStatus;
-use hypernode_core::node::{Node, SwitchStatus};
+use hypernode_core::contract::status::Status;
+use hypernode_core::node::{Node, OutageView, SwitchStatus};
 use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::address::Address;
@@ -140,11 +137,11 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
         let vote = match order.decision {
             // Such a network needs no upgrade. That is no error, since scripts make a network and
             // then upgrade it.
-            WantedDecision::Upgrade { .. } if begins_with_todays_rules(engine.network()) => {
+            WantedDecision::Upgrade { .. } if engine.network().begins_with_todays_rules() => {
                 return list(request);
             }
             WantedDecision::Upgrade { force } => {
-                let status = NodeStatus::of(node, request.now());
+                let status = node.status(request.now());
                 if status.rules.is_none() {
                     return Err(ApiError::refused_vote(Refusal::Unregistered));
                 }
@@ -162,13 +159,15 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
     let own_drop = Decision::Drop { member: request.engine().node()?.address() };
     let is_own_drop = matches!(vote, Request::Vote { decision, .. } if decision == own_drop);
     match ask_core(request.context(), vote).await? {
-        Acknowledged(Ok(())) => {
+        Answer::Acknowledged(Ok(())) => {
             if is_own_drop {
                 note_wish_to_leave(request.handle, order.is_for);
             }
             list(request)
         }
-        Acknowledged(Err(why)) | Answer::Submitted(Err(why)) => Err(ApiError::refused_vote(why)),
+        Answer::Acknowledged(Err(why)) | Answer::Submitted(Err(why)) => {
+            Err(ApiError::refused_vote(why))
+        }
         _ => Err(no_storage_error()),
     }
 }
@@ -201,7 +200,7 @@ fn note_wish_to_leave(handle: &NodeHandle, has_asked: bool) {
 /// Checks that there is an upgrade to vote on. With `needs_all`, it also fails while a member would
 /// be left behind.
 fn check_upgrade(
-    status: &NodeStatus,
+    status: &Status,
     switch: Option<SwitchStatus>,
     needs_all: bool,
 ) -> Result<(), VoteError> {
@@ -239,7 +238,7 @@ pub(super) async fn recovery_checkpoint(
         let is_alone = check_remaining_voters(node, engine.network(), &gone, now)? == 1;
         let listed = engine.read(|db| node.listing_without(&gone, now, db))?;
 
-        let status = NodeStatus::of(node, now);
+        let status = node.status(now);
         // The last member may hold a header whose messages went with their forger.
         let has_all = |round| {
             status.seal.adopted == status.seal.index
@@ -294,8 +293,7 @@ fn check_remaining_voters(
 
     if is_two_thirds(remaining_weight, total_weight) {
         // If the network file lists the newest seal with new voters, a recovery has just been made.
-        let last =
-            network.listed(NodeStatus::of(node, now).seal.index).filter(|it| it.voters.is_some());
+        let last = network.listed(node.status(now).seal.index).filter(|it| it.voters.is_some());
         if let Some(Listed { checkpoint, .. }) = last {
             let (index, id) = (checkpoint.index, checkpoint.id());
             return Err(ApiError::unprocessable(

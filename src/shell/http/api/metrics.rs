@@ -6,13 +6,13 @@ use std::fmt::{Display, Write};
 
 use hyper::StatusCode;
 use hypernode_core::contract::registry_status::{ReaderState, ReaderStatus};
-use hypernode_core::internal::OutageView;
-use hypernode_core::internal::report::ages::seal_age;
-use hypernode_core::internal::report::facts::Facts;
-use hypernode_core::internal::report::health::{Health, Verdict};
-use hypernode_core::internal::report::holder::Stage;
-use hypernode_core::internal::report::status::NodeStatus;
-use hypernode_core::internal::report::turns::TurnCounts;
+use hypernode_core::contract::status::Status;
+use hypernode_core::node::OutageView;
+use hypernode_core::report::ages::seal_age;
+use hypernode_core::report::facts::Facts;
+use hypernode_core::report::health::{Health, Verdict};
+use hypernode_core::report::holder::Stage;
+use hypernode_core::report::turns::TurnCounts;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::name::title;
@@ -167,7 +167,7 @@ impl MetricsWriter {
         );
     }
 
-    fn write_chain(&mut self, status: &NodeStatus) {
+    fn write_chain(&mut self, status: &Status) {
         let seal = &status.seal;
 
         self.write_value("height", "Height of the newest block.", status.tip.point.height);
@@ -215,7 +215,7 @@ impl MetricsWriter {
         self.write_value("slots_missed_total", help, sealed.missed);
     }
 
-    fn write_node(&mut self, status: &NodeStatus) {
+    fn write_node(&mut self, status: &Status) {
         let (peers, clock) = (&status.peers, &status.clock);
         self.write_flag("is_member", "Whether this node is a member.", status.masternode);
         let help = "Whether the sign state lets the node sign.";
@@ -234,7 +234,7 @@ impl MetricsWriter {
         self.write_flag("update_needed", help, status.update.is_some());
     }
 
-    fn write_storage(&mut self, status: &NodeStatus) {
+    fn write_storage(&mut self, status: &Status) {
         let (disk, kept) = (status.disk, status.kept.as_ref());
         let help = "What the rows of the database and the files of programs take.";
         self.write_optional("database_used_bytes", help, disk.map(|it| it.used_bytes));

@@ -6,13 +6,9 @@
 
 use std::time::Duration;
 
-use hypernode_core::contract::event::Request;
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::contract::status::Standing;
+use hypernode_core::contract::event::{Answer, Input, Request};
+use hypernode_core::contract::status::{Standing, Status};
 use hypernode_core::contract::tables;
-use hypernode_core::internal::Acknowledged;
-use hypernode_core::internal::report::status::NodeStatus;
-use hypernode_core::internal::trust::is_left_behind;
 use hypernode_core::node::Node;
 use hypernode_core::types::decision::Decision;
 use serde::Deserialize;
@@ -151,7 +147,7 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
 /// without this node's chain.
 fn plan_fetching_chain(request: &ApiRequest<'_>) -> Result<(), ApiError> {
     let engine = request.engine();
-    if !is_left_behind(engine.node()?, request.now()) {
+    if !engine.node()?.is_left_behind(request.now()) {
         let message = "this node has no proof that the network has gone on without its chain";
         return Err(ApiError::unprocessable("not_needed", message, "see `hypernode status`"));
     }
@@ -166,7 +162,7 @@ fn plan_fetching_chain(request: &ApiRequest<'_>) -> Result<(), ApiError> {
 /// A node that a restart has left behind needs the same repair.
 fn ask_for_repair(request: &ApiRequest<'_>) -> Result<(), ApiError> {
     let (service, engine) = (request.service, request.engine());
-    let is_left_behind = engine.node().is_ok_and(|it| is_left_behind(it, request.now()));
+    let is_left_behind = engine.node().is_ok_and(|it| it.is_left_behind(request.now()));
     let is_needed = service.find_repairable_damage(&engine).is_some()
         || service.change.offers_repair.get() && is_left_behind;
     let Some(dir) = &request.handle.data_dir else { return Ok(()) };
@@ -217,16 +213,16 @@ async fn check_owner(request: &ApiRequest<'_>, password: &str) -> Result<(), Api
     Ok(())
 }
 
-fn status(request: &ApiRequest<'_>) -> Result<NodeStatus, ApiError> {
+fn status(request: &ApiRequest<'_>) -> Result<Status, ApiError> {
     Ok(request.engine().node_status(request.now())?)
 }
 
 /// Whether the node is a member that signs nothing until its owner has acted.
-fn doubts_sign_state(status: &NodeStatus) -> bool {
+fn doubts_sign_state(status: &Status) -> bool {
     status.masternode && !status.sign_state.proven && status.sign_state.reason.is_some()
 }
 
-fn is_blocked(status: &NodeStatus) -> bool {
+fn is_blocked(status: &Status) -> bool {
     status.halt.is_some() || doubts_sign_state(status)
 }
 
@@ -417,7 +413,10 @@ async fn vote_to_drop_gone_members(service: &ApiState) -> bool {
         };
         let Some(member) = found else { continue };
         let vote = Request::Vote { decision: Decision::Drop { member }, is_for: true };
-        if !matches!(ask_core(&service.handle.context, vote).await, Ok(Acknowledged(Ok(())))) {
+        if !matches!(
+            ask_core(&service.handle.context, vote).await,
+            Ok(Answer::Acknowledged(Ok(())))
+        ) {
             return false;
         }
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hypernode_core::internal::report::health::Reason;
+use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::Now;
 use smol::Timer;
 use smol::lock::Mutex;

@@ -3,12 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::internal::OutageView;
-use hypernode_core::internal::report::facts::Facts;
-use hypernode_core::internal::report::health::{Health, Reason, Verdict};
-use hypernode_core::internal::report::reasons::Explanation;
-use hypernode_core::internal::report::standing::Leaving;
-use hypernode_core::node::Node;
+use hypernode_core::node::{Node, OutageView};
+use hypernode_core::report::facts::Facts;
+use hypernode_core::report::health::{Health, Reason, Verdict};
+use hypernode_core::report::reasons::Explanation;
+use hypernode_core::report::standing::Leaving;
 use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::network::Source;
 use serde::Serialize;

@@ -2,8 +2,8 @@
 //! ledger. `GET /v1/masternode` shows the change that is under way.
 
 use hypernode_core::contract::event::Request;
-use hypernode_core::internal::Coin;
-use hypernode_core::internal::report::holder::Stage;
+use hypernode_core::report::holder::Stage;
+use hypernode_core::types::pow::Coin;
 
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};

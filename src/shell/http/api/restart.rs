@@ -1,15 +1,13 @@
 //! The routes with which the holders of the restart keys let a stalled network go on
 //! (`docs/operate/restart.md`).
 
-use hypernode_core::contract::event::Request;
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::internal::trust::{Objection, Sealing, Standstill};
-use hypernode_core::node::{Node, RestartRefusal};
+use hypernode_core::contract::event::{Input, Request};
+use hypernode_core::node::{Node, RestartRefusal, Sealing, Standstill};
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Voter;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::extension::restart::Restart;
+use hypernode_core::types::message::restart::Restart;
 use hypernode_core::types::network::Network;
 
 use super::ApiError;
@@ -56,7 +54,7 @@ async fn examine(
     order: &RestartOrder,
 ) -> Result<RestartDocument, ApiError> {
     // The engine is borrowed only inside this block, since a borrow must not cross an `await`.
-    let outcome: Result<_, Objection> = {
+    let outcome: Result<_, RestartRefusal> = {
         let (engine, now) = (request.engine(), request.now());
         let (node, network) = (engine.node()?, engine.network());
         require_keys(network)?;
@@ -86,15 +84,15 @@ async fn examine(
         })?
     };
 
-    if let Err(Objection::Refused(RestartRefusal::NoBlock)) = outcome {
+    if let Err(RestartRefusal::NoBlock) = outcome {
         // A restart needs a block after the last seal. Too few peers may be left for the jurors to
         // forge one, so let this node forge without peers.
         ask_core(request.context(), Request::ForgeAlone).await?;
     }
-    if let Err(Objection::Refused(RestartRefusal::NotStalled)) = outcome {
+    if let Err(RestartRefusal::NotStalled) = outcome {
         return Err(not_stalled_error(request.engine().node()?, request.now().wall));
     }
-    outcome.map_err(objection_error)
+    outcome.map_err(refusal_error)
 }
 
 /// Tells a keeper who comes too early from one who comes too late.
@@ -159,40 +157,6 @@ fn check_signatures(restart: &Restart, network: &Network) -> Result<(), ApiError
     Ok(())
 }
 
-fn objection_error(objection: Objection) -> ApiError {
-    match objection {
-        Objection::Refused(refusal) => refusal_error(refusal),
-        Objection::VotesPending => ApiError::unavailable(
-            "not_ready",
-            "this node cannot tell yet who votes",
-            "ask again in two slots",
-        ),
-        Objection::NeedsList => ApiError::unprocessable(
-            "needs_list",
-            "the nodes are divided, so a trust list must first say which restarts hold",
-            "run `hypernode network restart` of the node's version. If you have a file with a restart, delete all its copies first",
-        ),
-        Objection::CannotVote => ApiError::unprocessable(
-            "cannot_vote",
-            "the nodes are divided, and this one could not vote on its own chain",
-            "run this beside another member's node: one that signs, and has kept its database",
-        ),
-        Objection::UndoesSeals(seals) => undoes_seals_error("divided", seals),
-        Objection::TooMany(most) => ApiError::unprocessable(
-            "too_many_restarts",
-            format!("the network has had {most} restarts, and its nodes take no more"),
-            "list a checkpoint in the network file with `hypernode network checkpoint`, and give that file to each node",
-        ),
-        Objection::LeavesOut { kept, all } => ApiError::unprocessable(
-            "leaves_out",
-            format!(
-                "members with a weight of {all} would vote, and this restart keeps only {kept}"
-            ),
-            "ask its author why; if you agree, name those that it leaves out with --without",
-        ),
-    }
-}
-
 /// The refusal when this node's chain would win against one with more seals.
 pub(super) fn undoes_seals_error(code: &'static str, seals: u64) -> ApiError {
     let seals = format_count(seals, "seal");
@@ -205,6 +169,7 @@ pub(super) fn undoes_seals_error(code: &'static str, seals: u64) -> ApiError {
     )
 }
 
+#[allow(clippy::too_many_lines, reason = "one table with a row for each refusal")]
 fn refusal_error(refusal: RestartRefusal) -> ApiError {
     let refuse = |code, message: &str, action| ApiError::unprocessable(code, message, action);
     match refusal {
@@ -241,10 +206,38 @@ fn refusal_error(refusal: RestartRefusal) -> ApiError {
             "ask again in a round; this node now forges also without peers. If that lasts, none of the \
              members with turns runs: start one of the last voters, or use a member on another chain",
         ),
-        _ => refuse(
+        RestartRefusal::NotUpToDate => refuse(
             "not_up_to_date",
             "this node is not up to date",
             "`hypernode status` says why; fix that, or use another node",
+        ),
+        RestartRefusal::VotesPending => ApiError::unavailable(
+            "not_ready",
+            "this node cannot tell yet who votes",
+            "ask again in two slots",
+        ),
+        RestartRefusal::NeedsList => ApiError::unprocessable(
+            "needs_list",
+            "the nodes are divided, so a trust list must first say which restarts hold",
+            "run `hypernode network restart` of the node's version. If you have a file with a restart, delete all its copies first",
+        ),
+        RestartRefusal::CannotVote => ApiError::unprocessable(
+            "cannot_vote",
+            "the nodes are divided, and this one could not vote on its own chain",
+            "run this beside another member's node: one that signs, and has kept its database",
+        ),
+        RestartRefusal::UndoesSeals(seals) => undoes_seals_error("divided", seals),
+        RestartRefusal::TooMany(most) => ApiError::unprocessable(
+            "too_many_restarts",
+            format!("the network has had {most} restarts, and its nodes take no more"),
+            "list a checkpoint in the network file with `hypernode network checkpoint`, and give that file to each node",
+        ),
+        RestartRefusal::LeavesOut { kept, all } => ApiError::unprocessable(
+            "leaves_out",
+            format!(
+                "members with a weight of {all} would vote, and this restart keeps only {kept}"
+            ),
+            "ask its author why; if you agree, name those that it leaves out with --without",
         ),
     }
 }

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use hypernode_core::contract::tables::Reader;
-use hypernode_core::internal::registry::leavers::Departures;
-use hypernode_core::internal::registry::ledger::describe_excess_memory;
-use hypernode_core::internal::report::health::Reason;
 use hypernode_core::node::Node;
+use hypernode_core::registry::leavers::Departures;
+use hypernode_core::registry::ledger::describe_excess_memory;
+use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::{Height, Monotonic};
 use hypernode_core::types::point::SealRef;
 use hypernode_http::server::Connection;

@@ -8,7 +8,6 @@ use hypernode_core::contract::event::{Answer, Request, WriteOrder};
 use hypernode_core::contract::snapshot::{self, Snapshot};
 use hypernode_core::contract::status::FreshReadFailure;
 use hypernode_core::contract::tables::{self, Reader};
-use hypernode_core::internal::report::status::NodeStatus;
 use hypernode_core::node::Node;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Height, Monotonic};
@@ -76,7 +75,7 @@ fn no_quorum_error(failure: FreshReadFailure) -> ApiError {
 
 /// Fails unless the network has rules 2, without which programs cannot write calls.
 pub(crate) fn require_rules_2(context: &ApiContext) -> Result<(), ApiError> {
-    if context.engine.borrow().node()?.sealed_state().has_rules_2() {
+    if context.engine.borrow().node()?.sealed_state().rule_set().has_rules_2() {
         return Ok(());
     }
     let action =
@@ -111,7 +110,7 @@ pub(crate) fn receive_key_space_report(request: &ApiRequest<'_>) -> ApiResult {
     let voters = voters.map(|it| (it.public_key.to_string(), u64::from(it.weight))).collect_tree();
     let members = node.sealed_state().registry.iter().map(|it| u64::from(it.weight));
     let members_weight = (engine.network().source == Source::Members).then(|| members.sum());
-    let status = NodeStatus::of(node, now);
+    let status = node.status(now);
     let beat_ms = status.beats.map_or(1, |it| it.beat_rounds) * status.round_ms;
     let snapshots = engine.read(agreed)?;
     ok("hypernode.outlook/1", Outlook { voters, members_weight, beat_ms, snapshots })
@@ -167,7 +166,7 @@ pub(crate) fn list(handle: &NodeHandle) -> SpacesDocument {
             (phase, reason) = (Phase::Stopped, Some("its program does not run".to_owned()));
         }
         if phase == Phase::Running
-            && engine.node().is_ok_and(|node| !node.sealed_state().has_rules_2())
+            && engine.node().is_ok_and(|node| !node.sealed_state().rule_set().has_rules_2())
         {
             (phase, reason) =
                 (Phase::Starting, Some("it waits for rules 2 on this node".to_owned()));
@@ -222,7 +221,7 @@ pub(crate) async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
         return Err(ApiError::unprocessable("no_snapshot", message, action));
     }
     let content = held.to_text();
-    let key = Some(hash("snapshot held", &[content.as_bytes()]));
+    let key = Some(hash("snapshot held", &[content.as_bytes()]).into());
     let order = WriteOrder { topic: snapshot::TOPIC.to_owned(), content, number: None, key };
     writing::submit(request.context(), vec![order], true).await?.answer(request.context())
 }

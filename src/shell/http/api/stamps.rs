@@ -50,7 +50,7 @@ struct NetworkFileDocument {
 pub(crate) async fn stamp(request: &ApiRequest<'_>) -> ApiResult {
     let StampOrder { digest } = request.parse_json_body("bad_digest")?;
     let NewRecord { topic, content, number } = NewRecord::stamp(digest);
-    let key = Some(writing::idempotency_key(content.as_bytes()));
+    let key = Some(writing::idempotency_key(content.as_bytes()).into());
     let order = WriteOrder { topic, content, number, key };
     let number = writing::submit(request.context(), vec![order], false).await?.first_number();
     let describe = || -> Result<StampingDocument, ApiError> {
@@ -60,7 +60,7 @@ pub(crate) async fn stamp(request: &ApiRequest<'_>) -> ApiResult {
         };
         let engine = request.engine();
         // Only the first seal over the block has a time near that of the record.
-        let with_time = engine.node().map(Node::sealed_state)?.has_rules_2();
+        let with_time = engine.node().map(Node::sealed_state)?.rule_set().has_rules_2();
         let proof = chain::prove(&engine, height, &id, with_time)?;
         let timestamp = Some(proof.header.header.timestamp);
         Ok(StampingDocument { sealed: true, timestamp, proof: Some(proof.to_text()) })

@@ -95,7 +95,7 @@ fn code(of: &Value) -> &str {
 }
 
 fn tx() -> Tx {
-    let body = TxBody::Heartbeat { version: 1, commitment: Hash::default(), capacity: 1 };
+    let body = TxBody::Heartbeat { version: 1, commitment: Hash::default(), seal_tag: 1 };
     let key = SecretKey::from_seed([1; 32]);
     Tx::sign(Round(1), body, &key, &Network::test(), &Verifier::default())
 }
@@ -204,7 +204,7 @@ fn seal_0_is_genesis() {
 
 #[test]
 fn each_health_has_its_status_code() {
-    use hypernode_core::internal::report::health::Health;
+    use hypernode_core::report::health::Health;
     let all = [
         (Health::Healthy, 200),
         (Health::Starting, 206),

@@ -1,10 +1,9 @@
 //! The routes with which the keepers of the restart keys replace readers, keys and hosts
 //! (`docs/operate/trust.md`).
 
-use hypernode_core::internal::trust::{
-    Consent, ListRefusal, RestartRisk, SignedList, check_list, last_seals_of_others, list_input,
-    next_list, rival_list, voided_restarts,
-};
+use hypernode_core::contract::event::Input;
+use hypernode_core::node::Consent;
+use hypernode_core::types::network::trust_list::{ListRefusal, RestartRisk, SignedList};
 
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
@@ -19,14 +18,14 @@ pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
         let action = "a coin's network can add them to its file, which each node then needs";
         return Err(ApiError::unprocessable("no_restart_keys", message, action));
     }
-    let next = SignedList { list: next_list(node, request.now()), signatures: Default::default() };
-    let (network, rival) = (network.to_toml(), rival_list(node).cloned());
+    let next = SignedList { list: node.next_list(request.now()), signatures: Default::default() };
+    let (network, rival) = (network.to_toml(), node.rival_list().cloned());
     let describe = |(key, seal)| {
         let (address, name) = engine.names().of(&key);
         MemberElsewhere { address, name, seal }
     };
-    let elsewhere = last_seals_of_others(node).into_iter().map(describe).collect();
-    let voided = voided_restarts(node);
+    let elsewhere = node.last_seals_of_others().into_iter().map(describe).collect();
+    let voided = node.voided_restarts();
     ok("hypernode.trust/1", TrustDocument { next, network, rival, voided, elsewhere })
 }
 
@@ -40,7 +39,7 @@ pub(super) fn check(request: &ApiRequest<'_>) -> ApiResult {
             may_undo_seals: is_set("force"),
             may_halt: is_set("may_halt"),
         };
-        let checked = check_list(request.engine().node()?, &signed, consent, request.now());
+        let checked = request.engine().node()?.check_list(&signed, consent, request.now());
         checked.map_err(refusal_error)?;
     }
     show(request)
@@ -55,7 +54,7 @@ pub(super) async fn submit(request: &ApiRequest<'_>) -> ApiResult {
         let action = "sign it with `hypernode network trust --file FILE --key KEY`";
         return Err(ApiError::unprocessable("unsigned", message, action));
     }
-    restart::hand_in(request, list_input(signed.clone())).await?;
+    restart::hand_in(request, Input::TrustList(Box::new(signed.clone()))).await?;
     if !signed.is_in_force_on(request.engine().network()) {
         let message = "another list came first, or the node has no room for more lists";
         return Err(ApiError::conflict("not_taken", message, "see `hypernode network trust`"));

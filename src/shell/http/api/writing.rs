@@ -7,12 +7,13 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::contract::event::{Answer, Request, WriteOrder, WriteRefusal};
-use hypernode_core::internal::report::health::Health;
-use hypernode_core::internal::report::reasons;
+use hypernode_core::contract::event::{
+    Answer, IdempotencyKey, Input, Request, WriteOrder, WriteRefusal,
+};
 use hypernode_core::node::Node;
 use hypernode_core::records::own_records;
+use hypernode_core::report::health::Health;
+use hypernode_core::report::reasons;
 use hypernode_core::types::clock::{Slot, words};
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_http::timeout;
@@ -41,7 +42,7 @@ pub(crate) const QUOTA_WAIT_MS_MAX: u64 = 125_000;
 pub(crate) struct AcceptedRecords {
     record_numbers: Vec<u64>,
     /// The idempotency key of each record.
-    keys: Vec<Option<Hash>>,
+    keys: Vec<Option<IdempotencyKey>>,
     is_list_request: bool,
 }
 
@@ -115,8 +116,8 @@ pub(crate) async fn write(
             0 => idempotency_key(key),
             _ => hash("order of a list", &[&at.to_be_bytes(), key]),
         });
-        let order = WriteOrder { topic, content, number, key };
-        if expires { order.expiring() } else { order }
+        let key = key.map(if expires { IdempotencyKey::expiring } else { IdempotencyKey::from });
+        WriteOrder { topic, content, number, key }
     };
     submit(context, (0..).zip(list).map(order).collect(), is_list).await
 }
@@ -200,13 +201,15 @@ fn check_records(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Res
     let node = engine.node()?;
     let state = node.sealed_state();
     for (position, new) in (1..).zip(list) {
-        ApiError::check_record(new, state.has_rules_2()).map_err(|error| match is_list {
-            true => ApiError {
-                message: format!("record {position} of the list: {}", error.message),
-                ..error
+        ApiError::check_record(new, state.rule_set().has_rules_2()).map_err(
+            |error| match is_list {
+                true => ApiError {
+                    message: format!("record {position} of the list: {}", error.message),
+                    ..error
+                },
+                false => error,
             },
-            false => error,
-        })?;
+        )?;
     }
 
     // A list that exceeds the whole quota gets an error of its own, since retrying would never

@@ -16,9 +16,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_net::TcpStream;
-use hypernode_core::contract::event::step::RELAY_TICKET_LIFETIME_MS;
-use hypernode_core::types::extension::relay::{FULL_MESH_MEMBERS_MAX, Ticket};
+use hypernode_core::contract::event::RELAY_TICKET_LIFETIME_MS;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::relay::{FULL_MESH_MEMBERS_MAX, Ticket};
 use hypernode_http::timeout;
 use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;

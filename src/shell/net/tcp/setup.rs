@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use async_net::{TcpListener, TcpStream};
 use hypernode_core::contract::discovery::DialFailure;
-use hypernode_core::contract::event::step::RELAY_TICKET_LIFETIME_MS;
+use hypernode_core::contract::event::RELAY_TICKET_LIFETIME_MS;
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::extension::relay::Ticket;
+use hypernode_core::types::message::relay::Ticket;
 use smol::channel::Sender;
 use smol::future::FutureExt;
 use smol::io::{AsyncReadExt, AsyncWriteExt};

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use async_net::TcpStream;
 use hypernode_core::contract::event::Fault;
-use hypernode_core::types::extension::relay::RelayMessage;
+use hypernode_core::types::message::relay::RelayMessage;
 use hypernode_core::types::network::Network;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -40,19 +40,19 @@ fn run<F: Future<Output = ()>>(test: impl FnOnce(Rc<LocalExecutor<'static>>) -> 
 }
 
 /// Drives both transports until each has reported an event.
-async fn both(one: &mut Tcp, other: &mut Tcp) -> (Event, Event) {
-    smol::future::zip(one.next(), other.next()).await
+async fn both(one: &mut Tcp, other: &mut Tcp) -> (Input, Input) {
+    smol::future::zip(one.next_input(), other.next_input()).await
 }
 
-fn connected(event: Event) -> (PeerId, bool, hypernode_core::types::hash::Hash) {
-    let Event::Connected { peer, dialled, channel, .. } = event else {
+fn connected(event: Input) -> (PeerId, bool, hypernode_core::types::hash::Hash) {
+    let Input::Connected { peer, dialled, channel, .. } = event else {
         panic!("not connected: {event:?}");
     };
     (peer, dialled, channel)
 }
 
-fn ended(event: &Event) -> Option<Fault> {
-    let Event::Disconnected { fault, .. } = event else { return None };
+fn ended(event: &Input) -> Option<Fault> {
+    let Input::Disconnected { fault, .. } = event else { return None };
     Some(*fault)
 }
 
@@ -67,7 +67,7 @@ async fn stranger(to: &mut End, name: &str) -> (TcpStream, Channel, PeerId) {
         let (link, _) = shaken.await.expect("they are honest");
         (link.stream, *link.channel)
     };
-    let ((stream, channel), event) = smol::future::zip(theirs, to.tcp.next()).await;
+    let ((stream, channel), event) = smol::future::zip(theirs, to.tcp.next_input()).await;
     (stream, channel, connected(event).0)
 }
 
@@ -84,8 +84,8 @@ fn two_nodes_connect_exchange_messages_and_disconnect() {
         one.tcp.send(&[near], &Message::Ping { nonce: 1 });
         other.tcp.send(&[far], &Message::Ping { nonce: 2 });
         for (tcp, nonce) in [(&mut one.tcp, 2), (&mut other.tcp, 1)] {
-            let event = tcp.next().await;
-            let Event::Received { message, bytes: 6, .. } = event else {
+            let event = tcp.next_input().await;
+            let Input::Received { message, bytes: 6, .. } = event else {
                 panic!("no ping: {event:?}");
             };
             assert_eq!(*message, Message::Ping { nonce });
@@ -93,8 +93,8 @@ fn two_nodes_connect_exchange_messages_and_disconnect() {
         // What is queued before the end arrives before the end.
         one.tcp.send(&[near], &Message::Ping { nonce: 3 });
         one.tcp.close(near);
-        assert!(matches!(other.tcp.next().await, Event::Received { .. }));
-        assert_eq!(ended(&other.tcp.next().await), Some(Fault::None));
+        assert!(matches!(other.tcp.next_input().await, Input::Received { .. }));
+        assert_eq!(ended(&other.tcp.next_input().await), Some(Fault::None));
         assert!(one.tcp.peers().is_empty() && other.tcp.peers().is_empty());
     });
 }
@@ -104,8 +104,8 @@ fn node_of_another_network_is_refused_and_counted_on_both_sides() {
     run(|executor| async move {
         let (mut one, mut other) = (end(&executor, "a"), end(&executor, "b"));
         one.tcp.dial(other.at);
-        let failed = one.tcp.next().or(other.tcp.next()).await;
-        assert!(matches!(failed, Event::DialFailed { endpoint, .. } if endpoint == other.at));
+        let failed = one.tcp.next_input().or(other.tcp.next_input()).await;
+        assert!(matches!(failed, Input::DialFailed { endpoint, .. } if endpoint == other.at));
         for tcp in [&one.tcp, &other.tcp] {
             while tcp.refused().counts().is_empty() {
                 smol::future::yield_now().await;
@@ -133,7 +133,7 @@ fn malformed_frame_ends_the_connection() {
             }
             stream.write_all(&bytes).await.expect("they read");
             let fault = if seal { Fault::Malformed } else { Fault::Damaged };
-            assert_eq!(ended(&node.tcp.next().await), Some(fault), "{frame:?}");
+            assert_eq!(ended(&node.tcp.next_input().await), Some(fault), "{frame:?}");
         });
     }
 }
@@ -152,9 +152,9 @@ fn messages_of_closed_peer_are_dropped() {
         }
         node.tcp.close(peer);
         node.tcp.dial(gone);
-        assert!(matches!(node.tcp.next().await, Event::DialFailed { .. }));
+        assert!(matches!(node.tcp.next_input().await, Input::DialFailed { .. }));
         while !node.tcp.events.is_empty() {
-            let next = node.tcp.next();
+            let next = node.tcp.next_input();
             assert!(smol::future::poll_once(next).await.is_none());
         }
     });
@@ -171,7 +171,7 @@ fn peer_that_does_not_read_is_dropped() {
         for _ in 0..(4 * 1024 * 1024 / each + 1) {
             node.tcp.send(&[peer], &message);
         }
-        assert_eq!(ended(&node.tcp.next().await), Some(Fault::Stuck));
+        assert_eq!(ended(&node.tcp.next_input().await), Some(Fault::Stuck));
         assert!(node.tcp.peers().is_empty());
     });
 }
@@ -194,7 +194,7 @@ fn long_frame_for_many_peers_counts_once_and_arrives_whole() {
         assert_eq!(one.tcp.peers(), peers, "nobody is dropped");
         let mut received: BTreeMap<PeerId, Vec<Message>> = BTreeMap::new();
         for _ in 0..peers.len() * long.len() {
-            let Event::Received { peer, message, .. } = other.tcp.next().await else {
+            let Input::Received { peer, message, .. } = other.tcp.next_input().await else {
                 panic!("a connection has ended");
             };
             received.entry(peer).or_default().push(Message::clone(&message));
@@ -235,7 +235,7 @@ fn newcomer_connects_although_idle_connections_fill_all_handshake_slots() {
         let refused = node.refused();
         let serve = async {
             loop {
-                if let Event::Connected { endpoint, .. } = node.next().await {
+                if let Input::Connected { endpoint, .. } = node.next_input().await {
                     return endpoint;
                 }
             }
@@ -249,8 +249,8 @@ fn newcomer_connects_although_idle_connections_fill_all_handshake_slots() {
                 idle.push(stream);
             }
             other.tcp.dial(at);
-            let event = other.tcp.next().await;
-            assert!(matches!(event, Event::Connected { dialled: true, .. }), "{event:?}");
+            let event = other.tcp.next_input().await;
+            assert!(matches!(event, Input::Connected { dialled: true, .. }), "{event:?}");
         };
         smol::future::zip(serve, attack).await;
         // On a slow machine the first ones run out of time before there are too many.
@@ -265,8 +265,8 @@ fn failed_dial_is_listed_with_its_reason() {
         let mut one = end(&executor, "a");
         let at = end(&executor, "a").at;
         one.tcp.dial(at);
-        let failed = one.tcp.next().await;
-        assert!(matches!(failed, Event::DialFailed { endpoint, .. } if endpoint == at));
+        let failed = one.tcp.next_input().await;
+        assert!(matches!(failed, Input::DialFailed { endpoint, .. } if endpoint == at));
         let ended = one.tcp.refused().ended(&network("a"));
         let ended: Vec<_> = ended.iter().map(|it| (it.dialled, it.code.as_str())).collect();
         assert_eq!(ended, [(true, "refused")]);
@@ -297,8 +297,8 @@ fn relayed_nodes_share_a_channel_that_ends_with_the_relay() {
             panic!("not relayed: {met:?}");
         };
         assert_eq!(channel, same, "the handshake is between the two ends");
-        let port = ExtensionMessage::Relay(RelayMessage::Port { is_open: false });
-        one.tcp.send_extension(&[peer], &port);
+        let port = Message::Relay(RelayMessage::Port { is_open: false });
+        one.tcp.send(&[peer], &port);
         let input = other.tcp.next_input().await;
         assert!(
             matches!(&input, Input::Received { message, .. } if **message == port),

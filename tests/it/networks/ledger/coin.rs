@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use hypernode::shell::disk::ledger::{DummyLedger, LedgerFile};
-use hypernode_core::contract::event::Event;
+use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::types::clock::{Slot, Timestamp};
 
@@ -133,7 +133,7 @@ impl Coin {
                 file.read(self.mesh.engine(node).node().unwrap().ledger().tip(), READ_BUDGET);
             assert!(!matches!(news, LedgerNews::Fault(_)), "{news:?}");
             is_at_end = matches!(news, LedgerNews::Blocks { end: true, .. });
-            self.mesh.handle(node, Event::Ledger(news).into());
+            self.mesh.handle(node, Input::Ledger(news));
         }
     }
 

@@ -1,6 +1,6 @@
 //! Holders register without an IPv4 address of their own, and are paid exactly or not at all.
 
-use hypernode_core::contract::event::Event;
+use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::retention::policy::Keep;
 
@@ -71,7 +71,7 @@ fn node_writes_no_payout_until_it_can_read_its_ledger_again() {
     let pay = ["rewards", "--amount", "700", "--from", "0", "--payout", folder.to_str().unwrap()];
 
     let fault = LedgerFault::Missing("no such file".to_owned());
-    coin.mesh.handle(ANNA, Event::Ledger(LedgerNews::Fault(fault)).into());
+    coin.mesh.handle(ANNA, Input::Ledger(LedgerNews::Fault(fault)));
     let refused = coin.mesh.on(ANNA, &pay);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("cannot say who has sold"));
     assert_eq!(folder.read_dir().unwrap().count(), 0);

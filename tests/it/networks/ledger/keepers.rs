@@ -3,11 +3,10 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
-use hypernode_core::contract::event::step::Input;
-use hypernode_core::internal::trust::list_number;
+use hypernode_core::contract::event::Input;
 use hypernode_core::retention::policy::Keep;
-use hypernode_core::types::extension::restart::Restart;
 use hypernode_core::types::key::SecretKey;
+use hypernode_core::types::message::restart::Restart;
 use hypernode_core::types::network::Network;
 use serde_json::{Value, json};
 
@@ -208,7 +207,7 @@ fn assert_reunited(coin: &mut Coin) {
     coin.pass_seals(3);
     for node in ANNA..=DORA {
         assert!(!coin.has_reason(node, "trust_divided"));
-        assert_eq!(list_number(coin.mesh.engine(node).network()), 2);
+        assert_eq!(coin.mesh.engine(node).network().list_number(), 2);
         assert_eq!(coin.mesh.status(node).seal.index, coin.mesh.status(ANNA).seal.index);
     }
 }

@@ -13,7 +13,7 @@ use crate::p2p::peers::Peers;
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Round, Slot};
-use crate::types::extension::compact::{CompactMessage, Positions, Series, VotersTag};
+use crate::types::message::compact::{CompactMessage, Positions, Series, VotersTag};
 use crate::types::message::{Message, Tip};
 use crate::types::tx::{Subject, Tx};
 
@@ -85,7 +85,9 @@ fn only_peers_with_our_seal_get_numbers() {
 
     let next = test.tx(8);
     test.take(BATCH_MS, &next, None);
-    assert_eq!(test.tick(2 * BATCH_MS), [(5, Message::Have(vec![next.id()]))]);
+    let mut by_id = test.tick(2 * BATCH_MS);
+    by_id.retain(|(_, message)| !matches!(message, Message::Compact(_)));
+    assert_eq!(by_id, [(5, Message::Have(vec![next.id()]))]);
 }
 
 #[test]

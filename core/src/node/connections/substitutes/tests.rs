@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::contract::discovery::DialFailure;
-use crate::contract::event::{Effect, Fault, PeerId};
+use crate::contract::event::{Fault, Output, PeerId};
 use crate::contract::tables::Batch;
 use crate::fixture::{self, ChainBuilder, Disk, key};
 use crate::p2p::peers::Target;
@@ -66,7 +66,10 @@ impl Fixture {
             );
             peers.dial(&mut ctx);
             for effect in ctx.out.take(Batch::default()) {
-                let Effect::Dial { endpoint: to } = effect else { continue };
+                let (Output::Dial { endpoint: to } | Output::DialMember { endpoint: to }) = effect
+                else {
+                    continue;
+                };
                 let number = (2..=40).find(|it| endpoint(*it) == to).unwrap();
                 self.dialled.push(number);
                 if self.open.contains(&number) {

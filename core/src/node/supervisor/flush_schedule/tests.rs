@@ -16,8 +16,8 @@ fn running() -> FlushSchedule {
     schedule
 }
 
-fn run<const N: usize>(schedule: &mut FlushSchedule, now: u64, effects: [Effect; N]) -> String {
-    let outputs = schedule.rewrite(Monotonic(now), effects.map(Output::Effect).into());
+fn run<const N: usize>(schedule: &mut FlushSchedule, now: u64, effects: [Output; N]) -> String {
+    let outputs = schedule.rewrite(Monotonic(now), effects.into());
     outputs.iter().map(kind).collect::<Vec<_>>().join(" ")
 }
 
@@ -27,26 +27,26 @@ fn kind(output: &Output) -> String {
     text.chars().take_while(char::is_ascii_alphabetic).collect::<String>().to_lowercase()
 }
 
-fn persist(table: Table, key: &[u8], value: Option<&[u8]>) -> Effect {
+fn persist(table: Table, key: &[u8], value: Option<&[u8]>) -> Output {
     let block = ((Table::Headers, vec![0; 8]), Some(vec![1]));
-    Effect::Persist(Batch([block, ((table, key.to_vec()), value.map(Vec::from))].into()))
+    Output::Persist(Batch([block, ((table, key.to_vec()), value.map(Vec::from))].into()))
 }
 
-fn block() -> Effect {
+fn block() -> Output {
     persist(Table::Bodies, &[0; 8], Some(&[1]))
 }
 
-fn guard() -> Effect {
+fn guard() -> Output {
     let vote = VoteRecord { index: 1, view: 0, step: Step::Prepare, value: None, lock: None };
-    Effect::Guard(SignRecord::Vote(vote))
+    Output::Guard(SignRecord::Vote(vote))
 }
 
-fn send() -> Effect {
-    Effect::Send { peers: Vec::new(), message: Rc::new(Message::Ping { nonce: 1 }) }
+fn send() -> Output {
+    Output::Send { peers: Vec::new(), message: Rc::new(Message::Ping { nonce: 1 }) }
 }
 
-fn reply(answer: Answer) -> Effect {
-    Effect::Reply { id: RequestId(1), answer }
+fn reply(answer: Answer) -> Output {
+    Output::Reply { id: RequestId(1), answer }
 }
 
 #[test]

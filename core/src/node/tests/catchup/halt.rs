@@ -179,7 +179,7 @@ fn sealed_block_that_our_rules_refuse_halts_the_node() {
             );
             stored.expect("the root fits");
         });
-        world.handle(Event::Wake);
+        world.handle(Input::Wake);
     }
     one.certify(&seal);
     world.join(1, Server::honest(one));

@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::contract::event::step::{Input, Output};
-use crate::contract::event::{Effect, Event, PeerId};
+use crate::contract::event::{Input, Output, PeerId};
 use crate::contract::ledger_news::LedgerNews;
 use crate::fixture::{self, ChainBuilder, Disk};
 use crate::node::Node;
@@ -14,12 +13,11 @@ use crate::types::address::Address;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now, Round, Slot};
 use crate::types::endpoint::Endpoint;
-use crate::types::extension::ExtensionMessage;
-use crate::types::extension::reading::ReadingMessage;
-use crate::types::extension::restart::Restart;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::SecretKey;
-use crate::types::message::{FRAME_HEAD, Message};
+use crate::types::message::Message;
+use crate::types::message::reading::ReadingMessage;
+use crate::types::message::restart::Restart;
 use crate::types::network::Network;
 use crate::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
 
@@ -56,7 +54,7 @@ impl Reader {
             seal_request: None,
         };
         let blocks = ledger(&reader.builder.network, registered);
-        reader.step(Event::Ledger(LedgerNews::Blocks { after: None, blocks, end: true }).into());
+        reader.step(Input::Ledger(LedgerNews::Blocks { after: None, blocks, end: true }));
         reader
     }
 
@@ -67,7 +65,7 @@ impl Reader {
         let channel = hash("stranger", &[&peer.0.to_be_bytes()]);
         let [.., high, low] = peer.0.to_be_bytes();
         let endpoint = Endpoint { ip: [9, high, low, 1].into(), port: 1 };
-        self.step(Event::Connected { peer, endpoint, dialled, channel }.into());
+        self.step(Input::Connected { peer, endpoint, dialled, channel });
         let hello = self.builder.hello(&SecretKey::from_seed(channel.0), channel, dialled);
         self.receive(peer, &Message::Hello(hello).to_frame());
         assert!(self.is_connected(peer));
@@ -87,7 +85,7 @@ impl Reader {
         let end = self.now_ms + ms;
         while self.node.next_wake().0 <= end {
             self.now_ms = self.now_ms.max(self.node.next_wake().0);
-            self.step(Event::Wake.into());
+            self.step(Input::Wake);
         }
         self.now_ms = end;
     }
@@ -116,15 +114,13 @@ impl Reader {
     pub(super) fn step(&mut self, input: Input) {
         let now = now(&self.builder.network, self.now_ms);
         for output in self.node.step(now, input, Vec::new(), &self.disk) {
-            if let Output::Effect(Effect::Persist(batch)) = output {
+            if let Output::Persist(batch) = output {
                 self.disk.write(batch);
-            } else if let Output::Effect(Effect::Send { peers, message }) = output {
+            } else if let Output::Send { peers, message } = output {
                 if let Message::WantSeals { request, .. } = *message {
                     self.seal_request = Some((peers[0], request));
                 }
-                self.record(&peers, &message.to_frame());
-            } else if let Output::Send { peers, message } = output {
-                if let ExtensionMessage::Reading(ReadingMessage::Readings(list)) = &*message {
+                if let Message::Reading(ReadingMessage::Readings(list)) = &*message {
                     self.registry = list.last().expect("the ledger is fresh").registry;
                 }
                 self.record(&peers, &message.to_frame());
@@ -140,12 +136,8 @@ impl Reader {
 
 /// What a driver makes of a frame, if it is valid.
 pub(super) fn input_of(peer: PeerId, frame: &[u8]) -> Option<Input> {
-    let (kind, body, bytes) = (frame[0], &frame[FRAME_HEAD..], u32::try_from(frame.len()).ok()?);
-    if let Some(message) = ExtensionMessage::from_body(kind, body).ok()? {
-        return Some(Input::Received { peer, message: Rc::new(message), bytes });
-    }
-    let message = Rc::new(Message::from_body(kind, body).ok()??);
-    Some(Event::Received { peer, message, bytes }.into())
+    let (message, bytes) = (Message::from_frame(frame)?, u32::try_from(frame.len()).ok()?);
+    Some(Input::Received { peer, message: Rc::new(message), bytes })
 }
 
 fn now(network: &Network, ms: u64) -> Now {

@@ -1,7 +1,7 @@
 //! How often the dialler tries endpoints at which nobody answers, over days and weeks.
 
 use super::*;
-use crate::contract::event::Effect;
+use crate::contract::event::Output;
 use crate::contract::tables::Batch;
 use crate::fixture::{endpoint, key};
 use crate::types::message::ByeReason;
@@ -59,8 +59,8 @@ impl Fixture {
             let mut out = Outbox::default();
             let mut next = self.dialler.dial(self.now, &connections, &mut out);
             for effect in out.take(Batch::default()) {
-                self.lookups += usize::from(matches!(effect, Effect::Resolve { .. }));
-                if let Effect::Dial { endpoint } = effect {
+                self.lookups += usize::from(matches!(effect, Output::Resolve { .. }));
+                if let Output::Dial { endpoint } | Output::DialMember { endpoint } = effect {
                     let silent = DialOutcome::Failed(DialFailure::Silent);
                     self.dialler.on_dial_ended(endpoint, silent, self.now, None, &mut self.rng);
                     dials.push(endpoint);

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::types::clock::{Monotonic, Now};
-use crate::types::extension::inquiry::{EndCause, Facts, Question};
+use crate::types::message::inquiry::{EndCause, Facts, Question};
 use crate::types::pow::coin::hash_preimage;
 
 fn node(key: u8) -> Address {

@@ -143,7 +143,7 @@ fn networks_with_one_id_have_one_rule_for_addresses() {
 
 /// A coin's network of the new form, with all that a file can have outside the definition.
 fn launched() -> Network {
-    let mut network = with_todays_rules(&Network::main(), Profile::Ledger).unwrap();
+    let mut network = Network::main().with_todays_rules(Profile::Ledger).unwrap();
     let reader = format!("{}@a.example", PublicKey([1; 32])).parse().unwrap();
     network.set_readers(vec![reader]).unwrap();
     network.set_restart_keys(vec![PublicKey([2; 32]), PublicKey([3; 32])]).unwrap();
@@ -161,7 +161,7 @@ fn new_form_keeps_everything_through_a_toml_rewriter() {
 fn id_of_the_new_form_covers_the_rules_but_not_the_keys_or_the_kind() {
     let mut ids = BTreeSet::from([Network::main().id()]);
     for profile in [Profile::Ledger, Profile::Devnet, Profile::Friends, Profile::Programs] {
-        let network = with_todays_rules(&Network::main(), profile).unwrap();
+        let network = Network::main().with_todays_rules(profile).unwrap();
         assert!(ids.insert(network.id()));
         let defined = Network::from_definition(&network.definition());
         assert_eq!(defined, Ok(Network { profile: None, ..network }));
@@ -173,8 +173,8 @@ fn id_of_the_new_form_covers_the_rules_but_not_the_keys_or_the_kind() {
 }
 
 #[test]
-fn file_that_release_0_5_0_can_read_is_written_without_a_revision() {
-    let friends = with_todays_rules(&crate::fixture::network(3, &[]), Profile::Friends).unwrap();
+fn file_of_revision_0_is_written_without_that_key() {
+    let friends = crate::fixture::network(3, &[]).with_todays_rules(Profile::Friends).unwrap();
     for network in [friends, edited("[constants]", "[rules]\n[constants]").unwrap()] {
         assert!(!network.to_toml().contains("revision"));
     }
@@ -187,7 +187,7 @@ fn definition_with_an_unknown_later_parameter_or_revision_is_refused() {
 }
 
 fn refuses_definition_with(unknown: Setting) {
-    let mut later_parameters = later_parameters_at_genesis(&launched());
+    let mut later_parameters = launched().later_parameters_at_genesis();
     later_parameters.push(unknown);
     let source = DefinedSource::WithRules {
         source: Source::Ledger,

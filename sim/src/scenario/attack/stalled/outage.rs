@@ -26,7 +26,7 @@ impl Script for Flooder {
         self.server.hides(from, message, context)
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         let newest = self.server.chain.borrow().last().map(SignedHeader::hash);
         if std::mem::replace(&mut self.announced_tip, newest) != newest {
             self.server.tip_announced_to.clear();

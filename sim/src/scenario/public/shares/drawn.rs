@@ -7,7 +7,7 @@ use std::cell::Cell;
 use std::ops::Range;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Request};
+use hypernode_core::contract::event::{Output, Request};
 use hypernode_core::contract::note::Note;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Round;
@@ -124,7 +124,7 @@ impl Run {
     /// Hands two different heartbeats and a ballot to drawn nodes.
     fn submit_signed_ahead(&mut self, host: usize, round: Round) {
         let commitment = Hash::default();
-        let heartbeat = |capacity| Body::Heartbeat { version: version::OWN, commitment, capacity };
+        let heartbeat = |seal_tag| Body::Heartbeat { version: version::OWN, commitment, seal_tag };
         for body in self.guesses(host).map(heartbeat).into_iter().chain([Body::Ballot(Vec::new())])
         {
             let Participants { network, keys, verifier, .. } = &*self.stage.world.participants;
@@ -181,8 +181,8 @@ impl Run {
         let has_jumped = Rc::new(Cell::new(false));
         let flag = has_jumped.clone();
         self.stage.world.event_observer = Some(Box::new(move |event: &ObservedEvent| {
-            let is_jump = |it: &Effect| matches!(it, Effect::Note(Note::Jumped { .. }));
-            flag.set(flag.get() || event.effects.iter().any(is_jump));
+            let is_jump = |it: &Output| matches!(it, Output::Note(Note::Jumped { .. }));
+            flag.set(flag.get() || event.outputs.iter().any(is_jump));
         }));
         self.switch_on(JUMPER, off_since);
         self.run_for(3 * round_ms);

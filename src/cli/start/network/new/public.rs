@@ -1,9 +1,9 @@
 //! The part of `network new` that makes a public network, whose members register on a PoW ledger.
 
-use hypernode_core::internal::Coin;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Founder, LedgerReader, LedgerRules, Network, NetworkError};
+use hypernode_core::types::pow::Coin;
 use serde::Serialize;
 
 use super::super::launch_check::{founder_title, registration_data};

@@ -1,10 +1,10 @@
 //! Applies the options of `network trust` to a list.
 
-use hypernode_core::internal::trust::TrustList;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Network;
+use hypernode_core::types::network::trust_list::TrustList;
 
 use super::Trust;
 use crate::base::failure::Failure;

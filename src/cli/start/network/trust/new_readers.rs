@@ -1,8 +1,8 @@
 //! Checks the readers that a list adds, so that a mistyped host or a missing registration shows
 //! before anybody signs.
 
-use hypernode_core::internal::trust::TrustList;
 use hypernode_core::types::network::Network;
+use hypernode_core::types::network::trust_list::TrustList;
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;

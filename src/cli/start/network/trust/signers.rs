@@ -1,8 +1,8 @@
 //! Whose signatures a trust list needs before `network trust` sends it.
 
-use hypernode_core::internal::trust::SignedList;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
+use hypernode_core::types::network::trust_list::SignedList;
 
 use super::Trust;
 use crate::documents::keepers::TrustDocument;

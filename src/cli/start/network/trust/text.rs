@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use hypernode_core::internal::trust::TrustList;
 use hypernode_core::types::network::Network;
+use hypernode_core::types::network::trust_list::TrustList;
 
 use super::{Purpose, TrustReport};
 use crate::base::failure::Failure;

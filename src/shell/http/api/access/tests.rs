@@ -286,8 +286,8 @@ fn saved_contact_counts_from_the_start_unless_the_configuration_has_one() {
         SettingsFile::in_dir(dir.path()).write(&saved).unwrap();
         let board = Board::start(dir, configured.clone());
         let ApiContext { engine, clock, .. } = &board.service.handle.context;
-        let wake = hypernode_core::contract::event::Event::Wake;
-        engine.borrow_mut().step(clock.now(), wake.into(), Vec::new());
+        let wake = hypernode_core::contract::event::Input::Wake;
+        engine.borrow_mut().step(clock.now(), wake, Vec::new());
         let in_core = engine.borrow().node().unwrap().watchers().contact().cloned();
         assert_eq!(in_core, configured.clone().or(saved.contact));
         let writer = board.token("writer", true, false);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::internal::Allowance;
+use hypernode_core::types::allowance::Allowance;
 use hypernode_core::types::clock::Monotonic;
 
 const PER_CLIENT: Rate = Rate { burst: 5, interval_ms: 60_000 };

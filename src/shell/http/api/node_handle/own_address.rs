@@ -8,8 +8,6 @@
 use std::net::IpAddr;
 
 use hypernode_core::contract::discovery::Mapping;
-use hypernode_core::internal::report::status::NodeStatus;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::endpoint::{Endpoint, is_public};
 use hypernode_core::types::host_port::HostPort;
 
@@ -48,7 +46,7 @@ impl NodeHandle {
         let engine = self.engine();
         let Ok(node) = engine.node() else { return Vec::new() };
         let mut hosts = node.own_hosts();
-        let mapped = NodeStatus::of(node, self.now()).ports.iter().find_map(|it| {
+        let mapped = node.status(self.now()).ports.iter().find_map(|it| {
             let Mapping::Granted(outer) = it.mapping else { return None };
             (outer.ip.is_ipv4() && is_public(outer.ip)).then_some(outer)
         });
@@ -58,7 +56,7 @@ impl NodeHandle {
         if let Some(outer) = outer.filter(|it| !hosts.contains(it)) {
             hosts.insert(0, outer);
             // The other IPv4 address is private or outdated.
-            hosts.compact_sort_by_key(|it| it.endpoint().map(|it| Some(it) == known));
+            hosts.sort_by_key(|it| it.endpoint().map(|it| Some(it) == known));
         }
         let is_on_bridge = |it: Endpoint| is_bridge_ip(engine.listen(), it.ip);
         hosts.retain(|it| {

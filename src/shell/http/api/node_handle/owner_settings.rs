@@ -4,10 +4,10 @@ use std::cell::{Ref, RefCell};
 use std::path::Path;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::step::IntendedRegistration;
+use hypernode_core::contract::event::IntendedRegistration;
 use hypernode_core::node::Node;
-use hypernode_core::types::extension::preferences::{AlertPreferences, OwnerWishes};
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::preferences::{AlertPreferences, OwnerWishes};
 use hypernode_core::types::network::Source;
 use jiff::tz::TimeZone;
 

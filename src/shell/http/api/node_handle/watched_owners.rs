@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::Monotonic;
-use hypernode_core::types::extension::ExtensionMessage;
-use hypernode_core::types::extension::preferences::{AlertPreferences, BOARD_NAME_PREFIX};
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::Message;
+use hypernode_core::types::message::preferences::AlertPreferences;
 use serde::{Deserialize, Serialize};
 
 use crate::settings::board_name::parse_board_name;
@@ -56,16 +56,12 @@ impl WatchedOwners {
         self.entries.get(member)?.board_name.clone()
     }
 
-    /// Keeps the preferences or the name that a peer has sent, and ignores all other frames.
-    pub(crate) fn on_frame(&mut self, node: &Node, peer: PeerId, frame: &ExtensionMessage) {
-        if let ExtensionMessage::Preferences(new) = frame {
+    /// Keeps the preferences or the name that a peer has sent, and ignores all other messages.
+    pub(crate) fn on_message(&mut self, node: &Node, peer: PeerId, message: &Message) {
+        if let Message::Preferences(new) = message {
             self.change(node, peer, |owner| owner.preferences = new.clone());
-        }
-
-        let ExtensionMessage::Line(bytes) = frame else { return };
-        if let Some(name) = bytes.strip_prefix(BOARD_NAME_PREFIX) {
-            let name = || parse_board_name(std::str::from_utf8(name).ok()?).ok();
-            self.change(node, peer, |owner| owner.board_name = name());
+        } else if let Message::BoardName(name) = message {
+            self.change(node, peer, |owner| owner.board_name = parse_board_name(name).ok());
         }
     }
 

@@ -3,9 +3,9 @@
 use std::cell::Ref;
 use std::ops::Range;
 
-use hypernode_core::internal::report::facts::Facts;
-use hypernode_core::internal::report::health::Reason;
 use hypernode_core::node::Node;
+use hypernode_core::report::facts::Facts;
+use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::Source;
 use hypernode_core::types::point::SealRef;

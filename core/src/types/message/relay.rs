@@ -11,7 +11,6 @@ pub const FULL_MESH_MEMBERS_MAX: usize = 12;
 
 /// What members say to each other about relayed connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum RelayMessage {
     /// The sender asks the receiver to connect it with this member.
     Want { member: PublicKey },

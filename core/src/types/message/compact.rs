@@ -3,30 +3,20 @@
 //! Among thousands of members, the ids of heartbeats and the keys of voters would be half of all
 //! bytes. But all nodes have the same list of voters, so these messages name a voter by its position
 //! there. A new registry travels as its differences from one that the receiver holds.
-//!
-//! `ExtensionMessage` is released, and gets no new variant. So they share a frame with the URL of a
-//! mailbox, as trust lists do. Their first byte occurs in no text.
 
 use serde::{Deserialize, Serialize};
 
-use super::ExtensionMessage;
 use super::reading::REGISTRY_PART_ENTRIES;
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
 use crate::types::clock::Round;
-use crate::types::codec;
 use crate::types::hash::Hash;
 use crate::types::key::{PublicKey, Signature};
 use crate::types::message::{IDS_MAX, VOTES_MAX};
 use crate::types::seal::{Step, Vote};
 use crate::types::tx::Subject;
 
-const FIRST_BYTE: u8 = 0xfe;
-/// The second byte is the position of the variant in [`CompactMessage`].
-const VISIT_BYTE: u8 = 0;
-const HAVE_BYTE: u8 = 1;
-
-/// What peers of version 0.7.0 or later tell each other on a network with a PoW ledger.
+/// What peers tell each other on a network with a PoW ledger.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CompactMessage {
     /// Goes before the dialler's hello, if that only has questions for a reader.
@@ -89,28 +79,7 @@ pub struct RegistryChanges {
 }
 
 impl CompactMessage {
-    /// `None` if the frame holds something else, such as a message of a later version.
-    pub fn from_frame(frame: &ExtensionMessage) -> Option<CompactMessage> {
-        let ExtensionMessage::Mailbox(bytes) = frame else { return None };
-        let message = codec::decode(bytes.strip_prefix(&[FIRST_BYTE])?, bytes.len());
-        message.ok().filter(CompactMessage::is_within_limits)
-    }
-
-    /// The frame that carries this message.
-    pub fn to_frame(&self) -> ExtensionMessage {
-        ExtensionMessage::Mailbox(codec::encode_with_prefix(&[FIRST_BYTE], self))
-    }
-
-    pub(crate) fn is_visit(frame: &ExtensionMessage) -> bool {
-        matches!(frame, ExtensionMessage::Mailbox(bytes) if *bytes == [FIRST_BYTE, VISIT_BYTE])
-    }
-
-    /// Whether a frame begins like a [`CompactMessage::Have`].
-    pub(crate) fn is_have(frame: &ExtensionMessage) -> bool {
-        matches!(frame, ExtensionMessage::Mailbox(bytes) if bytes.starts_with(&[FIRST_BYTE, HAVE_BYTE]))
-    }
-
-    fn is_within_limits(&self) -> bool {
+    pub(super) fn is_within_limits(&self) -> bool {
         match self {
             CompactMessage::Visit | CompactMessage::WantChanges { .. } => true,
             CompactMessage::Have(_, positions) => positions.count() <= REGISTRY_MAX,
@@ -227,6 +196,8 @@ impl RegistryChanges {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::codec;
+    use crate::types::message::Message;
     use crate::types::rng::Rng;
 
     #[test]
@@ -269,9 +240,8 @@ mod tests {
     #[test]
     fn longest_messages_fit_into_a_frame_and_longer_ones_are_refused() {
         let is_read = |message: CompactMessage| {
-            let frame = message.to_frame().to_frame();
-            let read = ExtensionMessage::from_body(frame[0], &frame[5..]).unwrap().unwrap();
-            CompactMessage::from_frame(&read) == Some(message)
+            Message::from_frame(&Message::Compact(message.clone()).to_frame())
+                == Some(Message::Compact(message))
         };
         let changes = |count| {
             let entry = Registered::member(Address([1; 25]), None, 3);

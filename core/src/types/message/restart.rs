@@ -7,16 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::checkpoint::{Checkpoint, REGISTRY_MAX, Voter, voters_digest};
 use crate::types::hash::{Hash, hash};
-use crate::types::key::{PublicKey, SecretKey, Signature};
-use crate::types::network::trust_list::{RESTARTS_MAX, list_number};
+use crate::types::key::{PublicKey, Purpose, SecretKey, Signature};
+use crate::types::network::trust_list::RESTARTS_MAX;
 use crate::types::network::{Listed, Network, RESTART_KEYS_MAX};
-
-/// The tag of §1 for the signatures of a restart.
-const SIGNATURE_TAG: &str = "restart";
 
 /// What peers tell each other about restarts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum RestartMessage {
     /// The checkpoint ids of the restarts that the sender holds.
     Have(Vec<Hash>),
@@ -28,7 +24,6 @@ pub enum RestartMessage {
 /// A checkpoint with new voters. With the signatures of more than half of the restart keys, it
 /// counts as if the network file listed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Restart {
     pub checkpoint: Checkpoint,
     /// The new voters, sorted by address. The checkpoint holds their digest.
@@ -48,14 +43,14 @@ pub(crate) struct VoidedRestart {
 impl Restart {
     /// Adds the signature of a key.
     pub fn sign(&mut self, key: &SecretKey, network: &Network) {
-        let digest = self.digest_to_sign(list_number(network));
+        let digest = self.digest_to_sign(network.list_number());
         self.signatures
-            .insert(key.public(), key.sign_tagged(SIGNATURE_TAG, &network.id(), &digest));
+            .insert(key.public(), key.sign(Purpose::Restart, &network.id(), &[&digest.0]));
     }
 
     /// How many more restart keys have to sign. It is never 0 on a network that has none.
     pub fn missing_signatures(&self, network: &Network) -> usize {
-        self.missing_signatures_under(list_number(network), network)
+        self.missing_signatures_under(network.list_number(), network)
     }
 
     /// Whether most of the network's present keys have signed while this list was in force.
@@ -72,19 +67,20 @@ impl Restart {
         let digest = self.digest_to_sign(list);
         let has_signed = |key: &&PublicKey| {
             let signature = self.signatures.get(key);
-            signature.is_some_and(|it| key.verify_tagged(SIGNATURE_TAG, &network.id(), &digest, it))
+            signature
+                .is_some_and(|it| key.verify(Purpose::Restart, &network.id(), &[&digest.0], it))
         };
         needed - network.restart_keys().iter().filter(has_signed).take(needed).count()
     }
 
     /// Whether the voters are those of the checkpoint, and each signature is valid on this network.
     pub fn is_intact(&self, network: &Network) -> bool {
-        let (network_id, id) = (network.id(), self.digest_to_sign(list_number(network)));
+        let (network_id, id) = (network.id(), self.digest_to_sign(network.list_number()));
         voters_digest(&self.voters) == self.checkpoint.voters
             && self
                 .signatures
                 .iter()
-                .all(|(key, it)| key.verify_tagged(SIGNATURE_TAG, &network_id, &id, it))
+                .all(|(key, it)| key.verify(Purpose::Restart, &network_id, &[&id.0], it))
     }
 
     /// The entry of a network file that has the same effect.
@@ -97,7 +93,7 @@ impl Restart {
     fn digest_to_sign(&self, list: u32) -> Hash {
         match list {
             0 => self.checkpoint.id(),
-            number => hash(SIGNATURE_TAG, &[&self.checkpoint.id().0, &number.to_be_bytes()]),
+            number => hash("restart", &[&self.checkpoint.id().0, &number.to_be_bytes()]),
         }
     }
 

@@ -15,7 +15,6 @@ pub(crate) const MEMBERS_PER_LIST_MAX: usize = 16;
 
 /// A message about a request to join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum JoinMessage {
     /// The sender subscribes to reports on the admission of its own key.
     Ask,
@@ -28,7 +27,6 @@ pub enum JoinMessage {
 
 /// What a member knows of the admission of one key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct JoinReport {
     pub stage: JoinStage,
     /// The name under which the applicant is to be admitted.
@@ -53,7 +51,6 @@ pub struct JoinReport {
 /// later variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum JoinStage {
     /// No member has answered.
     Unknown,
@@ -101,16 +98,15 @@ impl JoinReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::extension::ExtensionMessage;
-    use crate::types::message::FRAME_HEAD;
+    use crate::types::message::{FRAME_HEAD, Message};
 
     #[test]
     fn report_that_names_too_many_members_is_refused() {
         let is_read = |count| {
             let no = vec![Address([7; 25]); count];
             let report = JoinReport { no, ..JoinReport::with_stage(JoinStage::Declined) };
-            let frame = ExtensionMessage::Join(JoinMessage::Report(report)).to_frame();
-            ExtensionMessage::from_body(frame[0], &frame[FRAME_HEAD..]).is_ok()
+            let frame = Message::JoinProgress(JoinMessage::Report(report)).to_frame();
+            Message::from_body(frame[0], &frame[FRAME_HEAD..]).is_ok()
         };
         assert!(is_read(MEMBERS_PER_LIST_MAX));
         assert!(!is_read(MEMBERS_PER_LIST_MAX + 1));

@@ -1,19 +1,15 @@
-//! What a member tells its watchers beyond the request of §15, whose form is released.
+//! What a member tells its watchers beyond the request of §15.
 
 use serde::{Deserialize, Serialize};
 
-use super::ExtensionMessage;
+use super::Message;
 use crate::types::contact::Contact;
 
 /// The longest name of a time zone. Real ones have at most half of that.
 const ZONE_NAME_BYTES_MAX: usize = 64;
-/// A board's name travels in the frame of the line's verdicts. Nodes of a coin's network ignore all
-/// else in that frame.
-pub const BOARD_NAME_PREFIX: &[u8] = b"board name:";
 
 /// How an owner wants to get alerts, apart from the first contact.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct AlertPreferences {
     /// Gets a copy of every alert. In a frame it must be public.
     pub second_contact: Option<Contact>,
@@ -31,14 +27,13 @@ pub struct OwnerWishes {
 }
 
 impl OwnerWishes {
-    /// Among friends the name is left out, since its frame would displace the verdicts about our line.
-    pub fn to_frames(&self, is_coin: bool) -> Vec<ExtensionMessage> {
-        let mut frames = vec![ExtensionMessage::Preferences(self.preferences.clone())];
+    /// Among friends the board's name is left out, since alerts use the member's name.
+    pub fn to_messages(&self, is_coin: bool) -> Vec<Message> {
+        let mut messages = vec![Message::Preferences(self.preferences.clone())];
         if is_coin {
-            let name = self.board_name.as_deref().unwrap_or_default();
-            frames.push(ExtensionMessage::Line([BOARD_NAME_PREFIX, name.as_bytes()].concat()));
+            messages.push(Message::BoardName(self.board_name.clone().unwrap_or_default()));
         }
-        frames
+        messages
     }
 }
 

@@ -6,7 +6,6 @@ use crate::types::key::PublicKey;
 
 /// The members whose new records a node refuses.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Refused {
     #[default]
     Nobody,

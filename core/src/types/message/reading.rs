@@ -17,7 +17,6 @@ pub(crate) const REGISTRY_PART_ENTRIES: usize = 512;
 
 /// A message between a reader and a node that relies on it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ReadingMessage {
     /// Asks for the readings now, and whenever they change while this connection lasts.
     Subscribe,
@@ -31,7 +30,6 @@ pub enum ReadingMessage {
 
 /// What one ledger says about the registry of a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Reading {
     pub round: Round,
     /// The last block of the ledger that counts for the round.

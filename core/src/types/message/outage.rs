@@ -17,7 +17,6 @@ pub(crate) const LOST_LINKS_MAX: usize = 4;
 
 /// What members tell each other about outages.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum OutageMessage {
     /// The digest of the sender's log. It is sent on a new connection, and whenever the log has
     /// changed.

@@ -15,7 +15,6 @@ pub(crate) const TEXT_BYTES_MAX: usize = 256;
 
 /// A question about the sender's own registration, or the answer to one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum InquiryMessage {
     Ask(Question),
     Reply(Box<Reply>),
