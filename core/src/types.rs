@@ -9,7 +9,6 @@ pub mod checkpoint;
 pub mod clock;
 pub mod codec;
 pub mod cold_key;
-pub mod compact;
 pub mod contact;
 pub mod decision;
 pub mod endpoint;

@@ -21,7 +21,6 @@ use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::{Height, Round, Slot};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::evidence::{Offence, OffenceKind};
 use hypernode_core::types::hash::{BlockHash, TxId};
 use hypernode_core::types::header::SignedHeader;
@@ -124,8 +123,8 @@ impl InvariantChecker {
         let oracle = Oracle::new(participants.network.clone(), participants.verifier.clone());
         let start = genesis(&participants.network);
         InvariantChecker {
-            honest: hosts.iter().filter(|host| host.honest).map(Host::public_key).collect_tree(),
-            registered: hosts[..participants.nodes].iter().map(Host::public_key).collect_tree(),
+            honest: hosts.iter().filter(|host| host.honest).map(Host::public_key).collect(),
+            registered: hosts[..participants.nodes].iter().map(Host::public_key).collect(),
             oracle,
             violations: Vec::new(),
             honest_blocks_by_slot: BTreeMap::new(),
@@ -476,7 +475,7 @@ impl InvariantChecker {
                 .flat_map(|block| block.keys.iter().copied())
                 .chain(pooled.map(|seen| seen.key))
                 .filter(|key| is_recent_statement_by(key, round, &self.honest))
-                .collect_tree();
+                .collect();
             for key in keys {
                 *self.expected_messages.entry(key).or_default() += 1;
             }

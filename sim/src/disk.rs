@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use hypernode_core::contract::tables::{self, Batch, Reader, Table};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::seal::Quorum;
 use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState};
 
@@ -124,7 +123,7 @@ impl Disk {
             };
             ((*table, key.clone()), before)
         });
-        Batch(replaced.collect_tree())
+        Batch(replaced.collect())
     }
 
     /// Records a signature in the sign state, unless it conflicts with an earlier one.

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::rng::Rng;
 
 /// The most faults of one kind in a plan. With more, the network would do nothing that could be
@@ -307,7 +306,7 @@ pub(crate) fn draw_fault_plan(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> V
             plan.push(fault);
         }
     }
-    plan.compact_sort_by_key(|fault| (fault.at, fault.kind, fault.host));
+    plan.sort_by_key(|fault| (fault.at, fault.kind, fault.host));
     plan
 }
 

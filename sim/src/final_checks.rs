@@ -14,7 +14,6 @@ use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::rules::state::ChainState;
 use hypernode_core::types::clock::{Height, Round, Slot};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::{BlockHash, hash};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::tx::{Statement, Subject, TxKey};
@@ -146,7 +145,7 @@ impl World {
         let height = heights.max().unwrap_or(Height(0));
         let blocks = |world: &World| -> BTreeSet<BlockHash> {
             let tips = settled.iter().map(|index| &world.checks.tips[*index].hash);
-            tips.map(|tip| world.checks.oracle.last_up_to(tip, height)).collect_tree()
+            tips.map(|tip| world.checks.oracle.last_up_to(tip, height)).collect()
         };
         let until = (self.now + AGREEMENT_DEADLINE_MS).min(self.round_start_time(round.0 + 1) - 1);
         run_while(self, until, AGREEMENT_POLL_MS, |world| blocks(world).len() > 1);
@@ -159,9 +158,9 @@ impl World {
         let Some(tip) = self.honest_tip() else { return };
         let chain = self.checks.oracle.chain(&tip.hash);
         let chained: BTreeSet<TxKey> =
-            chain.iter().flat_map(|block| block.keys.iter().copied()).collect_tree();
+            chain.iter().flat_map(|block| block.keys.iter().copied()).collect();
         let honest: BTreeSet<_> =
-            self.hosts.iter().filter(|host| host.honest).map(Host::public_key).collect_tree();
+            self.hosts.iter().filter(|host| host.honest).map(Host::public_key).collect();
         // A message of the last round may still be on its way.
         let later = self.checks.messages.values().filter(|seen| seen.time >= heal);
         // A host whose clock was ahead may have signed a message for a future round, and send it
@@ -181,13 +180,13 @@ impl World {
                     && !is_recent_statement_by(key, last.next(), &honest)
             })
             .filter(|key| !chained.contains(key))
-            .collect_tree();
+            .collect();
         // A clock that was ahead by a round may have filled all slots in which a message could
         // still come into a block.
         let forged = &self.checks.forged;
         let since = |hash: &BlockHash| forged.get(hash).is_some_and(|at| *at >= heal);
         let blocks = chain.iter().filter(|it| honest.contains(&it.forger) && since(&it.point.hash));
-        let rounds: BTreeSet<Round> = blocks.clone().map(|block| block.round).collect_tree();
+        let rounds: BTreeSet<Round> = blocks.clone().map(|block| block.round).collect();
         due.retain(|key| match key.statement() {
             Some(said) if said.subject == Subject::TestReports => {
                 // Reports are valid in one round only, and a host that is silent at its start sends
@@ -426,7 +425,7 @@ fn find_replay_mismatch(host: &Host, chain: &[&CheckedBlock], genesis: &Anchor) 
     let sealed: BTreeSet<BlockHash> = seals
         .filter_map(|(_, row)| tables::parse::<StoredSeal>(row))
         .map(|stored| stored.checkpoint().block)
-        .collect_tree();
+        .collect();
     let mut state = ChainState::genesis(genesis);
     for block in chain {
         let Point { height, hash } = block.point;

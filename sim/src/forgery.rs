@@ -3,7 +3,6 @@
 use hypernode_core::contract::tables;
 use hypernode_core::types::block::{Block, messages_root};
 use hypernode_core::types::clock::Round;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::hash::{Hash, TxId};
 use hypernode_core::types::header::Header;
 use hypernode_core::types::key::{SecretKey, Signature};
@@ -133,7 +132,7 @@ pub(crate) fn corrupt_block(
             messages.push(message);
         }
     }
-    messages.compact_sort_by_key(Tx::id);
+    messages.sort_by_key(Tx::id);
     if forgery == BlockDefect::Order {
         messages.reverse();
     }

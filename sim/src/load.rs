@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use hypernode_core::types::clock::Round;
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, Setting};
 use hypernode_core::types::rng::Rng;
 
@@ -48,7 +47,7 @@ impl RulesSwitch {
         ];
         Some(RulesSwitch {
             votes,
-            idle_rounds: (first + 2..first_healed_round).filter(|_| !rng.one_in(3)).collect_tree(),
+            idle_rounds: (first + 2..first_healed_round).filter(|_| !rng.one_in(3)).collect(),
             first_healed_round,
             switch_round: (!rng.one_in(3)).then(|| first + rng.below(first_healed_round - first)),
         })

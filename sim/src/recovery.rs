@@ -10,7 +10,6 @@ mod clients;
 use std::fmt;
 
 use hypernode_core::report::health::Health;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
@@ -140,7 +139,7 @@ fn draw_outages(hosts: usize, rng: &mut Rng) -> Vec<Outage> {
         Outage { host: host % hosts, kind, length_ms }
     });
     let mut outages: Vec<Outage> = outages.collect();
-    outages.compact_sort_by_key(|it| it.length_ms);
+    outages.sort_by_key(|it| it.length_ms);
     outages
 }
 

@@ -6,7 +6,6 @@ use std::fmt;
 use std::rc::Rc;
 
 use hypernode_core::types::clock::{Round, Timestamp};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::rng::Rng;
 
@@ -292,7 +291,7 @@ pub fn run_plan_on(kind: NetworkKind, options: &Options, plan: Vec<Fault>) -> Re
 
 /// The hosts that have a fault of one of these kinds.
 fn hosts_with_fault(plan: &[Fault], is_one: impl Fn(FaultKind) -> bool) -> BTreeSet<usize> {
-    plan.iter().filter(|fault| is_one(fault.kind)).map(|fault| fault.host).collect_tree()
+    plan.iter().filter(|fault| is_one(fault.kind)).map(|fault| fault.host).collect()
 }
 
 /// Whether the Byzantine hosts of a plan have enough weight to break agreement.

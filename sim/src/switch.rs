@@ -9,7 +9,6 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use hypernode_core::types::clock::{Round, Timestamp};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, Setting};
 use hypernode_core::types::rng::Rng;
 
@@ -147,7 +146,7 @@ fn draw_plan(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> Vec<Fault> {
     plan.retain(|fault| fault.kind != FaultKind::Stranger);
     if matches!(mix, Mix::Default | Mix::Percent(_)) {
         let kinds = plan.iter().map(|fault| fault.kind).filter(|kind| kind.is_byzantine());
-        let kinds: BTreeSet<FaultKind> = kinds.collect_tree();
+        let kinds: BTreeSet<FaultKind> = kinds.collect();
         let kept = kinds.iter().nth(rng.index(kinds.len().max(1))).copied();
         plan.retain(|fault| match fault.kind.is_byzantine() {
             true => Some(fault.kind) == kept,
@@ -234,5 +233,5 @@ fn count_attacks(world: &World) -> BTreeMap<&'static str, u64> {
         let wrappers = world.hosts.iter().filter_map(|host| host.byzantine.as_ref());
         wrappers.filter_map(|wrapper| wrapper.proposer.counts.get(&attack)).sum()
     };
-    ProposerAttack::ALL.into_iter().map(|attack| (attack.name(), count(attack))).collect_tree()
+    ProposerAttack::ALL.into_iter().map(|attack| (attack.name(), count(attack))).collect()
 }

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::thread;
 
-use hypernode_core::types::compact::CompactSort;
 use hypernode_sim::{CoinReport, Mix, Options, Outcome, SEQUENCES, run_coin, try_sequence};
 
 const STRAINED_RUNS: u64 = 400;
@@ -40,7 +39,7 @@ fn strained_networks_settle_and_no_node_floods_them() {
     let runs = run_each(first..first + STRAINED_RUNS, run_strained);
 
     let mut sent = Vec::from_iter(runs.iter().map(|(_, run)| run.most_bytes_sent));
-    sent.compact_sort();
+    sent.sort();
     let median = sent[sent.len() / 2];
     println!("the busiest node sends {median} bytes in the median, and at most {:?}", sent.last());
 

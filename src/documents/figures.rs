@@ -14,7 +14,6 @@ use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::codec;
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Network, Source};
@@ -194,7 +193,7 @@ impl FiguresDocument {
     pub(crate) fn add_coin_addresses(&mut self, book: &AddressBook) {
         let hashes = self.members_and_leavers().flat_map(|it| &it.reward);
         let known = hashes.filter_map(|hash| Some((hash.clone(), book.find(hash)?)));
-        self.coin_addresses = Some(known.collect_tree());
+        self.coin_addresses = Some(known.collect());
     }
 
     /// Those among whom a reward is shared: one entry for each member and reward address. Former
@@ -270,7 +269,7 @@ fn find_earning_rounds(
     }
 
     ranges.retain(|_, (first, last)| *first > from || *last < to);
-    ranges.into_iter().map(|(address, range)| (address.to_string(), range)).collect_tree()
+    ranges.into_iter().map(|(address, range)| (address.to_string(), range)).collect()
 }
 
 /// Adds up the rounds in which each node was a member. A node that has left and come back has new
@@ -387,7 +386,7 @@ fn read_counters(
 }
 
 fn founders(network: &Network) -> BTreeSet<Address> {
-    network.founders.iter().map(|it| network.address_of(&it.public_key)).collect_tree()
+    network.founders.iter().map(|it| network.address_of(&it.public_key)).collect()
 }
 
 /// Where a member's rewards go. A founder's address is all zeros, and coins sent there would be

@@ -11,7 +11,6 @@
 use bech32::{ByteIterExt, Fe32, Fe32IterExt};
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::codec;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::host_port::HostPort;
@@ -141,7 +140,7 @@ pub(crate) fn hosts(network: &Network) -> Vec<HostPort> {
     let founders = network.founders.iter().filter_map(|it| it.endpoint).map(HostPort::Ip);
     let readers = network.readers().iter().map(|it| it.host.clone());
     let mut hosts: Vec<_> = founders.chain(readers).chain(network.peers.clone()).collect();
-    hosts.compact_sort();
+    hosts.sort();
     hosts.dedup();
     hosts
 }

@@ -5,7 +5,6 @@ use hypernode_core::homes::line::{
 };
 use hypernode_core::node::{Node, OutageView};
 use hypernode_core::types::clock::{DAY_MS, Now, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 use serde::{Deserialize, Serialize};
 
@@ -52,7 +51,7 @@ impl LineDocument {
                 }
             }
         }
-        verdicts.compact_sort_by_key(|it| it.from);
+        verdicts.sort_by_key(|it| it.from);
         LineDocument { state: line.state(), is_settled: line.is_settled(now.mono), verdicts }
     }
 }

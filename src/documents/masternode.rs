@@ -12,7 +12,6 @@ use hypernode_core::registry::ledger::LedgerExtract;
 use hypernode_core::report::holder::HolderStatus;
 use hypernode_core::report::turns::TurnOutcome;
 use hypernode_core::types::clock::{DAY_MS, Round, Slot, Timestamp};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::PowAddress;
@@ -208,7 +207,7 @@ impl SharesDocument {
 
     /// The reward addresses that get any of these shares.
     pub(crate) fn payees(&self) -> BTreeSet<&String> {
-        self.periods().flat_map(|(_, it)| &it.paid_to).collect_tree()
+        self.periods().flat_map(|(_, it)| &it.paid_to).collect()
     }
 
     /// The periods that are known, with their names.
@@ -232,7 +231,7 @@ pub(super) fn read_days(
         |day: u64| network.clock.first_round_from(Timestamp(day * DAY_MS)).max(network.first_round);
     let first = start_of(*days.start());
     let joined = state.figures.of(&node.address()).map(|it| it.since.next());
-    let starts: BTreeSet<Round> = days.map(start_of).chain(joined).collect_tree();
+    let starts: BTreeSet<Round> = days.map(start_of).chain(joined).collect();
 
     let ledger = node.ledger().registry();
     for &from in starts.range(first..) {

@@ -9,7 +9,6 @@ use hypernode_core::contract::tables::Reader;
 use hypernode_core::homes::line::HomeLine;
 use hypernode_core::node::{Node, OutageView};
 use hypernode_core::types::clock::{DAY_MS, Now, Round, Timestamp};
-use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::name::is_called;
 use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::pow::PowAddress;
@@ -99,8 +98,7 @@ impl MembersDocument {
             Some(WantedDecision::Admit { public_key, .. }) => Some(public_key),
             _ => None,
         });
-        let keys: BTreeSet<_> =
-            list.requests.iter().map(|it| it.public_key).chain(voted).collect_tree();
+        let keys: BTreeSet<_> = list.requests.iter().map(|it| it.public_key).chain(voted).collect();
         list.admissions = node.admissions(&Vec::from_iter(keys), now);
 
         list.leave_warning = list.removal_warning(&list.own, network.source == Source::Members);
@@ -139,7 +137,7 @@ impl MembersDocument {
         let from = Round(state.round.next().0.saturating_sub(PERIOD_MS / network.clock.round_ms()));
         let period = FiguresDocument::read(db, (network, state), (from, state.round));
         let figures: BTreeMap<_, _> =
-            period.iter().flat_map(|it| &it.members).map(|it| (&it.address, it)).collect_tree();
+            period.iter().flat_map(|it| &it.members).map(|it| (&it.address, it)).collect();
         for listed in &mut self.members {
             let Some(it) = figures.get(&listed.address) else { continue };
             (listed.blocks, listed.slots) = (Some(it.blocks), Some(it.slots));
@@ -171,7 +169,7 @@ impl MembersDocument {
         members.retain(|it| search.is_empty() || it.matches(&search));
         *matching = members.len();
         if let Some(order) = query.order {
-            members.compact_sort_by(|a, b| order.compare(a, b));
+            members.sort_by(|a, b| order.compare(a, b));
         }
         members.drain(..query.offset.min(*matching));
         members.truncate(query.limit);

@@ -14,7 +14,6 @@ use hypernode_core::rules::sealed::{Heard, SealedState};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Now, Round, Timestamp};
-use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::INVITATION_MS;
@@ -183,8 +182,7 @@ impl MembersDocument {
 
         let declined = node.declined_applicants(now);
         let versions = software_versions(node, now);
-        let voters =
-            state.voters.iter().map(|it| network.address_of(&it.public_key)).collect_tree();
+        let voters = state.voters.iter().map(|it| network.address_of(&it.public_key)).collect();
         let listed = |hn| member_document(hn, &versions, &voters, node, network);
         let leaving = state.leaving.iter().filter(|hn| !state.is_void(&hn.address));
         let mut document = MembersDocument {
@@ -199,7 +197,7 @@ impl MembersDocument {
                 .later_parameters
                 .iter()
                 .filter_map(|it| Some((it.name()?.to_owned(), it.value)))
-                .collect_tree(),
+                .collect(),
             rules: node.rules_status(now),
             own: node.address().to_string(),
             requests: node
@@ -304,7 +302,7 @@ fn indispensable_voters(voters: Vec<&MemberDocument>) -> Option<Vec<String>> {
     let present: u64 = running.iter().map(weight).sum();
     let needed = running.iter().filter(|it| !is_two_thirds(present - weight(it), all));
     let mut names: Vec<String> = needed.map(|it| name::title(it.name, &it.address)).collect();
-    names.compact_sort();
+    names.sort();
     is_two_thirds(present, all).then_some(names)
 }
 
@@ -328,7 +326,7 @@ fn join_request_document(
 fn software_versions(node: &Node, now: Now) -> BTreeMap<String, String> {
     let own = (node.address().to_string(), version::text(version::OWN));
     let peers = node.peers(now).into_iter().filter_map(|peer| peer.address.zip(peer.version));
-    peers.chain([own]).collect_tree()
+    peers.chain([own]).collect()
 }
 
 fn member_document(

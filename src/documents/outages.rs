@@ -8,7 +8,6 @@ use hypernode_core::node::OutageView;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Now, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::name::Name;
 use serde::{Deserialize, Serialize};
 
@@ -107,8 +106,8 @@ impl OutagesDocument {
             });
         }
 
-        outages.compact_sort_by_key(|it| Reverse(it.outage.from));
-        undecided.compact_sort_by_key(|it| Reverse(it.from));
+        outages.sort_by_key(|it| Reverse(it.outage.from));
+        undecided.sort_by_key(|it| Reverse(it.from));
         let left_out = outages.len().saturating_sub(OUTAGES_PER_ANSWER_MAX);
         outages.truncate(OUTAGES_PER_ANSWER_MAX);
         undecided.truncate(OUTAGES_PER_ANSWER_MAX);

@@ -10,7 +10,6 @@ use hypernode_core::node::{Node, OutageView};
 use hypernode_core::report::ages::idle_ms_until_next_beat;
 use hypernode_core::report::health::Verdict;
 use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
-use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::record::{CONTENT_MAX, LONG_CONTENT_MAX};
@@ -163,7 +162,7 @@ impl OverviewDocument {
 
         // A member that does not answer is not shown as up, even if we cannot tell whether it runs.
         let reach = OutageView::new(node, line).connectivity(now);
-        let unknown: BTreeSet<&String> = reach.unknown.iter().collect_tree();
+        let unknown: BTreeSet<&String> = reach.unknown.iter().collect();
         for member in members.iter_mut().filter(|it| it.state == MemberState::Up) {
             if unknown.contains(&title(member.name, &member.address)) {
                 member.state = MemberState::Away;
@@ -174,14 +173,12 @@ impl OverviewDocument {
 
         // If a member has several connections, the first is shown: reversed, it is inserted last.
         let by_address: BTreeMap<&str, &PeerStatus> =
-            peers.iter().rev().filter_map(|it| Some((it.address.as_deref()?, it))).collect_tree();
+            peers.iter().rev().filter_map(|it| Some((it.address.as_deref()?, it))).collect();
         let peer_of = |address: &str| by_address.get(address);
         // If not all members fit, prefer this node and its peers.
-        members.compact_sort_by_key(|it| {
-            (it.address != status.address, peer_of(&it.address).is_none())
-        });
+        members.sort_by_key(|it| (it.address != status.address, peer_of(&it.address).is_none()));
         members.truncate(SHOWN_MEMBERS_MAX);
-        members.compact_sort_by_key(|it| names.name_or_start(it.name, &it.address));
+        members.sort_by_key(|it| names.name_or_start(it.name, &it.address));
 
         let members = members.into_iter().map(|member| MemberView {
             name: names.name_or_start(member.name, &member.address),

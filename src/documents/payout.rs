@@ -11,7 +11,6 @@ use hypernode_core::node::Node;
 use hypernode_core::registry::leavers::Departures;
 use hypernode_core::rules::registry::Registry;
 use hypernode_core::types::clock::{Round, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{AddressForms, PowAddress, coins, units_of_decimal};
 use serde::{Deserialize, Serialize};
@@ -403,7 +402,7 @@ pub(crate) fn split_proportionally(total: u64, shares: &[u64]) -> Vec<u64> {
     let mut parts: Vec<u64> = shares.iter().map(|share| small(product(share) / all)).collect();
     let left = total - parts.iter().sum::<u64>();
     let mut order: Vec<usize> = (0..shares.len()).collect();
-    order.compact_sort_by_key(|at| (Reverse(product(&shares[*at]) % all), *at));
+    order.sort_by_key(|at| (Reverse(product(&shares[*at]) % all), *at));
     for at in order.into_iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
         parts[at] += 1;
     }

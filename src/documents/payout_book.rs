@@ -9,7 +9,6 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::types::clock::{Round, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
@@ -223,7 +222,7 @@ impl PayoutBook {
         }
 
         self.readings.push(reading);
-        self.readings.compact_sort_by_key(|it| it.round);
+        self.readings.sort_by_key(|it| it.round);
         self.readings.drain(..self.readings.len().saturating_sub(READINGS_MAX));
     }
 
@@ -297,7 +296,7 @@ impl PayoutBook {
         }
         let folded_until = until(self);
         self.entries.retain(|it| Some(it.from) > folded_until);
-        self.entries.compact_sort_by_key(|it| it.from);
+        self.entries.sort_by_key(|it| it.from);
 
         restored.readings.into_iter().for_each(|it| self.keep_reading(it));
         self.address_texts.extend(restored.address_texts);

@@ -12,7 +12,6 @@ use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
 use hypernode_core::records::filter::Filter;
 use hypernode_core::types::clock::{Clock, Height, Round, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 use serde::{Deserialize, Serialize};
 
@@ -100,7 +99,7 @@ impl KnownReaders {
 
         // An older record of one reader may have been withdrawn by one that was not read.
         records.retain(|it| it.height >= complete_from);
-        records.compact_sort_by_key(|it| (it.height, it.number));
+        records.sort_by_key(|it| (it.height, it.number));
         records
     }
 }

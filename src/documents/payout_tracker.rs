@@ -12,7 +12,6 @@ use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::node::Node;
 use hypernode_core::registry::leavers::Departures;
 use hypernode_core::types::clock::{Height, Round};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::point::SealRef;
@@ -150,7 +149,7 @@ impl PayoutTracker {
 
         let mut has_withdrawal = false;
         let mut reports: BTreeMap<Round, PayoutReport> =
-            self.queue.drain(..).map(|it| (it.from, it)).collect_tree();
+            self.queue.drain(..).map(|it| (it.from, it)).collect();
         for record in records {
             let at = record.timestamp.unwrap_or_default();
             let statement = parse_statement(&record.content, at, &view.network.clock);
@@ -294,7 +293,7 @@ fn part_by_figures(
     let earners = || payees.iter().filter(|it| it.shares > 0);
 
     let mut own: BTreeSet<PowAddress> =
-        earners().filter(|it| it.address == node).filter_map(reward_of).collect_tree();
+        earners().filter(|it| it.address == node).filter_map(reward_of).collect();
     if own.is_empty() {
         let Some(present) = present else { return OwnPart::Open };
         own.extend(earners().filter_map(reward_of).find(|it| *it == present));
@@ -308,9 +307,7 @@ fn part_by_figures(
     let Some(amounts) = report.amounts(payees).filter(|_| is_explained) else {
         return OwnPart::Missing;
     };
-    OwnPart::Known(
-        own.iter().filter_map(|it| Some((it.to_string(), *amounts.get(it)?))).collect_tree(),
-    )
+    OwnPart::Known(own.iter().filter_map(|it| Some((it.to_string(), *amounts.get(it)?))).collect())
 }
 
 /// What a reward address has got, by its boards' counters at both ends of the period. `None` if its
@@ -340,7 +337,7 @@ fn part_by_counters(
     }
 
     let amount = (units > 0).then(|| (end.reward.clone(), report.round_up(units)));
-    Some(OwnPart::Known(amount.into_iter().collect_tree()))
+    Some(OwnPart::Known(amount.into_iter().collect()))
 }
 
 #[cfg(test)]

@@ -11,7 +11,6 @@ use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{DAY_MS, Now, Round, Slot, Timestamp};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
@@ -87,7 +86,7 @@ impl DaysDocument {
         let is_shown =
             |(at, it): &(usize, &Registered)| *at < SHOWN_MEMBERS_MAX || it.address == own;
         let listed = || state.members().enumerate().filter(is_shown).map(|it| it.1);
-        let db = &FiguresOfFew::new(db, listed().map(|it| it.address).collect_tree());
+        let db = &FiguresOfFew::new(db, listed().map(|it| it.address).collect());
 
         let first_day = (now.wall.0 / DAY_MS + 1).saturating_sub(SHOWN_DAYS);
         let days: Vec<Timestamp> =

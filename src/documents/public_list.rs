@@ -15,7 +15,6 @@ use hypernode_core::registry::leavers::Departures;
 use hypernode_core::rules::registry::WEIGHT_MAX;
 use hypernode_core::types::checkpoint::{REGISTRY_MAX, Registered};
 use hypernode_core::types::clock::{DAY_MS, Round, Slot, Timestamp};
-use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::point::SealRef;
 use hypernode_core::types::pow::{PowAddress, coins};
@@ -209,7 +208,7 @@ impl PublicList {
         let payouts = PublicPayouts::read(db, node, announced.latest.all(), departures, earlier);
 
         let mut rows = list_members(node, network, &shares);
-        rows.compact_sort_by_key(|it| Reverse((it.shares, it.weight)));
+        rows.sort_by_key(|it| Reverse((it.shares, it.weight)));
 
         let heard_voters = state
             .voters
@@ -300,7 +299,7 @@ impl<'a> Search<'a> {
             lower_case: text.to_lowercase(),
             hash: read_wallet_text(network, text),
             short: ShortForm::parse(text),
-            words: text.split(|it: char| !it.is_ascii_alphanumeric()).collect_tree(),
+            words: text.split(|it: char| !it.is_ascii_alphanumeric()).collect(),
         }
     }
 
@@ -326,7 +325,7 @@ fn list_members(node: &Node, network: &Network, shares: &BTreeMap<String, u64>) 
     let (state, ledger) = (node.sealed_state(), node.ledger().registry());
     let names = MemberNames::of(network);
     let voters: BTreeSet<_> =
-        state.voters.iter().map(|it| network.address_of(&it.public_key)).collect_tree();
+        state.voters.iter().map(|it| network.address_of(&it.public_key)).collect();
     let row = |entry: &Registered| {
         let (address, hashes) = (entry.address.to_string(), [entry.owner, entry.reward]);
         let [owner, reward] =

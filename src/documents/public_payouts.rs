@@ -9,7 +9,6 @@ use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
 use hypernode_core::registry::leavers::Departures;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{PowAddress, coins};
@@ -179,7 +178,7 @@ impl WorkedOutPayout {
 fn index_by_key(amounts: &BTreeMap<PowAddress, u64>) -> Vec<(PayeeKey, u64)> {
     let mut indexed =
         Vec::from_iter(amounts.iter().map(|(address, units)| (key_of(address), *units)));
-    indexed.compact_sort_by_key(|(key, _)| *key);
+    indexed.sort_by_key(|(key, _)| *key);
     indexed
 }
 

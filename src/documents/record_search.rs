@@ -10,7 +10,6 @@ use hypernode_core::records::filter::{Filter, indexed_topics, is_program_topic};
 use hypernode_core::records::index::Selection;
 use hypernode_core::records::own_records;
 use hypernode_core::types::clock::Height;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::record::Record;
 use hypernode_runner::access::is_batch;
@@ -171,7 +170,7 @@ impl<'a> RecordSearch<'a> {
         let (names, sealed) = (self.node.names(), self.node.sealed_height());
         let mut records = records_in_block(self.db, names, &point, sealed, messages, is_wanted);
         // A block orders messages by id, but readers expect each sender's records by number.
-        records.compact_sort_by_key(|record| (record.sender, record.number));
+        records.sort_by_key(|record| (record.sender, record.number));
         records
     }
 

@@ -10,7 +10,6 @@ use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::clock::{Height, Round, Timestamp};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::Name;
@@ -81,7 +80,7 @@ impl SealDocument {
         let Seal { certificate: quorum, registry, voters } = tables::seal(db, index)?.seal;
         let checkpoint = quorum.checkpoint;
         let electorate = Electorate::new(&certificates::voters_after(db, network, index - 1)?);
-        let signed: BTreeSet<u16> = quorum.positions().collect_tree();
+        let signed: BTreeSet<u16> = quorum.positions().collect();
         let is_certified = !quorum.signatures.is_empty();
         let certificate = is_certified.then(|| {
             let signed_weight = signed.iter().map(|at| electorate.weight(*at)).sum::<u64>();

@@ -30,7 +30,6 @@ use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use hypernode_core::types::compact::CompactSort;
 use toml::{Table, Value};
 
 use crate::base::exit::Exit;
@@ -292,7 +291,7 @@ fn apply_sections(mut sections: Table, folder: &Path, changes_system: bool) -> S
     // A plain value, which says which version of Imager's format it is. Nothing depends on it.
     sections.remove("config_version");
     let mut sections: Vec<(String, Value)> = sections.into_iter().collect();
-    sections.compact_sort_by_key(|(name, _)| section::section_position(name));
+    sections.sort_by_key(|(name, _)| section::section_position(name));
     for (name, section) in sections {
         let complete = match name.as_str() {
             "hypernode" => card_network::inline_named_file(section.clone(), folder),

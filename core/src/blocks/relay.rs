@@ -38,7 +38,6 @@ use crate::types::allowance::Allowance;
 use crate::types::block::BODY_BYTES_MAX;
 use crate::types::clock::Monotonic;
 use crate::types::codec;
-use crate::types::compact::CollectTree;
 use crate::types::hash::{BlockHash, TxId};
 use crate::types::header::SignedHeader;
 use crate::types::message::compact::{Positions, Series};
@@ -376,7 +375,7 @@ impl Relay {
         }
 
         let missing: BTreeSet<TxId> =
-            ids.iter().filter(|id| !mempool.contains(id)).copied().collect_tree();
+            ids.iter().filter(|id| !mempool.contains(id)).copied().collect();
         if missing.is_empty() {
             return collect_messages(&ids, mempool, &BTreeMap::new());
         }

@@ -8,7 +8,6 @@
 use std::collections::BTreeMap;
 
 use crate::types::checkpoint::Voter;
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 
 /// A voter is mute after this many seals since its last vote. The first is the one it voted on.
@@ -40,8 +39,7 @@ impl MuteVoters {
             let before = self.seals_since_vote.get(key).copied().unwrap_or(0);
             (*key, before.saturating_add(is_connected(key).into()))
         };
-        self.seals_since_vote =
-            voters.iter().map(count).filter(|(_, seals)| *seals > 0).collect_tree();
+        self.seals_since_vote = voters.iter().map(count).filter(|(_, seals)| *seals > 0).collect();
     }
 }
 

@@ -14,7 +14,6 @@ use crate::contract::event_context::EventContext;
 use crate::contract::tables;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Monotonic;
-use crate::types::compact::CompactSort;
 use crate::types::key::PublicKey;
 use crate::types::message::compact::{
     CompactMessage, EqualVotes, PackedVotes, Positions, VotersTag,
@@ -119,7 +118,7 @@ fn send_packed(
         return;
     }
 
-    votes.compact_sort_by_key(|vote| vote.voter);
+    votes.sort_by_key(|vote| vote.voter);
     let mut alike: BTreeMap<_, Vec<IndexedVote>> = BTreeMap::new();
     for vote in votes {
         alike.entry((vote.view, vote.step, vote.value)).or_default().push(vote);

@@ -19,7 +19,6 @@ use crate::p2p::peers::Peers;
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Monotonic;
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::message::space::SpaceMessage;
@@ -132,7 +131,7 @@ impl FreshReads {
         self.next_own_poll_at = self.next_own_poll_at.map(|_| now.plus(OWN_POLL_INTERVAL_MS));
         let members =
             peers.ready().filter(|it| it.masternode).filter_map(|it| Some((it.key?, it.id)));
-        let asked: BTreeMap<PublicKey, PeerId> = members.collect_tree();
+        let asked: BTreeMap<PublicKey, PeerId> = members.collect();
         let may_succeed = is_quorum(voters, asked.keys().chain([&own]));
 
         self.last_request_number = self.last_request_number.wrapping_add(1);
@@ -146,7 +145,7 @@ impl FreshReads {
         }
 
         let committed_indices =
-            committed_index(signed).map(|index| (own, index)).into_iter().collect_tree();
+            committed_index(signed).map(|index| (own, index)).into_iter().collect();
         // Without a quorum of connected voters, the reads fail at once.
         let deadline = now.plus(if may_succeed { ANSWER_TIMEOUT_MS } else { 0 });
         let reads = std::mem::take(&mut self.waiting);

@@ -7,7 +7,6 @@ use crate::contract::event::{Answer, PeerId, RequestId};
 use crate::contract::event_context::EventContext;
 use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
-use crate::types::compact::CompactSort;
 use crate::types::message::Message;
 use crate::types::message::space::{SnapshotPart, SpaceMessage};
 
@@ -34,7 +33,7 @@ impl SnapshotPartRequests {
     ) {
         let mut members: Vec<_> = peers.ready().filter(|it| it.masternode).collect();
         // A snapshot would use up what a relayed connection may carry, so those come last.
-        members.compact_sort_by_key(|it| it.relayed.is_some());
+        members.sort_by_key(|it| it.relayed.is_some());
         if members.is_empty() || self.open.len() >= OPEN_REQUESTS_MAX {
             return ctx.out.reply(id, Answer::SnapshotPart(None));
         }

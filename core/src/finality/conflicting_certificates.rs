@@ -17,7 +17,6 @@ use crate::contract::status::ConflictStatus;
 use crate::contract::tables::{self, Reader, Table};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Timestamp;
-use crate::types::compact::CollectTree;
 use crate::types::seal::Quorum;
 
 /// This many certificates are kept, one for each index, of up to 258 KiB on disk. There can be any
@@ -62,7 +61,7 @@ impl ConflictKeeper {
         let all = tables::entries(db, Table::Evidence, tables::conflict_key(0));
         let parsed = all.filter_map(|(_, value)| tables::parse::<ConflictingCertificate>(&value));
         let status = parsed.map(|it| (it.certificate.checkpoint.index, it.status()));
-        ConflictKeeper { kept: status.collect_tree() }
+        ConflictKeeper { kept: status.collect() }
     }
 
     /// Keeps a certificate whose signatures the caller has verified. Returns false, and keeps

@@ -32,7 +32,6 @@ use crate::types::address::Address;
 use crate::types::allowance::Allowance;
 use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
 use crate::types::codec;
-use crate::types::compact::CompactSort;
 use crate::types::hash::{Hash, hash};
 use crate::types::message::Message;
 use crate::types::message::outage::{LOG_ENTRIES_MAX, Log, OutageMessage};
@@ -215,7 +214,7 @@ impl Outages {
                 let Some(member) = member.filter(|_| is_wanted) else { return };
                 let mut log = log.clone();
                 // The database keeps equal entries only once.
-                log.entries.compact_sort();
+                log.entries.sort();
                 log.entries.dedup();
                 self.peer_logs.insert(
                     member,

@@ -42,7 +42,6 @@ use crate::contract::tables::{self, Reader, Table};
 use crate::p2p::peers::{Peer, Peers};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
-use crate::types::compact::CollectTree;
 use crate::types::contact::Contact;
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
@@ -218,7 +217,7 @@ impl Watchers {
         let watched = stored.filter_map(|(key, value)| {
             Some((PublicKey(key.try_into().ok()?), tables::parse::<Watched>(&value)?))
         });
-        let mut watched: BTreeMap<PublicKey, Watched> = watched.collect_tree();
+        let mut watched: BTreeMap<PublicKey, Watched> = watched.collect();
 
         let own = &mut watched.entry(own_key).or_default().request;
         let readers = (network.source == Source::Ledger)

@@ -16,7 +16,6 @@ use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::{Round, Timestamp, time_and_wait};
-use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::decision::{BALLOT_MAX, Decision};
 use crate::types::key::PublicKey;
 use crate::types::message::join::{JoinReport, JoinStage, MEMBERS_PER_LIST_MAX};
@@ -83,7 +82,7 @@ impl AdmissionProgress {
     ) -> AdmissionProgress {
         let titles = |members: &[Address]| {
             let mut titles: Vec<String> = members.iter().map(&title).collect();
-            titles.compact_sort();
+            titles.sort();
             titles
         };
         AdmissionProgress {
@@ -134,7 +133,7 @@ impl<'a> AdmissionForecast<'a> {
         coming: &[UnsealedBallot],
     ) -> AdmissionForecast<'a> {
         let sealed: Ballots =
-            state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect_tree();
+            state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect();
         let mut ballots = sealed.clone();
         for it in coming {
             decisions::cast(&mut ballots, it.member, it.round, &it.decisions);
@@ -200,7 +199,7 @@ impl<'a> AdmissionForecast<'a> {
         let sealed = ballots.values().flatten().map(|choice| &choice.decision);
         let all = sealed.chain(coming.iter().flat_map(|it| &it.decisions));
         let mut newcomers: BTreeSet<Address> =
-            all.filter_map(admitted_member).filter(|it| !decided.is_registered(it)).collect_tree();
+            all.filter_map(admitted_member).filter(|it| !decided.is_registered(it)).collect();
         for round in (next.0..next.0.saturating_add(FORECAST_SEALS_MAX)).map(Round) {
             if newcomers.is_empty() {
                 return;
@@ -243,7 +242,7 @@ impl<'a> AdmissionForecast<'a> {
         let (yes, others): (Vec<&Voter>, Vec<&Voter>) = voters.partition(is_for);
         let (no, mut silent): (Vec<&Voter>, Vec<&Voter>) =
             others.into_iter().partition(|it| decliners.contains(&it.public_key));
-        silent.compact_sort_by_key(|it| Reverse(it.weight));
+        silent.sort_by_key(|it| Reverse(it.weight));
 
         let weight = |voters: &[&Voter]| voters.iter().map(|it| u64::from(it.weight)).sum::<u64>();
         let total = weight(&yes) + weight(&no) + weight(&silent);

@@ -31,7 +31,6 @@ use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::SealedState;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::Timestamp;
-use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::hash::Hash;
 use crate::types::invitation::{
     INVITATION_MS, JoinRequest, JoinVerdict, OpenInvitation, Revocation,
@@ -79,7 +78,7 @@ impl JoinRequests {
         let requests = tables::entries(db, Table::JoinRequests, Vec::new())
             .filter_map(|(_, value)| tables::parse::<Invited>(&value))
             .map(|invited| (invited.request.invitation, invited))
-            .collect_tree();
+            .collect();
         JoinRequests {
             requests,
             declining_voters: BTreeMap::new(),
@@ -158,7 +157,7 @@ impl JoinRequests {
         // Of a member that was just admitted, we may know the key only from its own request.
         let keys = keys.chain(self.requests.values().map(|it| it.request.applicant));
         let members: BTreeSet<PublicKey> =
-            keys.filter(|key| request.voucher.may_be_of(key) && is_registered(key)).collect_tree();
+            keys.filter(|key| request.voucher.may_be_of(key) && is_registered(key)).collect();
         let inviter = find_inviter(ctx, request, members.into_iter(), &network.id(), verifier);
         let Some(inviter) = inviter.filter(|_| !expires_too_late) else {
             return JoinVerdict::NotInvited;
@@ -333,7 +332,7 @@ impl JoinRequests {
     pub(crate) fn decliners(&self, applicant: &PublicKey, own: &PublicKey) -> BTreeSet<PublicKey> {
         let Some(request) = self.undecided_request(applicant) else { return BTreeSet::new() };
         let others = self.declining_voters.get(&request.invitation).into_iter().flatten();
-        others.chain(self.is_declined(&request.invitation).then_some(own)).copied().collect_tree()
+        others.chain(self.is_declined(&request.invitation).then_some(own)).copied().collect()
     }
 
     /// Remembers an invitation of ours, and forgets those that have expired or are too many.
@@ -343,7 +342,7 @@ impl JoinRequests {
         sealed_time: Timestamp,
     ) {
         let mut known = own_invitations(&ctx.db);
-        known.compact_sort_by_key(|it| std::cmp::Reverse(it.until_hour));
+        known.sort_by_key(|it| std::cmp::Reverse(it.until_hour));
         for (at, old) in known.iter().enumerate() {
             if at + 1 >= OWN_INVITATIONS_MAX || old.until() <= sealed_time {
                 ctx.db.delete(Table::OwnRecords, RowKind::Invitation.key(&old.key.0));

@@ -25,7 +25,6 @@ use crate::p2p::peers::Peer;
 use crate::report::facts::Division;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Now;
-use crate::types::compact::CollectTree;
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::message::restart::VoidedRestart;
@@ -48,7 +47,7 @@ impl Node {
         let mut list = TrustList::after(self.network());
         if self.needs_list(now) {
             let adopted = self.trust.restarts().all().filter(|it| it.is_adopted);
-            list.restarts = adopted.map(|it| it.checkpoint.id()).collect_tree();
+            list.restarts = adopted.map(|it| it.checkpoint.id()).collect();
         }
         list
     }
@@ -116,7 +115,7 @@ impl Node {
     /// The connected members that show another last seal than this node has, each with its index.
     pub fn last_seals_of_others(&self) -> BTreeMap<PublicKey, u64> {
         let members = self.members_on_other_chains();
-        members.filter_map(|peer| Some((peer.key?, seal_index(peer)))).collect_tree()
+        members.filter_map(|peer| Some((peer.key?, seal_index(peer)))).collect()
     }
 
     /// How restarts keep this node apart from others, if they do.

@@ -13,7 +13,6 @@ use crate::contract::tables::Reader;
 use crate::membership::join_requests::JoinRequests;
 use crate::p2p::address_book::AddressBook;
 use crate::rules::refusal::Refusal;
-use crate::types::compact::CollectTree;
 use crate::types::invitation::{JoinRequest, JoinVerdict, OpenInvitation, Revocation, Voucher};
 use crate::types::key::PublicKey;
 use crate::types::message::{Message, RECOVERIES_BYTES_MAX, REVOCATIONS_PER_MESSAGE_MAX};
@@ -238,8 +237,7 @@ fn possible_inviters(
     // the sender's are candidates, too.
     let keys = keys.chain([replica.key.public()]).chain(sender);
     let is_member = |key: &PublicKey| state.registered(&replica.network.address_of(key)).is_some();
-    let keys: BTreeSet<_> =
-        keys.filter(|key| voucher.may_be_of(key) && is_member(key)).collect_tree();
+    let keys: BTreeSet<_> = keys.filter(|key| voucher.may_be_of(key) && is_member(key)).collect();
     keys.into_iter().collect()
 }
 

@@ -8,7 +8,6 @@ use crate::node::{MemberConnectivity, Node};
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::Now;
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 
 /// A node together with its verdicts. Whatever shows outages or presence asks this.
@@ -55,13 +54,13 @@ impl<'a> OutageView<'a> {
         let mut reach = self.node.member_connectivity_at(now);
         if self.line.is_isolated() {
             let is_open = !self.line.is_settled(now.mono) && !self.line.are_members_at_home();
-            let mut away: BTreeSet<String> = self.unreachable_names().into_iter().collect_tree();
+            let mut away: BTreeSet<String> = self.unreachable_names().into_iter().collect();
             let heard = self.node.sealed_state().heard.iter().map(|it| &it.public_key);
             let has_left = |key: &&PublicKey| {
                 self.node.presence().missing(key).is_some_and(|it| it.is_leaving)
             };
             away.extend(heard.filter(has_left).map(|key| self.name_of(key)));
-            let listed: BTreeSet<String> = reach.unknown.iter().cloned().collect_tree();
+            let listed: BTreeSet<String> = reach.unknown.iter().cloned().collect();
             let silent = reach.silent.iter().filter(|name| is_open && !listed.contains(*name));
             reach.unknown.extend(silent.cloned());
             reach.unknown.retain(|name| !away.contains(name));

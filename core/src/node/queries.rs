@@ -28,7 +28,6 @@ use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Height, Now, Round, Slot, Timestamp};
 use crate::types::cold_key::ColdKey;
-use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::hash::TxId;
 use crate::types::host_port::HostPort;
 use crate::types::invitation::{INVITATION_MS, OpenInvitation, Voucher};
@@ -233,7 +232,7 @@ impl Node {
                 && peer.has_blocks_from.is_none_or(|floor| !pruned::may_lack_block(floor, height))
         };
         let keys: BTreeSet<_> =
-            self.replica.peers.ready().filter(has).filter_map(|peer| peer.key).collect_tree();
+            self.replica.peers.ready().filter(has).filter_map(|peer| peer.key).collect();
         keys.into_iter().map(|key| self.replica.display_name(&key))
     }
 
@@ -377,15 +376,12 @@ impl Node {
     pub fn ballots(&self, now: Now) -> Ballots {
         let Node { replica, members, .. } = self;
         let state = replica.sealed_state();
-        let mut ballots: Ballots = state
-            .ballots
-            .iter()
-            .map(|ballot| (ballot.member, ballot.choices.clone()))
-            .collect_tree();
+        let mut ballots: Ballots =
+            state.ballots.iter().map(|ballot| (ballot.member, ballot.choices.clone())).collect();
         let round = replica.network.clock.at(now.wall).map_or(state.round, |(round, _)| round);
         let mut own = members.ballot().decisions();
         own.extend(members.ballot().full_ballot(replica.chain().sealed(), round, &replica.network));
-        own.compact_sort();
+        own.sort();
         own.dedup();
         decisions::cast(&mut ballots, replica.key.public(), round, &own);
         ballots

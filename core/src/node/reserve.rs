@@ -27,7 +27,6 @@ use crate::records::stored_bytes::StoredBytes;
 use crate::report::facts::{SpaceFacts, Writers};
 use crate::rules::quorum::is_two_thirds;
 use crate::types::clock::Monotonic;
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::message::relay::FULL_MESH_MEMBERS_MAX;
@@ -145,7 +144,7 @@ impl Reserve {
 
         let since = |it: Refused| (it, self.quorum_blocking_since.get(&it).copied().unwrap_or(now));
         self.quorum_blocking_since =
-            self.quorum_blocking_refusals(replica, own).into_iter().map(since).collect_tree();
+            self.quorum_blocking_refusals(replica, own).into_iter().map(since).collect();
 
         // Stage 1: our blocks leave out what we refuse, and what could not be sealed anyway.
         let blocking = &self.quorum_blocking_since;
@@ -160,11 +159,7 @@ impl Reserve {
         };
         let declined = blocking.iter().filter(|(_, since)| has_waited(since)).map(|(it, _)| *it);
 
-        replica.blocks.set_refused_writers(
-            unforged.collect_tree(),
-            declined.collect_tree(),
-            &ctx.db,
-        );
+        replica.blocks.set_refused_writers(unforged.collect(), declined.collect(), &ctx.db);
     }
 
     fn announce_refused_writers(
@@ -191,7 +186,7 @@ impl Reserve {
         let peers = replica.peers.ready().filter_map(|peer| Some((peer.key?, heard(&peer.id))));
         let all = peers.chain([(replica.key.public(), self.locally_refused_writers())]);
         all.filter(|(key, _)| replica.blocks.certificates().electorate().position(key).is_some())
-            .collect_tree()
+            .collect()
     }
 
     /// The refusals that leave too few voters for a seal.
@@ -215,11 +210,6 @@ impl Reserve {
                 refusals.iter().filter(|(_, it)| ![*refused, Refused::Everybody].contains(it));
             !is_two_thirds(willing.map(|(key, _)| weight(key)).sum(), total)
         };
-        refusals
-            .values()
-            .copied()
-            .filter(|it| *it != Refused::Nobody)
-            .filter(is_binding)
-            .collect_tree()
+        refusals.values().copied().filter(|it| *it != Refused::Nobody).filter(is_binding).collect()
     }
 }

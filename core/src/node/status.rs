@@ -11,7 +11,6 @@ use crate::contract::status::{
 use crate::fetch::fresh;
 use crate::rules::beats::Beats;
 use crate::types::clock::{Monotonic, Now, Slot};
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::name::{Name, title};
 
@@ -90,7 +89,7 @@ impl Node {
                 .refused_blocks()
                 .iter()
                 .map(|(code, count)| ((*code).to_owned(), *count))
-                .collect_tree(),
+                .collect(),
         }
     }
 
@@ -116,7 +115,7 @@ impl Node {
         let replica = &self.replica;
         let voters = replica.blocks.certificates().electorate();
         let members = replica.member_peers().filter_map(|peer| peer.key);
-        let connected: BTreeSet<PublicKey> = members.chain([replica.key.public()]).collect_tree();
+        let connected: BTreeSet<PublicKey> = members.chain([replica.key.public()]).collect();
         if fresh::is_quorum(voters, connected.iter()) {
             return FreshReadFailure::NoAnswer;
         }

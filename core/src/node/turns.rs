@@ -19,7 +19,6 @@ use crate::homes::line::HomeLine;
 use crate::report::turns::{PastTurn, TurnOutcome};
 use crate::types::address::Address;
 use crate::types::clock::{DAY_MS, Height, Round, Slot, Timestamp};
-use crate::types::compact::CompactSort;
 use crate::types::point::Point;
 
 /// How many of the newest turns are listed. As many older ones that have failed are listed too.
@@ -192,7 +191,7 @@ impl TurnView<'_> {
         }
 
         records.retain(|it| it.0 <= present);
-        records.compact_sort_by_key(|it| it.0);
+        records.sort_by_key(|it| it.0);
         records.iter().map(|(at, record)| judge(replica, db, *at, record)).collect()
     }
 }

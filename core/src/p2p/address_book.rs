@@ -27,7 +27,6 @@ use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Monotonic, Timestamp};
-use crate::types::compact::CollectTree;
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::hash;
 use crate::types::host_port::HostPort;
@@ -86,11 +85,11 @@ impl AddressBook {
         let entries: BTreeMap<PublicKey, Entry> = tables::entries(db, Table::Endpoints, Vec::new())
             .filter_map(|(_, value)| tables::parse::<Entry>(&value))
             .map(|entry| (entry.record.key, entry))
-            .collect_tree();
+            .collect();
         let founders = network.founders.iter().filter_map(|it| Some((it.public_key, it.endpoint?)));
-        let founders: BTreeMap<PublicKey, Endpoint> = founders.collect_tree();
+        let founders: BTreeMap<PublicKey, Endpoint> = founders.collect();
         let keys = founders.keys().chain(entries.keys());
-        let keys = keys.map(|key| (network.address_of(key), *key)).collect_tree();
+        let keys = keys.map(|key| (network.address_of(key), *key)).collect();
         let bucket_digests = compute_bucket_digests(&entries);
         AddressBook {
             founders,

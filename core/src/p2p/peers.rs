@@ -38,7 +38,6 @@ use crate::rules::plan::{Plan, is_on_dial_list};
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now};
-use crate::types::compact::CollectTree;
 use crate::types::endpoint::{Endpoint, Family};
 use crate::types::hash::Hash;
 use crate::types::key::{PublicKey, SecretKey, Verifier};
@@ -732,10 +731,8 @@ impl Peers {
         self.round_plan = Some((anchor, plan));
         let masternodes = self.peers.values().filter(|peer| peer.masternode);
         let addresses = masternodes.filter_map(|peer| Some((peer.id, peer.address?)));
-        let dialling: BTreeSet<PeerId> = addresses
-            .filter(|(_, address)| self.is_dialled_by(address))
-            .map(|it| it.0)
-            .collect_tree();
+        let dialling: BTreeSet<PeerId> =
+            addresses.filter(|(_, address)| self.is_dialled_by(address)).map(|it| it.0).collect();
         for peer in self.peers.values_mut() {
             peer.dials_us = dialling.contains(&peer.id);
         }

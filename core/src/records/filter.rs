@@ -12,7 +12,6 @@ use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::types::address::Address;
 use crate::types::clock::Height;
 use crate::types::cold_key;
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::record::MONITORS_TOPIC;
 
@@ -84,7 +83,7 @@ impl IndexTerm {
         let folders = topic.match_indices('/').map(|(at, _)| IndexTerm::folder(&topic[..=at]));
         folders
             .chain([IndexTerm::topic(topic), IndexTerm::sender(&Address::of(sender, 0))])
-            .collect_tree()
+            .collect()
     }
 
     pub(super) fn topic(topic: &str) -> IndexTerm {

@@ -12,7 +12,6 @@ use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::rules::quorum::is_two_thirds;
 use crate::types::checkpoint::Registered;
 use crate::types::codec;
-use crate::types::compact::CollectTree;
 use crate::types::hash::hash;
 use crate::types::key::PublicKey;
 use crate::types::network::{Network, Source};
@@ -55,7 +54,7 @@ fn add_holder(
         holders.push(holder);
     }
 
-    let addresses: BTreeSet<_> = holders.iter().map(|it| network.address_of(it)).collect_tree();
+    let addresses: BTreeSet<_> = holders.iter().map(|it| network.address_of(it)).collect();
     let weight = |it: &Registered| u64::from(it.weight);
     let held = registry.iter().filter(|it| addresses.contains(&it.address)).map(weight).sum();
     if is_two_thirds(held, registry.iter().map(weight).sum()) {

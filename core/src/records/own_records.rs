@@ -43,7 +43,6 @@ use crate::contract::event_context::EventContext;
 use crate::contract::tables::{self, Reader, Table};
 use crate::types::clock::{DAY_MS, Height, Round, Timestamp};
 use crate::types::codec;
-use crate::types::compact::CollectTree;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
 use crate::types::network::RuleSet;
@@ -147,19 +146,19 @@ impl OwnRecords {
             .filter_map(|(key, value)| {
                 Some((u64::from_be_bytes(key.try_into().ok()?), tables::parse(&value)?))
             })
-            .collect_tree();
+            .collect();
 
         let (recovered_from_chain, records): (BTreeMap<_, _>, BTreeMap<_, _>) =
             records.into_iter().partition(|(_, it)| it.text.is_none() && it.key.is_none());
         let recovered_from_chain = recovered_from_chain
             .into_iter()
             .map(|(number, it)| (number, (it.digest, it.at)))
-            .collect_tree();
+            .collect();
 
         let numbers_by_idempotency_key =
             records.iter().filter_map(|(number, record)| Some((record.key?, *number)));
         let (numbers_by_idempotency_key, unsealed_bytes) = (
-            numbers_by_idempotency_key.collect_tree(),
+            numbers_by_idempotency_key.collect(),
             records.values().map(OrderedRecord::unsealed_bytes).sum(),
         );
         OwnRecords {

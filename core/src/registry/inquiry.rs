@@ -27,7 +27,6 @@ use crate::contract::event_context::EventContext;
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now};
-use crate::types::compact::CompactSort;
 use crate::types::endpoint::is_public;
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
@@ -333,7 +332,7 @@ impl Inquiry {
 
         let facts = find_common(&all, needed, |it| &it.report.facts)?;
         let mut agreeing: Vec<_> = all.iter().filter(|it| it.report.facts == *facts).collect();
-        agreeing.compact_sort_by_key(|it| std::cmp::Reverse(it.lifetime.received_at));
+        agreeing.sort_by_key(|it| std::cmp::Reverse(it.lifetime.received_at));
 
         let mut report = agreeing[0].report.clone();
         let balance = find_common(&all, needed, |it| it.report.balance);
@@ -401,7 +400,7 @@ fn find_common<'a, T, V: PartialEq>(
 /// The middle value, or the higher of the two in the middle.
 fn median<T: Ord + Copy>(values: impl Iterator<Item = T>) -> Option<T> {
     let mut values: Vec<T> = values.collect();
-    values.compact_sort();
+    values.sort();
     values.get(values.len() / 2).copied()
 }
 

@@ -20,7 +20,6 @@ use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::clock::{Height, Round};
 use crate::types::codec;
-use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::network::Network;
 use crate::types::point::Point;
 
@@ -108,7 +107,7 @@ impl Departures {
         }
 
         let after = seals.counters_at(end)?;
-        let members = after.members.iter().map(|member| member.address).collect_tree();
+        let members = after.members.iter().map(|member| member.address).collect();
         let (entries, figures) =
             (seals.newest_registry_entries(end, members)?, after.since(before));
         let mut period = Period { entries, figures, leavers: Vec::new() };
@@ -173,7 +172,7 @@ impl Period {
     /// Gives each entry of a member that appears several times only the figures of its own part of
     /// the period.
     fn split_repeated_members(mut self) -> Period {
-        self.leavers.compact_sort_by_key(|leaver| leaver.until);
+        self.leavers.sort_by_key(|leaver| leaver.until);
         // Counters go on when the reward address changes. So each part is what was added since the
         // part before.
         let mut paid: BTreeMap<(Address, Round), MemberFigures> = BTreeMap::new();
@@ -254,8 +253,7 @@ impl<'a> StoredSeals<'a> {
             let reading = self.counters_at(gone)?;
             let (left, later): (Vec<&MemberFigures>, _) =
                 open.into_iter().partition(|it| is_gone(&reading, it));
-            leavers
-                .extend(self.final_figures(left.iter().map(|it| it.address).collect_tree(), gone)?);
+            leavers.extend(self.final_figures(left.iter().map(|it| it.address).collect(), gone)?);
             open = later;
         }
         Some(leavers)
@@ -382,7 +380,7 @@ impl<'a> StoredSeals<'a> {
             (old.is_none() || old != new) && continues_counters(&reading, member, round_seal_before)
         };
         let staying: BTreeSet<Address> =
-            earlier.members.iter().filter(may_have_changed).map(|it| it.address).collect_tree();
+            earlier.members.iter().filter(may_have_changed).map(|it| it.address).collect();
         let (old, new) = (
             self.newest_registry_entries(index - 1, staying.clone())?,
             self.newest_registry_entries(index, staying)?,
@@ -526,7 +524,7 @@ pub fn of_pruned_period(
             Some(index) => pruned::seal_and_registry(db, network, index)?.1,
             None => pruned::registry_of_day(db, round)?,
         };
-        let entries: BTreeMap<_, _> = by_address(registry).collect_tree();
+        let entries: BTreeMap<_, _> = by_address(registry).collect();
 
         let (done_earlier, done) = (earlier.since(before), reading.since(before));
         for member in &earlier.members {
@@ -562,7 +560,7 @@ pub fn of_pruned_period(
 /// in the pruned part, and after that the seals around each change of the registry.
 fn sample_rounds(db: &dyn Reader, start: Round, to: Round) -> BTreeMap<Round, Option<u64>> {
     let days = pruned::daily_figure_rounds(db, start).take_while(|round| *round <= to);
-    let mut stops: BTreeMap<_, _> = days.map(|round| (round, None)).collect_tree();
+    let mut stops: BTreeMap<_, _> = days.map(|round| (round, None)).collect();
     let lowest = Floor::of(db).seal.max(seal_index_of(db, start).unwrap_or(1));
     let mut next = seal_index_of(db, to).filter(|end| *end >= lowest);
     while let Some((index, stored)) = next.and_then(|it| Some((it, tables::seal(db, it)?))) {

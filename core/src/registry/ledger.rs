@@ -42,7 +42,6 @@ use crate::rules::registry_cutoff::RegistryCutoff;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Round, Timestamp};
 use crate::types::codec;
-use crate::types::compact::CollectTree;
 use crate::types::hash::{Hash, hash};
 use crate::types::network::{LEDGER_DEPTH_PLUS_STEP_MAX, Network, Source};
 use crate::types::pow::{PowAddress, PowBlock};
@@ -307,7 +306,7 @@ impl LedgerFollower {
     /// Like `registry_at`, but by owner, and also with the entries that do not fit into a seal.
     fn registered_at(&self, height: u64) -> BTreeMap<PowAddress, Registered> {
         let mut by_owner: BTreeMap<PowAddress, Registered> =
-            self.registry.by_owner().map(|hn| (hn.owner, *hn)).collect_tree();
+            self.registry.by_owner().map(|hn| (hn.owner, *hn)).collect();
         let later = self.journal.iter().rev().take_while(|entry| entry.block.height > height);
         for change in later.flat_map(|entry| entry.undo.changes.iter().rev()) {
             match change {

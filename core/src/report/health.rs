@@ -2,8 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::compact::CompactSort;
-
 /// The health of a node, ordered from good to bad.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -63,7 +61,7 @@ impl Reason {
 
 impl Verdict {
     pub(crate) fn new(mut reasons: Vec<Reason>) -> Verdict {
-        reasons.compact_sort_by_key(|reason| std::cmp::Reverse(reason.health));
+        reasons.sort_by_key(|reason| std::cmp::Reverse(reason.health));
         let health = reasons.first().map_or(Health::Healthy, |reason| reason.health);
         Verdict { health, reasons }
     }

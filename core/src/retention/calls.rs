@@ -16,7 +16,6 @@ use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::records::filter::Filter;
 use crate::records::index::RecordIndex;
 use crate::types::clock::Height;
-use crate::types::compact::CollectTree;
 use crate::types::point::Point;
 use crate::types::record::Record;
 use crate::types::tx::{Body, Tx};
@@ -43,12 +42,9 @@ impl SnapshottedBlockPruner {
                     .find(|it| it.since < limit.round)?;
                 Some((old.snapshot.topic, old.snapshot.height.min(swept)))
             })
-            .collect_tree();
+            .collect();
         SnapshottedBlockPruner {
-            remaining_topics: snapshot_heights
-                .keys()
-                .map(|it| (it.clone(), Height(1)))
-                .collect_tree(),
+            remaining_topics: snapshot_heights.keys().map(|it| (it.clone(), Height(1))).collect(),
             snapshot_heights,
         }
     }

@@ -28,7 +28,6 @@ use crate::records::own_records;
 use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::Anchor;
 use crate::types::clock::{Height, Monotonic};
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::message::past::PastQuestion;
@@ -140,7 +139,7 @@ impl Evictor {
         };
         let serves_history = |peer: &&Peer| peer.has_blocks_from.is_some();
         let unanswered: BTreeMap<_, _> =
-            peers.ready().filter(serves_history).filter_map(with_weight).collect_tree();
+            peers.ready().filter(serves_history).filter_map(with_weight).collect();
         let total_weight = voters.iter().map(|it| u64::from(it.weight)).sum();
         is_two_thirds(unanswered.values().sum(), total_weight).then_some(())?;
 
@@ -170,7 +169,7 @@ impl Pass {
     /// Evicts blocks within the budget of one step. Returns whether more are left to look at.
     fn evict_next_blocks(&mut self, db: &mut Overlay, sealed: &Anchor, own: &PublicKey) -> bool {
         let covered: SnapshotHeights =
-            snapshot::newest_per_topic(db).map(|it| (it.topic, it.height)).collect_tree();
+            snapshot::newest_per_topic(db).map(|it| (it.topic, it.height)).collect();
         let (rows_max, mut read) = (db.written() + ROWS_PER_STEP_MAX - ROWS_PER_PRUNED_ITEM_MAX, 0);
         while db.written() <= rows_max && read < MESSAGES_PER_STEP_MAX {
             let next = pruned::block_from(db, self.next_height).filter(|it| it.height < self.end);

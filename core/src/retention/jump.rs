@@ -29,7 +29,6 @@ use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
 use crate::rules::beats::Beats;
 use crate::rules::proof::{SignedSeal, Trusted};
 use crate::types::clock::{Monotonic, Now};
-use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::key::{PublicKey, Verifier};
 use crate::types::message::past::{PastAnswer, PastQuestion};
 use crate::types::message::{ByeReason, Message};
@@ -261,11 +260,11 @@ impl Jump {
                 && peer.tip.is_some_and(|tip| tip.seal.index > adopted)
         };
         let mut asked: Vec<&Peer> = peers.ready().filter(is_of_use).collect();
-        asked.compact_sort_by_key(|peer| (!peer.dialled, !peer.masternode));
+        asked.sort_by_key(|peer| (!peer.dialled, !peer.masternode));
 
         let root = trusted_root(&ctx.db, chain);
         let search = |peer: &&Peer| (peer.id, SealChainSearch::new(root.clone(), &self.network));
-        let searches = asked.iter().take(PEERS_PER_ATTEMPT_MAX).map(search).collect_tree();
+        let searches = asked.iter().take(PEERS_PER_ATTEMPT_MAX).map(search).collect();
         self.attempt = Some(JumpAttempt {
             cause,
             searches,
@@ -387,7 +386,7 @@ impl Jump {
         // No seal proves the chain's weight, so we take the median of what the peers say.
         let holders = || proven().filter(|(_, it, _)| it.checkpoint == seal);
         let mut weights: Vec<u64> = holders().filter_map(|(_, _, search)| search.weight).collect();
-        weights.compact_sort();
+        weights.sort();
         let weight = weights.get(weights.len().saturating_sub(1) / 2).map(|it| (seal.height, *it));
 
         let holders: Vec<PeerId> = holders().map(|(id, ..)| id).collect();

@@ -14,7 +14,6 @@ use crate::finality::links;
 use crate::rules::proof::SignedSeal;
 use crate::types::checkpoint::{Checkpoint, Voter};
 use crate::types::clock::{DAY_MS, Height, Round};
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::network::{Network, Source};
 use crate::types::point::Point;
@@ -247,7 +246,7 @@ fn voters_differ_much(old: &[Voter], new: &[Voter]) -> bool {
         return false;
     }
     let mut weights: BTreeMap<PublicKey, u8> =
-        old.iter().map(|it| (it.public_key, it.weight)).collect_tree();
+        old.iter().map(|it| (it.public_key, it.weight)).collect();
     let total: u64 = weights.values().copied().map(u64::from).sum();
     let mut change = |it: &Voter| it.weight.abs_diff(weights.remove(&it.public_key).unwrap_or(0));
     let come: u64 = new.iter().map(|it| u64::from(change(it))).sum();

@@ -27,7 +27,6 @@ use crate::rules::quorum::is_two_thirds;
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, Voter};
 use crate::types::clock::{DAY_MS, Round};
-use crate::types::compact::CompactSort;
 use crate::types::decision::Decision;
 use crate::types::key::PublicKey;
 use crate::types::network::{
@@ -119,7 +118,7 @@ pub fn tally(
         }
     }
     let mut open: Vec<Tally> = open.into_values().collect();
-    open.compact_sort_by_key(|tally| tally.since);
+    open.sort_by_key(|tally| tally.since);
     open
 }
 
@@ -142,7 +141,7 @@ pub fn decide(
     let is_setting =
         |it: &Decision| rules.decides_settings_together() && matches!(it, Decision::Set(_));
     let (mut settings, others): (Vec<Decision>, Vec<Decision>) = enough.partition(is_setting);
-    settings.compact_sort();
+    settings.sort();
 
     // Of each group, the first decision that can be carried out is made. The first group has all
     // but the settings, oldest first, so a seal makes at most one of those. Each setting is a group

@@ -20,7 +20,6 @@ use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Height, Round, Slot};
-use crate::types::compact::CollectTree;
 use crate::types::hash::{BlockHash, Hash, Hasher};
 use crate::types::key::PublicKey;
 use crate::types::member_test::{TestId, TestRole};
@@ -207,8 +206,7 @@ fn draw_tests(
 /// list as well, by the address of their key.
 pub fn dial_list(state: &SealedState, plan: &Plan, own: &Address) -> Vec<Address> {
     let count = state.parameters.dial_count as usize;
-    let mut list: BTreeSet<Address> =
-        rank_for_dialling(state, plan, own).take(count).collect_tree();
+    let mut list: BTreeSet<Address> = rank_for_dialling(state, plan, own).take(count).collect();
     if plan.jurors.contains(own) {
         list.extend(plan.jurors.iter().filter(|juror| *juror != own));
     }

@@ -42,7 +42,6 @@ use crate::types::block::message_leaf;
 use crate::types::checkpoint::{Checkpoint, REGISTRY_MAX, Registered, Voter};
 use crate::types::clock::Timestamp;
 use crate::types::codec;
-use crate::types::compact::CollectTree;
 use crate::types::header::SignedHeader;
 use crate::types::hex;
 use crate::types::key::{PublicKey, Verifier};
@@ -355,7 +354,7 @@ impl SignedSeal {
         let (checkpoint, electorate) =
             (&self.certificate.checkpoint, Electorate::new(&self.voters));
         // Reject duplicate keys, with which one voter could count as many.
-        let distinct: BTreeSet<_> = self.voters.iter().map(|voter| voter.public_key).collect_tree();
+        let distinct: BTreeSet<_> = self.voters.iter().map(|voter| voter.public_key).collect();
         if distinct.len() != self.voters.len() || self.voters.len() > REGISTRY_MAX {
             return Err(ProofError::Unconnected(checkpoint.index));
         }

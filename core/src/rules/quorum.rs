@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::types::checkpoint::{Voter, voters_digest};
-use crate::types::compact::CollectTree;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::{Claim, PublicKey, Verifier};
 use crate::types::network::Network;
@@ -43,7 +42,7 @@ impl Electorate {
     pub fn new(voters: &[Voter]) -> Electorate {
         let voters: Vec<Voter> =
             voters.iter().take(crate::types::checkpoint::REGISTRY_MAX).copied().collect();
-        let positions = (0..).zip(&voters).map(|(at, voter)| (voter.public_key, at)).collect_tree();
+        let positions = (0..).zip(&voters).map(|(at, voter)| (voter.public_key, at)).collect();
         let total_weight = voters.iter().map(|voter| u64::from(voter.weight)).sum();
         Electorate { voters, positions, total_weight }
     }

@@ -30,7 +30,6 @@ use crate::types::checkpoint::{
 };
 use crate::types::clock::{Height, Round};
 use crate::types::codec::{self, CodecError};
-use crate::types::compact::CompactSort;
 use crate::types::decision::Decision;
 use crate::types::evidence::Offence;
 use crate::types::hash::{BlockHash, Hash};
@@ -428,7 +427,7 @@ pub(crate) fn genesis_state(network: &Network) -> SealedState {
         .iter()
         .map(|founder| (network.address_of(&founder.public_key), founder))
         .collect();
-    founders.compact_sort_by_key(|(address, _)| *address);
+    founders.sort_by_key(|(address, _)| *address);
     let voters: Vec<Voter> = founders
         .iter()
         .map(|(_, founder)| Voter { public_key: founder.public_key, weight: founder.weight })

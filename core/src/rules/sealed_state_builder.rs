@@ -55,7 +55,6 @@ use crate::rules::voters::{Election, has_quorum};
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, Voter};
 use crate::types::clock::{Round, Slot};
-use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::decision::Decision;
 use crate::types::evidence::Offence;
 use crate::types::hash::{BlockHash, Hash};
@@ -128,14 +127,10 @@ impl SealedStateBuilder {
             beacon: Beacon::new(&state.beacon),
             commitments: commitments.map(|it| ((it.round, it.public_key), it.commitment)).collect(),
             included_message_keys: state.statements.iter().copied().collect(),
-            offences: state.offences.iter().copied().collect_tree(),
+            offences: state.offences.iter().copied().collect(),
             offenders: BTreeSet::new(),
-            ballots: state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect_tree(),
-            last_record_numbers: state
-                .writers
-                .iter()
-                .map(|it| (it.public_key, it.last))
-                .collect_tree(),
+            ballots: state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect(),
+            last_record_numbers: state.writers.iter().map(|it| (it.public_key, it.last)).collect(),
             figures: MemberStatsCounter::new(&state.figures, state.round),
             previous_seal: before,
         }
@@ -354,10 +349,10 @@ impl SealedStateBuilder {
             .map(|(key, last)| Writer { public_key: *key, last: *last });
         let is_member = |it: &Writer| state.member(&network.address_of(&it.public_key)).is_some();
         let (mut writers, mut former): (Vec<Writer>, Vec<Writer>) = writers.partition(is_member);
-        former.compact_sort_by_key(|it| (Reverse(it.last), it.public_key));
+        former.sort_by_key(|it| (Reverse(it.last), it.public_key));
         former.truncate(REGISTRY_MAX);
         writers.append(&mut former);
-        writers.compact_sort();
+        writers.sort();
         writers
     }
 
@@ -389,7 +384,7 @@ impl SealedStateBuilder {
             let last_round = newcomers.remove(&entry.public_key).unwrap_or(entry.last_round);
             (entry.address, Heard { last_round, ..*entry })
         });
-        let mut heard: BTreeMap<Address, Heard> = known.collect_tree();
+        let mut heard: BTreeMap<Address, Heard> = known.collect();
         for (public_key, last_round) in newcomers {
             let address = network.address_of(&public_key);
             heard.insert(address, Heard { address, public_key, last_round });
@@ -425,7 +420,7 @@ impl SealedStateBuilder {
             .iter()
             .filter(|it| it.last_round > self.last_block_round);
         let mut last: BTreeMap<Address, Round> =
-            old.map(|it| (it.address, it.last_round)).collect_tree();
+            old.map(|it| (it.address, it.last_round)).collect();
         let span = EVIDENCE_AGE_MAX * Beats::of(&self.previous_seal.state, network).rounds();
         let until = Round(self.last_block_round.0.saturating_add(span));
         last.extend(self.offenders.iter().map(|key| (network.address_of(key), until)));

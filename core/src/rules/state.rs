@@ -25,7 +25,6 @@ use crate::rules::beats::BlockBeats;
 use crate::rules::sealed::{Anchor, Commitment, SealedState};
 use crate::rules::written::Written;
 use crate::types::clock::Round;
-use crate::types::compact::CollectTree;
 use crate::types::evidence::{Offence, OffenceKind};
 use crate::types::hash::Hash;
 use crate::types::header::Header;
@@ -122,7 +121,7 @@ impl ChainState {
         ChainState {
             anchors: Anchors { named, present, before: present },
             included_message_keys: state.statements.iter().copied().collect(),
-            offences: state.offences.iter().copied().collect_tree(),
+            offences: state.offences.iter().copied().collect(),
             commitments: commitments.map(|it| ((it.round, it.public_key), it.commitment)).collect(),
             record_usage: Written::after(state.writers.iter().map(|it| (it.public_key, it.last))),
             ..ChainState::new(state.round, named)
@@ -229,7 +228,7 @@ impl ChainState {
         // When `beat_rounds` has changed, two heartbeats of a member can commit for the same round.
         // The later one counts.
         let made: BTreeMap<_, _> =
-            messages.iter().filter_map(|it| commitment_of(it, &beats)).collect_tree();
+            messages.iter().filter_map(|it| commitment_of(it, &beats)).collect();
         for (key, commitment) in made {
             let replaced = self.commitments.insert(key, commitment);
             undo.commitments.extend(replaced.map(|old| Commitment::from((key, old))));
@@ -283,7 +282,7 @@ impl ChainState {
             self.forgers_this_round.remove(&header.forger);
         }
         if let Some(forgers) = undo.forgers {
-            self.forgers_this_round = forgers.into_iter().collect_tree();
+            self.forgers_this_round = forgers.into_iter().collect();
         }
         if let Some(bytes) = undo.written {
             self.record_usage.end_round(bytes);

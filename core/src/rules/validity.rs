@@ -30,7 +30,6 @@ use crate::rules::written::record_number;
 use crate::types::block::{BODY_BYTES_MAX, Block, BlockBody, messages_root};
 use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::codec;
-use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::decision::is_ballot;
 use crate::types::evidence::{Evidence, Offence, OffenceKind};
 use crate::types::hash::{Hash, TxId};
@@ -273,7 +272,7 @@ impl Rules<'_> {
         let mut written = state.record_usage_in(header.round);
         let mut records: Vec<&Tx> =
             body.messages.iter().filter(|it| record_number(it).is_some()).collect();
-        records.compact_sort_by_key(|record| record_number(record));
+        records.sort_by_key(|record| record_number(record));
         for record in records {
             written.check(record, self.record_quota_bytes(record, state)?)?;
             written.add(record);
@@ -435,7 +434,7 @@ impl Rules<'_> {
             return Err(Refusal::TooMany);
         }
         check_size(messages)?;
-        let senders: BTreeSet<_> = messages.iter().map(|message| message.sender).collect_tree();
+        let senders: BTreeSet<_> = messages.iter().map(|message| message.sender).collect();
         let few = messages.len() < constants.messages_min as usize;
         if few || senders.len() < constants.senders_min as usize {
             return Err(Refusal::TooFew);
@@ -482,7 +481,7 @@ impl Rules<'_> {
         let block = BlockContext { round, seal };
         let Selection { mut chosen, left_out } =
             self.select_messages(candidates, &block, state, parameters.messages_max as usize)?;
-        chosen.compact_sort_by_key(|candidate| candidate.id);
+        chosen.sort_by_key(|candidate| candidate.id);
         let ids: Vec<TxId> = chosen.iter().map(|candidate| candidate.id).collect();
         let messages: Vec<Tx> = chosen.into_iter().map(|candidate| candidate.tx).collect();
         self.check_message_counts(&messages, &parameters)?;

@@ -22,7 +22,6 @@ use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::{Registered, Voter};
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::network::{Network, Source};
 
@@ -107,8 +106,7 @@ impl<'a> Election<'a> {
 
     /// The old voters that are still candidates.
     fn staying(&self, old: &[Voter]) -> Vec<Voter> {
-        let keys: BTreeSet<PublicKey> =
-            self.candidates.iter().map(|it| it.public_key).collect_tree();
+        let keys: BTreeSet<PublicKey> = self.candidates.iter().map(|it| it.public_key).collect();
         old.iter().filter(|it| keys.contains(&it.public_key)).copied().collect()
     }
 }

@@ -18,7 +18,6 @@ use std::collections::BTreeMap;
 
 use crate::rules::refusal::Refusal;
 use crate::types::codec;
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::tx::{Body, Tx};
 
@@ -34,7 +33,7 @@ pub struct Written {
 impl Written {
     /// Starts a round with these last record numbers, and with no quota used.
     pub fn after(last: impl Iterator<Item = (PublicKey, u64)>) -> Written {
-        Written { last_record_numbers: last.collect_tree(), bytes_this_round: BTreeMap::new() }
+        Written { last_record_numbers: last.collect(), bytes_this_round: BTreeMap::new() }
     }
 
     /// The number of a member's last record; 0 if it has written none.
@@ -81,7 +80,7 @@ impl Written {
 
     /// Undoes `begin_round` by restoring the used quotas that it returned.
     pub fn end_round(&mut self, bytes: Vec<(PublicKey, u64)>) {
-        self.bytes_this_round = bytes.into_iter().collect_tree();
+        self.bytes_this_round = bytes.into_iter().collect();
     }
 }
 

@@ -17,7 +17,6 @@ use crate::contract::tables::{self, Reader, Table};
 use crate::rules::names::Names;
 use crate::rules::state::{ChainState, is_within_evidence_age};
 use crate::types::clock::Round;
-use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::evidence::{Evidence, Offence, OffenceKind};
 use crate::types::point::SealRef;
 use crate::types::tx::TxKey;
@@ -41,7 +40,7 @@ impl EvidenceKeeper {
         let end = tables::conflict_key(0);
         let all = tables::entries(db, Table::Evidence, Vec::new()).take_while(|it| it.0 < end);
         let evidence = all.filter_map(|(_, value)| tables::parse::<Evidence>(&value));
-        EvidenceKeeper { by_offence: evidence.map(|it| (it.offence(), it)).collect_tree() }
+        EvidenceKeeper { by_offence: evidence.map(|it| (it.offence(), it)).collect() }
     }
 
     /// Keeps a piece of evidence whose signatures have been verified. Returns whether the offence
@@ -97,7 +96,7 @@ impl EvidenceKeeper {
         };
         let mut in_turn: Vec<(usize, &Offence)> =
             newest(true).take(limit).chain(newest(false).take(limit)).collect();
-        in_turn.compact_sort_by_key(|(place, _)| *place);
+        in_turn.sort_by_key(|(place, _)| *place);
         let status = in_turn.into_iter().take(limit).map(|(_, offence)| {
             let (offender, offender_name) = names.of(&offence.offender);
             let in_chain = state.holds(&TxKey::Offence(*offence));

@@ -14,7 +14,6 @@ use hypernode_core::homes::alert_limits::{
     DAILY_FOREIGN_ALERTS_MAX, MONITOR_RETRY_MS, SEND_MS_MAX,
 };
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 
 use crate::announcement::{self, Announcement};
@@ -147,7 +146,7 @@ impl Alerter {
         if self.is_sending() || !self.is_our_turn(now, waiting_since, &news, homes) {
             return None;
         }
-        news.announcements.compact_sort_by_key(|it| (it.event(), &it.tracker.definition.name));
+        news.announcements.sort_by_key(|it| (it.event(), &it.tracker.definition.name));
         let (first, rest) = news.announcements.split_first()?;
         let told = news.announcements.iter().map(|it| AlertPart {
             id: it.tracker.id,

@@ -2,7 +2,6 @@
 
 use hypernode_core::homes::alert_limits::DAILY_ALARMS_MAX;
 use hypernode_core::types::clock::{DAY_MS, Timestamp, words};
-use hypernode_core::types::compact::CompactSort;
 use jiff::tz::TimeZone;
 
 use crate::definition::Check;
@@ -126,7 +125,7 @@ impl<'a> Announcement<'a> {
         let name = &definition.name;
         let cause = |incident: &OpenIncident| {
             let mut homes: Vec<String> = incident.seen_from.iter().filter_map(name_of).collect();
-            homes.compact_sort();
+            homes.sort();
             let last = homes.pop().unwrap_or_else(|| "a former member".to_owned());
             let seen = match (homes.is_empty(), definition.is_job()) {
                 (true, true) => format!("from {last}"),

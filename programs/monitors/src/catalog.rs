@@ -10,7 +10,6 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::key::PublicKey;
 
 use crate::definition::{Definition, MONITORS_PER_MEMBER_MAX, MonitorId};
@@ -90,7 +89,7 @@ impl Catalog {
         let all = self.lists.iter().flat_map(|(owner, list)| {
             list.definitions().map(|(id, definition)| (id, (*owner, definition)))
         });
-        all.collect_tree()
+        all.collect()
     }
 
     /// Whether this member may add another monitor.

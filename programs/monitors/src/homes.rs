@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 
 use crate::own_line::Line;
@@ -170,9 +169,9 @@ impl Homes {
         let before = self.helpers_of(&self.own_key);
         let mut helpers = before.to_vec();
         helpers.extend(self.links.keys().filter(|key| is_willing(key) && !before.contains(key)));
-        helpers.compact_sort_by_key(|key| (!is_willing(key), !watchers.contains(key)));
+        helpers.sort_by_key(|key| (!is_willing(key), !watchers.contains(key)));
         helpers.truncate(HELPERS_MAX);
-        helpers.compact_sort();
+        helpers.sort();
         self.helpers.insert(self.own_key, helpers.clone());
         helpers
     }

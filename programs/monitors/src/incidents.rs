@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::record::CONTENT_MAX;
 
@@ -69,7 +68,7 @@ impl IncidentLog {
         if self.accounts.values().map(BTreeMap::len).sum::<usize>() > ACCOUNTS_MAX {
             let longest = self.accounts.values_mut().max_by_key(|it| it.len()).expect("it is full");
             let mut keys: Vec<_> = longest.keys().copied().collect();
-            keys.compact_sort_by_key(|(_, from)| *from);
+            keys.sort_by_key(|(_, from)| *from);
             for key in &keys[..keys.len().div_ceil(8)] {
                 longest.remove(key);
             }
@@ -142,7 +141,7 @@ impl IncidentLog {
             of_monitor.map(move |(_, account)| (writer, account))
         });
         let mut all: Vec<_> = all.collect();
-        all.compact_sort_by_key(|(_, account)| account.from);
+        all.sort_by_key(|(_, account)| account.from);
         let mut groups: Vec<Vec<(&PublicKey, &IncidentAccount)>> = Vec::new();
         for (writer, account) in all {
             let fits = |group: &&mut Vec<(&PublicKey, &IncidentAccount)>| {

@@ -6,7 +6,6 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::key::PublicKey;
 
 use crate::alerter::{AlertPart, Alerter, GATHER_MS_MAX, OwnerNews};
@@ -226,7 +225,7 @@ impl Monitors {
 
     /// The members that have monitors.
     pub fn owners(&self) -> BTreeSet<PublicKey> {
-        self.trackers.values().map(|tracker| tracker.owner).collect_tree()
+        self.trackers.values().map(|tracker| tracker.owner).collect()
     }
 
     /// Whether there are monitors for which this board could probe or alert.
@@ -401,7 +400,7 @@ impl Monitors {
             }
         }
         for trackers in by_host.into_values() {
-            let count = trackers.iter().map(|it| it.owner).collect_tree::<BTreeSet<_>>().len();
+            let count = trackers.iter().map(|it| it.owner).collect::<BTreeSet<_>>().len();
             trackers.into_iter().for_each(|it| it.host_owner_count = count as u64);
         }
     }

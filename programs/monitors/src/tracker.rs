@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use hypernode_core::types::allowance::Allowance;
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::key::PublicKey;
 use serde::{Deserialize, Serialize};
 
@@ -361,7 +360,7 @@ impl Tracker {
                 && now.since(heard.at) <= lifetime_ms
                 && (heard.is_up() || heard.problem().is_some())
         });
-        self.findings = Findings(current.map(|(home, heard)| (*home, *heard)).collect_tree());
+        self.findings = Findings(current.map(|(home, heard)| (*home, *heard)).collect());
         let Some(incident) = &self.lasting.incident else {
             let timeout_ms = self.definition.timeout_ms();
             let incident = self.findings.proven_incident(self.probers.len(), timeout_ms)?;

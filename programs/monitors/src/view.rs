@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 
 use crate::catalog::Catalog;
@@ -156,7 +155,7 @@ impl MonitorsView<'_> {
         };
         let mut helpers: Vec<_> =
             self.homes.helpers_of(&tracker.owner).iter().filter_map(describe).collect();
-        helpers.compact_sort_by(|one, other| one.member.cmp(&other.member));
+        helpers.sort_by(|one, other| one.member.cmp(&other.member));
         describe(&tracker.owner).into_iter().chain(helpers).collect()
     }
 

@@ -11,7 +11,6 @@ use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::types::block::{Block, messages_root};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::{Slot, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::hash::{BlockHash, Hash, TxId};
 use hypernode_core::types::header::Header;
 use hypernode_core::types::key::SecretKey;
@@ -360,7 +359,7 @@ fn sign_block(
     key: &SecretKey,
     view: &HostView,
 ) -> Block {
-    messages.compact_sort_by_key(Tx::id);
+    messages.sort_by_key(Tx::id);
     header.messages_root = messages_root(&messages.iter().map(Tx::id).collect::<Vec<_>>());
     let header = header.sign(key, &view.participants.network, &view.participants.verifier);
     Block { header, messages }

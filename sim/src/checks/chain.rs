@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::{Height, Round};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::header::SignedHeader;
 use hypernode_core::types::point::{Point, SealRef};
@@ -118,7 +117,7 @@ impl HeldBlocks {
         self.sealed_and_descendants.clear();
         let mut blocks: Vec<&CheckedBlock> =
             old.sealed_and_descendants.iter().filter_map(|hash| oracle.get(hash)).collect();
-        blocks.compact_sort_by_key(|block| block.point);
+        blocks.sort_by_key(|block| block.point);
         blocks.into_iter().for_each(|block| self.insert(block));
     }
 }

@@ -10,7 +10,6 @@ use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::retention::policy::Room;
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::evidence::Evidence;
 use hypernode_core::types::hash::{BlockHash, Hash, hash};
 use hypernode_core::types::key::PublicKey;
@@ -360,7 +359,7 @@ impl InvariantChecker {
         let rows = host.disk.rows(Table::Seals);
         let stored: Vec<StoredSeal> = rows.filter_map(|(_, row)| tables::parse(row)).collect();
         let now: BTreeMap<u64, Checkpoint> =
-            stored.iter().map(|seal| (seal.checkpoint().index, *seal.checkpoint())).collect_tree();
+            stored.iter().map(|seal| (seal.checkpoint().index, *seal.checkpoint())).collect();
         for seal in stored.iter().filter(|seal| seal.is_certified()) {
             self.check_certificate(time, index, host, &seal.seal);
             let view = seal.seal.certificate.view;

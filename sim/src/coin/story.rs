@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::message::relay::FULL_MESH_MEMBERS_MAX;
 use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::rng::Rng;
@@ -94,7 +93,7 @@ impl Story {
         story.draw_absences(&mut rng.fork("absences"));
         story.draw_ledger_troubles(&mut rng.fork("ledgers"));
         story.draw_stray_restarts(&mut rng.fork("strays"));
-        story.happenings.make_contiguous().compact_sort_by_key(|(at, _)| *at);
+        story.happenings.make_contiguous().sort_by_key(|(at, _)| *at);
         story
     }
 
@@ -105,7 +104,7 @@ impl Story {
     /// For each owner's address, a number that all owners of the same collateral share.
     pub(super) fn collateral_of_owner(&self) -> BTreeMap<PowAddress, usize> {
         let holders = self.holders.iter().enumerate();
-        holders.map(|(host, it)| (address_of(host), it.collateral)).collect_tree()
+        holders.map(|(host, it)| (address_of(host), it.collateral)).collect()
     }
 
     /// When the last drawn thing happens.

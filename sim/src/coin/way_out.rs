@@ -5,7 +5,6 @@
 use std::cmp::Reverse;
 
 use hypernode_core::node::{Consent, RestartRefusal};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::trust_list::{ListRefusal, RestartRisk};
 
@@ -78,7 +77,7 @@ impl WayOut {
 
         let mut hosts = Vec::from_iter(running_members(world));
         // Only the nodes that follow the older of two rival lists may know of the other.
-        hosts.compact_sort_by_key(|host| (!knows_rival(world, *host), *host != self.home, *host));
+        hosts.sort_by_key(|host| (!knows_rival(world, *host), *host != self.home, *host));
         let (mut thiefs_follower, mut has_other_chain) = (None, false);
         for host in hosts {
             match self.try_beside(world, host, keys) {
@@ -113,7 +112,7 @@ impl WayOut {
         keys: &[SecretKey],
     ) -> Option<Remedy> {
         let mut others = Vec::from_iter(running_members(world).filter(|host| *host != own));
-        others.compact_sort_by_key(|host| Reverse(adopted_seal_index(world, *host)));
+        others.sort_by_key(|host| Reverse(adopted_seal_index(world, *host)));
         others.retain(|host| adopted_seal_index(world, *host) != adopted_seal_index(world, own));
 
         for host in others {

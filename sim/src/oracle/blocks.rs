@@ -7,7 +7,6 @@ use hypernode_core::types::address::Address;
 use hypernode_core::types::block::messages_root;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::codec;
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::evidence::{Evidence, OffenceKind};
 use hypernode_core::types::hash::{BlockHash, hash};
 use hypernode_core::types::header::{Header, SignedHeader};
@@ -185,7 +184,7 @@ impl Oracle {
         let recent = self.ancestors(&header.previous);
         let recent = recent.take_while(|block| block.round.next() >= header.round);
         let mut keys: BTreeSet<TxKey> =
-            recent.flat_map(|block| block.keys.iter().copied()).collect_tree();
+            recent.flat_map(|block| block.keys.iter().copied()).collect();
         let older = |block: &&CheckedBlock| block.round.0 + EVIDENCE_WINDOW * 2 >= header.round.0;
         let proven =
             self.ancestors(&header.previous).take_while(older).flat_map(|block| &block.keys);
@@ -205,7 +204,7 @@ impl Oracle {
         let is_void = |address: &Address| state.voids.contains(address);
         let members = state.registry.iter().map(|hn| hn.address).filter(|it| !is_void(it));
         let members: BTreeSet<Address> =
-            members.chain(state.leaving.iter().map(|hn| hn.address)).collect_tree();
+            members.chain(state.leaving.iter().map(|hn| hn.address)).collect();
         require(members.contains(&sender), "with a message of a stranger")?;
         let was_dropped = self.network.source == Source::Members
             && state.leaving.iter().any(|hn| hn.address == sender);

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::compact::CompactSort;
 
 use crate::ledger::{Account, Transaction, address_of};
 use crate::participants::Participants;
@@ -69,7 +68,7 @@ impl Book {
     /// The registered members, sorted by address.
     pub(crate) fn registry(&self) -> Vec<Registered> {
         let mut entries: Vec<Registered> = self.entries.values().copied().collect();
-        entries.compact_sort_by_key(|it| it.address);
+        entries.sort_by_key(|it| it.address);
         entries
     }
 

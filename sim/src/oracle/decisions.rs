@@ -7,7 +7,6 @@ use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Round;
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{Network, Parameters, Setting, Source};
@@ -35,7 +34,7 @@ impl GovernedState {
             parameters.dial_count,
             parameters.record_bytes,
         ];
-        let parameter_values = (0..).zip(parameter_values.map(u64::from)).collect_tree();
+        let parameter_values = (0..).zip(parameter_values.map(u64::from)).collect();
         GovernedState { registry: registry.to_vec(), voids: BTreeSet::new(), parameter_values }
     }
 
@@ -142,7 +141,7 @@ pub(crate) fn count_ballots(
             |key: &&PublicKey| wanted.get(*key).is_some_and(|it| contains_decision(it, decision));
         weights.keys().filter(of).copied().collect::<Vec<_>>()
     };
-    let all: BTreeSet<Decision> = wanted.values().flatten().map(|it| it.decision).collect_tree();
+    let all: BTreeSet<Decision> = wanted.values().flatten().map(|it| it.decision).collect();
     let mut enough: Vec<(Round, Decision)> = Vec::new();
     for decision in all {
         let keys = supporters(&decision);
@@ -165,7 +164,7 @@ pub(crate) fn count_ballots(
     let is_beside = |decision: &Decision| has_rules_2 && matches!(decision, Decision::Set(_));
     let enough = enough.iter().map(|(_, decision)| decision);
     enough.clone().filter(|it| !is_beside(it)).find_map(&mut make);
-    for decision in enough.filter(|it| is_beside(it)).collect_tree::<BTreeSet<_>>() {
+    for decision in enough.filter(|it| is_beside(it)).collect::<BTreeSet<_>>() {
         make(decision);
     }
     let mut left = Vec::new();
@@ -190,7 +189,7 @@ fn contains_decision(choices: &[Choice], decision: &Decision) -> bool {
 /// The ballot of each member that counts after these blocks.
 fn ballots(before: &ValidSeal, since: &[&CheckedBlock]) -> BTreeMap<PublicKey, Vec<Choice>> {
     let mut wanted: BTreeMap<PublicKey, Vec<Choice>> =
-        before.state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect_tree();
+        before.state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect();
     let mut newest: BTreeMap<PublicKey, Round> = BTreeMap::new();
     for (round, member, decisions) in since.iter().flat_map(|block| &block.ballots) {
         let is_sealed = before.checkpoint.index > 0 && *round <= before.checkpoint.round;
@@ -216,7 +215,7 @@ fn apply_decision(
     decision: &Decision,
 ) -> Option<GovernedState> {
     let mut entries: BTreeMap<Address, Registered> =
-        before.registry.iter().map(|hn| (hn.address, *hn)).collect_tree();
+        before.registry.iter().map(|hn| (hn.address, *hn)).collect();
     let (mut voids, mut parameter_values) = (before.voids.clone(), before.parameter_values.clone());
     match decision {
         Decision::Void { member } => {

@@ -7,7 +7,6 @@ use hypernode_core::rules::figures::{Figures, MemberFigures};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Round, Slot};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::member_test::Outcome;
 use hypernode_core::types::network::{Network, TestKind};
 
@@ -26,7 +25,7 @@ pub(crate) fn compute_member_figures(
     for (at, before) in seals.iter().enumerate() {
         let blocks = blocks_after_seal(chain, seals, at);
         let numbers: BTreeSet<Round> =
-            blocks.iter().filter(|it| it.is_in_beat_round).map(|block| block.round).collect_tree();
+            blocks.iter().filter(|it| it.is_in_beat_round).map(|block| block.round).collect();
         rounds += numbers.len() as u64;
         for number in numbers {
             let of_round = blocks.iter().filter(|block| block.round == number);
@@ -36,7 +35,7 @@ pub(crate) fn compute_member_figures(
         }
         // Each seal drops the figures of former members, and adds empty ones for new members.
         let next = seals.get(at + 1).map(|next| next.state.figures.members.iter());
-        let next = next.map(|members| members.map(|member| member.address).collect_tree());
+        let next = next.map(|members| members.map(|member| member.address).collect());
         let next: BTreeSet<Address> = next.unwrap_or_else(|| after.clone());
         members.retain(|address, _| next.contains(address));
         if let Some(last) = blocks.last() {
@@ -61,15 +60,15 @@ fn count_round(
         .iter()
         .filter(|it| !it.is_marked && it.slot.0 < network.clock.slots)
         .map(|block| (block.slot, address_of(&block.forger)))
-        .collect_tree();
+        .collect();
     let senders = blocks.iter().flat_map(|block| &block.senders).map(address_of);
     let unmarked = blocks.iter().filter(|it| !it.is_marked);
     let heard: BTreeSet<Address> =
-        senders.chain(unmarked.map(|it| address_of(&it.forger))).collect_tree();
+        senders.chain(unmarked.map(|it| address_of(&it.forger))).collect();
     let draw = blocks.iter().find_map(|block| block.draw.as_ref());
     let jurors: &[Address] = draw.map_or(&[], |draw| &draw.jurors);
     let jurors = &jurors[..jurors.len().min(network.clock.slots as usize)];
-    let all: BTreeSet<Address> = heard.iter().chain(jurors).copied().collect_tree();
+    let all: BTreeSet<Address> = heard.iter().chain(jurors).copied().collect();
     for address in all {
         let registered = state.registry.iter().filter(|it| !state.voids.contains(&it.address));
         let leaving = state.leaving.iter().filter(|_| !is_new_ledger_network(network));
@@ -88,7 +87,7 @@ fn count_round(
 fn count_tests(blocks: &[&CheckedBlock], members: &mut BTreeMap<Address, MemberFigures>) {
     let Some(draw) = &blocks[0].previous_round_draw else { return };
     let reports = blocks.iter().flat_map(|block| &block.reports);
-    let said: BTreeMap<_, _> = reports.map(|(sender, it)| ((it.test, *sender), it)).collect_tree();
+    let said: BTreeMap<_, _> = reports.map(|(sender, it)| ((it.test, *sender), it)).collect();
     let new = |address| MemberFigures::new(address, blocks[0].round);
     for (id, test) in draw.all_tests() {
         let Some(tester) = said.get(&(id, test.tester)) else { continue };

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::header::Header;
 use hypernode_core::types::key::PublicKey;
@@ -29,7 +28,7 @@ impl Oracle {
         };
         let counting =
             messages.iter().filter(|tx| !is_new_ledger_network(&self.network) || has_tag(tx));
-        counting.map(|tx| tx.sender).collect_tree()
+        counting.map(|tx| tx.sender).collect()
     }
 }
 

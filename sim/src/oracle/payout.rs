@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Round;
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::pow::PowAddress;
 
@@ -31,7 +30,7 @@ impl Oracle {
                 let keys = block.senders.iter().chain([&block.forger]);
                 keys.map(|key| (block.round, self.network.address_of(key)))
             });
-            let heard: BTreeSet<(Round, Address)> = heard.collect_tree();
+            let heard: BTreeSet<(Round, Address)> = heard.collect();
             for entry in heard.iter().filter_map(|(_, address)| before.state.registered(address)) {
                 *payout.entry((entry.address, entry.reward)).or_default() +=
                     u64::from(entry.weight);

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use hypernode_core::rules::sealed::Writer;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::codec;
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::header::Header;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::tx::{Body, Tx};
@@ -58,7 +57,7 @@ impl Oracle {
         header: &Header,
         messages: &[Tx],
     ) -> Result<(), &'static str> {
-        let records: BTreeSet<ChainRecord> = messages.iter().filter_map(record_of).collect_tree();
+        let records: BTreeSet<ChainRecord> = messages.iter().filter_map(record_of).collect();
         if records.is_empty() {
             return Ok(());
         }

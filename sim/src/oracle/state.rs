@@ -9,7 +9,6 @@ use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::codec;
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::evidence::{Offence, OffenceKind};
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::key::PublicKey;
@@ -42,7 +41,7 @@ fn founders(network: &Network) -> BTreeMap<Address, Registered> {
         };
         (address, registered)
     };
-    network.founders.iter().map(of).collect_tree()
+    network.founders.iter().map(of).collect()
 }
 
 fn genesis_round(network: &Network) -> Round {
@@ -107,7 +106,7 @@ pub(crate) fn state_after(
         is_registered(address) || leaving.iter().any(|entry| entry.address == *address)
     };
     let not_void = registry.iter().filter(|entry| !decided.voids.contains(&entry.address));
-    let members = not_void.chain(&leaving).map(|entry| entry.address).collect_tree();
+    let members = not_void.chain(&leaving).map(|entry| entry.address).collect();
     let figures = compute_member_figures(network, chain, seals, &members);
     let mut history = GrowingTree::default();
     chain.iter().for_each(|block| history.push(block.point.hash.0));
@@ -145,10 +144,8 @@ fn members_heard_since(
 ) -> BTreeMap<Address, Heard> {
     let founders = network.founders.iter().map(|founder| founder.public_key);
     let mut last: BTreeMap<PublicKey, Round> = match listed {
-        None => founders.map(|key| (key, genesis_round(network))).collect_tree(),
-        Some((round, voters)) => {
-            voters.iter().map(|voter| (voter.public_key, round)).collect_tree()
-        }
+        None => founders.map(|key| (key, genesis_round(network))).collect(),
+        Some((round, voters)) => voters.iter().map(|voter| (voter.public_key, round)).collect(),
     };
     for block in chain.iter().filter(|block| listed.is_none_or(|(round, _)| block.round > round)) {
         last.insert(block.forger, block.round);
@@ -159,7 +156,7 @@ fn members_heard_since(
         let address = network.address_of(&public_key);
         (address, Heard { address, public_key, last_round })
     };
-    last.into_iter().map(with_address).collect_tree()
+    last.into_iter().map(with_address).collect()
 }
 
 /// Whether `key` forged one of these blocks, or has a message that counts in one.
@@ -261,7 +258,7 @@ fn next_beacon(network: &Network, chain: &[&CheckedBlock], seals: &[&ValidSeal])
 fn commitments(chain: &[&CheckedBlock], round: Round) -> Vec<Commitment> {
     let all = chain.iter().flat_map(|block| &block.commitments).filter(|(due, ..)| *due > round);
     let last: BTreeMap<_, _> =
-        all.map(|(due, key, commitment)| ((*due, *key), *commitment)).collect_tree();
+        all.map(|(due, key, commitment)| ((*due, *key), *commitment)).collect();
     last.into_iter()
         .map(|((round, public_key), commitment)| Commitment { round, public_key, commitment })
         .collect()
@@ -270,7 +267,7 @@ fn commitments(chain: &[&CheckedBlock], round: Round) -> Vec<Commitment> {
 /// The statements for `round` that the chain includes.
 fn statements(chain: &[&CheckedBlock], round: Round) -> Vec<Statement> {
     let all = chain.iter().flat_map(|block| &block.keys).filter_map(TxKey::statement);
-    let of_round: BTreeSet<Statement> = all.filter(|it| it.round == round).collect_tree();
+    let of_round: BTreeSet<Statement> = all.filter(|it| it.round == round).collect();
     of_round.into_iter().collect()
 }
 
@@ -286,7 +283,7 @@ fn proven_offences(block: &CheckedBlock) -> impl Iterator<Item = &Offence> {
 fn unexpired_offences(chain: &[&CheckedBlock], round: Round) -> Vec<Offence> {
     let named = chain.last().map_or(0, |block| block.seal.index);
     let all: BTreeSet<Offence> =
-        chain.iter().flat_map(|block| proven_offences(block)).copied().collect_tree();
+        chain.iter().flat_map(|block| proven_offences(block)).copied().collect();
     let again = |offence: &Offence| match offence.kind {
         OffenceKind::Blocks { round: of } => round.0 < of.0 + EVIDENCE_WINDOW,
         OffenceKind::Votes { index } => named < index + EVIDENCE_WINDOW,

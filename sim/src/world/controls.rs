@@ -6,7 +6,6 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::{Fault, Input, Output, PeerId};
 use hypernode_core::finality::stored_restarts;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::Step;
 
@@ -119,7 +118,7 @@ impl World {
         self.trace.record_world_action(self.now, host, "thaw");
         let mut waiting = self.hosts[host].frozen_inputs.take().unwrap_or_default();
         let shuffle = self.rng.next_u64();
-        waiting.compact_sort_by_key(|(input, _)| connection_of(input).map(|peer| peer.0 ^ shuffle));
+        waiting.sort_by_key(|(input, _)| connection_of(input).map(|peer| peer.0 ^ shuffle));
         for (input, frame) in waiting {
             self.deliver(host, input, frame);
         }

@@ -3,7 +3,6 @@
 
 use std::path::Path;
 
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::trust_list::ListMark;
 use hypernode_core::types::network::{Network, NetworkError};
 
@@ -87,7 +86,7 @@ pub(crate) fn updated(path: &Path, given: &Network) -> Result<Option<String>, Fa
     let kept =
         present.checkpoints.iter().filter(|it| !newer_list.is_some_and(|list| list.voids(it)));
     merged.checkpoints.extend(kept.cloned());
-    merged.checkpoints.compact_sort_by_key(|listed| listed.checkpoint.index);
+    merged.checkpoints.sort_by_key(|listed| listed.checkpoint.index);
     merged.checkpoints.dedup();
     let text = merged.to_toml();
     Network::parse(&text).map_err(|_| {

@@ -4,7 +4,6 @@
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::address::Address as Parsed;
 use hypernode_core::types::clock::Height;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::hex;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
@@ -193,7 +192,7 @@ fn print(account: &AccountDocument, out: &mut Output) -> Result<(), Failure> {
         rows.push((sent.height.unwrap_or_default(), cells));
     }
 
-    rows.compact_sort_by_key(|(height, _)| *height);
+    rows.sort_by_key(|(height, _)| *height);
     for (height, [what, round, id]) in rows {
         table.add_row(vec![height.to_string(), what, round, id]);
     }

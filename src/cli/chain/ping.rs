@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
@@ -154,7 +153,7 @@ impl Answer {
     fn text(&self, network: &Network) -> String {
         let unknown = || "not said".to_owned();
         let mut sorted = self.round_trip_us.clone();
-        sorted.compact_sort();
+        sorted.sort();
         let ms = |us: &u64| format!("{}.{:03} ms", us / 1000, us % 1000);
         let times = match (sorted.first(), sorted.get(sorted.len() / 2), sorted.last()) {
             (Some(first), Some(middle), Some(last)) => {

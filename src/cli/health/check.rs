@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
@@ -70,7 +69,7 @@ impl Check {
             out.json("check", &Answer { level, findings })?;
         } else {
             let style = out.style();
-            findings.compact_sort_by_key(|it| match it.level {
+            findings.sort_by_key(|it| match it.level {
                 Level::Critical => 0_u8,
                 Level::Warning => 1,
                 Level::Note => 2,

@@ -6,7 +6,6 @@ use hypernode_core::report::ages::{idle_ms_until_next_beat, seal_age};
 use hypernode_core::report::signing::why_unsigned;
 use hypernode_core::report::turns::{PastTurn, TurnOutcome};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 use serde::Serialize;
 
 use crate::base::failure::{CommandResult, Failure};
@@ -102,7 +101,7 @@ impl Duties {
         let Report { forged, missed, mut recent, .. } = schedule.status.duties;
 
         let turns = schedule.turns;
-        recent.compact_sort_by_key(|duty| (duty.round, duty.slot));
+        recent.sort_by_key(|duty| (duty.round, duty.slot));
         recent.dedup_by_key(|duty| (duty.round, duty.slot));
 
         let answer =

@@ -4,7 +4,6 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::homes::line::VerdictKind;
 use hypernode_core::homes::outages::{Outage, OutageCause};
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
@@ -69,7 +68,7 @@ impl Outages {
                 answer.left_out
             ));
         }
-        answer.members.compact_sort_by_key(|member| member.name);
+        answer.members.sort_by_key(|member| member.name);
         if self.csv { out.verbatim(csv(&answer)) } else { out.line(report(&answer, out)) }
             .map(|()| Exit::Done)
     }

@@ -14,7 +14,6 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::{Round, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::pow::PowAddress;
@@ -477,7 +476,7 @@ fn share(
     let parts = split_proportionally(amount, &shares);
     let mut rewards = Vec::from_iter(payees.into_iter().zip(parts).map(describe));
 
-    rewards.compact_sort_by_key(|reward| (reward.name, reward.address.clone()));
+    rewards.sort_by_key(|reward| (reward.name, reward.address.clone()));
     warn_of_missing_addresses(&mut rewards, may_have_digests);
     Ok(rewards)
 }

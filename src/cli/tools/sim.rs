@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_sim::{
     CLOSED_PORTS_NODES_MAX, COIN_NODES_MIN, Mix, NODES_MAX, Options, ROUNDS_MAX, Report,
     SwitchReport, draw_coin_options, shrink_coin,
@@ -350,11 +349,7 @@ fn summarise<'a>(report: &'a Report, details: Option<Details<'a>>, elapsed_ms: u
         quick_seals: report.quick_seals,
         trace_hash: report.trace_hash.to_string(),
         violations: report.violations.len(),
-        faults: report
-            .faults()
-            .into_iter()
-            .map(|(kind, count)| (kind.name(), count))
-            .collect_tree(),
+        faults: report.faults().into_iter().map(|(kind, count)| (kind.name(), count)).collect(),
         elapsed_ms,
         details,
     }

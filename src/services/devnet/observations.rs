@@ -7,7 +7,6 @@ use hypernode_core::contract::status::{Duty, OpenSeal, Status};
 use hypernode_core::report::health::Health;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
-use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::Network;
@@ -132,7 +131,7 @@ impl Observations {
             }
         }
         self.evict_oldest();
-        news.blocks.compact_sort_by_key(|block| (block.round, block.slot));
+        news.blocks.sort_by_key(|block| (block.round, block.slot));
         news
     }
 
@@ -263,7 +262,7 @@ impl Observations {
             (*place, SeenSlot::Missed { round, slot, juror: *juror, why: self.miss_reason(place) })
         });
         let mut all: Vec<((Round, Slot), SeenSlot<'_>)> = blocks.chain(missed).collect();
-        all.compact_sort_by_key(|(place, _)| std::cmp::Reverse(*place));
+        all.sort_by_key(|(place, _)| std::cmp::Reverse(*place));
         all.truncate(most);
         all.into_iter().map(|(_, seen)| seen).collect()
     }
@@ -285,10 +284,9 @@ impl Observations {
         let from = Round(base.0 + 1).max(self.first_kept());
         let until = Round(base.0 + rounds);
 
-        let on_chain: BTreeSet<BlockHash> =
-            chain.iter().filter_map(|link| link.hash).collect_tree();
+        let on_chain: BTreeSet<BlockHash> = chain.iter().filter_map(|link| link.hash).collect();
         let filled: BTreeSet<(Round, Slot)> =
-            chain.iter().filter_map(|link| link.round.zip(link.slot)).collect_tree();
+            chain.iter().filter_map(|link| link.round.zip(link.slot)).collect();
         let counted: Vec<(Round, Slot)> = (from.0..until.0)
             .flat_map(|round| {
                 (0..self.network.clock.slots).map(move |slot| (Round(round), Slot(slot)))
@@ -317,7 +315,7 @@ impl Observations {
             sealed_rounds: seals.rounds,
             seal_delay_ms: seals.delay_ms,
             seal_delay_max_ms: seals.delay_max_ms,
-            final_tip: names.zip(tips.iter().copied()).collect_tree(),
+            final_tip: names.zip(tips.iter().copied()).collect(),
         }
     }
 

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 
 use hypernode_core::contract::snapshot::Snapshot;
 use hypernode_core::types::clock::Height;
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::Hash;
 
 use super::error::{ArchiveError, missing_object};
@@ -74,7 +73,7 @@ pub(super) fn delete_old(
     older_height: Height,
 ) -> Result<(), ArchiveError> {
     let held = lists.into_iter().flatten().filter_map(|it| it.held.as_ref());
-    let kept: BTreeSet<String> = held.map(name_stem).collect_tree();
+    let kept: BTreeSet<String> = held.map(name_stem).collect();
     for name in store.list(SNAPSHOTS_FOLDER)? {
         let is_old = parse_part_name(&name)
             .is_some_and(|(stem, at)| at <= older_height && !kept.contains(stem));

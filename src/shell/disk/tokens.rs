@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::hex;
 use rustix::fs::{FlockOperation, flock};
@@ -102,7 +101,7 @@ impl TokenFile {
 
     /// The hash of each token in hex, by the token's name.
     pub(crate) fn hashes(&self) -> Result<BTreeMap<String, String>, TokenError> {
-        Ok(self.read()?.into_iter().map(|it| (it.token.name, it.hash.to_string())).collect_tree())
+        Ok(self.read()?.into_iter().map(|it| (it.token.name, it.hash.to_string())).collect())
     }
 
     /// The token with this digest. The file is read each time, so a revoked one stops working at

@@ -18,7 +18,6 @@ use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::retention::policy::Retention;
 use hypernode_core::types::clock::{Now, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::{Hash, Hasher, hash};
@@ -140,6 +139,6 @@ fn list_recording_files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
         let number = stem.and_then(|it| it.to_str()?.parse::<u32>().ok());
         found.extend(number.map(|it| (it.into(), path)));
     }
-    found.compact_sort();
+    found.sort();
     Ok(found)
 }

@@ -16,7 +16,6 @@ use crate::rules::chain::{FirstDivergentBlock, compare_forks};
 use crate::rules::refusal::Refusal;
 use crate::types::block::BlockBody;
 use crate::types::clock::{Height, Timestamp};
-use crate::types::compact::CollectTree;
 use crate::types::hash::BlockHash;
 use crate::types::header::{Header, SignedHeader};
 use crate::types::network::Network;
@@ -257,7 +256,7 @@ impl BlockStore {
         let from = tables::height_key(sealed);
         let keys = tables::entries(db, Table::Bodies, from).map(|(key, _)| key);
         let orphans = keys.filter(|key| db.get(Table::Headers, key).is_none());
-        self.orphan_bodies = orphans.filter_map(|key| tables::parse_point_key(&key)).collect_tree();
+        self.orphan_bodies = orphans.filter_map(|key| tables::parse_point_key(&key)).collect();
     }
 
     /// Deletes the bodies of blocks whose headers were in memory only, and have left it.

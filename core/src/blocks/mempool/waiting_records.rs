@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::types::clock::Round;
-use crate::types::compact::CompactSort;
 use crate::types::hash::TxId;
 use crate::types::key::PublicKey;
 use crate::types::message::reserve::Refused;
@@ -97,7 +96,7 @@ impl WaitingRecords {
             .unrefused_queues()
             .flat_map(|(_, queue)| queue.records.values().map(|(_, id)| *id).enumerate())
             .collect();
-        turns.compact_sort_by_key(|(turn, _)| *turn);
+        turns.sort_by_key(|(turn, _)| *turn);
         turns.into_iter().map(|(_, id)| id).collect()
     }
 

@@ -40,7 +40,6 @@ use crate::p2p::peers::{Peer, Peers};
 use crate::rules::refusal::Refusal;
 use crate::types::clock::Monotonic;
 use crate::types::codec;
-use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::hash::BlockHash;
 use crate::types::message::Message;
 use crate::types::point::Point;
@@ -149,7 +148,7 @@ impl Sync {
         });
         idle.retain(|(peer, _)| peer.relayed.is_none() || !has_direct_source);
 
-        idle.compact_sort_by_key(|(peer, height)| {
+        idle.sort_by_key(|(peer, height)| {
             (!peer.masternode, peers.failure_score(peer), Reverse(*height), peer.id)
         });
         let members = idle.iter().filter(|(peer, _)| peer.masternode).count();
@@ -254,7 +253,7 @@ impl Sync {
         for point in request.points.into_iter().rev() {
             self.bodies_to_request.push_front(point);
         }
-        self.bodies_to_request.make_contiguous().compact_sort_by_key(|point| point.height);
+        self.bodies_to_request.make_contiguous().sort_by_key(|point| point.height);
     }
 
     /// Chooses the target, and fills the queue with the bodies that are missing on the way there.
@@ -272,7 +271,7 @@ impl Sync {
 
         let lacking = self.bodies_to_fetch(now, tip, inputs);
         let asked: BTreeSet<Point> =
-            self.bodies.values().flat_map(|request| request.points.iter().copied()).collect_tree();
+            self.bodies.values().flat_map(|request| request.points.iter().copied()).collect();
         self.bodies_to_request =
             lacking.into_iter().filter(|point| !asked.contains(point)).collect();
 

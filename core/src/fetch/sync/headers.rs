@@ -28,7 +28,6 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::p2p::peers::Peers;
 use crate::types::clock::{Monotonic, Now};
-use crate::types::compact::CollectTree;
 use crate::types::header::SignedHeader;
 use crate::types::message::{ByeReason, HEADERS_MAX, Message, Tip};
 use crate::types::point::Point;
@@ -242,7 +241,7 @@ impl Sync {
         }
 
         let member_tips = peers.ready().filter(|peer| peer.masternode).filter_map(|peer| peer.tip);
-        chain.set_member_tips(member_tips.map(|tip| tip.point.hash).collect_tree());
+        chain.set_member_tips(member_tips.map(|tip| tip.point.hash).collect());
         let from = request.peer;
         let HeaderRequestStage::Checking { above, left, full } = &mut request.stage else {
             return None;

@@ -7,7 +7,6 @@ use std::rc::Rc;
 
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Timestamp};
-use crate::types::compact::CompactSort;
 use crate::types::message::outage::{
     Entry, LOG_ENTRIES_MAX, LOST_LINKS_MAX, Log, OutageObservation,
 };
@@ -342,7 +341,7 @@ impl OutageRecorder {
                 && from.since(loss.heard_at) <= SIMULTANEOUS_LOSS_WINDOW_MS
         };
         let mut links: Vec<_> = self.losses.iter().filter(is_last).map(|it| it.member).collect();
-        links.compact_sort();
+        links.sort();
         links.dedup();
         links.truncate(LOST_LINKS_MAX);
         self.add(from, None, OutageObservation::Alone { links });
@@ -410,7 +409,7 @@ impl OutageRecorder {
     /// would mean that all was well.
     fn compact(&mut self) {
         let entries = &mut self.log.entries;
-        entries.compact_sort();
+        entries.sort();
         entries.dedup();
         while entries.len() > LOG_ENTRIES_MAX {
             let mut indexes: BTreeMap<Option<Address>, Vec<usize>> = BTreeMap::new();
@@ -431,7 +430,7 @@ impl OutageRecorder {
                     self.log.since = self.log.since.max(oldest.to.unwrap_or(oldest.from));
                 }
             }
-            entries.compact_sort();
+            entries.sort();
         }
     }
 

@@ -25,7 +25,6 @@ use super::retention_start;
 use super::timeline::{Span, Timeline};
 use crate::types::address::Address;
 use crate::types::clock::Timestamp;
-use crate::types::compact::CollectTree;
 use crate::types::message::outage::{Entry, Log, OutageObservation};
 
 /// Two members date the same loss up to this far apart, because each has last heard the other at a
@@ -88,7 +87,7 @@ impl<'a> OutageLogReview<'a> {
         };
         let logs_by_writer = logs
             .map(|(member, log, complete_until)| (member, writer(log, complete_until)))
-            .collect_tree();
+            .collect();
         let mut review = OutageLogReview { own_address, logs_by_writer, now };
         let reports: Vec<_> = review
             .logs_by_writer
@@ -435,6 +434,6 @@ fn split_at_times(
     end: Timestamp,
 ) -> Vec<(Timestamp, Timestamp)> {
     let cuts: BTreeSet<_> =
-        cuts.filter(|at| start < *at && *at < end).chain([start, end]).collect_tree();
+        cuts.filter(|at| start < *at && *at < end).chain([start, end]).collect();
     cuts.iter().copied().zip(cuts.iter().copied().skip(1)).collect()
 }

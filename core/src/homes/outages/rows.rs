@@ -17,7 +17,6 @@ use crate::homes::watchers::Watched;
 use crate::types::address::Address;
 use crate::types::clock::Timestamp;
 use crate::types::codec;
-use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::message::outage::{Entry, Log};
 
 const OUTAGE_KEY_PREFIX: &[u8] = b"outages";
@@ -44,7 +43,7 @@ pub(super) fn load(db: &dyn Reader) -> BTreeMap<Address, PeerOutageLog> {
             Row::Entry(entry) => held.log.entries.push(entry),
         }
     }
-    logs.values_mut().for_each(|held| held.log.entries.compact_sort());
+    logs.values_mut().for_each(|held| held.log.entries.sort());
     logs
 }
 
@@ -60,7 +59,7 @@ pub(super) fn save<'a>(
         let rows = entries.chain([Row::Span { since: log.since, until }]);
         wanted.extend(rows.map(|row| codec::encode_with_prefix(OUTAGE_KEY_PREFIX, &(writer, row))));
     }
-    let stored: BTreeSet<Vec<u8>> = outage_row_keys(db).collect_tree();
+    let stored: BTreeSet<Vec<u8>> = outage_row_keys(db).collect();
     for key in stored.difference(&wanted) {
         db.delete(Table::Watched, key.clone());
     }

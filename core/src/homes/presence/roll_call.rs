@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::network::Network;
 
@@ -58,9 +57,8 @@ impl RollCall {
         if is_new {
             let expected = state.heard.iter().filter(|it| state.may_send(&it.address, network));
             let silent = expected.filter(|it| is_silent(&it.public_key));
-            self.unheard = silent
-                .map(|it| (it.public_key, clock.end_of_forging(it.last_round)))
-                .collect_tree();
+            self.unheard =
+                silent.map(|it| (it.public_key, clock.end_of_forging(it.last_round))).collect();
         } else {
             self.unheard.retain(|key, _| is_silent(key));
         }

@@ -11,7 +11,6 @@ use crate::p2p::peers::{Peer, Peers};
 use crate::rules::names::Names;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{DAY_MS, Monotonic, Now};
-use crate::types::compact::{CollectTree, CompactSort};
 use crate::types::contact::Contact;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
@@ -99,7 +98,7 @@ impl Watchers {
             let new = watchers.iter().filter(|key| !own.watchers.contains(key));
             new.for_each(|key| readers.forget_answer(key, now));
         }
-        let concerned = own.watchers.iter().chain(&watchers).copied().collect_tree();
+        let concerned = own.watchers.iter().chain(&watchers).copied().collect();
         let row = self.watched.entry(self.own_key).or_default();
         row.request.watchers = watchers;
         ctx.db.put(Table::Watched, self.own_key.0.to_vec(), row);
@@ -116,7 +115,7 @@ impl Watchers {
         let connected = peers.masternodes().filter_map(|peer| peer.key);
         let mut new =
             Vec::from_iter(connected.filter(|key| is_able(key) && !watchers.contains(key)));
-        new.compact_sort_by_key(|key| rank(&self.own_key, key));
+        new.sort_by_key(|key| rank(&self.own_key, key));
         watchers.extend(new);
 
         // Watchers that cannot reach our owner any more are replaced by others that can. Relayed ones
@@ -124,7 +123,7 @@ impl Watchers {
         let is_relayed = |key: &PublicKey| {
             peers.masternodes().any(|it| it.key == Some(*key) && it.relayed.is_some())
         };
-        watchers.compact_sort_by_key(|key| (!is_able(key), is_relayed(key)));
+        watchers.sort_by_key(|key| (!is_able(key), is_relayed(key)));
         watchers.truncate(WATCHERS_MAX);
         watchers
     }
@@ -143,7 +142,7 @@ impl Watchers {
 
     /// Sends our changed request to our watchers, now or when they are connected.
     pub(super) fn inform_watchers(&mut self, ctx: &mut EventContext, peers: &Peers) {
-        self.inform(ctx, peers, self.own_request().watchers.iter().copied().collect_tree());
+        self.inform(ctx, peers, self.own_request().watchers.iter().copied().collect());
     }
 
     fn inform(&mut self, ctx: &mut EventContext, peers: &Peers, mut members: BTreeSet<PublicKey>) {

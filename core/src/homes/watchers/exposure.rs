@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 
 use super::Watched;
 use crate::contract::tables::{self, Overlay, Reader, Table};
-use crate::types::compact::CollectTree;
 use crate::types::contact::Contact;
 use crate::types::hash::hash;
 
@@ -21,7 +20,7 @@ pub(super) struct Exposure(BTreeSet<Vec<u8>>);
 impl Exposure {
     pub(super) fn load(db: &dyn Reader) -> Exposure {
         let keys = tables::entries(db, Table::Watched, KEY_PREFIX.to_vec()).map(|(key, _)| key);
-        Exposure(keys.take_while(|key| key.starts_with(KEY_PREFIX)).collect_tree())
+        Exposure(keys.take_while(|key| key.starts_with(KEY_PREFIX)).collect())
     }
 
     /// A mail address is left out: it is no secret, and lets nobody read the owner's messages.

@@ -14,7 +14,6 @@
 use super::choice::rank;
 use crate::homes::presence::Presence;
 use crate::types::clock::Monotonic;
-use crate::types::compact::CompactSort;
 use crate::types::contact::Contact;
 use crate::types::key::PublicKey;
 use crate::types::watch::{Entrusted, Sending, WATCHERS_MAX};
@@ -101,7 +100,7 @@ impl ReaderWatchers {
         let mut keys: Vec<PublicKey> = named.filter(is_member).collect();
         self.is_reader_itself = keys.contains(&self.own_key);
         keys.retain(|key| *key != self.own_key);
-        keys.compact_sort_by_key(|key| rank(&self.own_key, key));
+        keys.sort_by_key(|key| rank(&self.own_key, key));
         keys.dedup();
 
         let mut former = std::mem::take(&mut self.others);
@@ -173,11 +172,11 @@ impl ReaderWatchers {
                 !able.contains(&it.key)
                     && (it.answer.is_some() || self.is_silent(it, presence, now))
             };
-            readers.compact_sort_by_key(|it| (has_failed(it), !is_listed(&it.key)));
+            readers.sort_by_key(|it| (has_failed(it), !is_listed(&it.key)));
             readers.truncate(WATCHERS_MAX);
         } else {
             readers.retain(|it| able.contains(&it.key) || is_listed(&it.key));
-            readers.compact_sort_by_key(|it| !able.contains(&it.key));
+            readers.sort_by_key(|it| !able.contains(&it.key));
             readers.truncate(CONFIRMATIONS_NEEDED);
         }
 

@@ -11,7 +11,6 @@ use crate::contract::pruned;
 use crate::contract::tables::{Overlay, Reader, RowKind, Table};
 use crate::types::clock::Timestamp;
 use crate::types::codec;
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 
 /// The most endings that are kept. The oldest is evicted for a new one.
@@ -37,9 +36,7 @@ impl EndedJoinRequests {
             let (applicant, ending) = codec::decode(&key, key.len()).ok()?;
             Some((applicant, (ending, until)))
         };
-        EndedJoinRequests(
-            pruned::rows(db, RowKind::EndedRequest, &[]).filter_map(read).collect_tree(),
-        )
+        EndedJoinRequests(pruned::rows(db, RowKind::EndedRequest, &[]).filter_map(read).collect())
     }
 
     /// How the last request of an applicant ended.

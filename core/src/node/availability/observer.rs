@@ -14,7 +14,6 @@ use crate::p2p::address_book::AddressBook;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::Timestamp;
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::message::outage::LOG_ENTRIES_MAX;
 use crate::types::network::Source;
@@ -90,7 +89,7 @@ impl Facts {
             (!is_crowded || active.is_some() || observed.is_some()).then_some((*address, sight))
         });
 
-        let mut sights: BTreeMap<Address, PresenceObservation> = sights.collect_tree();
+        let mut sights: BTreeMap<Address, PresenceObservation> = sights.collect();
         for member in &self.connected {
             sights.entry(*member).and_modify(|sight| *sight = PresenceObservation::Online);
         }

@@ -14,7 +14,6 @@ use crate::finality::certificates::Certificates;
 use crate::membership::past;
 use crate::types::address::Address;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::compact::CollectTree;
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::name::Name;
@@ -83,7 +82,7 @@ impl OwnMembership {
         }
         let registry = pruned::seal_and_registry(db, network, last.index);
         let members = registry.iter().flat_map(|(_, all)| all);
-        self.certified_members = members.map(|it| (it.address, it.name)).collect_tree();
+        self.certified_members = members.map(|it| (it.address, it.name)).collect();
         self.is_missing_from_registry =
             registry.is_some() && !self.certified_members.contains_key(&self.address);
     }

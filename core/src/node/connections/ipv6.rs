@@ -9,7 +9,6 @@
 
 use crate::contract::event_context::EventContext;
 use crate::p2p::peers::{Peers, Target};
-use crate::types::compact::CompactSort;
 use crate::types::hash::{Hash, hash};
 use crate::types::host_port::HostPort;
 use crate::types::message::Message;
@@ -37,8 +36,7 @@ pub(super) fn redraw_dial_list(
     seed: &Hash,
 ) -> Vec<Target> {
     candidates.retain(|it| has_ipv6(&it.hosts));
-    candidates
-        .compact_sort_by_key(|it| (!list.contains(it), hash("redraw", &[&seed.0, &it.key.0])));
+    candidates.sort_by_key(|it| (!list.contains(it), hash("redraw", &[&seed.0, &it.key.0])));
     candidates.truncate(list.len());
     if candidates.is_empty() { list } else { candidates }
 }

@@ -15,7 +15,6 @@ mod tests;
 
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::clock::Monotonic;
-use crate::types::compact::CompactSort;
 use crate::types::endpoint::subnet;
 use crate::types::key::PublicKey;
 
@@ -108,7 +107,7 @@ impl Substitutes {
         });
 
         // Readers count as the oldest, so they are the first to go.
-        self.kept.compact_sort_by_key(|key| !self.readers.contains(key));
+        self.kept.sort_by_key(|key| !self.readers.contains(key));
         let connected = drawn + self.keep_newest(peers, wanted.saturating_sub(drawn));
         let enough = if self.is_crowded { WANTED_WHEN_CROWDED.max(needed) } else { wanted };
         if connected < enough.min(wanted) {

@@ -21,7 +21,6 @@ use crate::records::index::RecordIndex;
 use crate::types::address::Address;
 use crate::types::clock::{Height, Round};
 use crate::types::cold_key::{ColdAnswer, ColdKey, ColdMessage, ColdOrder, ColdRefusal, TOPIC};
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 use crate::types::network::Source;
 use crate::types::tx::Body;
@@ -111,8 +110,7 @@ impl Members {
             requested_admission(cold, member, &replica.network).map(|it| (member.address, it))
         };
         self.ballot.key_replacements = all.iter().filter_map(vote).collect();
-        reader.keys_by_member =
-            all.iter().map(|(cold, member)| (member.address, *cold)).collect_tree();
+        reader.keys_by_member = all.iter().map(|(cold, member)| (member.address, *cold)).collect();
     }
 
     /// Moves our votes about a member to its new key when its cold key has replaced the old one.

@@ -15,7 +15,6 @@ use crate::rules::refusal::Refusal;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{DAY_MS, Height, Monotonic, Now, Round};
-use crate::types::compact::CollectTree;
 use crate::types::name::title;
 
 /// A status names at most this many members that have not updated yet.
@@ -160,7 +159,7 @@ impl Members {
         let since = |key| self.versions.updated_since(key);
         let heard = replica.sealed_state().heard.iter();
         let heard = heard.filter_map(|it| Some((it.address, Some(since(&it.public_key)?))));
-        let mut updated: BTreeMap<_, _> = heard.collect_tree();
+        let mut updated: BTreeMap<_, _> = heard.collect();
         for address in replica.peers.ready().filter_map(|peer| peer.address) {
             updated.entry(address).or_default();
         }

@@ -5,7 +5,6 @@ use crate::contract::event::{RestoreProgress, RestoreStage, RestoredKey};
 use crate::contract::event_context::EventContext;
 use crate::node::replica::Replica;
 use crate::types::clock::{Now, Round};
-use crate::types::compact::CollectTree;
 use crate::types::message::Message;
 use crate::validator::double_sign::ListeningInputs;
 use crate::validator::forging::has_quorum_alone;
@@ -62,8 +61,8 @@ fn gather_facts(replica: &Replica, is_vote_needed: bool, now: Now) -> RestoreFac
     // By a clock that is behind, an old seal would seem to be from after the start.
     let sealed_round = state.round.min(replica.voting_round(now));
     RestoreFacts {
-        others: members.filter(|it| *it != replica.own_address).collect_tree(),
-        shown_seals: shown.collect_tree(),
+        others: members.filter(|it| *it != replica.own_address).collect(),
+        shown_seals: shown.collect(),
         own_seal: replica.chain().seals().adopted().index,
         has_quorum_alone: has_quorum_alone(state, &replica.key.public()),
         is_vote_needed,

@@ -10,7 +10,6 @@ use crate::consensus::Consensus;
 use crate::node::replica::Replica;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::Now;
-use crate::types::compact::CollectTree;
 use crate::types::key::PublicKey;
 
 /// Whether seals have stalled everywhere, and we are among the voters that could end that.
@@ -25,7 +24,7 @@ pub(super) fn is_vote_needed(replica: &Replica, consensus: &Consensus, now: Now)
     }
 
     let absent: Option<BTreeSet<PublicKey>> =
-        consensus.absent_voters(now.mono).map(|it| it.into_iter().collect_tree());
+        consensus.absent_voters(now.mono).map(|it| it.into_iter().collect());
     let is_heard = |Voter { public_key: key, .. }: &&Voter| {
         absent.as_ref().is_some_and(|it| !it.contains(key))
             || *key == own_key

@@ -12,7 +12,6 @@ use super::Peer;
 use crate::contract::status::BannedPeer;
 use crate::rules::names::Names;
 use crate::types::clock::Monotonic;
-use crate::types::compact::CompactSort;
 use crate::types::endpoint::Endpoint;
 use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;
@@ -63,7 +62,7 @@ impl Bans {
     /// The latest bans, the newest first.
     pub(crate) fn status(&self, now: Monotonic, names: Names<'_>) -> Vec<BannedPeer> {
         let mut list: Vec<_> = self.keys.iter().collect();
-        list.compact_sort_by_key(|(_, it)| Reverse(it.until));
+        list.sort_by_key(|(_, it)| Reverse(it.until));
         let status = |(key, it): (&PublicKey, &Ban)| {
             let (address, name) = names.of(key);
             BannedPeer {

@@ -2,7 +2,6 @@
 
 use super::{Peer, Peers};
 use crate::types::clock::Now;
-use crate::types::compact::CompactSort;
 
 impl Peers {
     /// By how much the set clocks of all connected peers are ahead of ours, as a median.
@@ -12,7 +11,7 @@ impl Peers {
             .filter(|peer| peer.has_set_clock())
             .filter_map(|peer| peer.clock_offset_ms(now));
         let mut offsets: Vec<i64> = offsets.collect();
-        offsets.compact_sort();
+        offsets.sort();
         offsets.get(offsets.len() / 2).copied()
     }
 
@@ -46,7 +45,7 @@ impl Peers {
         let connected =
             self.peers.values().filter(|peer| peer.on_dial_list && peer.has_set_clock());
         let mut clocks: Vec<i128> = connected.filter_map(Peer::clock).collect();
-        clocks.compact_sort();
+        clocks.sort();
         let half = self.dialler.list.len() / 2;
         self.majority_clock_bounds =
             (clocks.get(half).copied(), clocks.iter().rev().nth(half).copied());

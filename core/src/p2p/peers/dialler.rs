@@ -54,7 +54,6 @@ use crate::contract::discovery::DialFailure;
 use crate::contract::event::{Outbox, Output, PeerId};
 use crate::contract::status::TriedHost;
 use crate::types::clock::{Monotonic, Timestamp};
-use crate::types::compact::CollectTree;
 use crate::types::endpoint::Endpoint;
 use crate::types::host_port::{HostName, HostPort};
 use crate::types::key::PublicKey;
@@ -665,8 +664,7 @@ impl Dialler {
             self.targets().flat_map(|target| &target.hosts).chain(&self.configured_entry_points);
         let hosts: Vec<HostPort> = hosts.cloned().collect();
         self.dns_cache.retain(&hosts);
-        let used: BTreeSet<Endpoint> =
-            self.endpoints(&hosts).chain(self.entry_points()).collect_tree();
+        let used: BTreeSet<Endpoint> = self.endpoints(&hosts).chain(self.entry_points()).collect();
         self.attempts.retain(|endpoint, it| used.contains(endpoint) || it.dialled_at.is_some());
     }
 }

@@ -36,7 +36,6 @@ use crate::contract::event::{Output, PeerId, RELAY_TICKET_LIFETIME_MS};
 use crate::contract::event_context::EventContext;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{Monotonic, Timestamp};
-use crate::types::compact::CollectTree;
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
@@ -258,8 +257,7 @@ impl Peers {
         let missing = self.wanted_members().filter(|key| self.needs_relay(key));
         let trusted =
             missing.filter_map(|key| self.dialler.target(&key)).flat_map(|it| &it.trusted);
-        let ips: BTreeSet<_> =
-            trusted.map(|it| it.ip).filter(|ip| !ip.is_loopback()).collect_tree();
+        let ips: BTreeSet<_> = trusted.map(|it| it.ip).filter(|ip| !ip.is_loopback()).collect();
         if ips.is_empty() {
             return None;
         }
@@ -442,7 +440,7 @@ impl Peers {
                     self.dialler.dial_at_once(&relayed.member);
                     let port = punch_port(&peer.channel, relayed.hole_punch_attempts as u64);
                     let ips = self.dialler.endpoints_of(&relayed.member).map(|it| it.ip);
-                    for ip in ips.collect_tree::<BTreeSet<_>>() {
+                    for ip in ips.collect::<BTreeSet<_>>() {
                         ctx.out.push(Output::Punch { endpoint: Endpoint { ip, port } });
                     }
                 }

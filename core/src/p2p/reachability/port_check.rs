@@ -15,7 +15,6 @@ use crate::contract::event_context::EventContext;
 use crate::p2p::address_book::AddressBook;
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::clock::{Monotonic, Timestamp};
-use crate::types::compact::CollectTree;
 use crate::types::endpoint::{Endpoint, Family, is_public, subnet};
 use crate::types::host_port::HostPort;
 use crate::types::message::Message;
@@ -99,7 +98,7 @@ impl PortCheck {
         }
         let probers =
             able.iter().cycle().skip(self.prober_cursor % able.len()).take(PROBERS_PER_CHECK);
-        self.answers = probers.map(|peer| (peer.id, None)).collect_tree();
+        self.answers = probers.map(|peer| (peer.id, None)).collect();
         (self.asked_at, self.prober_cursor) =
             (ctx.now.mono, self.prober_cursor.wrapping_add(PROBERS_PER_CHECK));
         let request = Message::Addresses(AddressMessage::Probe(self.endpoint));

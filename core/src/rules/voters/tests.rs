@@ -3,7 +3,6 @@
 use super::*;
 use crate::rules::sealed::{Heard, genesis_state};
 use crate::types::clock::Round;
-use crate::types::compact::CompactSort;
 use crate::types::network::Profile;
 use crate::types::pow::PowAddress;
 
@@ -33,7 +32,7 @@ fn coin(revision: u64) -> Network {
 fn elect(network: &Network, groups: &[Group]) -> (Vec<u8>, Option<u64>) {
     let roles = groups.iter().flat_map(|(count, role, weight)| vec![(*role, *weight); *count]);
     let mut members = Vec::from_iter((1..).map(|it| PublicKey([it; 32])).take(99).zip(roles));
-    members.compact_sort_by_key(|(key, _)| network.address_of(key));
+    members.sort_by_key(|(key, _)| network.address_of(key));
     let mut state = genesis_state(network);
     for (public_key, (role, weight)) in members.iter().copied() {
         let (address, owner) = (network.address_of(&public_key), PowAddress([0; 28]));
@@ -53,7 +52,7 @@ fn elect(network: &Network, groups: &[Group]) -> (Vec<u8>, Option<u64>) {
     let voters =
         Election::new(network, &state.registry, key_of, &is_present).next_voters(&state.voters);
     let mut weights = Vec::from_iter(voters.iter().map(|it| it.weight));
-    weights.compact_sort();
+    weights.sort();
     (weights, missing_weight(network, &SealedState { voters, ..state }, &is_present))
 }
 

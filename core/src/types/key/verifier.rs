@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use super::batch::{BATCH_MAX, BatchChecker};
 use super::{Claim, PublicKey, Purpose, SecretKey, Signature, bytes_to_sign};
 use crate::types::clock::Round;
-use crate::types::compact::CollectTree;
 use crate::types::hash::{Hash, hash};
 
 /// How many verified signatures a [`Verifier`] remembers by default. They take about 1.5 MiB.
@@ -220,7 +219,7 @@ impl Verifier {
     /// Starts a replay: signatures and secrets are looked up in `results` instead of computed.
     pub fn play_key_results(&self, results: &[KeyResult]) {
         self.0.borrow_mut().recorder =
-            KeyOperationRecorder::Playing(results.iter().map(|it| (it.0, it.1)).collect_tree());
+            KeyOperationRecorder::Playing(results.iter().map(|it| (it.0, it.1)).collect());
     }
 
     /// Like [`SecretKey::secret_of`], but the result is recorded or replayed.

@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 
 use crate::types::codec;
-use crate::types::compact::CompactSort;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
 use crate::types::network::Network;
@@ -40,7 +39,7 @@ impl TrustMessage {
 impl TrustSummary {
     pub(crate) fn of(network: &Network) -> TrustSummary {
         let digest = |mut keys: Vec<PublicKey>| {
-            keys.compact_sort();
+            keys.sort();
             hash("trusted-keys", &[&codec::encode(&keys)])
         };
         TrustSummary {

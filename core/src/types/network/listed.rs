@@ -17,7 +17,6 @@ use super::{Parameters, Round};
 use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, REGISTRY_MAX, Voter, voters_digest};
 use crate::types::clock::Height;
-use crate::types::compact::CollectTree;
 use crate::types::hash::{BlockHash, Hash};
 
 /// The most checkpoints in one file. That is one each quarter for a century.
@@ -150,7 +149,7 @@ pub(crate) fn check_entry(
 
     let addresses: Vec<Address> =
         entry.electorate.iter().map(|it| Address::of(&it.public_key, prefix)).collect();
-    let distinct: BTreeSet<_> = addresses.iter().collect_tree();
+    let distinct: BTreeSet<_> = addresses.iter().collect();
     if distinct.len() < addresses.len() || !addresses.is_sorted() {
         return out_of_bounds_error(
             "checkpoint.electorate",

@@ -7,7 +7,6 @@
 use serde::{Deserialize, Serialize};
 
 use crate::types::clock::{DAY_MS, Timestamp, words};
-use crate::types::compact::CompactSort;
 
 /// A ledger is stale when this many blocks should have come, and none has.
 const STALE_AFTER_BLOCKS: u64 = 20;
@@ -36,7 +35,7 @@ impl LedgerTip {
     pub fn new(height: u64, times: impl Iterator<Item = Timestamp>) -> Option<LedgerTip> {
         let times: Vec<Timestamp> = times.take(LedgerTip::SAMPLE_BLOCKS).collect();
         let mut pauses: Vec<u64> = times.windows(2).map(|it| it[0].since(it[1])).collect();
-        pauses.compact_sort();
+        pauses.sort();
         let median = pauses.get(pauses.len().saturating_sub(1) / 2).copied().unwrap_or(0);
         let longest = PAUSE_MEDIANS_MAX * median.clamp(1_000, DAY_MS);
         let sum: u64 = pauses.iter().map(|it| longest.min(*it)).sum();

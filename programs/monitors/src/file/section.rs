@@ -3,7 +3,6 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use hypernode_core::types::compact::CompactSort;
 use toml::de::{DeTable, DeValue};
 
 use crate::notation::{clean_name, parse_job_period, parse_seconds};
@@ -59,9 +58,7 @@ pub fn read_sections<'a>(text: &str, file: &'a DeTable<'a>) -> Result<Vec<Sectio
             for (key, value) in table.get_ref().as_table().ok_or_else(|| misplaced(section.line))? {
                 section.insert(key.get_ref(), line_at(key.span().start), value.get_ref())?;
             }
-            section
-                .entries
-                .compact_sort_by_key(|it| KEYS.split(", ").position(|key| key == it.key));
+            section.entries.sort_by_key(|it| KEYS.split(", ").position(|key| key == it.key));
             sections.push(section);
         }
     }

@@ -6,7 +6,6 @@ use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use hypernode_core::types::compact::CompactSort;
 use toml::de::{DeTable, DeValue};
 
 use super::fault::{Fault, Source};
@@ -209,7 +208,7 @@ pub(crate) fn drop_in_files(beside: &Path) -> Result<Vec<PathBuf>, Failure> {
         return Err(Failure::new(Exit::Configuration, "configuration", message)
             .action("put their lines together"));
     }
-    files.compact_sort();
+    files.sort();
     Ok(files)
 }
 

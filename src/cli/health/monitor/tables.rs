@@ -1,6 +1,5 @@
 //! Monitors, homes and incidents in columns, for a terminal or as CSV.
 
-use hypernode_core::types::compact::CompactSort;
 use hypernode_monitors::document::{
     HomeDocument, IncidentDocument, MonitorDocument, MonitorState, MonitorSummary,
 };
@@ -94,7 +93,7 @@ pub(super) fn incidents_csv(monitor: &MonitorSummary) -> String {
 /// The median of the homes' last times, while the target is up.
 fn median_time_ms(monitor: &MonitorDocument) -> Option<u32> {
     let mut times: Vec<u32> = monitor.homes.iter().filter_map(|home| home.time_ms).collect();
-    times.compact_sort();
+    times.sort();
     times.get(times.len() / 2).copied().filter(|_| monitor.summary.state == MonitorState::Up)
 }
 

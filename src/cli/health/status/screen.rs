@@ -7,7 +7,6 @@ use hypernode_core::contract::status::Status;
 use hypernode_core::report::ages::seal_age;
 use hypernode_core::report::health::Health;
 use hypernode_core::report::holder::Stage;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::text::plain;
 
 use super::holder::{
@@ -92,7 +91,7 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
 
     // The reasons for the present health come first, and those that are no trouble come last.
     let mut reasons: Vec<_> = answer.verdict.reasons.iter().collect();
-    reasons.compact_sort_by_key(|it| (it.health != health, it.health == Health::Healthy));
+    reasons.sort_by_key(|it| (it.health != health, it.health == Health::Healthy));
     for reason in reasons {
         let lines = wrapped(&reason.text).into_iter();
         let lines: Vec<_> =

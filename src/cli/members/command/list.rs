@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::name::title;
 
 use super::work;
@@ -35,7 +34,7 @@ pub(crate) fn render_member_list(
     let mut answer: MembersDocument = api::parse(json)?;
     let cold_keys = describe_cold_keys(answer.members.iter().collect(), out);
     if !is_sorted {
-        answer.members.compact_sort_by_key(|member| {
+        answer.members.sort_by_key(|member| {
             let name = out.names().name(member.name, &member.address);
             (name.is_none(), name)
         });
@@ -48,7 +47,7 @@ pub(crate) fn render_member_list(
     } else if answer.members.len() < answer.total {
         text += &format!("\n\n{} of {} members.", answer.members.len(), answer.total);
     } else if answer.public {
-        let silent: BTreeSet<&String> = answer.reach.silent.iter().collect_tree();
+        let silent: BTreeSet<&String> = answer.reach.silent.iter().collect();
         let up = answer.members.iter().filter(|it| it.state == MemberState::Up);
         let up = up.filter(|it| !silent.contains(&title(it.name, &it.address))).count();
         text += &format!(
@@ -83,7 +82,7 @@ pub(crate) fn render_member_list(
 
 /// Who has a cold key, so that an owner sees one that is not theirs.
 fn describe_cold_keys(mut list: Vec<&MemberDocument>, out: &Output) -> String {
-    list.compact_sort_by_key(|member| member.name);
+    list.sort_by_key(|member| member.name);
     let mut table = Table::new(&["cold key of", "public key"]);
     let mut wanted = String::new();
     for MemberDocument { name, address, cold_key, .. } in &list {
@@ -127,8 +126,8 @@ fn members_table(
         "name", "address", ">weight", "votes", ">present", ">blocks", ">tests", ">ping", "state",
         "version",
     ];
-    let silent: BTreeSet<&String> = answer.reach.silent.iter().collect_tree();
-    let unknown: BTreeSet<&String> = answer.reach.unknown.iter().collect_tree();
+    let silent: BTreeSet<&String> = answer.reach.silent.iter().collect();
+    let unknown: BTreeSet<&String> = answer.reach.unknown.iter().collect();
 
     let mut table = Table::new(&heads);
     for member in &answer.members {

@@ -11,7 +11,6 @@
 
 use hypernode_core::membership::admission::AdmissionProgress;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::join::JoinStage;
 use hypernode_core::types::name::{Name, is_called, title};
@@ -173,7 +172,7 @@ impl VoteClient<'_> {
         out.line(self.describe_outcome(&answer, is_for))?;
         let mut admissions = answer.admissions;
         admissions.retain(|it| newcomers.contains(&it.public_key));
-        admissions.compact_sort_by_key(|it| it.expected_at);
+        admissions.sort_by_key(|it| it.expected_at);
         let now = SystemClock::start().now().wall;
         for line in admissions.iter().filter_map(|it| describe_admission(it, now)) {
             out.line(line)?;

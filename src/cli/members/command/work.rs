@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use hypernode_core::contract::status::Status;
 use hypernode_core::rules::figures::LATENCY_BOUNDS_MS;
 use hypernode_core::types::clock::DAY_MS;
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::name::{is_called, title};
 use serde::Serialize;
 
@@ -53,7 +52,7 @@ impl MonthlyMemberStats {
     pub(crate) fn read(api: &ApiClient) -> MonthlyMemberStats {
         let figures = api.status().ok().and_then(|it| fetch_figures(api, &it, DAYS_SHOWN, 0));
         let figures = figures.into_iter().flat_map(|it| it.members);
-        MonthlyMemberStats { figures: figures.map(|it| (it.address.clone(), it)).collect_tree() }
+        MonthlyMemberStats { figures: figures.map(|it| (it.address.clone(), it)).collect() }
     }
 
     /// For the list: how much of the time a member was there, how many of its slots it has used,

@@ -7,7 +7,6 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::report::holder::NETWORK_IS_FULL;
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::types::checkpoint::{REGISTRY_MAX, Registered};
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::pow::Order;
 use serde::Serialize;
 
@@ -112,7 +111,7 @@ fn report(replay: Replay, ip: Option<&str>) -> OwnerReport {
     let rows = replay.rows.into_iter().filter(|(order, _)| names_wanted_ip(order));
     let dropped = replay.dropped.iter().filter(|(_, hn)| is_wanted(hn));
     let mut registry: Vec<_> = replay.registry.by_owner().filter(|hn| is_wanted(hn)).collect();
-    registry.compact_sort_by_key(|hn| hn.address.to_string());
+    registry.sort_by_key(|hn| hn.address.to_string());
 
     OwnerReport {
         rows: rows

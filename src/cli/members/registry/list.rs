@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::rules::registry::sealable;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
@@ -77,7 +76,7 @@ impl List {
             .filter(|hn| is_wanted(hn.ip.to_string()))
             .map(|hn| RegisteredRow::new(hn, &replay.registry))
             .collect();
-        registry.compact_sort_by_key(|hn| hn.address.to_string());
+        registry.sort_by_key(|hn| hn.address.to_string());
 
         let (height, settled) = (replay.height, !replay.registry_may_change);
         if global.json {

@@ -1,7 +1,6 @@
 //! `rewards --every` and `--plan`: announce how the maintainers pay, and show what is announced.
 
 use hypernode_core::types::clock::Round;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::pow::coins;
 
 use super::announce::{fetch_announcements, fetch_as_reader};
@@ -95,7 +94,7 @@ fn make_steps(given: &[LaterStep], is_per_round: bool) -> Result<Vec<PlanStep>, 
         }
     };
     let mut steps = Vec::from_iter(given.iter().map(describe));
-    steps.compact_sort_by_key(|it| it.from);
+    steps.sort_by_key(|it| it.from);
 
     match steps.windows(2).find(|it| it[0].from == it[1].from) {
         Some(twice) => Err(Failure::usage(format!("--then names round {} twice", twice[0].from))),

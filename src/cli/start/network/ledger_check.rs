@@ -10,7 +10,6 @@ use hypernode_core::registry::leavers::find_entry;
 use hypernode_core::registry::ledger::LedgerFollower;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{Founder, Network};
 use hypernode_core::types::pow::Coin;
@@ -130,7 +129,7 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
     };
 
     let mut registered = Vec::from_iter(follower.registry().by_owner().copied());
-    registered.compact_sort_by_key(|entry| entry.address);
+    registered.sort_by_key(|entry| entry.address);
     Ok(Ledger {
         large_payees: describe_large_payees(network, &registered, follower.registry()),
         registered,
@@ -287,7 +286,7 @@ fn check_founder(
 /// Warns if others than the founders could stop the seals from the first day.
 fn check_strangers(network: &Network, ledger: &Ledger, explain_command: &str) -> Option<Risk> {
     let founders: BTreeSet<_> =
-        network.founders.iter().map(|it| network.address_of(&it.public_key)).collect_tree();
+        network.founders.iter().map(|it| network.address_of(&it.public_key)).collect();
     let weight = |entry: &Registered| u64::from(entry.weight);
     let all: u64 = ledger.registered.iter().map(weight).sum();
     let others: u64 =

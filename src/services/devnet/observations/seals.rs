@@ -5,7 +5,6 @@ use std::ops::Range;
 
 use hypernode_core::contract::status::SealStatus;
 use hypernode_core::types::clock::{Clock, Height, Round, Timestamp};
-use hypernode_core::types::compact::CompactSort;
 
 use crate::documents::HeaderDocument;
 
@@ -106,7 +105,7 @@ impl SealLog {
 }
 
 fn median(mut values: Vec<u64>) -> Option<u64> {
-    values.compact_sort();
+    values.sort();
     let (low, high) = (values.len().checked_sub(1)? / 2, values.len() / 2);
     Some(values[low].midpoint(values[high]))
 }

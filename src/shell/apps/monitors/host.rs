@@ -9,7 +9,6 @@ use hypernode_core::contract::pruned;
 use hypernode_core::node::Node;
 use hypernode_core::records::filter::Filter;
 use hypernode_core::types::clock::{Height, Monotonic, Now, Timestamp};
-use hypernode_core::types::compact::CollectTree;
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::title;
@@ -119,7 +118,7 @@ impl MonitorHost {
         own_ips.retain(|ip| is_public(*ip));
         let surroundings = Surroundings {
             member_count: node.sealed_state().members().count(),
-            connected: node.connected_members().map(|(peer, key)| (key, peer)).collect_tree(),
+            connected: node.connected_members().map(|(peer, key)| (key, peer)).collect(),
             has_worker: self.worker.is_present(now.mono),
             probes_for_others,
             recipients: recipients(node, &owners),
@@ -131,7 +130,7 @@ impl MonitorHost {
         };
         // The secrets of a definition that the chain has just brought count from its first probe.
         self.machine.match_trackers_with_catalog(now.wall);
-        let secrets = self.secrets_in_force().map(|it| (it.id, it.secrets.clone())).collect_tree();
+        let secrets = self.secrets_in_force().map(|it| (it.id, it.secrets.clone())).collect();
         let effects = self.machine.step(now.wall, &surroundings, &secrets);
         self.save_if_due(now.mono);
         self.worker.queue(now.mono, effects.work);
@@ -286,5 +285,5 @@ fn recipients(node: &Node, owners: &BTreeSet<PublicKey>) -> BTreeMap<PublicKey, 
         }),
         false => watchers.request_of(owner).filter(|it| it.contact.is_some()).cloned(),
     };
-    owners.iter().filter_map(|owner| Some((*owner, request_of(owner)?))).collect_tree()
+    owners.iter().filter_map(|owner| Some((*owner, request_of(owner)?))).collect()
 }

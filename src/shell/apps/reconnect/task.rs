@@ -8,7 +8,6 @@ use hypernode_core::contract::event::{Input, PeerId};
 use hypernode_core::node::Node;
 use hypernode_core::node::whereabouts::Whereabouts;
 use hypernode_core::types::clock::Monotonic;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::network::Source;
@@ -152,7 +151,7 @@ impl Task {
 
     /// Writes the settings only if the members have changed.
     fn save_members(&self, mut members: Vec<PublicKey>) {
-        members.compact_sort();
+        members.sort();
         let NodeHandle { settings, context, .. } = &*self.handle;
         // The node reports a failing disk by itself, and the next tick tries again.
         let _ = settings.change(context, |it| it.mailbox_members = members);

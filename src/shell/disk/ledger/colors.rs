@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::contract::ledger_news::LedgerFault;
-use hypernode_core::types::compact::CollectTree;
 use rusqlite::Connection;
 use rusqlite::limits::Limit;
 
@@ -55,7 +54,7 @@ fn read_newest_lists(
     controller: &str,
 ) -> rusqlite::Result<HostListsByColor> {
     let mut colors: HostListsByColor =
-        KNOWN_COLORS.iter().map(|name| ((*name).to_owned(), Vec::new())).collect_tree();
+        KNOWN_COLORS.iter().map(|name| ((*name).to_owned(), Vec::new())).collect();
     connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, LIST_BYTES_MAX)?;
     // The plus keeps SQLite on Bismuth's index of senders.
     let sql = "SELECT substr(operation, 7), CAST(coalesce(openfield, '') AS TEXT) FROM transactions \

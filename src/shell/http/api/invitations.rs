@@ -8,7 +8,6 @@ use hypernode_core::contract::event::{Answer, InvitationOrder, Request};
 use hypernode_core::contract::status::PortStatus;
 use hypernode_core::node::Node;
 use hypernode_core::rules::refusal::Refusal;
-use hypernode_core::types::compact::CompactSort;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
 use hypernode_core::types::invitation::OpenInvitation;
@@ -186,7 +185,7 @@ fn promising_hosts(node: &Node, entry_points: &[HostPort]) -> Vec<HostPort> {
         }
     }
     // We have come in through one of the entry points ourselves.
-    hosts.compact_sort_by_key(|it| (it.is_private(), !entry_points.contains(it)));
+    hosts.sort_by_key(|it| (it.is_private(), !entry_points.contains(it)));
     hosts
 }
 

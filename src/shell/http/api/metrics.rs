@@ -14,7 +14,6 @@ use hypernode_core::report::health::{Health, Verdict};
 use hypernode_core::report::holder::Stage;
 use hypernode_core::report::turns::TurnCounts;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::name::title;
 
 use super::answer::ApiResult;
@@ -110,7 +109,7 @@ impl MetricsWriter {
             HEALTH_STATES.map(|it| (label("state", it.name()), u8::from(it == verdict.health)));
         self.write_family("health", "1 for the health that the node has.", states);
         let mut codes: Vec<&str> = verdict.reasons.iter().map(|it| it.code.as_str()).collect();
-        codes.compact_sort();
+        codes.sort();
         codes.dedup();
         let help = "1 for each reason that status gives.";
         self.write_family("health_reason", help, codes.iter().map(|it| (label("code", it), 1)));
@@ -262,7 +261,7 @@ impl MetricsWriter {
 
     /// `unknown` names the members of which this node cannot tell whether they run.
     fn write_members(&mut self, document: &MembersDocument, unknown: &[String]) {
-        let unknown: BTreeSet<&String> = unknown.iter().collect_tree();
+        let unknown: BTreeSet<&String> = unknown.iter().collect();
         let is_known = |it: &&MemberDocument| !unknown.contains(&title(it.name, &it.address));
         let members: Vec<&MemberDocument> = document.members.iter().filter(is_known).collect();
 

@@ -8,7 +8,6 @@ use hypernode_core::report::facts::Facts;
 use hypernode_core::report::health::{Health, Reason, Verdict};
 use hypernode_core::report::reasons::Explanation;
 use hypernode_core::report::standing::Leaving;
-use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::network::Source;
 use serde::Serialize;
 
@@ -163,10 +162,7 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
     let refused = request.context().refused.counts();
 
     let mut document = StatusDocument {
-        refused_connections: refused
-            .iter()
-            .map(|(code, it)| ((*code).to_owned(), *it))
-            .collect_tree(),
+        refused_connections: refused.iter().map(|(code, it)| ((*code).to_owned(), *it)).collect(),
         open_files_max: process::open_files_max(),
         bytes_written: process::bytes_written(),
         process_ms: now.mono.0,
@@ -203,7 +199,7 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
 fn away_and_followed(request: &ApiRequest<'_>, node: &Node) -> Vec<AwayDocument> {
     let mut away = WatchDocument::new(node, request.now().wall, &[]).away;
     let unknown = OutageView::new(node, &request.engine().line).connectivity(request.now()).unknown;
-    let unknown: BTreeSet<&String> = unknown.iter().collect_tree();
+    let unknown: BTreeSet<&String> = unknown.iter().collect();
     away.retain(|it| !unknown.contains(&it.member));
     if request.engine().network().source == Source::Ledger {
         let followed = request.handle.settings.in_force().follow.clone();
@@ -228,7 +224,7 @@ pub(crate) fn serve_peers(request: &ApiRequest<'_>) -> ApiResult {
     let now = request.now();
     let mut ended = node.ended(now);
     ended.extend(request.context().refused.ended(engine.network()));
-    ended.compact_sort_by_key(|end| end.ended_ms);
+    ended.sort_by_key(|end| end.ended_ms);
     let (peers, banned) = (node.peers(now), node.banned(now));
     let reach = OutageView::new(node, &engine.line).connectivity(now);
     let unreached = node.unreached();

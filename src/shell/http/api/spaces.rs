@@ -11,7 +11,6 @@ use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::node::Node;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Height, Monotonic};
-use hypernode_core::types::compact::{CollectTree, CompactSort};
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::hex;
 use hypernode_core::types::message::space::SnapshotPart;
@@ -107,7 +106,7 @@ pub(crate) fn receive_key_space_report(request: &ApiRequest<'_>) -> ApiResult {
     };
     let node = engine.node()?;
     let voters = node.sealed_state().voters.iter();
-    let voters = voters.map(|it| (it.public_key.to_string(), u64::from(it.weight))).collect_tree();
+    let voters = voters.map(|it| (it.public_key.to_string(), u64::from(it.weight))).collect();
     let members = node.sealed_state().registry.iter().map(|it| u64::from(it.weight));
     let members_weight = (engine.network().source == Source::Members).then(|| members.sum());
     let status = node.status(now);
@@ -204,7 +203,7 @@ pub(crate) fn list(handle: &NodeHandle) -> SpacesDocument {
 fn member_names(names: Names<'_>, keys: Vec<String>) -> Vec<String> {
     let members = keys.iter().filter_map(|key| key.parse().ok());
     let mut called: Vec<String> = members.map(|key| display_name(names, &key)).collect();
-    called.compact_sort();
+    called.sort();
     called
 }
 
