@@ -38,7 +38,7 @@ fn network_file_keeps_its_id_however_it_is_written() {
         ("1835460000", "20270101", "warnings", "1970"),
         ("1835460000", "2028-02-29T18:00:00", "errors", "zone"),
         ("slots = 3", "slots = \"3\"", "errors", "expected u"),
-        ("\"n\"", "“n”", "errors", "must be quoted"),
+        ("\"n\"", "“n”", "errors", "curly quotes"),
     ] {
         let said = check(clean.replace(from, to).as_bytes())[list].to_string();
         assert!(said.contains(words), "{to}: {said}");
@@ -60,7 +60,7 @@ fn configuration_is_read_however_it_is_saved_or_its_mistake_is_named() {
     }
     for (text, words) in [
         (&b"port = 6970"[..], "\"listen\""),
-        ("peers = “a.example.org”".as_bytes(), "must be quoted"),
+        ("peers = “a.example.org”".as_bytes(), "curly quotes"),
         (b"data_dir = \"/srv/J\xfcrgen\"", "line 1 that is not saved in UTF-8"),
         (br#"data_dir = "a\temp""#, "single quotes"),
         (b"data_dir = \"~ben/chain\"", "whole path"),

@@ -14,7 +14,7 @@ pub struct EventContext<'a> {
     /// The time of the event; it stands still until the event is done.
     pub now: Now,
     /// Reads see what was written before in the same event. It is on disk only after the event
-    /// (`Effect::Persist`).
+    /// (`Output::Persist`).
     pub db: Overlay<'a>,
     /// The effects that the driver will carry out after the event.
     pub out: Outbox,

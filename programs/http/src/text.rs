@@ -13,7 +13,7 @@ pub fn decode(bytes: &[u8]) -> io::Result<Cow<'_, str>> {
         return Ok(text);
     };
     let line = text[..at].matches('\n').count() + 1;
-    let why = format!("line {line} is no text in UTF-8: it has another encoding, or is compressed");
+    let why = format!("line {line} is not UTF-8: it has another encoding, or is compressed");
     Err(io::Error::new(ErrorKind::InvalidData, why))
 }
 

@@ -79,7 +79,7 @@ pub(crate) fn read_stdin_bytes(most: u64) -> Result<Vec<u8>, Failure> {
 fn stdin_failure(error: &io::Error) -> Failure {
     Failure::new(Exit::Failed, "input", "standard input cannot be read")
         .with_cause(error)
-        .action("it has to be a text: pipe it in")
+        .action("pipe in a text in UTF-8; `iconv` converts other encodings")
 }
 
 /// Fails now if a new file of this name could not be made later.

@@ -64,7 +64,10 @@ pub(crate) fn parse(text: &str) -> Result<Network, NetworkError> {
                 Some(key @ ("peers" | "readers" | "restart_keys")) if !why.contains("`origin`") => {
                     format!("the key {key:?} belongs at the top of the file, above all tables")
                 }
-                Some(_) | None => toml_error::without_value(&why),
+                Some(_) | None => match line {
+                    Some(line) => toml_error::cause(text, line, &why),
+                    None => toml_error::without_value(&why),
+                },
             };
             NetworkError::Syntax { line, why }
         }

@@ -60,6 +60,7 @@ const GUESSES: &[(&str, &str)] = &[
     ("upgrade", "`hypernode update` gets newer versions of this program"),
     ("install create new", "try `hypernode setup`"),
     ("settings configure", "try `hypernode config show`"),
+    ("record records", "try `hypernode read` or `hypernode write`"),
     ("transaction message", "try `hypernode tx`"),
     ("demo testnet", "try `hypernode devnet --coin`"),
     ("ledger", "try `hypernode registry list`"),

@@ -2,6 +2,8 @@
 
 /// The most characters of a message, which may hold a key of any length.
 const MESSAGE_CHARS_MAX: usize = 300;
+/// What word processors and chats make of quotes and spaces.
+const LOOKALIKES: [char; 6] = ['“', '”', '„', '‘', '’', '\u{a0}'];
 
 /// The line number of a byte offset. An offset at the end of the text belongs to the last line.
 pub(crate) fn line_of(text: &str, at: usize) -> usize {
@@ -11,11 +13,21 @@ pub(crate) fn line_of(text: &str, at: usize) -> usize {
 
 /// An error as `line 3: what is wrong`.
 pub(crate) fn describe(text: &str, error: &toml::de::Error) -> String {
-    let cause = without_value(error.message());
-    match error.span().filter(|span| span.end > 0) {
-        Some(span) => format!("line {}: {cause}", line_of(text, span.start)),
-        None => cause,
+    match error.span().filter(|span| span.end > 0).map(|span| line_of(text, span.start)) {
+        Some(line) => format!("line {line}: {}", cause(text, line, error.message())),
+        None => without_value(error.message()),
     }
+}
+
+/// Why a line is refused. The parser's message misleads if the line only looks right.
+pub(crate) fn cause(text: &str, line: usize, message: &str) -> String {
+    let line = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
+    let before_string = line.split(['"', '\'', '#']).next().unwrap_or_default();
+    if before_string.contains(LOOKALIKES) {
+        return "this line has curly quotes or no-break spaces: type straight quotes and plain spaces"
+            .to_owned();
+    }
+    without_value(message)
 }
 
 /// A message on one line, without the value that serde quotes if its type is wrong.
@@ -38,12 +50,13 @@ mod tests {
     #[test]
     fn mistake_is_named_with_its_line_and_without_the_value() {
         for (line, words) in [
-            ("a = “secret”", "must be quoted"),
+            ("a = “secret”", "curly quotes"),
+            ("a = \"“secret”\" # it’s", "invalid type"),
             ("a = secret word", "must be quoted"),
             ("a = \"secret", "expected `\"`"),
             ("a = \"secret\\word\"", "escape"),
             ("a: \"secret\"", "expected `=`"),
-            ("a\u{a0}= \"secret\"", "key"),
+            ("a\u{a0}= \"secret\"", "no-break spaces"),
             ("first = \"secret\"", "duplicate key"),
             ("a = \"secret\"", "invalid type, expected u8"),
         ] {

@@ -95,9 +95,10 @@ impl Message {
         self.encode(EncodeMode::KindOnly).0
     }
 
-    /// Whether frames of this kind are skipped unread.
+    /// Whether frames of this kind are skipped unread, because `decode` does not know it.
     pub fn is_skipped(kind: u8) -> bool {
-        kind >= KIND_LATER && !matches!(kind, 96..=115)
+        let empty = FrameBody { bytes: &[], bytes_max: 0 };
+        kind >= KIND_LATER && matches!(Message::decode(kind, &empty), Ok(None))
     }
 
     /// Encodes the message as a frame: its kind, its length and its body.

@@ -122,7 +122,8 @@ impl Raw {
             let source = Source::Line(path.to_owned(), at);
             // The first error of a line is the cause of those behind it.
             if faults.len() < ERRORS_PER_FILE_MAX {
-                faults.entry(at).or_insert_with(|| Fault::syntax(source, error.message()));
+                let cause = || toml_error::cause(text, at, error.message());
+                faults.entry(at).or_insert_with(|| Fault::syntax(source, &cause()));
             }
         }
         for (at, _) in (1..).zip(text.lines()).filter(|(_, it)| stored_toml::has_control_escape(it))

@@ -21,9 +21,9 @@ fn run<const N: usize>(schedule: &mut FlushSchedule, now: u64, effects: [Output;
     outputs.iter().map(kind).collect::<Vec<_>>().join(" ")
 }
 
-/// The name of an output's variant, or that of its effect, in lower case.
+/// The name of an output's variant in lower case.
 fn kind(output: &Output) -> String {
-    let text = format!("{output:?}").replace("Effect(", "");
+    let text = format!("{output:?}");
     text.chars().take_while(char::is_ascii_alphabetic).collect::<String>().to_lowercase()
 }
 
