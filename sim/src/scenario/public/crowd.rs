@@ -1,5 +1,5 @@
 //! A launch with more boards than the founders have room for. Until a seal has heard the boards,
-//! the founders are on everybody's dial list.
+//! the founders are on everybody's dial list. So is a board that alone has registered an address.
 
 use hypernode_core::types::rng::Rng;
 
@@ -7,6 +7,8 @@ use super::stage::{SERVERS, Stage, participants};
 
 const MEMBERS: usize = 48;
 const ACCEPTED: usize = 24;
+/// The only board whose registration has an address.
+const PUBLISHED: usize = SERVERS;
 
 #[test]
 fn crowded_launch_keeps_the_founders_together_and_makes_no_board_a_hub() {
@@ -23,7 +25,7 @@ fn crowded_launch_keeps_the_founders_together_and_makes_no_board_a_hub() {
             if host < SERVERS {
                 let others = peers.filter(|(_, key)| founders.contains(key));
                 fewest_founders = fewest_founders.min(others.count());
-            } else {
+            } else if host != PUBLISHED {
                 most_peers = most_peers.max(peers.count());
             }
         }
