@@ -88,7 +88,6 @@ fn trace_lines() -> Vec<(String, Report)> {
             let at = next.fetch_add(1, Ordering::Relaxed);
             let Some((run, seed)) = runs.get(at) else { return lines };
             let (report, command) = run(seed.to_string());
-            println!("{} {command}: {} violations", report.trace_hash, report.violations.len());
             lines.push((at, format!("{} {command}", report.trace_hash), report));
         }
     };
