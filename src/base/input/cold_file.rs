@@ -13,8 +13,8 @@ use toml::Spanned;
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::stored_toml::CURLY_QUOTES;
 use crate::base::input::{file, secret};
+use crate::shell::disk::toml_error::CURLY_QUOTES;
 use crate::shell::disk::{cold_key_file, toml_error};
 
 const FILE_KIND: &str = "cold key file";

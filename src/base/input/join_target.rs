@@ -8,12 +8,12 @@ use hypernode_core::types::network::Network;
 use hypernode_core::types::text::is_invisible;
 
 use super::invitation::Invitation;
-use super::stored_toml::CURLY_QUOTES;
 use super::{file, network_file, python_node};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::documents::join_line::{self, LineError};
 use crate::shell::disk::backup_file;
+use crate::shell::disk::toml_error::CURLY_QUOTES;
 
 /// A text in which a line begins with one of these is meant as a network file, even if it is cut.
 const NETWORK_FILE_MARKS: [&str; 4] = ["slot_seconds", "seal_slots", "[ledger]", "[[founders]]"];

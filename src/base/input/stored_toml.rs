@@ -16,8 +16,6 @@ use crate::base::failure::Failure;
 
 /// The error message for a value in which a backslash has become a control character.
 pub(crate) const BACKSLASH_ERROR: &str = "between double quotes a backslash begins a code such as \\n: put this value in single quotes, '…'";
-/// What word processors make of quotes.
-pub(crate) const CURLY_QUOTES: [char; 7] = ['“', '”', '„', '‘', '’', '«', '»'];
 
 /// Which part of a TOML line a character belongs to. Quotes themselves count as code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,7 +3,8 @@
 
 use toml::de::DeTable;
 
-use crate::base::input::stored_toml::{CURLY_QUOTES, has_open_quote};
+use crate::base::input::stored_toml::has_open_quote;
+use crate::shell::disk::toml_error::CURLY_QUOTES;
 
 /// Repairs curly quotes around a value, and line breaks in an invitation or a join line. Lines keep
 /// their numbers.

@@ -2,8 +2,8 @@
 
 /// The most characters of a message, which may hold a key of any length.
 const MESSAGE_CHARS_MAX: usize = 300;
-/// What word processors and chats make of quotes and spaces.
-const LOOKALIKES: [char; 6] = ['“', '”', '„', '‘', '’', '\u{a0}'];
+/// What word processors make of quotes.
+pub(crate) const CURLY_QUOTES: [char; 7] = ['“', '”', '„', '‘', '’', '«', '»'];
 
 /// The line number of a byte offset. An offset at the end of the text belongs to the last line.
 pub(crate) fn line_of(text: &str, at: usize) -> usize {
@@ -23,7 +23,7 @@ pub(crate) fn describe(text: &str, error: &toml::de::Error) -> String {
 pub(crate) fn cause(text: &str, line: usize, message: &str) -> String {
     let line = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
     let before_string = line.split(['"', '\'', '#']).next().unwrap_or_default();
-    if before_string.contains(LOOKALIKES) {
+    if before_string.contains(CURLY_QUOTES) || before_string.contains('\u{a0}') {
         return "this line has curly quotes or no-break spaces: type straight quotes and plain spaces"
             .to_owned();
     }
@@ -51,6 +51,7 @@ mod tests {
     fn mistake_is_named_with_its_line_and_without_the_value() {
         for (line, words) in [
             ("a = “secret”", "curly quotes"),
+            ("a = «secret»", "curly quotes"),
             ("a = \"“secret”\" # it’s", "invalid type"),
             ("a = secret word", "must be quoted"),
             ("a = \"secret", "expected `\"`"),
