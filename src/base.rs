@@ -6,5 +6,7 @@
 pub(crate) mod check;
 pub(crate) mod exit;
 pub mod failure;
+pub(crate) mod global_options;
 pub mod input;
+pub(crate) mod side_command;
 pub(crate) mod text;

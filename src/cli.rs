@@ -8,14 +8,16 @@
 
 use std::ffi::OsString;
 
-use argh::{ArgsInfo, EarlyExit, FromArgs};
+use argh::{ArgsInfo, CommandInfoWithArgs, EarlyExit, FromArgs, SubCommandInfo};
 
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::home;
+use crate::base::side_command::Invocation;
 use crate::base::text::output::{Output, print_stderr};
+use crate::side_products::{SIDE_PRODUCTS, left_out};
 use crate::units::date;
 use command_line::CommandLine;
-use global_options::GlobalOptions;
 use maintain::migrate;
 use tools::suggest::suggest;
 
@@ -24,14 +26,14 @@ pub use crate::base::exit::Exit;
 mod chain;
 mod command_line;
 mod fallback;
-mod global_options;
-mod health;
+pub(crate) mod health;
 mod input;
 pub mod maintain;
 mod member_names;
 mod members;
-mod records;
+pub(crate) mod records;
 mod start;
+mod taken_options;
 mod tools;
 
 /// A proof-of-stake masternode for small boards. Start with `hypernode devnet`: a private network
@@ -58,7 +60,6 @@ enum Command {
     Members(members::command::Members),
     Outages(members::outages::Outages),
     Watch(health::watch::Watch),
-    Monitor(health::monitor::Monitor),
     Page(health::page::Page),
     Token(maintain::token::Token),
     Rewards(members::rewards::Rewards),
@@ -67,8 +68,6 @@ enum Command {
     Read(records::read::Read),
     Stamp(records::stamp::Stamp),
     Verify(records::verify::Verify),
-    Kv(records::kv::Kv),
-    Gateway(records::gateway::Gateway),
     Peers(health::peers::Peers),
     Reconnect(health::reconnect::Reconnect),
     Heights(chain::heights::Heights),
@@ -95,7 +94,6 @@ enum Command {
     Halt(maintain::halt::Halt),
     Update(maintain::update::UpdateCommand),
     FirstBoot(maintain::first_boot::FirstBoot),
-    Sim(tools::sim::Sim),
     Man(tools::man::Man),
     Completions(tools::completions::Completions),
     Version(tools::version::Version),
@@ -126,11 +124,11 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     }
 
     // The line is read before argh sees it, and again after each step that changes its words.
-    let mut line = CommandLine::read(Arguments::get_args_info(), &words);
+    let mut line = CommandLine::read(command_tree(), &words);
     let asks_devnet = fallback::asks_devnet(&line);
     if asks_devnet {
         words = [&["--config", fallback::DEVNET_NODE], &words[..]].concat();
-        line = CommandLine::read(Arguments::get_args_info(), &words);
+        line = CommandLine::read(command_tree(), &words);
     }
 
     let names = member_names::read(&line, out.is_terminal());
@@ -138,27 +136,26 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         out.write_for_people(names.clone());
     }
     let words = member_names::replace_by_addresses(&words, &line, &names);
-    let line = CommandLine::read(Arguments::get_args_info(), &words);
+    let line = CommandLine::read(command_tree(), &words);
 
-    let parse = |words: &[&str]| Arguments::from_args(&["hypernode"], words);
     // The words are reordered only if argh does not accept them as typed. An early exit with the
     // status `Ok` means that argh has found a request for help.
     let parsed = parse(&words).or_else(|early| match early.status {
         Ok(()) if !line.has_help_as_argument() => Err(early),
         Ok(()) | Err(()) => parse(&line.words_in_argh_order()),
     });
-    let parsed = parsed.and_then(|it| Ok((it.command, GlobalOptions::parse(&line.global)?)));
+    let parsed = parsed.and_then(|it| Ok((it, GlobalOptions::parse(&line.global)?)));
 
     let (json, outcome) = match parsed {
         Ok((command, global)) => {
-            let json = line.wants_json || matches!(command, Command::Follow(_));
+            let json = line.wants_json || line.command_words() == ["follow"];
             if asks_devnet {
                 let node = fallback::DEVNET_NODE;
                 print_stderr(format_args!("asking {node}; name another node with --config"));
             }
 
             let outcome =
-                migrate::refuse_old_files(&line).and_then(|()| command.run(&global, &mut out));
+                migrate::refuse_old_files(&line).and_then(|()| command(&global, &mut out));
             let outcome = outcome.map_err(|failure| fallback::point_to_devnet(failure, &line));
             let config = global.config().filter(|_| global.api.is_none());
             let outcome = outcome.map_err(|failure| fallback::name_start_command(failure, config));
@@ -172,6 +169,30 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     outcome.unwrap_or_else(|failure| report_failure(&failure, json, &mut out))
 }
 
+/// All commands with their options, those of the side products too.
+fn command_tree() -> CommandInfoWithArgs {
+    let mut tree = Arguments::get_args_info();
+    let side = SIDE_PRODUCTS.commands.iter();
+    tree.commands.extend(side.map(|it| SubCommandInfo { name: it.name, command: (it.info)() }));
+    tree
+}
+
+/// Has argh read the words, as those of a side product's command or else of our own.
+fn parse(words: &[&str]) -> Result<Invocation, EarlyExit> {
+    // argh turns `help COMMAND` into `COMMAND help`, but only for the commands that it knows.
+    let (name, rest) = match words {
+        ["help" | "--help", name, rest @ ..] => (*name, [&["help"], rest].concat()),
+        [name, rest @ ..] => (*name, rest.to_vec()),
+        [] => ("", Vec::new()),
+    };
+    if let Some(command) = SIDE_PRODUCTS.find_command(name) {
+        return (command.parse)(&rest);
+    }
+
+    let Arguments { command } = Arguments::from_args(&["hypernode"], words)?;
+    Ok(Box::new(|global, out| command.run(global, out)))
+}
+
 /// Expands `~` in the arguments, except in the text of a record, a key or a value.
 fn expand_home(mut arguments: Vec<String>) -> Vec<String> {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
@@ -179,10 +200,8 @@ fn expand_home(mut arguments: Vec<String>) -> Vec<String> {
         return arguments;
     }
 
-    let is_text = matches!(
-        CommandLine::read(Arguments::get_args_info(), &words).command_words()[..],
-        ["write"] | ["kv", _]
-    );
+    let command = CommandLine::read(command_tree(), &words).command_words();
+    let is_text = command == ["write"] || SIDE_PRODUCTS.syntax(&command).dash_advice.is_some();
 
     let names_node = |word: &str| word.starts_with("--config") || word.starts_with("--api");
     for at in 0..arguments.len() {
@@ -232,23 +251,28 @@ fn help_or_usage_error(
         let text = if command.is_empty() {
             tools::help::SHORT_TEXT.to_owned()
         } else {
-            global_options::add_to_help(&command, text)
+            taken_options::add_to_help(&command, text)
         };
         return out.line(text).map(|()| Exit::Done);
     }
 
+    let unknown = text.strip_prefix("Unrecognized argument: ");
+    let is_missing =
+        |word: &&str| command.is_empty() && SIDE_PRODUCTS.missing_commands.contains(word);
+    if let Some(name) = unknown.filter(is_missing) {
+        return Err(left_out::failure(name));
+    }
+
+    let is_dash_in_text = text.contains("argument: -") && !text.contains("argument: --");
+    let dash_advice = SIDE_PRODUCTS.syntax(&command).dash_advice.filter(|_| is_dash_in_text);
     let help = match command.first() {
         Some(&"write") if text.contains("argument: -") => {
             "put -- before a text that begins with a dash: hypernode write -- -5.3".to_owned()
         }
-        Some(&"kv") if text.contains("argument: -") && !text.contains("argument: --") => {
-            "put -- before a key or value that begins with a dash: hypernode kv put -- cellar -5.3"
-                .to_owned()
-        }
         Some(_) => format!("see `hypernode {} --help`", command.join(" ")),
         None => "see `hypernode --help`".to_owned(),
     };
-    let unknown = text.strip_prefix("Unrecognized argument: ");
+    let help = dash_advice.map_or(help, str::to_owned);
     let help = unknown.and_then(|word| suggest_for_unknown_word(word, line)).unwrap_or(help);
 
     let message = if command.is_empty() && line.last_argument().is_none() {
@@ -325,7 +349,6 @@ impl Command {
             Command::Members(it) => it.run(global, out),
             Command::Outages(it) => it.run(global, out),
             Command::Watch(it) => it.run(global, out),
-            Command::Monitor(it) => it.run(global, out),
             Command::Page(it) => it.run(global, out),
             Command::Token(it) => it.run(global, out),
             Command::Rewards(it) => it.run(global, out),
@@ -334,8 +357,6 @@ impl Command {
             Command::Read(it) => it.run(global, out),
             Command::Stamp(it) => it.run(global, out),
             Command::Verify(it) => it.run(global, out),
-            Command::Kv(it) => it.run(global, out),
-            Command::Gateway(it) => it.run(),
             Command::Peers(it) => it.run(global, out),
             Command::Reconnect(it) => it.run(global, out),
             Command::Heights(it) => it.run(global, out),
@@ -362,7 +383,6 @@ impl Command {
             Command::Halt(it) => it.run(global, out),
             Command::Update(it) => it.run(out),
             Command::FirstBoot(it) => it.run(out),
-            Command::Sim(it) => it.run(global, out),
             Command::Man(it) => it.run(out),
             Command::Completions(it) => it.run(out),
             Command::Version(it) => it.run(global, out),

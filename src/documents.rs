@@ -36,6 +36,7 @@ mod members;
 mod names;
 mod outages;
 mod overview;
+mod past_names;
 pub(crate) mod pasted;
 pub(crate) mod payout;
 pub(crate) mod payout_announced;
@@ -57,6 +58,7 @@ pub(crate) mod registrations;
 pub(crate) mod restore;
 pub(crate) mod returning_holder;
 mod round;
+mod scan;
 mod seal;
 mod search;
 mod space;
@@ -64,6 +66,7 @@ mod stamp;
 mod status;
 mod tokens;
 mod turns;
+mod unit;
 mod vote;
 pub(crate) mod wallet;
 mod watch;
@@ -100,10 +103,10 @@ pub(crate) use record_search::{PageRequest, RecordSearch, is_built_in_topic};
 #[cfg(test)]
 pub(crate) use round::SlotState;
 pub(crate) use round::{RoundDocument, SlotDocument, SlotOutcome};
+pub(crate) use scan::{scan_message_ids, tip_height};
 pub(crate) use seal::{SealDocument, VoterDocument};
 pub(crate) use search::{AccountDocument, FoundDocument, MessageStage, SentDocument, TraceStep};
-pub(crate) use search::{scan_message_ids, tip_height};
-pub(crate) use space::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocument};
+pub(crate) use space::{ADVICE_TO_WRITE, RootDocument, SpaceDocument};
 pub(crate) use stamp::Verified;
 pub(crate) use status::{StatusDocument, TaskReport};
 pub(crate) use tokens::{NewToken, Token, TokenOrder, TokensDocument};
@@ -246,7 +249,7 @@ impl HeaderDocument {
         let stored = tables::header(db, &Point { height, hash })?;
         let header = &stored.header.header;
         let (forger_address, forger_name) =
-            names::address_and_name_at(db, names, &stored, &header.forger);
+            past_names::address_and_name_at(db, names, &stored, &header.forger);
         Some(HeaderDocument {
             height,
             hash: Some(hash),
@@ -303,7 +306,7 @@ impl TxDocument {
     /// `block` holds the message, and gives the name of a sender that has left since.
     fn new(tx: Tx, db: &dyn Reader, names: Names<'_>, block: Option<&StoredHeader>) -> TxDocument {
         let (sender_address, sender_name) = match block {
-            Some(block) => names::address_and_name_at(db, names, block, &tx.sender),
+            Some(block) => past_names::address_and_name_at(db, names, block, &tx.sender),
             None => names.of(&tx.sender),
         };
         TxDocument {

@@ -18,5 +18,7 @@ pub mod shell;
 pub mod base;
 pub mod services;
 
+mod side_products;
+
 /// The commands.
 pub mod cli;

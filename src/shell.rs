@@ -3,7 +3,7 @@
 //! May import: `units`, `settings`, `documents`. A node runs without its commands, and without the
 //! simulator.
 
-mod apps;
+pub(crate) mod apps;
 pub(crate) mod archive;
 pub mod disk;
 pub mod driver;

@@ -6,6 +6,7 @@
 pub(crate) mod csv;
 pub(crate) mod date;
 pub(crate) mod duration;
+pub(crate) mod local_time;
 pub(crate) mod moment;
 pub(crate) mod number;
 pub(crate) mod short_form;

@@ -11,6 +11,7 @@ pub(crate) mod connections;
 pub(crate) mod disk_space;
 pub mod facts;
 pub mod health;
+mod held_back;
 pub mod holder;
 pub(crate) mod joining;
 pub mod judge;

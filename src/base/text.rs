@@ -2,6 +2,7 @@
 //!
 //! May import: `exit`, `failure`.
 
+pub(crate) mod advice;
 pub(crate) mod network_summary;
 pub(crate) mod output;
 pub(crate) mod progress;

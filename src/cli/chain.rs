@@ -1,7 +1,7 @@
 //! The commands of the group "Chain". They show rounds, seals, blocks and messages, and change
 //! nothing.
 //!
-//! May import: `global_options`, `input`.
+//! May import: `input`.
 
 pub(super) mod address;
 pub(super) mod block;

@@ -4,13 +4,15 @@
 //! `--config`, `--api` and `--json` mean the same everywhere, so they may stand anywhere. They are
 //! taken out for `global_options`, or moved to that place if the command declares them itself.
 //!
-//! May import: `global_options`.
+//! May import: `taken_options`.
 
 use std::path::Path;
 
 use argh::{CommandInfoWithArgs, FlagInfoKind};
 
-use super::global_options;
+use super::taken_options;
+use crate::base::global_options;
+use crate::side_products::SIDE_PRODUCTS;
 
 /// The words of a command line, by the command that they belong to.
 pub(crate) struct CommandLine<'a> {
@@ -62,12 +64,7 @@ impl<'a> CommandLine<'a> {
             } else if let Some(below) = level.subcommand(word) {
                 let below = CommandLevel::new(Some(word), below.clone());
                 levels.push(std::mem::replace(&mut level, below));
-            } else if word == "-"
-                && matches!(
-                    (levels.last().and_then(|it| it.name), level.name),
-                    (Some("db"), _) | (Some("monitor"), Some("export" | "import"))
-                )
-            {
+            } else if word == "-" && takes_dash(levels.iter().chain([&level])) {
                 // `-` is dropped: like no file at all it means standard input or output, and argh
                 // would take it for an option.
             } else if word == "--" && words.peek().is_some_and(|it| level.subcommand(it).is_some())
@@ -170,9 +167,15 @@ impl<'a> CommandLine<'a> {
 
     fn takes_global(&self, option: &str) -> bool {
         let words = self.command_words();
-        let mut taken = (1..=words.len()).flat_map(|end| global_options::taken_by(&words[..end]));
+        let mut taken = (1..=words.len()).flat_map(|end| taken_options::taken_by(&words[..end]));
         taken.any(|flag| flag.long == option)
     }
+}
+
+/// Whether `-` stands for standard input or output in the command that these levels lead to.
+fn takes_dash<'a>(levels: impl Iterator<Item = &'a CommandLevel<'a>>) -> bool {
+    let words = Vec::from_iter(levels.filter_map(|level| level.name));
+    matches!(words[..], ["db", _]) || SIDE_PRODUCTS.syntax(&words).takes_dash
 }
 
 impl<'a> CommandLevel<'a> {
@@ -211,14 +214,12 @@ impl<'a> CommandLevel<'a> {
 
 #[cfg(test)]
 mod tests {
-    use argh::ArgsInfo;
-
     use super::*;
-    use crate::cli::Arguments;
+    use crate::cli::command_tree;
 
     fn arranged(line: &str) -> String {
         let words: Vec<&str> = line.split(' ').collect();
-        CommandLine::read(Arguments::get_args_info(), &words).words_in_argh_order().join(" ")
+        CommandLine::read(command_tree(), &words).words_in_argh_order().join(" ")
     }
 
     #[test]

@@ -16,6 +16,7 @@ use crate::base::input::config::{CONFIG_FILE_NAME, Layers, is_trusted_entry};
 use crate::base::text::output::shell_quote;
 use crate::services::devnet::files::Kind;
 use crate::settings::SettingKey;
+use crate::side_products::SIDE_PRODUCTS;
 
 /// The node of a devnet that commands ask.
 pub(crate) const DEVNET_NODE: &str = "devnet/node-1";
@@ -94,12 +95,10 @@ fn has_devnet_ended(config: &Path) -> bool {
 /// replaces must be told its node. So must any command that is not listed here.
 fn may_ask_devnet(line: &CommandLine<'_>) -> bool {
     match line.command_words()[..] {
-        ["status" | "duties" | "peers" | "check" | "members" | "outages" | "monitor"]
+        ["status" | "duties" | "peers" | "check" | "members" | "outages"]
         | ["round" | "seal" | "block" | "blocks" | "headers" | "heights" | "tx" | "mempool"]
         | ["address" | "follow" | "clock" | "ping" | "read" | "write" | "verify"]
         | ["payouts"]
-        | ["kv", "get" | "list" | "watch" | "put"]
-        | ["monitor", "add" | "export" | "list" | "show"]
         | ["config" | "halt" | "network" | "sign-state", "show"]
         | ["config", "check"]
         | ["db", "stat"]
@@ -116,7 +115,7 @@ fn may_ask_devnet(line: &CommandLine<'_>) -> bool {
                 && !line.has("--out")
                 && line.value("--ledger").is_none_or(is_in_devnet)
         }
-        _ => false,
+        ref words => SIDE_PRODUCTS.syntax(words).may_ask_devnet,
     }
 }
 

@@ -1,12 +1,12 @@
 //! The commands of the group "Health". They say how a node and its peers are, and tell owners when
 //! one is away.
 //!
-//! May import: `global_options`, `maintain`.
+//! May import: `maintain`.
 
 mod alerts;
 pub(super) mod check;
 pub(super) mod duties;
-pub(super) mod monitor;
+pub(crate) mod monitor;
 pub(super) mod page;
 pub(super) mod peers;
 pub(super) mod reconnect;

@@ -1,7 +1,7 @@
 //! The commands of the group "Maintain". They look after a node's configuration, key, sign state,
 //! database and program.
 //!
-//! May import: `global_options`, `command_line`, `input`.
+//! May import: `command_line`, `input`.
 
 pub(super) mod archive;
 pub(super) mod config;

@@ -1,10 +1,10 @@
 //! The commands of the group "Records". They write and read texts, make and verify proofs, and use
 //! or serve the key-value store.
 //!
-//! May import: `global_options`.
+//! May import: nothing else of the commands.
 
-pub(super) mod gateway;
-pub(super) mod kv;
+pub(crate) mod gateway;
+pub(crate) mod kv;
 mod order;
 pub(super) mod read;
 pub(super) mod stamp;

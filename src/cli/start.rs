@@ -1,6 +1,6 @@
 //! The commands of the group "Get started". They make a network or a node, and run it.
 //!
-//! May import: `global_options`, `input`.
+//! May import: `input`.
 
 pub(super) mod devnet;
 mod hints;

@@ -1,7 +1,7 @@
 //! The commands of the group "Tools": the simulator, a PoW ledger to play with, and what describes
 //! the program itself.
 //!
-//! May import: `global_options`, `maintain`.
+//! May import: `taken_options`, `maintain`.
 
 pub(super) mod completions;
 pub(super) mod help;
@@ -9,7 +9,6 @@ pub(super) mod man;
 pub(super) mod pow_ledger;
 #[cfg(test)]
 mod reference;
-pub(super) mod sim;
 pub(crate) mod suggest;
 pub(super) mod tree;
 pub(super) mod version;

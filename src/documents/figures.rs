@@ -1,6 +1,5 @@
 //! Statistics of each member over a period of rounds: presence, blocks and test results.
 
-use super::wallet::AddressBook;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -189,10 +188,11 @@ impl FiguresDocument {
         self.members.iter().chain(self.left.iter().flatten())
     }
 
-    /// Adds the coin's addresses. `reward` stays a hash, since all nodes must write equal payouts.
-    pub(crate) fn add_coin_addresses(&mut self, book: &AddressBook) {
+    /// Adds the coin's addresses that `find` knows by their hash. `reward` stays a hash, since all
+    /// nodes must write equal payouts.
+    pub(crate) fn add_coin_addresses(&mut self, find: impl Fn(&str) -> Option<String>) {
         let hashes = self.members_and_leavers().flat_map(|it| &it.reward);
-        let known = hashes.filter_map(|hash| Some((hash.clone(), book.find(hash)?)));
+        let known = hashes.filter_map(|hash| Some((hash.clone(), find(hash)?)));
         self.coin_addresses = Some(known.collect());
     }
 

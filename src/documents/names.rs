@@ -1,9 +1,7 @@
-//! What members are called on screens, and the writers and forgers of old blocks.
+//! What members are called on screens.
 
 use std::collections::BTreeMap;
 
-use hypernode_core::contract::tables::{Reader, StoredHeader};
-use hypernode_core::membership::past;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::{Name, title};
@@ -49,24 +47,6 @@ impl MemberNames {
         let who = Name::parse(who).ok()?;
         self.added.iter().find(|(_, name)| **name == who).map(|(address, _)| address.as_str())
     }
-}
-
-/// The address of a key, and the name that its owner has now or else had when the block was forged.
-pub(super) fn address_and_name_at(
-    db: &dyn Reader,
-    names: Names<'_>,
-    block: &StoredHeader,
-    key: &PublicKey,
-) -> (String, Option<Name>) {
-    let address = names.network.address_of(key);
-    let seals = match names.network.source {
-        Source::Members => [block.anchor.index, block.header.header.seal.index],
-        // On a network with a ledger only founders have names, so genesis has them all.
-        Source::Ledger => [0, 0],
-    };
-    let then =
-        || seals.into_iter().find_map(|seal| past::name_at(db, names.network, seal, &address));
-    (address.to_string(), names.at(&address).or_else(then))
 }
 
 /// How people call the member with this key: by its name, or else by its address.

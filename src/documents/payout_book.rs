@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::payout::{PayoutReport, Statement};
 use super::payout_records::KnownReaders;
-use super::wallet::unit_of;
+use super::unit::unit_of;
 
 /// Ten years of daily payouts. Older ones are added up.
 pub(super) const ENTRIES_MAX: usize = 3_700;

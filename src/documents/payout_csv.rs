@@ -8,7 +8,7 @@ use std::str::FromStr;
 use hypernode_core::types::clock::Timestamp;
 
 use super::payout_list::{PayoutsDocument, ReceivedPayout};
-use super::wallet::UNNAMED_UNIT;
+use super::unit::UNNAMED_UNIT;
 use crate::units::csv;
 use crate::units::date::{format_day, format_to_second};
 

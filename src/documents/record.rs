@@ -15,8 +15,8 @@ use hypernode_core::types::record::Record;
 use hypernode_core::types::tx::{Body, Tx, TxKey};
 use serde::{Deserialize, Serialize};
 
-use super::names::address_and_name_at;
-use super::search::Searched;
+use super::past_names::address_and_name_at;
+use super::scan::Searched;
 
 /// A record, with its sender and its position in the chain (`hypernode.record/1`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

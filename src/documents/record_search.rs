@@ -12,11 +12,9 @@ use hypernode_core::records::own_records;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::record::Record;
-use hypernode_runner::access::is_batch;
 
 use super::record::{RecordDocument, RecordsDocument, records_in_block};
-use super::round::tip;
-use super::search::{self, ScanBudget, Searched};
+use super::scan::{self, ScanBudget, Searched, tip_height};
 
 /// The most hidden topics that an answer lists.
 const HIDDEN_TOPICS_MAX: usize = 16;
@@ -33,6 +31,8 @@ pub(crate) struct RecordSearch<'a> {
     index_selection: Selection,
     /// If the records of programs are left out: their topics, as far as we have met them.
     hidden_program_topics: Option<RefCell<BTreeSet<String>>>,
+    /// Whether a program has written a text. It is asked only while their records are left out.
+    is_batch: fn(&str) -> bool,
 }
 
 /// The limit and offset of one page of results.
@@ -56,19 +56,29 @@ impl RecordsDocument {
 
     /// The first of the blocks whose records are all shown by default.
     pub(crate) fn first_recent_height(tip: Height) -> Height {
-        search::default_start_height(tip)
+        scan::default_start_height(tip)
     }
 }
 
 impl<'a> RecordSearch<'a> {
     pub(crate) fn new(db: &'a dyn Reader, node: &'a Node, filter: &'a Filter) -> RecordSearch<'a> {
         let index_selection = node.record_index().select(db, filter);
-        RecordSearch { db, node, filter, index_selection, hidden_program_topics: None }
+        RecordSearch {
+            db,
+            node,
+            filter,
+            index_selection,
+            hidden_program_topics: None,
+            is_batch: |_| false,
+        }
     }
 
     /// Leaves out the records of programs. The index skips the blocks of those that we know, unless
     /// there are too many topics.
-    pub(crate) fn without_program_records(mut self) -> RecordSearch<'a> {
+    pub(crate) fn without_program_records(
+        mut self,
+        is_batch: fn(&str) -> bool,
+    ) -> RecordSearch<'a> {
         let mut hidden = BTreeSet::new();
         if let Some(all) = indexed_topics(self.db) {
             let (of_programs, topics): (Vec<_>, Vec<_>) =
@@ -77,7 +87,7 @@ impl<'a> RecordSearch<'a> {
             self.index_selection =
                 self.node.record_index().select_in_topics(self.db, self.filter, &topics);
         }
-        RecordSearch { hidden_program_topics: Some(RefCell::new(hidden)), ..self }
+        RecordSearch { hidden_program_topics: Some(RefCell::new(hidden)), is_batch, ..self }
     }
 
     /// The oldest records from a height on.
@@ -86,7 +96,7 @@ impl<'a> RecordSearch<'a> {
         from: Option<Height>,
         part: PageRequest,
     ) -> RecordsDocument {
-        let tip = tip(self.db);
+        let tip = tip_height(self.db);
         let from = from.unwrap_or_else(|| self.default_start()).max(Height(1));
         let (mut records, mut to) = (Vec::new(), Height(from.0 - 1));
         let (mut budget, mut skip) = (ScanBudget::new(part.count.is_some()), 0);
@@ -112,7 +122,7 @@ impl<'a> RecordSearch<'a> {
         limit: Height,
         part: PageRequest,
     ) -> RecordsDocument {
-        let limit = limit.clamp(Height(1), tip(self.db).next());
+        let limit = limit.clamp(Height(1), tip_height(self.db).next());
         let (mut records, mut from, lowest) = (Vec::new(), limit, lowest.max(Height(1)));
         let (mut budget, mut skip) = (ScanBudget::new(part.count.is_some()), 0);
         let count = part.count.unwrap_or(usize::MAX);
@@ -182,7 +192,7 @@ impl<'a> RecordSearch<'a> {
     /// Whether a record is left out. If so, its topic is noted.
     fn hide_if_of_program(&self, topic: &str, content: &str) -> bool {
         let Some(hidden) = &self.hidden_program_topics else { return false };
-        let is_call = || is_topic_of_calls(topic) && is_batch(content);
+        let is_call = || is_topic_of_calls(topic) && (self.is_batch)(content);
         if !self.is_of_known_program(topic) && !is_call() {
             return false;
         }
@@ -197,7 +207,7 @@ impl<'a> RecordSearch<'a> {
     fn default_start(&self) -> Height {
         let part = PageRequest { count: Some(RecordsDocument::DEFAULT_RECORD_COUNT), skip: 0 };
         let newest = self.search_backward(Height(1), Height(u64::MAX), part).records;
-        let recent = search::default_start_height(tip(self.db));
+        let recent = scan::default_start_height(tip_height(self.db));
         newest.first().and_then(|it| it.height).map_or(recent, |oldest| oldest.min(recent))
     }
 

@@ -19,6 +19,8 @@ use hypernode_core::types::network::{Network, TestKind};
 use hypernode_core::types::point::Point;
 use serde::{Deserialize, Serialize};
 
+use super::scan::tip_height;
+
 /// A slot, and what became of it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SlotDocument {
@@ -395,7 +397,7 @@ fn chain_block(db: &dyn Reader, height: Height) -> Option<ChainBlock> {
 /// The height of the first block of a round or a later one on the best chain, which may be yet to
 /// come.
 fn first_height_in_round(db: &dyn Reader, round: Round) -> Height {
-    let (mut low, mut high) = (1, tip(db).0 + 1);
+    let (mut low, mut high) = (1, tip_height(db).0 + 1);
     while low < high {
         let middle = low + (high - low) / 2;
         // A missing header was pruned, so it counts as earlier than the round.
@@ -407,12 +409,6 @@ fn first_height_in_round(db: &dyn Reader, round: Round) -> Height {
         }
     }
     Height(low)
-}
-
-/// The height of the best chain; 0 for genesis.
-pub(crate) fn tip(db: &dyn Reader) -> Height {
-    let last = db.last(Table::Main).and_then(|(key, _)| key.try_into().ok());
-    Height(last.map_or(0, u64::from_be_bytes))
 }
 
 #[cfg(test)]

@@ -6,13 +6,6 @@ use serde::{Deserialize, Serialize};
 /// The action of the error `no_quorum` if the voters may be running, and only cannot be asked.
 pub(crate) const ADVICE_TO_WRITE: &str = "write a record and wait for its seal";
 
-/// The status of all key spaces (`hypernode.spaces/1`). The node's status includes this list.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct SpacesDocument {
-    #[serde(default)]
-    pub spaces: Vec<SpaceDocument>,
-}
-
 /// One key space, as its program has last reported it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SpaceDocument {
@@ -39,13 +32,4 @@ pub(crate) struct RootDocument {
     pub hash: String,
     pub agree: Vec<String>,
     pub differ: Vec<String>,
-}
-
-#[cfg(test)]
-mod tests {
-    /// The runner does not depend on the core, so it has a copy of the limit.
-    #[test]
-    fn runner_and_core_have_the_same_limit_for_topics() {
-        assert_eq!(hypernode_runner::TOPIC_BYTES_MAX, hypernode_core::types::record::TOPIC_MAX);
-    }
 }

@@ -16,11 +16,10 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::join_line;
+use super::unit::unit_of;
 
 /// Stands for a reward address of which this node has only the hash.
 pub(crate) const UNKNOWN_PAYEE: &str = "an address that this node does not know";
-/// What amounts are counted in if the coin has no known ticker.
-pub(crate) const UNNAMED_UNIT: &str = "coins";
 /// How a holder runs the file of the release. A download is not executable.
 pub(super) const TOOL: &str = "python3 hypernode-wallet";
 
@@ -182,17 +181,6 @@ pub(crate) fn wallet_text(
     };
     known
         .or_else(|| guesses.iter().find(|it| read(it) == Some(*address)).map(|it| (*it).to_owned()))
-}
-
-/// What the coin's amounts are counted in. Some wallets show thousandths of it.
-pub(crate) fn unit_of(network: &Network) -> &'static str {
-    match Coin::of(network).map(Coin::to_string).as_deref() {
-        Some("bitcoin") => "BTC",
-        Some("litecoin") => "LTC",
-        Some("dogecoin") => "DOGE",
-        Some("dash") => "DASH",
-        _ => UNNAMED_UNIT,
-    }
 }
 
 /// The options that every command of the tool takes. It finds the node of a named coin by itself.

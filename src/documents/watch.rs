@@ -111,6 +111,9 @@ pub(crate) struct WatchOrder {
     /// Which kinds of alert the program can send. If this is absent, the node assumes all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sending: Option<SendingReport>,
+    /// Whether the node itself has started the program, for want of another.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_fallback: bool,
 }
 
 /// Identifies an alert that has been sent.

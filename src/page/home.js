@@ -7,15 +7,15 @@ import { Health, joinCode } from "./health.js";
 import { useOverview, usePolled } from "./live.js";
 import { LogIn } from "./login.js";
 import { Members } from "./members.js";
-import { MonitorList, NoMonitors, countStates } from "./monitor-list.js";
 import { Needs, findNeeds } from "./needs.js";
+import { SCREENS } from "./screens.js";
 import { Joining, NextSteps, nextSteps } from "./steps.js";
-import { Card, html, useState } from "./ui.js";
+import { html, useState } from "./ui.js";
 
 /** @import { Facts } from "./needs.js" */
-/** @import { Monitor, Overview } from "./types.js" */
+/** @import { Overview } from "./types.js" */
 
-const MONITORS_SHOWN = 5;
+const HAS_MONITORS = SCREENS.some((it) => it.id === "monitors");
 const STEPS_HIDDEN = "hypernode.steps-hidden";
 
 /**
@@ -23,36 +23,17 @@ const STEPS_HIDDEN = "hypernode.steps-hidden";
  * @param {Overview} overview @param {number} votes how many this page has cast @returns {Facts}
  */
 export function useFacts(overview, votes) {
-  /** @param {string} path @param {number} seconds */
+  /** @param {string | null} path @param {number} seconds */
   const useFact = (path, seconds) =>
     usePolled(overview.access === "none" ? null : path, seconds, votes).answer ?? undefined;
   return {
     status: useFact("v1/status", 3),
     // With hundreds of members this answer is large, and nobody there waits for a vote to get in.
     membership: useFact("v1/members", overview.public ? 60 : 3),
-    monitors: useFact("v1/monitors", 5)?.monitors,
+    monitors: useFact(HAS_MONITORS ? "v1/monitors" : null, 5)?.monitors,
     backup: useFact("v1/backup", 10),
     update: useFact("v1/update", 60),
   };
-}
-
-/** @param {{monitors: Monitor[]}} props */
-function OwnMonitors({ monitors }) {
-  const { canWrite, time } = useOverview();
-  const own = monitors.filter((it) => it.own);
-  const others = monitors.filter((it) => !it.own);
-  return html`<${Card} id="monitors" title="Your monitors" aside=${countStates(own)}>
-    ${own.length === 0 && html`<${NoMonitors} />`}
-    <${MonitorList} monitors=${own} now=${time} limit=${MONITORS_SHOWN} />
-    <p class="spread">
-      ${
-        own.length > MONITORS_SHOWN
-          ? html`<a href="#/monitors">All ${own.length} monitors</a>`
-          : canWrite && html`<a href="#/monitors/add">Add a monitor</a>`
-      }
-      ${others.length > 0 && html`<a class="small" href="#/monitors">Others: ${countStates(others)}</a>`}
-    </p>
-  <//>`;
 }
 
 /** @param {string} id of a card, which a phone shows far down */
@@ -72,7 +53,7 @@ export function Home({ live }) {
   const facts = useFacts(overview, votes);
   const [code, isGuest, isAlone] = [joinCode(overview), overview.access === "none", overview.member_count === 1];
   const isOutside = code !== undefined || overview.leaving === "left";
-  const steps = areStepsHidden ? [] : nextSteps(overview, facts);
+  const steps = areStepsHidden ? [] : nextSteps(overview, facts, HAS_MONITORS);
   const needs = findNeeds(overview, facts, steps.length === 0 && !overview.leaving);
   function hideSteps() {
     remember(STEPS_HIDDEN, "yes");
@@ -84,7 +65,7 @@ export function Home({ live }) {
     : needs.total > 0 && ["needs", `${count(needs.total, "thing")} ${needs.total === 1 ? "needs" : "need"} you`];
   const logIn = isGuest && html`<${LogIn} key="login" />`;
   const homes = html`<${Members} key="homes" />`;
-  const monitors = facts.monitors && html`<${OwnMonitors} key="monitors" monitors=${facts.monitors} />`;
+  const added = SCREENS.map(({ id, HomeCard }) => HomeCard && html`<${HomeCard} key=${id} facts=${facts} />`);
   const needsCard =
     !isGuest &&
     !needs.isEmpty &&
@@ -96,9 +77,9 @@ export function Home({ live }) {
       code !== "join_expired" &&
       html`<${Joining} code=${code} admission=${facts.status?.admission} ownKey=${facts.status?.public_key} now=${overview.time} />`;
     if (isOutside) return [[joining], [logIn]];
-    if (isAlone && stepsCard) return [[stepsCard], [needsCard, homes, monitors]];
+    if (isAlone && stepsCard) return [[stepsCard], [needsCard, homes, ...added]];
     const tasks = [logIn, needsCard, stepsCard];
-    return tasks.some(Boolean) ? [[homes, monitors], tasks] : [[homes], [monitors]];
+    return tasks.some(Boolean) ? [[homes, ...added], tasks] : [[homes], added];
   }
   return html`
     <${Health} live=${live} monitors=${facts.monitors}>

@@ -99,9 +99,12 @@ function Spaces() {
   <//>`;
 }
 
-export function Store() {
+function Store() {
   return html`<div class="columns">
     <div><${Keys} /></div>
     <div><${Spaces} /></div>
   </div>`;
 }
+
+/** @type {import("./screens.js").Screen} */
+export default { id: "keys", title: "Keys", View: Store };

@@ -9,14 +9,13 @@ import { Guide } from "./guide.js";
 import { Health } from "./health.js";
 import { History } from "./history.js";
 import { Home } from "./home.js";
-import { Store } from "./keys.js";
 import { OverviewContext, useLive, useOverview } from "./live.js";
 import { ClaimByLink, LogIn } from "./login.js";
 import { MasternodeHome } from "./masternode.js";
-import { Monitors } from "./monitors.js";
 import { NetworkState } from "./network-state.js";
 import { Records } from "./records.js";
 import { RoundCard } from "./round.js";
+import { SCREENS } from "./screens.js";
 import { Settings } from "./settings.js";
 import { Stamp } from "./stamp.js";
 import { Header, Icon, Main, html, renderPage, useEffect } from "./ui.js";
@@ -24,14 +23,17 @@ import { Header, Icon, Main, html, renderPage, useEffect } from "./ui.js";
 /** @import { Overview } from "./types.js" */
 /** @typedef {{title: string, icon: string, views: Record<string, string>}} Tab `views` has the title for each address */
 
+/** @param {typeof SCREENS} screens */
+const titles = (screens) => Object.fromEntries(screens.map((it) => [it.id, it.title]));
+const WIDE_SCREENS = SCREENS.filter((it) => it.icon);
+
 /** @type {Tab[]} */
-const TABS = [
+const OWN_TABS = [
   { title: "Home", icon: "M3 11l9-8 9 8M5 9.5V20h5v-6h4v6h5V9.5", views: { home: "Home" } },
-  { title: "Monitors", icon: "M2 12h4l3-8 6 16 3-8h4", views: { monitors: "Monitors" } },
   {
     title: "Data",
     icon: "M6 3h8l5 5v13H6zM14 3v5h5M9 13h7M9 17h7",
-    views: { records: "Records", stamp: "Files", keys: "Keys" },
+    views: { records: "Records", stamp: "Files", ...titles(SCREENS.filter((it) => !it.icon)) },
   },
   {
     title: "Network",
@@ -40,7 +42,9 @@ const TABS = [
   },
   { title: "Settings", icon: "M3 6h18M3 12h18M3 18h18M8 3.5v5M16 9.5v5M10 15.5v5", views: { settings: "Settings" } },
 ];
-const [HOME, MONITORS, DATA, NETWORK, SETTINGS] = TABS;
+const [HOME, DATA, NETWORK, SETTINGS] = OWN_TABS;
+const ADDED_TABS = WIDE_SCREENS.map((it) => ({ title: it.title, icon: it.icon ?? "", views: titles([it]) }));
+const TABS = [HOME, ...ADDED_TABS, DATA, NETWORK, SETTINGS];
 /** @type {Tab[]} */
 const PUBLIC_TABS = [
   { ...HOME, title: "My node", views: { home: "Home", change: "Change" } },
@@ -48,7 +52,7 @@ const PUBLIC_TABS = [
   SETTINGS,
 ];
 /** A holder needs none of these, so the tab is there only while one is open. The settings link to it. */
-const TOOLS = { ...DATA, title: "Tools", views: { ...DATA.views, ...MONITORS.views } };
+const TOOLS = { ...DATA, title: "Tools", views: { ...DATA.views, ...titles(WIDE_SCREENS) } };
 
 /** @param {Overview | null} overview @param {string} view that the address names */
 function chooseTabs(overview, view) {
@@ -62,13 +66,12 @@ const PRIVATE_VIEWS = {
   network: NetworkState,
   change: Guide,
   members: Directory,
-  monitors: Monitors,
   records: Records,
   stamp: Stamp,
-  keys: Store,
   chain: Chain,
   node: History,
   settings: Settings,
+  ...Object.fromEntries(SCREENS.map((it) => [it.id, it.View])),
 };
 
 /** @param {Tab} tab */
@@ -108,7 +111,7 @@ function Page({ route, token }) {
         </nav>`
       }
     <//>
-    <${Main} view="${route} ${token !== null}" isNarrow=${!["home", "monitors", "node", "settings"].includes(view)}>
+    <${Main} view="${route} ${token !== null}" isNarrow=${!["home", "node", "settings", ...WIDE_SCREENS.map((it) => it.id)].includes(view)}>
       ${session.isRevoked && html`<p class="note warn" id="revoked" role="alert">Your login has ended. Please log in again.</p>`}
       ${canWrite && view === "home" && html`<${ClaimByLink} />`}
       ${overview && view === "home" && !live.error && html`<${Changing} overview=${overview} />`}
@@ -137,7 +140,7 @@ function View({ tab, view, route, live }) {
       </nav>`
     }
     <${Shown} route=${route} isFresh=${live.isFresh} />
-    ${view === "monitors" && Shown === LogIn && html`<p class="soft centred">The <a href="status">status page</a> shows the public monitors.</p>`}
+    ${Shown === LogIn && SCREENS.find((it) => it.id === view)?.GuestNote?.()}
   </div>`;
 }
 

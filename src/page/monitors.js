@@ -12,6 +12,8 @@ import { Card, Copyable, Problem, caption, caution, hint, html, sentence, softTe
 
 /** @import { Monitor } from "./types.js" */
 
+const MONITORS_SHOWN = 5;
+
 /** More than so many get a search field. */
 const FEW_MONITORS = 10;
 const NO_PROBES =
@@ -19,7 +21,7 @@ const NO_PROBES =
 const TONES = { up: "good", down: "bad", unknown: "idle", paused: "idle" };
 
 /** @param {{route: string[]}} props */
-export function Monitors({ route }) {
+function Monitors({ route }) {
   const { canWrite } = useOverview();
   const [member, name, action] = route;
   if (name) {
@@ -183,3 +185,33 @@ function Details({ path, isChanging }) {
     </div>
   </div>`;
 }
+
+/** @param {{facts: {monitors?: Monitor[]}}} props */
+function OwnMonitors({ facts: { monitors } }) {
+  const { canWrite, time } = useOverview();
+  if (!monitors) return null;
+  const own = monitors.filter((it) => it.own);
+  const others = monitors.filter((it) => !it.own);
+  return html`<${Card} id="monitors" title="Your monitors" aside=${countStates(own)}>
+    ${own.length === 0 && html`<${NoMonitors} />`}
+    <${MonitorList} monitors=${own} now=${time} limit=${MONITORS_SHOWN} />
+    <p class="spread">
+      ${
+        own.length > MONITORS_SHOWN
+          ? html`<a href="#/monitors">All ${own.length} monitors</a>`
+          : canWrite && html`<a href="#/monitors/add">Add a monitor</a>`
+      }
+      ${others.length > 0 && html`<a class="small" href="#/monitors">Others: ${countStates(others)}</a>`}
+    </p>
+  <//>`;
+}
+
+/** @type {import("./screens.js").Screen} */
+export default {
+  id: "monitors",
+  title: "Monitors",
+  icon: "M2 12h4l3-8 6 16 3-8h4",
+  View: Monitors,
+  HomeCard: OwnMonitors,
+  GuestNote: () => html`<p class="soft centred">The <a href="status">status page</a> shows the public monitors.</p>`,
+};

@@ -71,11 +71,11 @@ export function Joining({ code, admission, ownKey, now }) {
 
 /**
  * What a member should set up. Empty while that is not known, and when all is done.
- * @param {Overview} overview @param {Facts} facts @returns {Step[]}
+ * @param {Overview} overview @param {Facts} facts @param {boolean} hasMonitors whether the node can run any @returns {Step[]}
  */
-export function nextSteps(overview, { status, membership, monitors, backup }) {
+export function nextSteps(overview, { status, membership, monitors, backup }, hasMonitors) {
   const own = membership?.members.find((member) => member.address === membership.own);
-  if (overview.access !== "write" || overview.leaving || !status || !monitors || !backup || !own) return [];
+  if (overview.access !== "write" || overview.leaving || !status || (hasMonitors && !monitors) || !backup || !own) return [];
   /** @type {(id: string, href: string, isDone: boolean, title: string, about: string) => Step} */
   const step = (id, href, isDone, title, about) => ({ id, href, isDone, title, about: isDone ? "" : about });
   const steps = [
@@ -89,7 +89,7 @@ export function nextSteps(overview, { status, membership, monitors, backup }) {
     step(
       "monitor",
       "#/monitors/add",
-      monitors.some((it) => it.own),
+      Boolean(monitors?.some((it) => it.own)),
       "Add a monitor",
       "Watch a website, a device or a nightly backup.",
     ),
@@ -107,7 +107,7 @@ export function nextSteps(overview, { status, membership, monitors, backup }) {
       "Download a backup",
       "It brings back your place and your monitors if the board dies.",
     ),
-  ];
+  ].filter((it) => hasMonitors || it.id !== "monitor");
   return steps.every((it) => it.isDone) ? [] : steps;
 }
 

@@ -8,17 +8,15 @@
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpStream};
-use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use hypernode_monitors::definition::Check;
 use hypernode_monitors::probe::{Obstacle, Outcome, Probe, Problem, Scope};
 use rustix::io::Errno;
-use smol::future::{self, FutureExt};
-use smol::{Async, Timer};
+use smol::Async;
 
 use crate::shell::outbound::guard::{self, Allowed, HostError};
-use crate::shell::outbound::{instant, until};
+use crate::shell::outbound::{instant, race};
 
 mod certificate;
 mod content;
@@ -30,20 +28,12 @@ mod mdns;
 pub(super) mod queue;
 mod web;
 
-/// How long one address of a target is tried alone before the next joins it, as in RFC 8305.
-const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
-
 /// The result of a step of a probe. An error is the outcome with which the probe ends.
 type StepResult<T> = Result<T, Outcome>;
 
 /// Probes a target. Its time starts now, however long the probe has waited for its turn.
 pub(super) async fn run(probe: &Probe) -> Outcome {
     try_probe(probe).await.unwrap_or_else(|outcome| outcome)
-}
-
-/// The address that is the first to accept a connection.
-pub(super) async fn first_reachable(all: &[SocketAddr], deadline: Instant) -> Option<SocketAddr> {
-    first_success(all, deadline, |it| async move { connect(it).await.map(|_| it) }).await.ok()
 }
 
 async fn try_probe(probe: &Probe) -> StepResult<Outcome> {
@@ -114,35 +104,14 @@ async fn connect(address: SocketAddr) -> StepResult<Duration> {
     Ok(started.elapsed())
 }
 
-/// Tries all addresses, each a little after the one before. Returns the first success, or else the
-/// first failure.
+/// The first success at one of the addresses, or else the first failure.
 async fn first_success<T, F: Future<Output = StepResult<T>>>(
     addresses: &[SocketAddr],
     deadline: Instant,
     attempt: impl Fn(SocketAddr) -> F,
 ) -> StepResult<T> {
-    let attempt = &attempt;
-    let delayed = |(position, address): (u32, SocketAddr)| {
-        Box::pin(async move {
-            Timer::after(NEXT_ADDRESS_DELAY * position).await;
-            attempt(address).await
-        })
-    };
-    let mut attempts: Vec<_> = (0..).zip(addresses.iter().copied()).map(delayed).collect();
-    let (mut success, mut failure) = (None, None);
-    let race = future::poll_fn(|context| {
-        attempts.retain_mut(|attempt| {
-            match attempt.poll(context) {
-                Poll::Pending => return true,
-                Poll::Ready(Ok(value)) => success = Some(value),
-                Poll::Ready(Err(outcome)) => failure = failure.or(Some(outcome)),
-            }
-            false
-        });
-        if success.is_some() || attempts.is_empty() { Poll::Ready(()) } else { Poll::Pending }
-    });
-    until(deadline, race).await;
-    success.ok_or(failure.unwrap_or(Outcome::Down(Problem::Timeout)))
+    let found = race::first_success(addresses, deadline, attempt).await;
+    found.map_err(|failure| failure.unwrap_or(Outcome::Down(Problem::Timeout)))
 }
 
 /// The time after which an unanswered datagram is sent again. It allows at least four tries.

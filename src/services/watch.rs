@@ -3,8 +3,8 @@
 //!
 //! With `--send` or `--on-change` it sends each message to the owner. Then it also does what other
 //! members ask of this node: it writes to their owners when they are away
-//! (`core/src/homes/watchers.rs`). And it probes the targets of monitors and sends their alerts
-//! (`monitor_worker`).
+//! (`core/src/homes/watchers.rs`). And it sends the alerts of side products
+//! (`side_alerts`).
 //!
 //! It polls the node every few seconds for the present situation, and compares that with what it
 //! has reported. So everything is reported once, also when the node restarts, and with `--remember`
@@ -17,8 +17,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::watch::Occasion;
-use hypernode_monitors::probe::{Alert, Delivery};
+use hypernode_core::types::watch::{Delivery, Occasion};
 use smol::{Timer, future};
 
 use super::alerts::message::{Envelope, Message, Source};
@@ -33,16 +32,17 @@ use crate::shell::host::clock::SystemClock;
 use crate::shell::outbound::instant;
 use condition::PollFindings;
 use memory::Memory;
-use monitor_worker::WorkerChannels;
 use poller::{PollRequest, PollResult, Poller};
+use side_alerts::{ChangePoll, SideAlerts, WorkerChannels};
 
 mod coin;
 pub(crate) mod condition;
 mod memory;
 mod monitor_changes;
-mod monitor_worker;
+pub(crate) mod monitor_worker;
 mod outages;
 mod poller;
+pub(crate) mod side_alerts;
 mod switch_off;
 
 /// The time between two polls of the node.
@@ -71,6 +71,8 @@ pub(crate) struct WatchService {
     /// Whether the node has started this service, because its owner runs none.
     is_fallback: bool,
     worker: Option<WorkerChannels>,
+    /// `None` if there is a worker, whose alerts say the same.
+    poll_changes: Option<ChangePoll>,
     /// The text of the last alert about monitors. The node repeats an alert until it is sent.
     last_printed_alert: String,
 }
@@ -78,7 +80,7 @@ pub(crate) struct WatchService {
 /// What the service can be woken by while it waits for a `T`.
 enum Wakeup<T> {
     Ready(T),
-    MonitorAlert(Alert),
+    SideAlert(Envelope),
     AttemptEnded(Attempt),
 }
 
@@ -104,15 +106,21 @@ impl WatchService {
             home_back_at: None,
             is_fallback,
             worker: None,
+            poll_changes: None,
             last_printed_alert: String::new(),
         })
     }
 
-    /// Starts to probe for the node, if it is on this machine and we can send its alerts. `api` is
-    /// a second client of that node.
-    pub(crate) fn start_probing(&mut self, api: ApiClient) -> Result<(), Failure> {
+    /// Lets a side product take part. `api` is a second client of the node.
+    pub(crate) fn add_side_alerts(
+        &mut self,
+        side: SideAlerts,
+        api: ApiClient,
+    ) -> Result<(), Failure> {
         if self.queue.is_some() && api.require_local().is_ok() {
-            self.worker = Some(monitor_worker::start(api, self.is_fallback)?);
+            self.worker = Some((side.start_worker)(api, self.is_fallback)?);
+        } else {
+            self.poll_changes = Some(side.poll_changes);
         }
         Ok(())
     }
@@ -140,10 +148,7 @@ impl WatchService {
     ) -> CommandResult {
         let mut poller = Poller::new(api, config);
         poller.has_unreported_loss = self.memory.was_lost;
-        if self.worker.is_some() {
-            // The worker's alerts already say which monitors are down.
-            poller.down_monitors = None;
-        }
+        poller.poll_changes = self.poll_changes.take();
 
         loop {
             // The poll blocks, so it runs on another thread while this one goes on sending alerts.
@@ -163,9 +168,9 @@ impl WatchService {
             if has_answered {
                 self.unreported_sent_notices.drain(..reported);
             }
-            if let Some((facts, monitor_messages)) = findings {
+            if let Some((facts, side_messages)) = findings {
                 let messages = self.handle_findings(&facts);
-                messages.iter().chain(&monitor_messages).try_for_each(&mut *print)?;
+                messages.iter().chain(&side_messages).try_for_each(&mut *print)?;
             }
 
             let mut pause = Timer::after(POLL_INTERVAL);
@@ -193,12 +198,12 @@ impl WatchService {
             let may_send = !self.owners.is_empty() || self.uptime() >= FIRST_ANSWER_SECONDS_MAX;
             let worker = self.worker.as_ref().filter(|_| may_send);
             let Some(worker) = worker else { return future::pending().await };
-            Wakeup::MonitorAlert(worker.alerts.recv().await.expect("the worker never ends"))
+            Wakeup::SideAlert(worker.alerts.recv().await.expect("the worker never ends"))
         };
         let ready = async { Wakeup::Ready(wanted.await) };
         match smol::block_on(future::or(attempt, future::or(alert, ready))) {
             Wakeup::Ready(value) => return Ok(Some(value)),
-            Wakeup::MonitorAlert(alert) => self.send_alert(Envelope::from_alert(alert), print)?,
+            Wakeup::SideAlert(alert) => self.send_alert(alert, print)?,
             Wakeup::AttemptEnded(attempt) => self.finish_attempt(attempt),
         }
         Ok(None)
@@ -212,6 +217,7 @@ impl WatchService {
             can_tell: self.queue.is_some(),
             sending: self.queue.as_mut().map(|it| it.report(now, is_outbox_empty, &own_contacts)),
             sent: self.unreported_sent_notices.clone(),
+            is_fallback: self.is_fallback,
             ..WatchOrder::default()
         };
         PollRequest {

@@ -8,7 +8,6 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -23,7 +22,7 @@ use smol::channel::{Receiver, Sender};
 use smol::future::{FutureExt, yield_now};
 use smol::{LocalExecutor, Timer};
 
-use super::apps::{AppFrame, Apps, FallbackWorker};
+use super::apps::Apps;
 use super::disk::carried_evidence::CarriedEvidence;
 use super::disk::ledger::Watch;
 use super::disk::lmdb::Store;
@@ -37,6 +36,7 @@ use super::host::idle_pace::IdlePace;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
 use super::host::tasks::JobSupervisor;
+use super::http::api::app::{AppFrame, ChildCommand, MountedApp};
 use super::http::api::change_state::ChangeFiles;
 use super::http::api::{self, Api, ApiContext, ApiState, NodeHandle, Submission, node_change};
 use super::net::discovery::{Discoverer, DiscoveryOptions};
@@ -80,9 +80,11 @@ pub(crate) struct Launch {
     pub bounds: Bounds,
     /// When this software was built: a clock before it is wrong.
     pub built: Timestamp,
-    /// The command that runs the key-value store.
-    pub store: Option<Command>,
-    pub fallback_worker: Option<FallbackWorker>,
+    /// The applications that the program plugs in.
+    pub apps: Vec<MountedApp>,
+    pub child_command: Option<ChildCommand>,
+    /// Whether the node starts an alert service if it needs one and the owner runs none.
+    pub starts_watch: bool,
     pub recorder: Option<Recorder>,
     pub change_files: Option<Box<dyn ChangeFiles>>,
     /// Whether a start that fails leads to the page with the repairs.
@@ -97,8 +99,9 @@ impl Launch {
             bounds: settings.bounds(),
             settings,
             built,
-            store: None,
-            fallback_worker: None,
+            apps: Vec::new(),
+            child_command: None,
+            starts_watch: false,
             recorder: None,
             change_files: None,
             offers_repair: false,
@@ -163,15 +166,15 @@ pub(crate) async fn drive_node(
         driver.open_http_port(port)?;
     }
     driver.service_manager.ready();
-    driver.apps.start(&executor, &driver.api.service.handle, launch.store, launch.fallback_worker);
+    let handle = &driver.api.service.handle;
+    driver.apps.start(&executor, handle, launch.child_command, launch.starts_watch);
 
     // A task beside the main loop carries out the changes that the owner orders, such as starting
     // over on another network.
     let service = Rc::clone(&driver.api.service);
     service.change.files.replace(launch.change_files);
     service.change.offers_repair.set(launch.offers_repair);
-    let own_monitors = driver.apps.own_monitors_reader();
-    let changing = executor.spawn(async move { node_change::work(&service, own_monitors).await });
+    let changing = executor.spawn(async move { node_change::work(&service).await });
 
     let why = driver.run_until_stopped().await;
     changing.cancel().await;
@@ -329,8 +332,8 @@ impl Driver {
             submissions: sender,
         };
         let handle = NodeHandle::new(view, Some(&settings.data_dir), settings.clone(), &tasks);
-        let apps = Apps::new();
-        let service = ApiState::with_apps(handle, apps.routes());
+        let apps = Apps::new(std::mem::take(&mut launch.apps));
+        let service = ApiState::with_apps(handle, apps.mounted.clone());
         service.machine.replace(Some(MachineHealth::new(settings, public_key)));
         service.change.doubt.replace(launch.rescue.as_mut().and_then(|it| it.doubt.take()));
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));

@@ -1,4 +1,4 @@
-//! Finds what is wrong beside the core: with key spaces, files, the journal, the archive and the
+//! Finds what is wrong beside the core: with files, the journal, the archive and the
 //! machine. The core's `judge` gets the results among its facts.
 //!
 //! May import: `host`, `disk`, `engine`, `archive`.
@@ -15,12 +15,11 @@ use crate::shell::disk::file_io::is_read_only;
 use crate::shell::disk::way_back::WayBack;
 use crate::shell::engine::Engine;
 pub(crate) use damaged_files::DamagedFiles;
-pub(crate) use key_spaces::{KeySpaces, REPORT_TIMEOUT_MS};
 pub(crate) use payouts::{find_missing_ledger, find_overdue_payout};
 
 mod damaged_files;
 mod debian_updates;
-mod key_spaces;
+pub(crate) mod key_spaces;
 pub(crate) mod machine;
 mod payouts;
 

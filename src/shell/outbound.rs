@@ -16,6 +16,7 @@ pub(crate) use crate::shell::net::token_bucket::now as instant;
 pub(crate) mod curl;
 pub(crate) mod guard;
 pub(crate) mod mailbox;
+pub(crate) mod race;
 pub(crate) mod stun;
 
 /// Waits for `work`. Returns `None` if the deadline comes first.

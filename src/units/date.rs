@@ -1,9 +1,11 @@
 //! Formats and parses dates and times, always in UTC.
 
 use hypernode_core::types::clock::Timestamp;
-pub(crate) use hypernode_monitors::format_time as format_in_words;
 use jiff::SignedDuration;
 use jiff::civil::{Date, DateTime};
+use jiff::tz::TimeZone;
+
+use super::local_time::LocalTime;
 
 /// We count from here, since `jiff::Timestamp` lacks 9999-12-31, on which many certificates end.
 const UNIX_EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
@@ -16,6 +18,11 @@ pub(crate) fn format_day(at: Timestamp) -> String {
 /// Formats a time as in `2026-12-17 14:02:09Z`.
 pub(crate) fn format_to_second(at: Timestamp) -> String {
     date_time(at).strftime("%F %TZ").to_string()
+}
+
+/// Formats a time for a message, as in `17 December 2026 at 14:02 UTC`.
+pub(crate) fn format_in_words(at: Timestamp) -> String {
+    LocalTime::new(at, &TimeZone::UTC).in_full()
 }
 
 /// Formats a time as in the log: `2026-12-17T14:02:09.250Z`.

@@ -21,6 +21,7 @@
 
 use super::facts::Facts;
 use super::health::{Health, Reason, Verdict};
+use super::held_back::is_software_outdated;
 use super::reasons::ReasonKind;
 use super::standing::{self, Leaving};
 use super::{connections, disk_space, joining, progress, restoring, signing};
@@ -75,8 +76,7 @@ fn check_work(facts: &Facts) -> Vec<Reason> {
         signing::check_version(status),
     ];
     // A node that cannot judge blocks, or gets none, knows nothing of the network's progress.
-    let is_blind =
-        signing::is_software_outdated(status) || standing::is_dropped_and_refused(status);
+    let is_blind = is_software_outdated(status) || standing::is_dropped_and_refused(status);
     if !is_blind && !awaits_launch {
         found.extend(progress::check(facts, is_clock_wrong));
     }

@@ -2,6 +2,7 @@
 
 use super::facts::{Division, Facts};
 use super::health::{Health, Reason};
+use super::held_back::is_software_outdated;
 use super::trust::KEEPERS_ADVICE;
 use crate::contract::note::ClockDistrust;
 use crate::contract::status::Status;
@@ -22,17 +23,6 @@ pub fn why_unsigned(status: &Status) -> Option<String> {
         .or_else(outdated)
         .or_else(|| check_clock(status));
     reason.map(|reason| reason.text)
-}
-
-/// Whether a masternode signs nothing, and will not do so in time for this round's share either.
-pub(super) fn is_held_back(status: &Status) -> bool {
-    let is_pause = matches!(
-        status.clock.distrust,
-        None | Some(ClockDistrust::Stepped | ClockDistrust::BeforeOrigin)
-    );
-    let has_other_cause =
-        status.halt.is_some() || !status.sign_state.proven || is_software_outdated(status);
-    status.masternode && (has_other_cause || !is_pause)
 }
 
 /// Advice for the owner of a key whose sign state may lack signatures.
@@ -85,12 +75,6 @@ fn check_halt(status: &Status) -> Option<Reason> {
         status.by_network("the other operators", "the network's maintainers")
     );
     Some(Reason::new("halted", text))
-}
-
-/// Whether the present round has a parameter that this version does not know.
-pub(super) fn is_software_outdated(status: &Status) -> bool {
-    let since = status.update.and_then(|update| update.since);
-    since.is_some_and(|since| since <= status.time)
 }
 
 /// Whether this version is too old for what the members have decided, or are about to decide. The

@@ -8,6 +8,16 @@ use super::contact::Contact;
 use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::network::Network;
 
+/// What has become of an alert.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Delivery {
+    Sent,
+    /// The program that sends messages needs a contact, and the owner has set none.
+    NoContact,
+    Failed,
+}
+
 /// Whatever members say about each other is ignored if it is dated further than this ahead of our
 /// clock.
 pub const AHEAD_MS: u64 = 60_000;

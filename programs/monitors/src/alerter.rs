@@ -15,11 +15,12 @@ use hypernode_core::homes::alert_limits::{
 };
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::watch::Delivery;
 
 use crate::announcement::{self, Announcement};
 use crate::definition::MonitorId;
 use crate::homes::Homes;
-use crate::probe::{Alert, Delivery};
+use crate::probe::Alert;
 use crate::surroundings::Surroundings;
 use crate::tracker::Tracker;
 use crate::wire::{Alerted, Claim};

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::watch::Delivery;
 
 use crate::alerter::{AlertPart, Alerter, GATHER_MS_MAX, OwnerNews};
 use crate::announcement::Announcement;
@@ -21,7 +22,7 @@ use crate::incidents::{Durability, IncidentLog};
 use crate::job_proof::{self, JobProof};
 use crate::job_reports::JobSignal;
 use crate::own_line::LineEvidence;
-use crate::probe::{Delivery, Outcome, Work};
+use crate::probe::{Outcome, Work};
 use crate::probe_schedule::ProbeSchedule;
 use crate::record::{IncidentReport, MonitorRecord};
 use crate::saved::{SavedHistory, SavedState};

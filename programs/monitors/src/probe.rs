@@ -8,6 +8,7 @@ use std::net::IpAddr;
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
+use hypernode_core::types::watch::Delivery;
 use serde::{Deserialize, Serialize};
 
 use crate::definition::Check;
@@ -153,16 +154,6 @@ pub enum AlertEvent {
     MonitorDown,
     Certificate,
     MonitorUp,
-}
-
-/// What has become of an alert.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Delivery {
-    Sent,
-    /// The program that sends messages needs a contact, and the owner has set none.
-    NoContact,
-    Failed,
 }
 
 impl fmt::Display for Problem {

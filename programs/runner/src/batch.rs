@@ -5,10 +5,13 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use ct_codecs::{Base64, Encoder};
 use serde::{Deserialize, Serialize};
 
-use crate::CALL_BYTES_MAX;
 use crate::encoding::{StateRoot, decode_base64, encode};
 use crate::group::{CallGroup, Signature};
+use crate::limit::CALL_BYTES_MAX;
 
+/// How the idempotency key of a write with urgent calls begins. The node then keeps the end of its
+/// quota free for the next ones.
+pub const URGENT_KEY_PREFIX: &str = "hypernode-urgent-";
 /// The most bytes that an encoded [`Part`] needs in addition to its payload.
 const PART_OVERHEAD_BYTES: usize = 20;
 pub(crate) const PART_PAYLOAD_BYTES: usize = CALL_BYTES_MAX - PART_OVERHEAD_BYTES;

@@ -23,8 +23,9 @@ use crate::batch::Entry;
 use crate::encoding::StateRoot;
 use crate::executor::{ExecutorInput, ReplySender};
 use crate::http::unavailable;
-use crate::log::{Log, Outlook, Phase, Snapshot};
+use crate::log::{Log, Outlook, Snapshot};
 use crate::machine::ROOT_REQUEST_GAP_MS_MIN;
+use crate::phase::Phase;
 use crate::progress::{Progress, RootComparison, SharedProgress};
 use crate::{database, snapshot};
 

@@ -270,12 +270,6 @@ fn drop_state_if_marked(dir: &Path) -> Result<(), Fault> {
     Ok(())
 }
 
-/// The directory of a key space within its node's data directory. The node serves snapshots to
-/// other members only from there.
-pub fn directory(data_dir: &Path, topic: &str) -> PathBuf {
-    data_dir.join("programs").join(topic.replacen(':', "-", 1))
-}
-
 /// The size of the database's file in the directory of a key space.
 pub(crate) fn file_bytes(dir: &Path) -> io::Result<u64> {
     Ok(fs::metadata(dir.join(DATA_FILE))?.len())

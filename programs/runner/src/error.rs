@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::CALL_BYTES_MAX;
+use crate::limit::CALL_BYTES_MAX;
 
 /// Why a call or a read has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]

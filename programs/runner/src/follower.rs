@@ -13,10 +13,12 @@ use crate::download_pace::DownloadPace;
 use crate::error::Error;
 use crate::executor::ExecutorInput;
 use crate::http::unavailable;
-use crate::log::{ChainStreamItem, Log, News, Phase, Snapshot};
+use crate::layout::snapshot_file;
+use crate::log::{ChainStreamItem, Log, News, Snapshot};
+use crate::phase::Phase;
 use crate::position::{self, AppliedPosition, ChainMatch};
 use crate::progress::SharedProgress;
-use crate::snapshot::{self, DOWNLOAD_FILE, snapshot_file};
+use crate::snapshot::{self, DOWNLOAD_FILE};
 
 /// The pause before reconnecting to the node.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);

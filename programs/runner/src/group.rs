@@ -56,7 +56,7 @@ pub struct Signature {
 }
 
 impl CallGroup {
-    /// An upper bound on the encoded size. Up to [`crate::CALL_BYTES_MAX`] it fits a record.
+    /// An upper bound on the encoded size. Up to [`crate::limit::CALL_BYTES_MAX`] it fits a record.
     pub fn bytes(&self) -> usize {
         36 + self.calls.iter().map(|call| CallGroup::bytes_of(call)).sum::<usize>()
     }

@@ -89,11 +89,14 @@ mod follower;
 mod fuel;
 mod group;
 pub mod http;
+mod layout;
+mod limit;
 mod log;
 mod machine;
 mod node;
 mod part_writer;
 mod parts;
+mod phase;
 mod position;
 mod program;
 mod progress;
@@ -108,28 +111,25 @@ mod standalone;
 mod state;
 mod writer;
 
-pub use batch::now_ms;
-pub use database::{directory, lock};
+pub use batch::{URGENT_KEY_PREFIX, now_ms};
+pub use database::lock;
 pub use error::{Error, Fault};
 pub use fuel::CALL_FUEL_MAX;
+pub use layout::{directory, snapshot_file};
+pub use limit::CALL_BYTES_MAX;
 pub use log::{
-    Agreement, ChainStreamItem, FinalBlockLookup, Log, News, Outlook, Phase, Quota, Report, Sealed,
+    Agreement, ChainStreamItem, FinalBlockLookup, Log, News, Outlook, Quota, Report, Sealed,
     Snapshot,
 };
 pub use node::Node;
+pub use phase::Phase;
 pub use program::{Call, Program};
 pub use quorum::Quorum;
-pub use snapshot::snapshot_file;
 pub use space::{Space, topic};
 pub use standalone::{find_call, with_state, write_call, write_calls};
 pub use state::{KEY_BYTES_MAX, LONG_KEY_BYTES_MAX, Row, State};
 
-/// The longest call that fits one record. That holds 60 KiB of text, which is 45 KiB before base64.
-pub const CALL_BYTES_MAX: usize = 45 * 1024 - 64;
 /// The most that [`Program::CALL_BYTES_MAX`] may be.
 pub const LONG_CALL_BYTES_MAX: usize = 1536 * 1024;
 /// The maximum length of a record's topic. A test in the node ties it to the core's limit.
 pub const TOPIC_BYTES_MAX: usize = 32;
-/// How the idempotency key of a write with urgent calls begins. The node then keeps the end of its
-/// quota free for the next ones.
-pub const URGENT_KEY_PREFIX: &str = "hypernode-urgent-";

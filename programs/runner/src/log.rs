@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
+use crate::phase::Phase;
 
 /// The replicated log of records, as a key space uses it. [`Node`](crate::Node) implements it.
 #[allow(async_fn_in_trait, reason = "its futures stay on the thread that has made them")]
@@ -168,17 +169,6 @@ pub struct Report {
     pub agreement: Option<Agreement>,
     /// The height at which its state has last differed from the others', and was replaced.
     pub recovered_at: Option<u64>,
-}
-
-/// Whether a key space is catching up, running or stopped.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Phase {
-    /// The key space is fetching a snapshot, replaying older calls, or waiting for its node.
-    #[default]
-    Starting,
-    Running,
-    Stopped,
 }
 
 /// Our state root at a height, and the public keys of the members that agree and that disagree.

@@ -115,7 +115,7 @@ impl Node {
     pub async fn directory(&self, topic: &str) -> Result<PathBuf, Error> {
         let data_dir = self.fetch_spaces().await?.data_dir;
         let data_dir = data_dir.ok_or_else(|| unavailable("the node names no data directory"))?;
-        Ok(crate::database::directory(&data_dir, topic))
+        Ok(crate::layout::directory(&data_dir, topic))
     }
 
     /// Asks for `/v1/spaces`. Fails permanently if the node is now in another network, as after a

@@ -7,7 +7,8 @@ use hypernode_http::signal::Signal;
 
 use crate::encoding::{StateRoot, hex};
 use crate::error::Error;
-use crate::log::{Agreement, Phase, Report, Snapshot};
+use crate::log::{Agreement, Report, Snapshot};
+use crate::phase::Phase;
 
 /// For how many marks we collect roots. A slow member writes its root after later marks.
 const ROOT_COMPARISONS_MAX: usize = 4;

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use blake2::Digest;
 use heed::{PutFlags, RoTxn};
@@ -16,12 +16,12 @@ use heed::{PutFlags, RoTxn};
 use crate::database::{Database, Head};
 use crate::encoding::{Hasher, StateRoot, encode, hex};
 use crate::error::Fault;
+use crate::layout::{CONFIRMED_PREFIX, snapshot_file};
 use crate::log::Snapshot;
 
 /// The line that begins a snapshot: version 1 before the switch, and version 2 after it.
 const VERSION_LINES: [&[u8; 21]; 2] = [b"hypernode snapshot 1\n", b"hypernode snapshot 2\n"];
 /// Begins the file names of confirmed snapshots, which other members rely on.
-const CONFIRMED_PREFIX: &str = "snapshot-";
 const UNCONFIRMED_PREFIX: &str = "unconfirmed-";
 /// The temporary file into which we write a snapshot of our own state.
 const OWN_SNAPSHOT_TEMP_FILE: &str = "made.tmp";
@@ -50,11 +50,6 @@ impl Write for HashingWriter {
     fn flush(&mut self) -> io::Result<()> {
         self.file.iter().try_for_each(File::sync_all)
     }
-}
-
-/// The file of the snapshot at a height, in the directory of a space.
-pub fn snapshot_file(dir: &Path, height: u64) -> PathBuf {
-    dir.join(format!("{CONFIRMED_PREFIX}{height}"))
 }
 
 /// Computes the root of a state, and also writes an unconfirmed snapshot if `makes_snapshot`.

@@ -10,10 +10,10 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::AccountDocument;
 use crate::units::number::parse_unsigned;
 

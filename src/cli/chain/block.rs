@@ -4,10 +4,10 @@ use argh::{ArgsInfo, FromArgs};
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{BlockDocument, BlocksDocument, HeaderDocument, HeadersDocument};
 use crate::units::date::format_to_second;
 use crate::units::number::{parse_positive, parse_unsigned};

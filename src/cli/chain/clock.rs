@@ -6,9 +6,9 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::period;
 use crate::base::text::output::Output;
-use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
 use crate::units::date::format_to_second;
 use crate::units::duration::words;

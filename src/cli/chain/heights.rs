@@ -9,9 +9,9 @@ use hypernode_core::types::point::Point;
 use serde::Serialize;
 
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::PeersDocument;
 use crate::units::number::format_count;
 

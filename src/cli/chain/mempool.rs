@@ -4,9 +4,9 @@ use argh::{ArgsInfo, FromArgs};
 
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
+use crate::base::global_options::GlobalOptions;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::MempoolDocument;
 
 /// List the messages that wait for a block.

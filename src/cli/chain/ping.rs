@@ -14,9 +14,9 @@ use smol::Timer;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::peer_client::{PeerClient, with_peer};
 use crate::base::text::output::Output;
-use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::outbound::instant;
 use crate::units::number::parse_positive;

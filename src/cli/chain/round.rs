@@ -7,10 +7,10 @@ use hypernode_core::types::clock::Timestamp;
 
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{ADVICE_TO_WRITE, RoundDocument, SlotDocument, SlotOutcome, StatusDocument};
 use crate::units::date::format_to_second;
 use crate::units::duration::words;

@@ -7,9 +7,9 @@ use hypernode_core::types::name::Name;
 
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
+use crate::base::global_options::GlobalOptions;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{SealDocument, VoterDocument};
 use crate::units::date;
 use crate::units::short_form::parse_number_or_hash;

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::base::text::progress::Progress;
 use crate::base::text::wrap::keep_whole;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{FoundDocument, MessageStage, SentDocument, TraceStep};
 use crate::units::date::format_to_millisecond;
 use crate::units::number::parse_unsigned;

@@ -4,12 +4,11 @@
 use hypernode_core::contract::status::{AlertStatus, Status};
 
 use crate::base::check::{Finding, Level};
+use crate::base::text::advice::START_WATCH_COMMAND;
 use crate::settings::contact::{why_not_public, why_unusable};
 use crate::units::date;
 use crate::units::number::format_count;
 
-/// The command that enables alerts on a board.
-pub(crate) const START_WATCH_COMMAND: &str = "`sudo systemctl enable --now hypernode-watch`";
 /// A node picks its watchers within this time after its start.
 const PICK_WATCHERS_WITHIN_MS: u64 = 90_000;
 const SUBJECT: &str = "alerts";

@@ -10,11 +10,11 @@ use super::status::beside;
 use crate::base::check::{Finding, Level};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::config::Layers;
 use crate::base::input::file;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::style::Style;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::StatusDocument;
 use crate::shell::disk::directory::folder_of;
 

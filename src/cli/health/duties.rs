@@ -9,11 +9,11 @@ use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use serde::Serialize;
 
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::base::text::style::Style;
 use crate::base::text::wrap::{COLUMNS, wrap};
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{RoundDocument, SlotOutcome, StatusDocument, TurnsDocument};
 use crate::units::date::format_to_second;
 use crate::units::duration::words;

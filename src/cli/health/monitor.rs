@@ -14,17 +14,18 @@ use hypernode_monitors::request::{
     MonitorAction, MonitorImportRequest, MonitorRequest, port_only_note,
 };
 
-use super::alerts::START_WATCH_COMMAND;
-use super::page;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::ALL;
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::input::file;
+use crate::base::side_command::{Pluggable, Syntax};
+use crate::base::text::advice::{NO_HTTP_PORT_ADVICE, START_WATCH_COMMAND};
 use crate::base::text::output::{Output, print_stderr, shell_quote};
-use crate::cli::global_options::GlobalOptions;
-use crate::cli::maintain::token::NO_HTTP_PORT_ADVICE;
 use crate::documents::TokensDocument;
+use crate::services::setup::port_url;
 use crate::shell::host::clock::{SystemClock, sleep};
 use arguments::{ExportMonitors, ImportMonitors, ListMonitors, MonitorCommand, ShowMonitor};
 
@@ -55,8 +56,19 @@ pub(crate) struct Monitor {
     command: Option<MonitorCommand>,
 }
 
-impl Monitor {
-    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+impl Pluggable for Monitor {
+    const SUMMARY: &'static str = "get an alert when a site or a job fails";
+
+    fn syntax(subcommands: &[&str]) -> Syntax {
+        Syntax {
+            global_options: if subcommands.is_empty() { ALL } else { &[] },
+            may_ask_devnet: matches!(subcommands, [] | ["add" | "export" | "list" | "show"]),
+            takes_dash: matches!(subcommands, ["export" | "import"]),
+            dash_advice: None,
+        }
+    }
+
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let api = global.client()?;
         let named = |action, name: &str| MonitorRequest {
             action,
@@ -324,7 +336,7 @@ fn curl_address(
         return Ok((format!("http://{}", api::parse_remote("--api", url, None)?.host), None));
     }
     if let Some(at) = api.fetch_json::<TokensDocument>("/v1/tokens")?.http {
-        let url = page::port_url(at);
+        let url = port_url(at);
         let is_local = at.ip.is_loopback() || url.starts_with("http://127.");
         return Ok((url, is_local.then_some("only jobs on this machine can call that")));
     }
@@ -347,7 +359,7 @@ fn refuse_two_formats(global: &GlobalOptions, csv: bool) -> Result<(), Failure> 
 
 /// What `status` says about this member's monitors, and whether all is well. `None` if there are
 /// none, or if the node cannot list them.
-pub(super) fn summarise_own(api: &ApiClient) -> Option<(String, bool)> {
+pub(crate) fn summarise_own(api: &ApiClient) -> Option<(String, bool)> {
     describe::count_own(&api.fetch_json(BRIEF_LIST_PATH).ok()?)
 }
 

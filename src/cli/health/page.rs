@@ -9,12 +9,13 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::config::raw::Raw;
 use crate::base::input::config::{self, Layers};
 use crate::base::input::file;
+use crate::base::text::advice::NO_HTTP_PORT_ADVICE;
 use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::cli::global_options::GlobalOptions;
-use crate::cli::maintain::token::{NO_HTTP_PORT_ADVICE, TokenStore};
+use crate::cli::maintain::token::TokenStore;
 use crate::documents::{NewToken, Token};
 use crate::services::new_node::DATA_DIR_NAME;
 use crate::services::setup;

@@ -7,9 +7,9 @@ use hypernode_core::types::text::plain;
 use super::status::reach;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::PeersDocument;
 use crate::units::duration::words;
 

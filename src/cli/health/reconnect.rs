@@ -5,9 +5,9 @@ use hypernode_core::types::text::plain;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api;
 use crate::base::text::output::Output;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{ReconnectChange, ReconnectDocument};
 
 const PATH: &str = "/v1/reconnect";

@@ -14,11 +14,12 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::text::plain;
 
+use super::alerts;
 use super::duties::{describe_counts, list_turns};
-use super::{alerts, monitor};
 use crate::base::check::{Finding, Level, REASONS_WITH_OWN_LINES};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::input::period;
@@ -28,8 +29,8 @@ use crate::base::text::rules;
 use crate::base::text::seal::{describe_late, describe_missing_voters};
 use crate::base::text::style::Style;
 use crate::base::text::wrap::{COLUMNS, wrap};
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{MemberNames, StatusDocument, TurnsDocument};
+use crate::side_products::SIDE_PRODUCTS;
 use crate::units::date;
 use crate::units::duration::{format_precise, words};
 use crate::units::number::format_count;
@@ -194,7 +195,7 @@ fn render(
         lines.put("network", format!("begins on {}", date::format_to_second(start)));
         lines.move_up();
     }
-    beside::add_extra_status(&mut lines, &answer, monitor::summarise_own(api));
+    beside::add_extra_status(&mut lines, &answer, (SIDE_PRODUCTS.summarise_monitors)(api));
 
     Ok((if is_short { screen::render(&answer, &lines) } else { lines.render() }, exit))
 }

@@ -6,20 +6,21 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
 
-use super::alerts;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::input::parent;
 use crate::base::input::period::{Deadline, parse_deadline};
+use crate::base::text::advice::START_WATCH_COMMAND;
 use crate::base::text::output::{Output, print_stderr};
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{WatchDocument, WatchOrder};
 use crate::services::alerts::sender::{self, Sender};
 use crate::services::rescue;
 use crate::services::watch::{POLL_INTERVAL, WatchService, now};
 use crate::shell::host::clock::sleep;
+use crate::side_products::SIDE_PRODUCTS;
 use crate::units::date;
 
 /// The latest Unix time until which alerts can be muted: the end of the year 9999.
@@ -133,7 +134,9 @@ impl Watch {
         if global.api.is_none() {
             service.load_contacts(config.as_deref());
         }
-        service.start_probing(self.client(global)?)?;
+        if let Some(alerts) = (SIDE_PRODUCTS.alerts)() {
+            service.add_side_alerts(alerts, self.client(global)?)?;
+        }
 
         service.run(api, config, &mut |message| {
             if self.fallback {
@@ -238,8 +241,9 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
     if !contact.is_public() || (is_alone && is_sending) {
         if !is_sending {
             let message = "only this board may write to your contact, and it sends no messages";
-            return Err(Failure::new(Exit::Later, "no_watcher", message)
-                .action(alerts::START_WATCH_COMMAND));
+            return Err(
+                Failure::new(Exit::Later, "no_watcher", message).action(START_WATCH_COMMAND)
+            );
         }
         watchers = vec![own.clone()];
     }

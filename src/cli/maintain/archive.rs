@@ -12,9 +12,9 @@ use super::transfer::{
 };
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::progress::Progress;
-use crate::cli::global_options::GlobalOptions;
 use crate::cli::input::archive_url;
 use crate::shell::archive::disks;
 use crate::shell::archive::object_store::ObjectStore;

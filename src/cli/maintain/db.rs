@@ -17,12 +17,12 @@ use super::transfer::{
 };
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::config::Layers;
 use crate::base::input::file;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::base::text::table::Table;
-use crate::cli::global_options::GlobalOptions;
 use crate::shell::archive::disks;
 use crate::shell::archive::file::{export, import};
 use crate::shell::disk::draft::Draft;

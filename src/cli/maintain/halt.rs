@@ -8,10 +8,10 @@ use hypernode_core::types::checkpoint::Checkpoint;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::config::Layers;
 use crate::base::input::{api, file};
 use crate::base::text::output::Output;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{Document, Evidence, HaltDocument};
 use crate::settings::Settings;
 use crate::shell::disk::lmdb::{ReadOnlyStore, Store, StoreError, StoreReader};

@@ -11,10 +11,10 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::config::Layers;
 use crate::base::input::{file, network_file, secret};
 use crate::base::text::output::{Output, print_stderr};
-use crate::cli::global_options::GlobalOptions;
 use crate::settings::SettingKey;
 
 mod cold;

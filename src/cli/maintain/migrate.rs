@@ -7,10 +7,10 @@ use argh::{ArgsInfo, FromArgs};
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::config::{CONFIG_FILE_NAME, Layers};
 use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::command_line::CommandLine;
-use crate::cli::global_options::GlobalOptions;
 use crate::services::migrate::chain::{self, Export};
 use crate::services::migrate::{Migration, find_old_file, migrate, network};
 use crate::settings::SettingKey;

@@ -9,9 +9,9 @@ use serde_json::json;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::file;
 use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::cli::global_options::GlobalOptions;
 use crate::services::first_boot::wish::WISH_BYTES_MAX;
 use crate::services::rescue::command::{ChosenWay, StoppedNode};
 use crate::services::rescue::{self, Way};

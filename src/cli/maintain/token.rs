@@ -4,21 +4,18 @@ use argh::{ArgsInfo, FromArgs};
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
+use crate::base::text::advice::NO_HTTP_PORT_ADVICE;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{self, NewToken, TokenOrder, TokensDocument};
 use crate::settings::SettingKey;
 use crate::shell::disk::file_permissions;
 use crate::shell::disk::tokens::{TokenError, TokenFile};
 use crate::shell::host::clock::SystemClock;
 use crate::units::date;
-
-/// What to do about a node without an HTTP port.
-pub(crate) const NO_HTTP_PORT_ADVICE: &str =
-    "set http in the configuration, such as http = \"home:8080\", and restart the node";
 
 /// Make, list or revoke the tokens with which programs use the node's HTTP port.
 #[derive(FromArgs, ArgsInfo, Debug)]

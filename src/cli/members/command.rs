@@ -5,10 +5,10 @@ use hypernode_core::types::name::Name;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::host_name::parse_name;
 use crate::base::text::output::Output;
 use crate::base::text::repeat::print_every_second;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{MemberOrder, WantedDecision};
 use vote::VoteClient;
 

@@ -8,10 +8,10 @@ use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::period;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
 use crate::shell::host::clock::SystemClock;
 use crate::units::csv;

@@ -4,10 +4,10 @@ use argh::{ArgsInfo, FromArgs};
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::period;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::payout_csv::TaxLayout;
 use crate::documents::payout_list::{PayoutsDocument, ReceivedPayout};
 use crate::documents::payout_plan::parse_ticker;

@@ -13,10 +13,10 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::{GlobalOptions, configured_network, no_network_failure};
 use crate::base::input::config::Layers;
 use crate::base::input::network_file;
 use crate::base::text::output::Output;
-use crate::cli::global_options::{GlobalOptions, configured_network, no_network_failure};
 use crate::services::devnet::directory::MARKER_FILE;
 use crate::services::devnet::ledger::LEDGER_FILE;
 use crate::settings::SettingKey;

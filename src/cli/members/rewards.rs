@@ -21,11 +21,11 @@ use serde::{Serialize, Serializer};
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::ApiClient;
 use crate::base::input::period;
 use crate::base::text::output::{Output, escape_path, print_stderr, shorten_address};
 use crate::base::text::table::Table;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::payout::{parse_payee, part_of_seller, split_proportionally};
 use crate::documents::payout_plan::parse_ticker;
 use crate::documents::wallet::UNKNOWN_PAYEE;

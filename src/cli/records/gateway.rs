@@ -10,12 +10,15 @@ use hypernode_gateway::{Error, Options, Server};
 use super::kv::serve::{client_limits, etcd_id, listen, parse_space_name};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::{self, TOKEN_ENV_VAR};
+use crate::base::side_command::{Pluggable, Syntax};
+use crate::base::text::output::Output;
 use crate::base::text::output::{escape_path, start_log};
 use crate::settings::memory::MemoryClass;
 use crate::settings::value;
 use crate::shell::disk::tokens::TokenFile;
-use crate::shell::http::api::DEFAULT_KEY_SPACE;
+use crate::shell::http::api::spaces::DEFAULT_KEY_SPACE;
 
 /// The environment variable with the token that clients on other machines must show.
 const CLIENT_TOKEN_ENV_VAR: &str = "HYPERNODE_GATEWAY_TOKEN";
@@ -58,9 +61,15 @@ pub(crate) struct Gateway {
     reclaim_range: bool,
 }
 
-impl Gateway {
+impl Pluggable for Gateway {
+    const SUMMARY: &'static str = "serve that store where no member runs";
+
+    fn syntax(_: &[&str]) -> Syntax {
+        Syntax::default()
+    }
+
     /// Runs the gateway until it fails or is killed. No accepted write is lost in either case.
-    pub(crate) fn run(self) -> CommandResult {
+    fn run(self, _: &GlobalOptions, _: &mut Output) -> CommandResult {
         let at = value::parse_etcd_listen(&self.listen).ok().flatten();
         let at =
             at.ok_or_else(|| Failure::usage("--listen: write IP:PORT, such as 127.0.0.1:2379"))?;

@@ -11,9 +11,11 @@ use serde_json::{Value, json};
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
+use crate::base::global_options::{CONFIG, Flag, JSON, api, json};
 use crate::base::input::file;
+use crate::base::side_command::{Pluggable, Syntax};
 use crate::base::text::output::{Output, print_stderr};
-use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::sleep;
 use crate::units::number::{format_count, parse_positive, parse_unsigned};
 use client::{Client, field_bytes};
@@ -147,8 +149,30 @@ pub(crate) struct Delete {
     key: String,
 }
 
-impl Kv {
-    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+impl Pluggable for Kv {
+    const SUMMARY: &'static str = "read and write the key-value store";
+
+    fn syntax(subcommands: &[&str]) -> Syntax {
+        const API: Flag =
+            api("socket of the node, or http://HOST:PORT of a node or gateway, instead");
+        let global_options: &[Flag] = match subcommands {
+            ["get" | "list" | "put" | "delete"] => &[CONFIG, API, JSON],
+            ["watch"] => const { &[CONFIG, API, json("print one JSON object for each change")] },
+            ["serve"] => &[CONFIG],
+            _ => &[],
+        };
+
+        let advice =
+            "put -- before a key or value that begins with a dash: hypernode kv put -- cellar -5.3";
+        Syntax {
+            global_options,
+            may_ask_devnet: matches!(subcommands, ["get" | "list" | "watch" | "put"]),
+            takes_dash: false,
+            dash_advice: (!subcommands.is_empty()).then_some(advice),
+        }
+    }
+
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         match self.action {
             Action::Get(get) => get.run(global, out),
             Action::Put(put) => put.run(global, out),

@@ -10,11 +10,11 @@ use hypernode_core::types::text::plain;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::ApiClient;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::base::text::wrap::keep_whole;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{RecordDocument, RecordsDocument};
 use crate::shell::host::clock::sleep;
 use crate::units::date;

@@ -17,11 +17,11 @@ use serde::Serialize;
 use super::order::WriteRequest;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::ApiClient;
 use crate::base::input::file;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{NewRecord, ProofDocument};
 use crate::units::date;
 

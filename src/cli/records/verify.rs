@@ -11,8 +11,8 @@ use hypernode_core::types::name::title;
 use super::stamp;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::text::output::{Output, escape_path};
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::Verified;
 use crate::units::date;
 

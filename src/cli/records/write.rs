@@ -9,9 +9,9 @@ use hypernode_core::types::record::LONG_CONTENT_MAX;
 use super::order::WriteRequest;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::{file, secret};
 use crate::base::text::output::{Output, print_stderr};
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{NewRecord, is_built_in_topic};
 use crate::units::number::parse_positive;
 

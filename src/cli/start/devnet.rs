@@ -9,8 +9,8 @@ use hypernode_core::types::network::SLOTS_MAX;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::text::output::{BLOCKED_WRITE_TIMEOUT, Output};
-use crate::cli::global_options::GlobalOptions;
 use crate::services::devnet::directory::Directory;
 use crate::services::devnet::files::{
     COIN_WEIGHTS, DevnetFiles, Kind, NETWORK_FILE, NetworkOptions,
@@ -18,6 +18,7 @@ use crate::services::devnet::files::{
 use crate::services::devnet::observations::Summary;
 use crate::services::devnet::runner::{RunOptions, Runner};
 use crate::shell::telemetry::nonblocking_writer::has_room;
+use crate::side_products::{SIDE_PRODUCTS, left_out};
 use crate::units::duration::{self, format_precise};
 use crate::units::number::{format_count, parse_positive};
 
@@ -113,6 +114,9 @@ impl Devnet {
             (false, false) => Kind::Members,
         };
 
+        if self.etcd && !SIDE_PRODUCTS.are_built_in() {
+            return Err(left_out::failure("--etcd"));
+        }
         if self.etcd && kind != Kind::Members {
             return Err(Failure::usage("--etcd needs a network whose writes are final at once")
                 .action("leave --coin and --ledger out"));
@@ -147,6 +151,7 @@ impl Devnet {
             mining: !self.no_mining,
             records: !self.no_records,
             etcd: self.etcd,
+            has_store: SIDE_PRODUCTS.are_built_in(),
         }
     }
 

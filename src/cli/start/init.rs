@@ -9,9 +9,9 @@ use hypernode_core::types::network::{Network, Source};
 use super::hints;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::{config, network_file};
 use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::cli::global_options::GlobalOptions;
 use crate::services::new_node::{NewNode, NodeOptions, absolute, contact_warning, systemd};
 use crate::settings::contact::parse_contact;
 

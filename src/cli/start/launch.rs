@@ -7,8 +7,8 @@ use std::process::Command;
 use super::run::Run;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::text::output::{Output, print_stderr};
-use crate::cli::global_options::GlobalOptions;
 use crate::services::new_node::systemd::is_service_config;
 
 /// Starts the node. Without a service it runs until somebody ends it, and only then this returns.

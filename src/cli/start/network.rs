@@ -11,8 +11,8 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::text::output::Output;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::ListingDocument;
 use crate::units::date::format_to_second;
 use crate::units::duration::words;

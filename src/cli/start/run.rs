@@ -11,10 +11,10 @@ use hypernode_core::types::network::key_comments;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::config::{self, Layers};
 use crate::base::input::{network_file, parent};
 use crate::base::text::output::{escape_path, start_log};
-use crate::cli::global_options::GlobalOptions;
 use crate::services::change::install;
 use crate::services::change::last_good::LastGood;
 use crate::services::change::prepare::Preparer;
@@ -23,6 +23,7 @@ use crate::settings::{SettingKey, Settings};
 use crate::shell::disk::file_permissions;
 use crate::shell::driver::{self, AfterStop, Fresh, Launch, Reload, Rescue};
 use crate::shell::engine::recording::Recorder;
+use crate::side_products::SIDE_PRODUCTS;
 use crate::units::number::parse_byte_size;
 
 /// The default size limit of a recording. A replay holds the database in memory, so a board could
@@ -116,9 +117,11 @@ impl Run {
         warn_of_notes(&layers);
 
         let built = env!("HYPERNODE_BUILT").parse().expect("build.rs writes a number");
+        let config = layers.file.clone();
         let launch = Launch {
-            store: Some(kv_store_command(&layers, &settings)),
-            fallback_worker: fallback_worker(&layers, &settings.data_dir),
+            apps: (SIDE_PRODUCTS.apps)(),
+            child_command: Some(Rc::new(move |words| child_command(words, config.as_deref()))),
+            starts_watch: !has_watch_unit(&layers),
             recorder: self.recorder()?,
             offers_repair: self.rescue && layers.http().is_ok_and(|it| it.is_some()),
             rescue,
@@ -227,27 +230,10 @@ fn load_settings(layers: &Layers) -> Result<Settings, Failure> {
     Ok(settings)
 }
 
-/// The key-value store is a process of its own, so that no fault in it can stop a seal.
-fn kv_store_command(layers: &Layers, settings: &Settings) -> Command {
-    let listen = settings.etcd_listen.map_or_else(|| "off".to_owned(), |it| it.to_string());
-    let mut command = child_command(&["kv", "serve", "--listen", &listen], layers.file.as_deref());
-    command.env("HYPERNODE_LOG", settings.log.general.as_str());
-    // The file may have lost this line since the node has read it.
-    command.envs(settings.requires_token.then_some(("HYPERNODE_REQUIRE_TOKEN", "on")));
-    command
-}
-
-/// The package has a service for probes, which cannot read the key. Only without that does the node
-/// start a worker of its own.
-fn fallback_worker(layers: &Layers, data_dir: &Path) -> Option<Rc<dyn Fn() -> Command>> {
-    let file = layers.file.clone();
-    if file.as_deref() == Some(Path::new(config::FILE)) && Path::new(WATCH_UNIT).exists() {
-        return None;
-    }
-    let memory = data_dir.join("watch.json").display().to_string();
-    Some(Rc::new(move || {
-        child_command(&["watch", "--fallback", "--remember", &memory], file.as_deref())
-    }))
+/// The package has an alert service that cannot read the key. Only without that does the node start
+/// one of its own.
+fn has_watch_unit(layers: &Layers) -> bool {
+    layers.file.as_deref() == Some(Path::new(config::FILE)) && Path::new(WATCH_UNIT).exists()
 }
 
 /// Another command of this program, which ends when the node does.

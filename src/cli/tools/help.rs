@@ -1,19 +1,22 @@
 //! The commands in their groups: what `help --all`, the man page and the reference list, in this
 //! order. `--help` shows only those that a holder needs.
 
+use std::borrow::Cow;
 use std::fmt::Write;
+
+use crate::side_products::SIDE_PRODUCTS;
 
 /// Commands that serve one purpose.
 pub(crate) struct CommandGroup {
     pub title: &'static str,
     /// Each command's name and its summary of at most 46 characters.
-    pub commands: &'static [(&'static str, &'static str)],
+    pub commands: Cow<'static, [(&'static str, &'static str)]>,
 }
 
-pub(crate) const GROUPS: [CommandGroup; 7] = [
+const OWN_GROUPS: [CommandGroup; 7] = [
     CommandGroup {
         title: "Get started",
-        commands: &[
+        commands: Cow::Borrowed(&[
             ("devnet", "run a private network on this machine"),
             ("network", "start a network, show one, or check its file"),
             ("invite", "print an invitation for a friend"),
@@ -21,46 +24,43 @@ pub(crate) const GROUPS: [CommandGroup; 7] = [
             ("setup", "start or join a network on a web page"),
             ("init", "make a node for a network file"),
             ("run", "run the node"),
-        ],
+        ]),
     },
     CommandGroup {
         title: "Health",
-        commands: &[
+        commands: Cow::Borrowed(&[
             ("status", "show how the node is"),
             ("page", "print a link and a QR code for the page"),
             ("check", "check key, disk, clock, port and more"),
             ("duties", "show the node's turns: next, missed and why"),
             ("peers", "list the node's connections"),
             ("reconnect", "find the members again after a new address"),
-            ("monitor", "get an alert when a site or a job fails"),
             ("watch", "send, test or mute alerts to your phone"),
             ("replay", "run a recording of a node again"),
-        ],
+        ]),
     },
     CommandGroup {
         title: "Members",
-        commands: &[
+        commands: Cow::Borrowed(&[
             ("members", "list the members, or vote to change them"),
             ("outages", "list when members were out, and why"),
             ("payouts", "list the coins that you have received"),
             ("rewards", "show what each member earned, or share a sum"),
             ("registry", "register, or show who is registered"),
-        ],
+        ]),
     },
     CommandGroup {
         title: "Records",
-        commands: &[
+        commands: Cow::Borrowed(&[
             ("write", "write a text that nobody can change"),
             ("read", "show what members have written"),
             ("stamp", "make a proof that a file exists now"),
             ("verify", "check such a proof, without a node"),
-            ("kv", "read and write the key-value store"),
-            ("gateway", "serve that store where no member runs"),
-        ],
+        ]),
     },
     CommandGroup {
         title: "Chain",
-        commands: &[
+        commands: Cow::Borrowed(&[
             ("round", "show a round with its jurors and blocks"),
             ("seal", "show a seal and who signed it"),
             ("block", "show a block"),
@@ -73,11 +73,11 @@ pub(crate) const GROUPS: [CommandGroup; 7] = [
             ("follow", "print each new block as a line of JSON"),
             ("clock", "print the round and slot of a time"),
             ("ping", "ask any node who it is, and for its clock"),
-        ],
+        ]),
     },
     CommandGroup {
         title: "Maintain",
-        commands: &[
+        commands: Cow::Borrowed(&[
             ("config", "show or check the configuration"),
             ("key", "make, show, export or import the key"),
             ("token", "make, list or revoke tokens for programs"),
@@ -88,26 +88,32 @@ pub(crate) const GROUPS: [CommandGroup; 7] = [
             ("halt", "show why the node has halted, or let it go on"),
             ("update", "get newer versions of this program"),
             ("first-boot", "set a board up from the file on its card"),
-        ],
+        ]),
     },
     CommandGroup {
         title: "Tools",
-        commands: &[
-            ("sim", "simulate a network with faults"),
+        commands: Cow::Borrowed(&[
             ("pow-ledger", "write a PoW ledger for a private network"),
             ("man", "print the man page"),
             ("completions", "print completions for bash, zsh or fish"),
             ("version", "show the version of this program"),
-        ],
+        ]),
     },
 ];
+
+/// All groups. The side products come last, if this build has them.
+pub(crate) fn groups() -> Vec<CommandGroup> {
+    let commands = SIDE_PRODUCTS.commands.iter().map(|it| (it.name, it.summary)).collect();
+    let extras = CommandGroup { title: "Extras", commands };
+    OWN_GROUPS.into_iter().chain([extras]).filter(|it| !it.commands.is_empty()).collect()
+}
 
 /// A row for each command, with the title of its group before the first.
 pub(crate) fn overview() -> String {
     let mut text = String::new();
-    for group in GROUPS {
+    for group in groups() {
         let mut title = group.title;
-        for (name, summary) in group.commands {
+        for (name, summary) in group.commands.iter() {
             writeln!(text, "{title:13}{name:13}{summary}").expect("a string takes all text");
             title = "";
         }
@@ -156,7 +162,7 @@ mod tests {
 
     #[test]
     fn each_command_is_in_one_group() {
-        let listed = GROUPS.iter().flat_map(|group| group.commands).map(|(name, _)| *name);
+        let listed = groups().into_iter().flat_map(|it| it.commands.into_owned()).map(|it| it.0);
         let (mut listed, mut all) =
             (listed.collect::<Vec<_>>(), tree::entries()[0].subcommand_names());
         listed.sort_unstable();

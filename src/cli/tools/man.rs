@@ -3,7 +3,7 @@
 
 use argh::{ArgsInfo, FromArgs};
 
-use super::help::{self, GROUPS};
+use super::help;
 use super::tree::{self, CommandEntry};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
@@ -81,7 +81,7 @@ fn main_page(entries: &[CommandEntry]) -> String {
 
     page.section("COMMANDS");
     page.verbatim(&help::overview());
-    for group in &GROUPS {
+    for group in &help::groups() {
         page.section(&group.title.to_uppercase());
         tree::entries_in_group(commands, group)
             .into_iter()

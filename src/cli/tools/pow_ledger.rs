@@ -10,9 +10,9 @@ use hypernode_core::types::pow::{OrderKind, units_of_decimal};
 use serde::Serialize;
 
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::period;
 use crate::base::text::output::Output;
-use crate::cli::global_options::GlobalOptions;
 use crate::services::devnet::ledger::{FEE, ledger_failure, registry_transaction};
 use crate::shell::disk::ledger::{DummyError, DummyLedger, Sent};
 use crate::shell::host::clock::SystemClock;

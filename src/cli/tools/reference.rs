@@ -10,7 +10,7 @@ use hypernode_core::report::reasons::{
     ReasonKind, is_for_maintainers, is_unsteady, patience_rounds,
 };
 
-use super::help::GROUPS;
+use super::help::groups;
 use super::tree;
 use crate::services::watch::condition::event_of;
 
@@ -22,9 +22,9 @@ fn commands_page() -> String {
          options [mean the same everywhere](conventions.md).\n"
     );
     let entries = tree::entries();
-    for group in GROUPS {
+    for group in groups() {
         write!(page, "\n## {}\n\n", group.title).unwrap();
-        for (name, summary) in group.commands {
+        for (name, summary) in group.commands.iter() {
             let entry = entries.iter().find(|entry| entry.words == [*name]).unwrap();
             let subcommands = entry.subcommand_names().join("`, `");
             if subcommands.is_empty() {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::tree::{self, CommandEntry};
 use crate::base::text::spelling::closest;
-use crate::cli::global_options;
+use crate::cli::taken_options;
 
 /// The most alternatives in one suggestion.
 const SUGGESTED_MAX: usize = 3;
@@ -98,7 +98,7 @@ pub(crate) fn suggest(command: &[&str], word: &str) -> Option<String> {
     };
     let options = || {
         let levels = entries.iter().filter(|it| command.starts_with(&it.words));
-        let inherited = levels.flat_map(|it| global_options::taken_by(&it.words));
+        let inherited = levels.flat_map(|it| taken_options::taken_by(&it.words));
         let flags = entry.options().chain(inherited).map(|it| it.long.trim_start_matches('-'));
         let names = similar(&typed, &Vec::from_iter(BTreeSet::from_iter(flags)));
         ask(names.iter().map(|name| format!("--{name}")).filter(|it| it != word).collect())

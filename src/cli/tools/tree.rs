@@ -1,9 +1,9 @@
 //! All commands with their options: what the man page and the completions of shells are made of.
 
-use argh::{ArgsInfo, CommandInfoWithArgs, FlagInfo, FlagInfoKind, Optionality};
+use argh::{CommandInfoWithArgs, FlagInfo, FlagInfoKind, Optionality};
 
 use super::help::CommandGroup;
-use crate::cli::{Arguments, global_options};
+use crate::cli::{command_tree, taken_options};
 
 /// A command and the words that lead to it.
 pub(crate) struct CommandEntry {
@@ -28,7 +28,7 @@ pub(crate) enum ValueKind {
 /// The program and all its commands, each before those below it.
 pub(crate) fn entries() -> Vec<CommandEntry> {
     let mut found = Vec::new();
-    collect(Vec::new(), Arguments::get_args_info(), &mut found);
+    collect(Vec::new(), command_tree(), &mut found);
     found
 }
 
@@ -64,7 +64,7 @@ impl CommandEntry {
     /// The command's visible options, including `--help`.
     pub(crate) fn options(&self) -> impl Iterator<Item = &'static FlagInfo<'static>> + use<> {
         let own = self.info.flags.iter().filter(|flag| !flag.hidden);
-        own.chain(global_options::taken_by(&self.words))
+        own.chain(taken_options::taken_by(&self.words))
     }
 
     /// The command's usage line, with optional parts in brackets.

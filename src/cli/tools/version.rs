@@ -4,8 +4,9 @@ use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
 use crate::base::failure::CommandResult;
+use crate::base::global_options::GlobalOptions;
 use crate::base::text::output::Output;
-use crate::cli::global_options::GlobalOptions;
+use crate::side_products::SIDE_PRODUCTS;
 
 /// Say what this binary is: version, target, and commit where known.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -17,6 +18,8 @@ struct VersionReport {
     version: &'static str,
     target: &'static str,
     commit: Option<&'static str>,
+    /// False for a coin's build.
+    side_products: bool,
 }
 
 impl Version {
@@ -25,9 +28,11 @@ impl Version {
             version: env!("CARGO_PKG_VERSION"),
             target: env!("HYPERNODE_TARGET"),
             commit: option_env!("HYPERNODE_COMMIT"),
+            side_products: SIDE_PRODUCTS.are_built_in(),
         };
         let commit = report.commit.map(|commit| format!(", commit {commit}")).unwrap_or_default();
-        let text = format!("hypernode {} ({}{commit})", report.version, report.target);
+        let build = if report.side_products { "" } else { ", without side products" };
+        let text = format!("hypernode {} ({}{commit}{build})", report.version, report.target);
         out.report(global.json, "version", &report, &text)
     }
 }

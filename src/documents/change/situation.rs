@@ -11,7 +11,8 @@ use hypernode_core::types::pow::{Coin, PowAddress};
 use serde::{Deserialize, Serialize};
 
 use crate::documents::join_line;
-use crate::documents::wallet::{read_wallet_text, tool_options, unit_of, wallet_text};
+use crate::documents::unit::unit_of;
+use crate::documents::wallet::{read_wallet_text, tool_options, wallet_text};
 use crate::settings::change::ChangeGoal;
 
 /// Anybody can register nodes that pay our reward address, so their list needs a bound.

@@ -6,7 +6,7 @@
 
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::contact::Contact;
-use hypernode_monitors::probe::Delivery;
+use hypernode_core::types::watch::Delivery;
 use serde::{Deserialize, Serialize};
 
 use super::message::{Envelope, Source};

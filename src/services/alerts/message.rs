@@ -7,7 +7,6 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::text::plain;
 use hypernode_core::types::watch::Occasion;
-use hypernode_monitors::probe::{Alert, AlertEvent};
 use serde::{Deserialize, Serialize};
 
 use crate::documents::{NoticeDocument, OwnerDocument};
@@ -123,19 +122,6 @@ impl Envelope {
     /// The owner who gets the message.
     pub(crate) fn find_owner<'a>(&self, owners: &'a [OwnerDocument]) -> Option<&'a OwnerDocument> {
         owners.iter().find(|it| self.recipient.as_ref() == (!it.own).then_some(&it.member))
-    }
-
-    /// The message of an alert about monitors.
-    pub(crate) fn from_alert(alert: Alert) -> Envelope {
-        let Alert { ticket, event, member, contact, own, at, subject, text } = alert;
-        let event = match event {
-            AlertEvent::MonitorDown => Event::MonitorDown,
-            AlertEvent::MonitorUp => Event::MonitorUp,
-            AlertEvent::Certificate => Event::Certificate,
-        };
-        let recipient = (!own).then(|| member.clone());
-        let message = Message { event, member: Some(member), at: at.0 / 1000, text };
-        Envelope { message, subject, recipient, contact, source: Source::Monitors(ticket) }
     }
 }
 

@@ -14,7 +14,7 @@ use hypernode_core::homes::alert_limits::{
     DAILY_ALARMS_MAX, DAILY_MISSED_SLOT_ALERTS_MAX, OVER_LIMIT_WAIT_MS,
 };
 use hypernode_core::types::contact::Contact;
-use hypernode_monitors::probe::Delivery;
+use hypernode_core::types::watch::Delivery;
 use serde::{Deserialize, Serialize};
 
 use super::message::{Event, Message};

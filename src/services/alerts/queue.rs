@@ -9,8 +9,8 @@ use hypernode_core::homes::alert_limits::{MONITOR_RETRY_MS, RETRY_MS, SEND_MS_MA
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::text::plain;
+use hypernode_core::types::watch::Delivery;
 use hypernode_core::types::watch::SendingReport;
-use hypernode_monitors::probe::Delivery;
 use smol::channel::{self, Receiver};
 
 use super::delivery::SendResult;

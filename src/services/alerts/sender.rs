@@ -36,10 +36,10 @@ use super::message::{Envelope, Message, default_subject};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::non_empty_env_var;
-use crate::services::prober::first_reachable;
 use crate::settings::providers::{Webhook, shorten};
 use crate::shell::outbound::guard::{self, Allowed, HostError};
 use crate::shell::outbound::instant;
+use crate::shell::outbound::race::first_reachable;
 
 /// So much of an error is reported to the node.
 const ERROR_BYTES_MAX: usize = 200;

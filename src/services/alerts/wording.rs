@@ -1,9 +1,9 @@
 //! The sentences about boards that are away or back. They are for readers who know what a power cut
 //! is, and nothing about nodes.
 
+use crate::units::local_time::LocalTime;
 use hypernode_core::homes::line::VerdictKind;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_monitors::LocalTime;
 use jiff::tz::TimeZone;
 
 use crate::documents::OwnerDocument;

@@ -80,6 +80,8 @@ pub(crate) struct RunOptions {
     pub records: bool,
     /// Whether each node answers the clients of etcd.
     pub etcd: bool,
+    /// Whether this build has the key-value store.
+    pub has_store: bool,
 }
 
 /// Why waiting ended.
@@ -434,7 +436,7 @@ impl Runner {
 fn hints(files: &DevnetFiles, options: RunOptions, victim: usize, process_id: u32) -> String {
     let node = &files.nodes[0];
     let command = |words| pasteable_command(&format!("{words} --api"), &node.socket());
-    let has_store = files.network.source == Source::Members;
+    let has_store = options.has_store && files.network.source == Source::Members;
     // A coin's devnet needs the room for its story.
     let has_room = files.kind != Kind::Coin;
     let hints = [

@@ -24,7 +24,7 @@ use crate::shell::disk::tokens::TokenFile;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::api::{self, ApiError, exchange};
 use crate::shell::http::login::{self, Login, PasswordOrder, Visitor};
-use crate::shell::http::page;
+use crate::shell::http::page::PageFiles;
 
 /// A few browsers need no more, and each connection may hold a head and a body.
 const CONNECTIONS_MAX: usize = 32;
@@ -134,8 +134,8 @@ impl<'a, R: Routes> Server<'a, R> {
 
         let is_get = [Method::GET, Method::HEAD].contains(&head.method);
         let file = match head.uri.path() {
-            "/" => page::file(R::FRONT_PAGE),
-            path if path.starts_with("/page/") => page::file(path),
+            "/" => PageFiles::default().find(R::FRONT_PAGE),
+            path if path.starts_with("/page/") => PageFiles::default().find(path),
             _ => None,
         };
         if let Some((media_type, text)) = file.filter(|_| is_get) {

@@ -13,17 +13,21 @@ use std::time::Duration;
 use hypernode_http::signal::WakeSignal;
 use hypernode_monitors::definition::Check;
 use hypernode_monitors::probe::{
-    Alert, Delivery, Obstacle, Outcome, Probe, RUNNING_PROBES_MAX, Work, WorkRequest,
+    Alert, AlertEvent, Obstacle, Outcome, Probe, RUNNING_PROBES_MAX, Work, WorkRequest,
 };
 use smol::channel::{self, Receiver, Sender};
 use smol::{LocalExecutor, Timer, future};
 
+use super::monitor_changes::DownMonitors;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
+use crate::services::alerts::message::{Envelope, Event, Message, Source};
 use crate::services::alerts::queue::QUEUED_MAX;
 use crate::services::prober::{self, queue::ProbeQueue};
+use crate::services::watch::side_alerts::{SideAlerts, WorkerChannels};
 use crate::shell::outbound::{instant, until};
+use hypernode_core::types::watch::Delivery;
 
 /// The most curl processes at a time. It is enough for all targets of one owner to be dead at once.
 const CURLS_MAX: usize = 64;
@@ -38,18 +42,11 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The node holds a request for work for eight seconds, and longer if it is busy.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The poll loop's side of the worker.
-pub(super) struct WorkerChannels {
-    pub alerts: Receiver<Alert>,
-    /// Takes what has become of each alert, with its ticket.
-    pub deliveries: Sender<(u64, Delivery)>,
-}
-
 /// The state that the tasks of the worker's thread share.
 struct MonitorWorker {
     api: Arc<ApiClient>,
     is_fallback: bool,
-    alerts: Sender<Alert>,
+    alerts: Sender<Envelope>,
     /// The probes that need curl, and all others.
     queues: [RefCell<ProbeQueue>; 2],
     queues_changed: WakeSignal,
@@ -58,9 +55,15 @@ struct MonitorWorker {
     has_results: WakeSignal,
 }
 
+/// What the monitors add to `hypernode watch`.
+pub(crate) fn side_alerts() -> SideAlerts {
+    let mut down = DownMonitors::default();
+    SideAlerts { start_worker: start, poll_changes: Box::new(move |api, now| down.poll(api, now)) }
+}
+
 /// Starts the worker, which runs until the process ends.
 #[allow(clippy::disallowed_methods, reason = "the main thread can block")]
-pub(super) fn start(api: ApiClient, is_fallback: bool) -> Result<WorkerChannels, Failure> {
+fn start(api: ApiClient, is_fallback: bool) -> Result<WorkerChannels, Failure> {
     let (new_alerts, alerts) = channel::bounded(QUEUED_MAX);
     let (deliveries, new_deliveries) = channel::bounded(UNREPORTED_MAX);
     let worker = MonitorWorker {
@@ -134,8 +137,9 @@ impl MonitorWorker {
     }
 
     fn queue_alert(&self, alert: Alert) {
-        if let Err(full) = self.alerts.try_send(alert) {
-            self.add_result(&self.deliveries, (full.into_inner().ticket, Delivery::Failed));
+        let ticket = alert.ticket;
+        if self.alerts.try_send(to_envelope(alert)).is_err() {
+            self.add_result(&self.deliveries, (ticket, Delivery::Failed));
         }
     }
 
@@ -177,6 +181,18 @@ impl MonitorWorker {
         let client = Arc::clone(&self.api);
         api::parse(&smol::unblock(move || client.post("/v1/probes", &request)).await?)
     }
+}
+
+fn to_envelope(alert: Alert) -> Envelope {
+    let Alert { ticket, event, member, contact, own, at, subject, text } = alert;
+    let event = match event {
+        AlertEvent::MonitorDown => Event::MonitorDown,
+        AlertEvent::MonitorUp => Event::MonitorUp,
+        AlertEvent::Certificate => Event::Certificate,
+    };
+    let recipient = (!own).then(|| member.clone());
+    let message = Message { event, member: Some(member), at: at.0 / 1000, text };
+    Envelope { message, subject, recipient, contact, source: Source::Monitors(ticket) }
 }
 
 fn take_batch<T>(results: &RefCell<VecDeque<T>>) -> Vec<T> {

@@ -8,7 +8,7 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::watch::Occasion;
 
 use super::condition::{IsolationLevel, PollFindings};
-use super::monitor_changes::DownMonitors;
+use super::side_alerts::ChangePoll;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
@@ -30,8 +30,7 @@ const LULL_ROUND_SECONDS_MIN: u64 = 600;
 pub(super) struct Poller {
     api: ApiClient,
     config: Option<PathBuf>,
-    /// `None` if a worker's alerts would say the same.
-    pub down_monitors: Option<DownMonitors>,
+    pub poll_changes: Option<ChangePoll>,
     /// Whether the node has yet to learn that our memory was damaged.
     pub has_unreported_loss: bool,
     uplink: Uplink,
@@ -66,7 +65,7 @@ pub(super) struct PollRequest {
     pub has_messages: bool,
 }
 
-/// The findings of a poll, and the messages about monitors that are only printed. `None` during a
+/// The findings of a poll, and the messages of side products that are only printed. `None` during a
 /// lull.
 pub(super) type PollResult = Result<Option<(PollFindings, Vec<Message>)>, Failure>;
 
@@ -88,7 +87,7 @@ impl Poller {
         Poller {
             api,
             config,
-            down_monitors: Some(DownMonitors::default()),
+            poll_changes: None,
             has_unreported_loss: false,
             uplink: Uplink::default(),
             has_answered: None,
@@ -138,8 +137,8 @@ impl Poller {
             || (isolation != IsolationLevel::None && !self.does_line_work(&request, &facts));
         self.lull = answer_text.and_then(|text| Lull::after(request.now, text, &facts));
 
-        let monitors = self.down_monitors.as_mut().filter(|_| facts.node_answered);
-        let messages = monitors.map(|it| it.poll(&self.api, facts.time.0 / 1000));
+        let poll_changes = self.poll_changes.as_mut().filter(|_| facts.node_answered);
+        let messages = poll_changes.map(|poll| poll(&self.api, facts.time.0 / 1000));
         Ok(Some((facts, messages.unwrap_or_default())))
     }
 

@@ -1,10 +1,9 @@
 //! Makes the backup file, and says when the last one is out of date. `restore` finishes the work of
 //! the setup page on a node that comes from such a file.
 //!
-//! May import: `monitors`.
+//! May import: no other application.
 
 use std::path::Path;
-use std::rc::Rc;
 
 use hypernode_core::contract::event::WriteOrder;
 use hypernode_core::types::clock::Timestamp;
@@ -14,17 +13,15 @@ use hypernode_core::types::network::Source;
 use serde::{Deserialize, Serialize};
 use smol::lock::Mutex;
 
-use super::monitors::MonitorsApp;
 use crate::documents::wallet::read_wallet_text;
 use crate::shell::disk::backup_file::{Backup, LockedColdKey};
 use crate::shell::disk::restore_file::LastBackup;
 use crate::shell::host::random;
 use crate::shell::http::api::Access::{Read, Write};
+use crate::shell::http::api::app::{App, list_own_monitors};
 use crate::shell::http::api::route::Handler::{Async, LongBody, Sync};
-use crate::shell::http::api::route::{get, post};
-use crate::shell::http::api::{
-    ApiError, ApiRequest, ApiResult, AppRoutes, NodeHandle, ok, writing,
-};
+use crate::shell::http::api::route::{Route, get, post};
+use crate::shell::http::api::{ApiError, ApiRequest, ApiResult, NodeHandle, ok, writing};
 pub(super) use restore::spawn_restore;
 
 mod restore;
@@ -63,17 +60,18 @@ struct NewBackup {
     file: String,
 }
 
-pub(super) fn routes(state: Rc<BackupApp>) -> AppRoutes {
-    let routes = vec![
-        get("/v1/backup", Read, Async(|it| Box::pin(show(it))))
-            .summary("Whether the last backup is up to date"),
-        post("/v1/backup", Write, LongBody(|it| Box::pin(create(it))))
-            .summary("Make a backup file; needs the password too"),
-        get("/v1/restore", Read, Sync(restore::show)).summary("What a restored key waits for"),
-        post("/v1/restore", Write, Sync(restore::confirm))
-            .summary("Tell a restored node that no other member will answer"),
-    ];
-    AppRoutes { routes, state, write_metrics: None }
+impl App for BackupApp {
+    fn routes(&self) -> Vec<Route> {
+        vec![
+            get("/v1/backup", Read, Async(|it| Box::pin(show(it))))
+                .summary("Whether the last backup is up to date"),
+            post("/v1/backup", Write, LongBody(|it| Box::pin(create(it))))
+                .summary("Make a backup file; needs the password too"),
+            get("/v1/restore", Read, Sync(restore::show)).summary("What a restored key waits for"),
+            post("/v1/restore", Write, Sync(restore::confirm))
+                .summary("Tell a restored node that no other member will answer"),
+        ]
+    }
 }
 
 async fn show(request: &ApiRequest<'_>) -> ApiResult {
@@ -120,7 +118,7 @@ async fn create(request: &ApiRequest<'_>) -> ApiResult {
 
 /// A backup of this moment, without the cold key.
 async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
-    let monitors = request.app::<MonitorsApp>().own_monitors(request.handle).await?;
+    let monitors = list_own_monitors(&request.service.apps, request.handle).await?;
     let engine = request.engine();
     let chosen = &request.handle.settings;
     let seat = engine.seat()?;

@@ -19,11 +19,11 @@ use hypernode_core::types::network::{ClockSource, Source};
 use smol::channel::{self, Receiver, Sender};
 use smol::future;
 
-use super::AppFrame;
 use crate::settings::providers::Webhook;
 use crate::shell::engine::Engine;
 use crate::shell::host::ticker::period_end;
 use crate::shell::http::api::NodeHandle;
+use crate::shell::http::api::app::AppFrame;
 use crate::shell::net::discovery::route::local_ip;
 use caller::{Caller, Host};
 use files::LineFiles;

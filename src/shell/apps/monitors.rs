@@ -12,12 +12,17 @@ use hypernode_monitors::definition::MonitorId;
 use smol::channel::{Receiver, Sender};
 use smol::lock::Mutex;
 
-use super::AppFrame;
-use crate::shell::http::api::ApiError;
+use crate::shell::http::api::app::{App, AppContext, MonitorKeeper};
+use crate::shell::http::api::metrics::MetricsWriter;
+use crate::shell::http::api::route::Route;
+use crate::shell::http::api::{ApiError, ApiRequest};
+use crate::shell::http::page::{self, Screen};
 use host::MonitorHost;
-pub(super) use routes::routes;
+use hypernode_core::types::message::Message;
 use seat::SeatMonitors;
-pub(crate) use task::{FallbackWorker, MonitorTask};
+use smol::Task;
+use std::rc::Rc;
+use task::MonitorTask;
 
 mod changes;
 mod file_routes;
@@ -29,9 +34,6 @@ mod seat;
 mod task;
 mod worker_link;
 
-/// The most memory of the machine: 900 monitors with their past, and 6,000 accounts of incidents.
-pub(super) const MEMORY_BYTES: usize = 8 << 20;
-
 /// The state that the monitors' task and routes share.
 pub(crate) struct MonitorsApp {
     /// `None` until the monitors have been read from the chain.
@@ -42,25 +44,46 @@ pub(crate) struct MonitorsApp {
     unplaced: RefCell<Vec<MonitorId>>,
     /// Holds a value while the machine has an input that no step has seen.
     has_input: (Sender<()>, Receiver<()>),
-    frames: Sender<AppFrame>,
     seat: RefCell<SeatMonitors>,
 }
 
-impl MonitorsApp {
-    pub(super) fn new(frames: Sender<AppFrame>) -> MonitorsApp {
-        let has_input = smol::channel::bounded(1);
+impl Default for MonitorsApp {
+    fn default() -> MonitorsApp {
         MonitorsApp {
             host: RefCell::default(),
             change_lock: Mutex::new(()),
             unplaced: RefCell::default(),
-            has_input,
-            frames,
+            has_input: smol::channel::bounded(1),
             seat: RefCell::default(),
         }
     }
+}
+
+impl App for MonitorsApp {
+    fn routes(&self) -> Vec<Route> {
+        routes::routes()
+    }
+
+    fn screen(&self) -> Option<Screen> {
+        let as_json = page::link_to_json("overview/monitors");
+        let files = vec![
+            ("monitors.js", include_str!("../../page/monitors.js").into()),
+            ("monitor-file.js", include_str!("../../page/monitor-file.js").into()),
+            ("monitor-form.js", include_str!("../../page/monitor-form.js").into()),
+            ("monitor-list.js", include_str!("../../page/monitor-list.js").into()),
+            ("status.js", include_str!("../../page/status.js").into()),
+            ("status.html", page::frame("status", "Status", "cards", &as_json).into()),
+        ];
+        Some(Screen { files })
+    }
+
+    fn start(self: Rc<Self>, context: &AppContext) -> Vec<Task<()>> {
+        vec![MonitorTask::spawn(self, context)]
+    }
 
     /// Passes a frame to the machine, if it is from a member that is still connected.
-    pub(super) fn on_frame(&self, node: &Node, now: Now, peer: PeerId, frame: &[u8]) {
+    fn on_message(&self, node: &Node, now: Now, peer: PeerId, message: &Message) {
+        let Message::Monitor(frame) = message else { return };
         let sender = node.connected_members().find(|(id, _)| *id == peer);
         if let (Some(sender), Ok(mut host)) = (sender, self.host()) {
             host.machine.on_frame(now.wall, sender, frame);
@@ -68,12 +91,25 @@ impl MonitorsApp {
         }
     }
 
+    fn write_metrics(&self, request: &ApiRequest<'_>, metrics: &mut MetricsWriter) {
+        routes::write_metrics(request, metrics);
+    }
+
+    fn monitor_keeper(&self) -> Option<&dyn MonitorKeeper> {
+        Some(self)
+    }
+
     /// Saves the monitors and drops them.
-    pub(super) fn close(&self, now: Now) {
+    fn close(&self, now: Now) {
         if let Some(mut host) = self.host.take() {
             host.save_all(now.mono);
         }
     }
+}
+
+impl MonitorsApp {
+    /// The most memory of the machine: 900 monitors with their past, and 6,000 accounts of incidents.
+    pub(crate) const MEMORY_BYTES: usize = 8 << 20;
 
     /// The monitors, or an error while they are being read. Do not hold them across an `await`.
     fn host(&self) -> Result<RefMut<'_, MonitorHost>, ApiError> {

@@ -16,13 +16,17 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::node::Node;
+use hypernode_core::types::clock::Now;
+use hypernode_core::types::message::Message;
+use smol::Task;
 
 use crate::settings::mailbox::{MailboxChoice, URL_BYTES_MAX};
-pub(super) use routes::routes;
-pub(super) use task::run;
+use crate::shell::http::api::app::{App, AppContext};
+use crate::shell::http::api::route::Route;
 
 mod letter;
 mod risk;
@@ -40,9 +44,19 @@ pub(crate) struct ReconnectApp {
     error: RefCell<Option<String>>,
 }
 
-impl ReconnectApp {
+impl App for ReconnectApp {
+    fn routes(&self) -> Vec<Route> {
+        routes::routes()
+    }
+
+    fn start(self: Rc<Self>, context: &AppContext) -> Vec<Task<()>> {
+        let search = task::run(self, Rc::clone(&context.handle), context.frames.clone());
+        vec![context.executor.spawn(search)]
+    }
+
     /// Notes which mailbox a peer uses. A newcomer may say so before we know that it is a member.
-    pub(super) fn on_mailbox(&self, node: &Node, peer: PeerId, url: &str) {
+    fn on_message(&self, node: &Node, _now: Now, peer: PeerId, message: &Message) {
+        let Message::Mailbox(url) = message else { return };
         let (mut choices, connected) = (self.choices.borrow_mut(), node.ready_peers());
         let text = Some(url).filter(|it| it.len() <= URL_BYTES_MAX);
         let choice = text.and_then(|it| MailboxChoice::parse(it).ok());

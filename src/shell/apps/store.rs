@@ -3,37 +3,40 @@
 //!
 //! May import: no other application.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::documents::SpaceDocument;
+use crate::shell::engine::Engine;
+use crate::shell::health::key_spaces::KeySpaces;
+use crate::shell::http::api::app::{App, AppContext};
+use crate::shell::http::api::metrics::MetricsWriter;
+use crate::shell::http::page::Screen;
 use hyper::body::{Body, Incoming};
 use hyper::header::CONTENT_TYPE;
 use hyper::http::request::Parts;
 use hyper::{Method, Request};
 use hypernode_core::records::index::RecordIndex;
+use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_http::timeout;
 use hypernode_kv::{Store, write_timeout};
 use hypernode_runner::http::{self, Server};
 use hypernode_runner::{CALL_BYTES_MAX, Phase, Program};
-use smol::Timer;
 use smol::channel::{Receiver, Sender};
 use smol::lock::{Mutex, Semaphore};
+use smol::{Task, Timer};
 
 use crate::shell::host::child;
 use crate::shell::host::tasks::Job;
 use crate::shell::http::api::Access::{Read, WriteData};
 use crate::shell::http::api::exchange::{self, CONNECTION_TIMEOUT_MS, HttpExchange};
-use crate::shell::http::api::route::{Handler, JSON, get, post};
-use crate::shell::http::api::spaces::{DEFAULT_KEY_SPACE, require_rules_2};
-use crate::shell::http::api::{ApiError, AppRoutes, NodeHandle, RawResult, text_option};
+use crate::shell::http::api::route::{Handler, JSON, Route, get, post};
+use crate::shell::http::api::spaces::{self, DEFAULT_KEY_SPACE, require_rules_2};
+use crate::shell::http::api::{ApiError, ApiRequest, NodeHandle, RawResult, text_option};
 
-/// The most memory that the node uses for the store's requests and answers.
-pub(super) const MEMORY_BYTES: usize = CONCURRENT_BODIES_MAX * BODY_BYTES_MAX
-    + CONCURRENT_STREAMS_MAX * 4 * http::STREAMING_BUFFER_BYTES
-    + http::ANSWER_BYTES_MAX;
 /// The longest body that the node holds in memory. A longer one is passed on as it arrives.
 const BODY_BYTES_MAX: usize = 128 * 1024;
 /// The most long bodies that are held at the same time. Further requests wait.
@@ -51,7 +54,9 @@ const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(50);
 const EXTERNAL_STORE_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state that the store's task and routes share.
-pub(super) struct StoreApp {
+pub(crate) struct StoreApp {
+    /// What the programs beside the node have reported.
+    pub(crate) key_spaces: RefCell<KeySpaces>,
     /// Closed when a client first needs the store. Nothing is ever sent.
     start_signal: (Sender<()>, Receiver<()>),
     /// When the store's process last ended. Its reports from before say nothing about the next one.
@@ -71,7 +76,7 @@ struct KeySpace<'a> {
 }
 
 /// All routes are forwarded to the key space that the option `space` names, which checks the query.
-pub(super) fn routes(state: Rc<StoreApp>) -> AppRoutes {
+fn forwarded_routes() -> Vec<Route> {
     let store = Handler::Raw(|client, head, body| Box::pin(forward(client, head, body)));
     let routes = [
         get("/v1/kv", Read, store)
@@ -97,13 +102,50 @@ pub(super) fn routes(state: Rc<StoreApp>) -> AppRoutes {
             .summary("The leases that a gateway renews, in postcard"),
         post("/v1/kv/query", Read, store).summary("A read of a gateway, in protobuf"),
     ];
-    let routes = routes.into_iter().map(|route| route.text_options(&["space"])).collect();
-    AppRoutes { routes, state, write_metrics: None }
+    routes.into_iter().map(|route| route.text_options(&["space"])).collect()
 }
 
-impl StoreApp {
-    pub(super) fn new() -> StoreApp {
+impl App for StoreApp {
+    fn routes(&self) -> Vec<Route> {
+        spaces::routes().into_iter().chain(forwarded_routes()).collect()
+    }
+
+    fn screen(&self) -> Option<Screen> {
+        Some(Screen { files: vec![("keys.js", include_str!("../../page/keys.js").into())] })
+    }
+
+    /// The store is a process of its own, so that no fault in it can stop a seal.
+    fn start(self: Rc<Self>, context: &AppContext) -> Vec<Task<()>> {
+        let Some(child_command) = &context.child_command else { return Vec::new() };
+        let settings = &context.handle.settings.configured;
+        let listen = settings.etcd_listen.map_or_else(|| "off".to_owned(), |it| it.to_string());
+
+        let mut command = child_command(&["kv", "serve", "--listen", &listen]);
+        command.env("HYPERNODE_LOG", settings.log.general.as_str());
+        // The file may have lost this line since the node has read it.
+        command.envs(settings.requires_token.then_some(("HYPERNODE_REQUIRE_TOKEN", "on")));
+
+        let run = self.run(Rc::clone(&context.handle), command, settings.etcd_listen.is_some());
+        vec![context.executor.spawn(run)]
+    }
+
+    fn write_metrics(&self, request: &ApiRequest<'_>, metrics: &mut MetricsWriter) {
+        spaces::write_metrics(&self.key_spaces(request.handle), metrics);
+    }
+
+    fn find_problems(&self, handle: &NodeHandle, engine: &Engine) -> Vec<Reason> {
+        self.key_spaces.borrow_mut().find_problems(engine, &handle.tasks, handle.now())
+    }
+
+    fn key_spaces(&self, handle: &NodeHandle) -> Vec<SpaceDocument> {
+        spaces::list(&self.key_spaces.borrow(), handle)
+    }
+}
+
+impl Default for StoreApp {
+    fn default() -> StoreApp {
         StoreApp {
+            key_spaces: RefCell::default(),
             start_signal: smol::channel::bounded(1),
             ended_at: Cell::default(),
             body_permits: Semaphore::new(CONCURRENT_BODIES_MAX),
@@ -111,15 +153,17 @@ impl StoreApp {
             response_lock: Mutex::new(()),
         }
     }
+}
+
+impl StoreApp {
+    /// The most memory that the node uses for the store's requests and answers.
+    pub(crate) const MEMORY_BYTES: usize = CONCURRENT_BODIES_MAX * BODY_BYTES_MAX
+        + CONCURRENT_STREAMS_MAX * 4 * http::STREAMING_BUFFER_BYTES
+        + http::ANSWER_BYTES_MAX;
 
     /// Runs the store until the future is dropped: `at_once`, or from its first use by any member.
     /// Only if all members run it can they compare their states and prune old calls.
-    pub(super) async fn run(
-        self: Rc<Self>,
-        handle: Rc<NodeHandle>,
-        mut command: Command,
-        at_once: bool,
-    ) {
+    async fn run(self: Rc<Self>, handle: Rc<NodeHandle>, mut command: Command, at_once: bool) {
         let Ok(space) = KeySpace::new(&handle, None) else { return };
         while !(at_once || self.start_signal.1.is_closed() || space.has_calls()) {
             smol::future::or(handle.ticker.next(), async { _ = self.start_signal.1.recv().await })
@@ -189,8 +233,7 @@ impl<'a> KeySpace<'a> {
         if is_ours {
             app.start_signal.0.close();
         }
-        let spaces = &self.handle.key_spaces;
-        let last = spaces.borrow().reports.get(&self.topic).map(|(it, at)| (it.phase, *at));
+        let last = app.key_spaces.borrow().reports.get(&self.topic).map(|(it, at)| (it.phase, *at));
         if last.is_some_and(|(phase, at)| phase == Phase::Running && at > app.ended_at.get()) {
             return Ok(());
         }
@@ -200,7 +243,7 @@ impl<'a> KeySpace<'a> {
             }
             Timer::after(CONNECT_RETRY_DELAY).await;
         }
-        Err(self.not_running_error())
+        Err(self.not_running_error(app))
     }
 
     async fn ask(&self, client: &HttpExchange<'_>, head: &Parts, body: Incoming) -> RawResult {
@@ -237,7 +280,9 @@ impl<'a> KeySpace<'a> {
                 "ask for less, or on etcd's port",
             )),
             // A write may have arrived before the store stopped, so it gets the error below.
-            Err(_) if !self.server.answers().await && !is_write => Err(self.not_running_error()),
+            Err(_) if !self.server.answers().await && !is_write => {
+                Err(self.not_running_error(client.app()))
+            }
             Err(_) => Err(ApiError::unavailable(
                 "unavailable",
                 "the key-value store does not answer",
@@ -246,8 +291,8 @@ impl<'a> KeySpace<'a> {
         }
     }
 
-    fn not_running_error(&self) -> ApiError {
-        let (name, spaces) = (self.name.as_str(), self.handle.key_spaces.borrow());
+    fn not_running_error(&self, app: &StoreApp) -> ApiError {
+        let (name, spaces) = (self.name.as_str(), app.key_spaces.borrow());
         let reason = spaces.reports.get(&self.topic).and_then(|(it, _)| it.reason.as_ref());
         let reason = reason.map(|it| format!(": {it}")).unwrap_or_default();
         let message = format!("the key space {name} does not run on this node{reason}");

@@ -6,9 +6,8 @@
 //! bytes of requests and of unread answers are bounded.
 //!
 //! Read `route.rs` first, which lists the masternode's routes. `exchange.rs` takes a request from
-//! its connection through `access.rs` to its handler. Applications add their own [`AppRoutes`].
+//! its connection through `access.rs` to its handler. Applications plug in through `app.rs`.
 
-use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::IpAddr;
@@ -39,7 +38,8 @@ use crate::shell::net::tcp;
 
 pub(crate) mod absence_causes;
 mod access;
-mod answer;
+pub(crate) mod answer;
+pub(crate) mod app;
 mod chain;
 pub(crate) mod change_state;
 mod cold_key;
@@ -88,7 +88,6 @@ pub(crate) use node_handle::NodeHandle;
 pub(crate) use request::{ApiRequest, text_option};
 pub(crate) use service::ApiState;
 pub use socket::{SOCKET_PATH_MAX, SocketError, bind};
-pub(crate) use spaces::DEFAULT_KEY_SPACE;
 pub(crate) use writing::QUOTA_WAIT_MS_MAX;
 
 /// The most memory that the API may use, in bytes. The socket and the port each hold a request for
@@ -127,15 +126,6 @@ pub struct ApiContext {
     pub clock: Rc<SystemClock>,
     pub refused: Refused,
     pub submissions: Sender<Submission>,
-}
-
-/// What an application adds to the API. Its routes get the same checks and limits as all others.
-pub(crate) struct AppRoutes {
-    pub routes: Vec<route::Route>,
-    /// The application's state, which its handlers get back from [`ApiRequest::app`].
-    pub state: Rc<dyn Any>,
-    /// Adds the application's series to `/metrics`.
-    pub write_metrics: Option<fn(&ApiRequest<'_>, &mut metrics::MetricsWriter)>,
 }
 
 /// The running API. Dropping this value stops the API and deletes its socket.

@@ -2,6 +2,8 @@
 
 use std::sync::LazyLock;
 
+use hyper::body::Bytes;
+
 macro_rules! include_files {
     ($($name:literal,)*) => {
         &[$(($name, include_str!(concat!("../../page/", $name)))),*]
@@ -33,7 +35,6 @@ static FILES: &[(&str, &str)] = include_files![
     "icon.svg",
     "income.js",
     "invite.js",
-    "keys.js",
     "leave.js",
     "list.js",
     "live.js",
@@ -43,10 +44,6 @@ static FILES: &[(&str, &str)] = include_files![
     "masternode.js",
     "members.js",
     "membership.js",
-    "monitor-file.js",
-    "monitor-form.js",
-    "monitor-list.js",
-    "monitors.js",
     "needs.js",
     "network-state.js",
     "picture.js",
@@ -58,13 +55,13 @@ static FILES: &[(&str, &str)] = include_files![
     "registration.js",
     "rescue.js",
     "round.js",
+    "screens.js",
     "settings.js",
     "setup-form.js",
     "setup-restore.js",
     "setup.css",
     "setup.js",
     "stamp.js",
-    "status.js",
     "steps.js",
     "tools.css",
     "tools.js",
@@ -75,13 +72,11 @@ static FILES: &[(&str, &str)] = include_files![
 ];
 
 /// The pages, each with the name of its HTML file.
-static PAGES: LazyLock<[(&str, String); 5]> = LazyLock::new(|| {
-    let json = |path| format!(r#"The same figures are available <a href="{path}">as JSON</a>."#);
+static PAGES: LazyLock<[(&str, String); 4]> = LazyLock::new(|| {
     let health = r#"Without it, <a href="health">health</a> says whether the node is well."#;
-    let list = json("overview/masternodes");
+    let list = link_to_json("overview/masternodes");
     [
         ("index.html", frame("main", "hypernode", "cards tools masternode", health)),
-        ("status.html", frame("status", "Status", "cards", &json("overview/monitors"))),
         ("list.html", frame("list", "Masternodes", "cards masternode", &list)),
         ("setup.html", frame("setup", "Set up hypernode", "setup", "")),
         ("rescue.html", frame("rescue", "Repair hypernode", "setup", "")),
@@ -89,39 +84,80 @@ static PAGES: LazyLock<[(&str, String); 5]> = LazyLock::new(|| {
 });
 
 /// The HTML that loads the script `name`. `fallback` is for browsers without JavaScript.
-fn frame(name: &str, title: &str, styles: &str, fallback: &str) -> String {
+pub(crate) fn frame(name: &str, title: &str, styles: &str, fallback: &str) -> String {
     let link = |it| format!(r#"<link rel="stylesheet" href="page/{it}.css" />"#);
     let links: String = ["base"].into_iter().chain(styles.split(' ')).map(link).collect();
     let html = include_str!("../../page/frame.html").replace("<!-- styles -->", &links);
     html.replace("$name", name).replace("$title", title).replace("$fallback", fallback)
 }
 
-/// Where to send a browser that asks for a page with a slash at the end. The page cannot be served
-/// there, because its links are relative. So is the result, since a proxy may have added a prefix.
-pub(crate) fn find_redirect(path: &str) -> Option<&'static str> {
-    match path {
-        "/status/" => Some("../status"),
-        "/masternodes/" => Some("../masternodes"),
-        _ => None,
+/// What a page of figures says to a browser without JavaScript.
+pub(crate) fn link_to_json(path: &str) -> String {
+    format!(r#"The same figures are available <a href="{path}">as JSON</a>."#)
+}
+
+/// What an application adds to the page.
+pub(crate) struct Screen {
+    /// The name and the content of each file. The first is a script whose default export is a
+    /// `Screen` of `screens.js`. A file `NAME.html` is for the route `/NAME`.
+    pub files: Vec<(&'static str, Bytes)>,
+}
+
+/// The files of the page, with those of the applications.
+#[derive(Default)]
+pub(crate) struct PageFiles {
+    added: Vec<(&'static str, Bytes)>,
+}
+
+impl PageFiles {
+    /// Replaces `screens.js` by a script that loads these screens.
+    pub(crate) fn with_screens(screens: impl Iterator<Item = Screen>) -> PageFiles {
+        let (mut added, mut imports, mut names) = (Vec::new(), String::new(), Vec::new());
+        for (number, Screen { files }) in screens.enumerate() {
+            imports += &format!("import screen{number} from \"./{}\";\n", files[0].0);
+            names.push(format!("screen{number}"));
+            added.extend(files);
+        }
+
+        let script = format!("{imports}export const SCREENS = [{}];\n", names.join(", "));
+        added.push(("screens.js", script.into()));
+        PageFiles { added }
+    }
+
+    /// The media type and the content of the file at a path.
+    pub(crate) fn find(&self, path: &str) -> Option<(&'static str, Bytes)> {
+        let name = match path {
+            "/" => "index.html",
+            PUBLIC_LIST_PATH => "list.html",
+            _ => match path.strip_prefix("/page/") {
+                Some(name) => name,
+                None => &format!("{}.html", path.strip_prefix('/')?),
+            },
+        };
+
+        let added = self.added.iter().find(|(it, _)| *it == name).map(|(_, bytes)| bytes.clone());
+        let pages = PAGES.iter().map(|(name, html)| (*name, html.as_str()));
+        let own = FILES.iter().copied().chain(pages).find(|(it, _)| *it == name);
+        Some((media_type(name), added.or(own.map(|(_, text)| text.into()))?))
+    }
+
+    /// Where to send a browser that asks for a page with a slash at the end. The page cannot be
+    /// served there, because its links are relative. So is the result, since a proxy may have added
+    /// a prefix.
+    pub(crate) fn find_redirect(&self, path: &str) -> Option<String> {
+        let page = path.strip_suffix('/')?;
+        let name = page.strip_prefix('/')?;
+        let is_added = self.added.iter().any(|(it, _)| it.strip_suffix(".html") == Some(name));
+        (is_added || page == PUBLIC_LIST_PATH).then(|| format!("../{name}"))
     }
 }
 
-/// The media type and the text of the file at a path.
-pub(crate) fn file(path: &str) -> Option<(&'static str, &'static str)> {
-    let name = match path {
-        "/" => "index.html",
-        "/status" => "status.html",
-        PUBLIC_LIST_PATH => "list.html",
-        _ => path.strip_prefix("/page/")?,
-    };
-    let pages = PAGES.iter().map(|(name, html)| (*name, html.as_str()));
-    let (_, text) = FILES.iter().copied().chain(pages).find(|(it, _)| *it == name)?;
-    let kind = match name.rsplit_once('.').map(|(_, ending)| ending) {
+fn media_type(name: &str) -> &'static str {
+    match name.rsplit_once('.').map(|(_, ending)| ending) {
         Some("html") => "text/html; charset=utf-8",
         Some("css") => "text/css; charset=utf-8",
         Some("js" | "mjs") => "text/javascript; charset=utf-8",
         Some("svg") => "image/svg+xml",
         Some(_) | None => "text/plain; charset=utf-8",
-    };
-    Some((kind, text))
+    }
 }

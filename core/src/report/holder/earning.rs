@@ -2,7 +2,7 @@
 //! `node/signing/earning.rs` decides when the node holds its heartbeats back.
 
 use super::{HolderInputs, HolderStatus, QuorumState, Stage, Warning};
-use crate::report::signing;
+use crate::report::held_back::is_held_back;
 use crate::types::checkpoint::Registered;
 
 impl HolderInputs<'_> {
@@ -14,7 +14,7 @@ impl HolderInputs<'_> {
             let next = "It sends no heartbeats, because they would earn for another address.";
             "Registered for another address".clone_into(&mut registration.title);
             (registration.next, registration.next_at) = (Some(next.to_owned()), None);
-        } else if signing::is_held_back(self.status) {
+        } else if is_held_back(self.status) {
             if registration.stage == Stage::Active {
                 let next =
                     "It signs nothing at present, and so earns nothing. Its health says why.";
@@ -49,7 +49,7 @@ impl HolderInputs<'_> {
                 "it may not vote yet"
             }
             Stage::Counted => "it waits for a seal with its heartbeat",
-            Stage::Active if signing::is_held_back(self.status) => "it signs nothing",
+            Stage::Active if is_held_back(self.status) => "it signs nothing",
             Stage::Active if warns("not_heard") => "its heartbeats do not arrive",
             Stage::Active if answers.quorum.state == QuorumState::Stalled => "seals have stopped",
             Stage::Active | Stage::Ending | Stage::Founder | Stage::Unknown => return None,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{AnswerSource, HolderInputs};
 use crate::contract::status::LedgerState;
 use crate::report::ages::{SEAL_OVERDUE_ROUNDS, seal_age};
-use crate::report::signing;
+use crate::report::held_back::is_held_back;
 use crate::rules::beats::Beats;
 use crate::rules::voters;
 use crate::types::address::Address;
@@ -271,7 +271,7 @@ impl HolderInputs<'_> {
 
     fn would_not_vote(&self, voter: &PublicKey) -> bool {
         match *voter == self.status.public_key {
-            true => signing::is_held_back(self.status) || self.seals_until_vote.is_some(),
+            true => is_held_back(self.status) || self.seals_until_vote.is_some(),
             false => (self.is_mute)(voter),
         }
     }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{AnswerSource, HolderInputs, NETWORK_IS_FULL};
 use crate::contract::status::{SignProtection, Standing};
-use crate::report::signing;
+use crate::report::held_back::is_held_back;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
 use crate::types::clock::{Round, Timestamp, words};
 use crate::types::message::inquiry::{EndCause, Ending, Facts, RefusedRow};
@@ -398,7 +398,7 @@ impl HolderInputs<'_> {
                 "It first makes sure that no other node uses its key, and then starts to earn.";
             return answer.with_next(next, ready_in.map(end_of));
         }
-        if signing::is_held_back(self.status) {
+        if is_held_back(self.status) {
             return answer.with_next("It signs nothing at present. Its health says why.", None);
         }
 

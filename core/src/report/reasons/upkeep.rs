@@ -56,6 +56,14 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .event(Update)
         .alerts()
         .local(),
+    task("left_out", "Something that you have used has stopped")
+        .when(
+            "for two weeks, if the owner has used monitors or the key-value store, and the node \
+             now runs [a coin's build](../start/install.md#a-coins-build)",
+        )
+        .event(Update)
+        .alerts()
+        .local(),
     task("member_outdated", "A member must update")
         .when(
             "a member runs [a release that is too old](../operate/upgrading.md), so this node has \

@@ -18,14 +18,13 @@ use curve25519_dalek::traits::VartimeMultiscalarMul;
 use sha2::{Digest, Sha512};
 
 use super::{Claim, PublicKey};
-use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::hash::{Hash, Hasher, hash};
 
 /// The most signatures in one equation. More would gain little, and each needs 3 KiB meanwhile.
 pub(super) const BATCH_MAX: usize = 64;
 /// The most keys whose points are remembered: those of a full registry, and of some strangers.
 /// Members sign in turns, so with less room nearly no key would be found. Each takes 300 bytes.
-const KEY_POINTS_MAX: usize = REGISTRY_MAX + 1_024;
+const KEY_POINTS_MAX: usize = 4_096 + 1_024;
 
 /// A number of 256 bits, with its high half first.
 type Wide = (u128, u128);

@@ -6,12 +6,13 @@ use std::ops::Range;
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::rng::Rng;
+use hypernode_core::types::watch::Delivery;
 use hypernode_core::types::watch::Entrusted;
 use hypernode_monitors::definition::{
     Check, Definition, MonitorId, Secrets, Timing, hash_ping_secret,
 };
 use hypernode_monitors::document::MonitorDocument;
-use hypernode_monitors::probe::{Alert, Delivery, Outcome, Probe, Problem, Scope};
+use hypernode_monitors::probe::{Alert, Outcome, Probe, Problem, Scope};
 use hypernode_monitors::{
     HISTORY_SAVE_INTERVAL_MS, HistoryDepth, JobSignal, Line, MonitorRecord, Monitors, SavedHistory,
     SavedState, Surroundings,

@@ -11,12 +11,12 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::ApiClient;
 use crate::base::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
 use crate::base::input::config::Layers;
 use crate::base::input::{file, secret};
 use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::{ColdKeyDocument, MembersDocument, NewRecord};
 use crate::shell::host::clock::{SystemClock, sleep};
 use crate::units::duration::words;

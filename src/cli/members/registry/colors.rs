@@ -14,8 +14,8 @@ use super::replay::retry_while_locked;
 use super::{failure, ledger_and_network};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::text::output::{Output, print_stderr};
-use crate::cli::global_options::GlobalOptions;
 use crate::shell::disk::draft::Draft;
 use crate::shell::disk::ledger::{HostListsByColor as Lists, LedgerFile};
 

@@ -15,9 +15,9 @@ use super::running_node::{Wanted, fetch_or_replay};
 use super::{RegisteredRow, ledger_and_network};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
-use crate::cli::global_options::GlobalOptions;
 use crate::units::number::{format_count, parse_unsigned};
 
 /// Characters of a data field in the table.

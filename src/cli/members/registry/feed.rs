@@ -14,8 +14,8 @@ use serde::Serialize;
 
 use super::{failure, ledger_and_network};
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::text::output::{Output, print_stderr};
-use crate::cli::global_options::GlobalOptions;
 use crate::shell::disk::ledger::LedgerFile;
 use crate::shell::host::clock::sleep;
 use crate::units::number::parse_unsigned;

@@ -8,8 +8,8 @@ use hypernode_runner::CALL_BYTES_MAX;
 use serde_json::Value;
 
 use crate::base::failure::Failure;
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::{self, ApiClient, TOKEN_ENV_VAR};
-use crate::cli::global_options::GlobalOptions;
 
 /// The time limit of a request. It exceeds the store's own, since a write may have to wait out the
 /// slot of a dead member.

@@ -17,17 +17,17 @@ use smol::stream::StreamExt;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::api::ApiClient;
 use crate::base::input::config::Layers;
 use crate::base::input::parent;
 use crate::base::text::output::start_log;
-use crate::cli::global_options::GlobalOptions;
 use crate::settings::memory::MemoryClass;
 use crate::settings::value::{self, CompactAfter, parse_compact_after};
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::host::card::runs_card_image;
 use crate::shell::host::process;
-use crate::shell::http::api::DEFAULT_KEY_SPACE;
+use crate::shell::http::api::spaces::DEFAULT_KEY_SPACE;
 use crate::shell::net::tcp;
 
 /// The descriptors for all but the clients on the port: the node's requests, refused clients, files.

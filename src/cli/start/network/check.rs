@@ -12,10 +12,10 @@ use super::ledger_check;
 use super::review::{self, Finding};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::config::Layers;
 use crate::base::input::network_file;
 use crate::base::text::output::Output;
-use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
 
 /// Check a network file: errors, and what is allowed but hardly meant, each with its line. Before

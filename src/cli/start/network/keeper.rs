@@ -10,9 +10,9 @@ use serde::de::DeserializeOwned;
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::{api, file, secret};
 use crate::base::text::output::{escape_path, print_stderr, shell_quote};
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::Document;
 
 /// The file holds a network file, and up to 4,096 voters.

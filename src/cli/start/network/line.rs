@@ -5,9 +5,9 @@ use hypernode_core::types::host_port::HostPort;
 
 use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::join_target::line_failure;
 use crate::base::text::output::{Output, print_stderr};
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::join_line::JoinLineDocument;
 
 /// Print the line with which anybody joins a public network. It has no secret, and never expires.

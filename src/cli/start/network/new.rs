@@ -20,11 +20,11 @@ use super::clock_check;
 use super::review::{self, Finding};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::config::PORT;
 use crate::base::input::host_name::{self, parse_name};
 use crate::base::input::period::{Deadline, parse_deadline};
 use crate::base::text::output::{Output, shell_quote};
-use crate::cli::global_options::GlobalOptions;
 use crate::cli::start::{hints, launch, mailbox_question};
 use crate::services::new_node::outcome::NodeOutcome;
 use crate::services::new_node::{

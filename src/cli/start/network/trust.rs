@@ -21,9 +21,9 @@ use serde::Serialize;
 use super::keeper::{self, FILE_MODE, FileKind, Keys};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
 use crate::base::input::{api, file, network_file};
 use crate::base::text::output::Output;
-use crate::cli::global_options::GlobalOptions;
 use crate::documents::keepers::{MemberElsewhere, TrustDocument};
 use signers::Signers;
 

@@ -2,7 +2,7 @@
 
 use hypernode_core::homes::line::LineState;
 use hypernode_core::types::key::PublicKey;
-use hypernode_monitors::probe::Delivery;
+use hypernode_core::types::watch::Delivery;
 use serde_json::{Value, json};
 
 use super::super::condition::IsolationLevel;

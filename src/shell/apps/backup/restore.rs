@@ -10,9 +10,9 @@ use smol::{LocalExecutor, Task, Timer};
 
 use super::{data_dir, file_error};
 use crate::documents::restore::{RestoreConfirmation, RestoreDocument};
-use crate::shell::apps::monitors::MonitorsApp;
 use crate::shell::disk::restore_file::PendingRestore;
 use crate::shell::engine::Engine;
+use crate::shell::http::api::app::{MountedApp, find_monitor_keeper};
 use crate::shell::http::api::{ApiError, ApiRequest, ApiResult, NodeHandle, ok};
 
 /// The pause between two attempts to add the monitors. They end once the node is a member.
@@ -21,28 +21,44 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(3);
 /// Call this before the core gets its first input.
 pub(crate) fn spawn_restore(
     executor: &LocalExecutor<'static>,
-    monitors: Rc<MonitorsApp>,
+    apps: Vec<MountedApp>,
     handle: Rc<NodeHandle>,
 ) -> Task<()> {
     let pending = read(&handle).inspect_err(|it| log::error!("{}", it.message)).unwrap_or_default();
-    monitors.carry(&handle, &pending.monitors);
+    let mut left_over = PendingRestore::default();
+    match find_monitor_keeper(&apps) {
+        Some(keeper) => {
+            keeper.carry(&handle, &pending.monitors);
+            handle.engine_mut().board.monitors_to_restore = pending.monitors.len();
+        }
+        // They wait in the file for a program that has monitors.
+        None => left_over.monitors.clone_from(&pending.monitors),
+    }
     handle.engine_mut().set_restored_key(pending.wait.clone());
-    handle.engine_mut().board.monitors_to_restore = pending.monitors.len();
     handle.engine_mut().board.is_named_by_cold_key = pending.is_by_cold_key;
+
     executor.spawn(async move {
         // Meanwhile the node's health says that monitors are missing, or why it cannot write.
-        while !monitors.adopt_monitors(&handle).await.unwrap_or(false) {
+        while !adopt_monitors(&apps, &handle).await.unwrap_or(false) {
             Timer::after(RETRY_INTERVAL).await;
         }
         handle.engine_mut().set_restored_key(None);
         handle.engine_mut().board.monitors_to_restore = 0;
-        if pending != PendingRestore::default() {
-            match write(&handle, &PendingRestore::default()) {
+        if pending != left_over {
+            match write(&handle, &left_over) {
                 Ok(()) => log::info!("the restore is complete"),
                 Err(error) => log::warn!("{}", error.message),
             }
         }
     })
+}
+
+/// Returns whether the restore is complete.
+async fn adopt_monitors(apps: &[MountedApp], handle: &NodeHandle) -> Result<bool, ApiError> {
+    match find_monitor_keeper(apps) {
+        Some(keeper) => keeper.adopt(handle).await,
+        None => Ok(handle.engine().node()?.knows_own_past()),
+    }
 }
 
 pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {

@@ -1,6 +1,5 @@
 //! The routes that manage monitors, take the reports of jobs, and hand out probes.
 
-use std::rc::Rc;
 use std::time::Duration;
 
 use hyper::body::Incoming;
@@ -30,11 +29,10 @@ use crate::documents::find_member;
 use crate::shell::http::api::Access::{self, Owner, Read, Write};
 use crate::shell::http::api::lookup;
 use crate::shell::http::api::metrics::{MetricsWriter, label, seconds};
-use crate::shell::http::api::route::Handler::{Async, LongBody, Raw, Sync};
-use crate::shell::http::api::route::{get, post};
+use crate::shell::http::api::route::Handler::{Async, LongBody, PageFile, Raw, Sync};
+use crate::shell::http::api::route::{Route, get, post};
 use crate::shell::http::api::{
-    ApiContext, ApiError, ApiRequest, ApiResult, AppRoutes, HttpExchange, RawResult, exchange, ok,
-    writing,
+    ApiContext, ApiError, ApiRequest, ApiResult, HttpExchange, RawResult, exchange, ok, writing,
 };
 
 /// How the path begins at which a job reports.
@@ -42,9 +40,9 @@ const PING_PREFIX: &str = "/ping/";
 const TEXT: &str = "text/plain";
 const MONITOR_SCHEMA: &str = "hypernode.monitor/1";
 
-pub(crate) fn routes(state: Rc<MonitorsApp>) -> AppRoutes {
+pub(super) fn routes() -> Vec<Route> {
     let ping = Raw(|http, head, body| Box::pin(answer_ping(http, head, body)));
-    let routes = vec![
+    vec![
         get("/v1/monitors", Read, Sync(list))
             .summary("The monitors of all members")
             .numeric_options(&["history"])
@@ -59,13 +57,13 @@ pub(crate) fn routes(state: Rc<MonitorsApp>) -> AppRoutes {
             .numeric_options(&["secrets"]),
         post("/v1/monitor-file", Write, LongBody(|it| Box::pin(file_routes::import(it))))
             .summary("Import a file of monitors"),
+        get("/status", Access::None, PageFile).summary("The status page of the public monitors"),
         get("/overview/monitors", Access::None, Sync(list_public)).summary("The public monitors"),
         get("/ping/{secret}", Access::None, ping).summary("A job's report").media_type(TEXT),
         post("/ping/{secret}", Access::None, ping).summary("A job's report").media_type(TEXT),
         post("/v1/probes", Owner, Async(|it| Box::pin(exchange_work(it))))
             .summary("Report probes and alerts, and fetch new ones"),
-    ];
-    AppRoutes { routes, state, write_metrics: Some(write_metrics) }
+    ]
 }
 
 /// Lists the monitors of all members, or of one.
@@ -192,7 +190,7 @@ async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Counts all our monitors, and names those of all members that the client may know of.
-fn write_metrics(request: &ApiRequest<'_>, metrics: &mut MetricsWriter) {
+pub(super) fn write_metrics(request: &ApiRequest<'_>, metrics: &mut MetricsWriter) {
     use MonitorState::{Down, Paused, Unknown, Up};
     let Ok(all) = describe(request, HistoryDepth::None, |_, _| true) else { return };
     let counts = [Up, Down, Unknown, Paused].map(|state| {

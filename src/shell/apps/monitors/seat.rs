@@ -21,6 +21,8 @@ use super::host::{ReadProgress, read_records};
 use super::routes::write_record;
 use crate::shell::disk::backup_file::CarriedMonitor;
 use crate::shell::engine::Engine;
+use crate::shell::http::api::app::{MonitorKeeper, OwnMonitors};
+use crate::shell::http::api::route::BoxFuture;
 use crate::shell::http::api::{ApiError, NodeHandle};
 
 /// The monitors of this member under all its keys. The chain is read only when somebody asks.
@@ -67,10 +69,8 @@ impl SeatMonitors {
     }
 }
 
-impl MonitorsApp {
-    /// Takes the monitors of a backup file, for [`Self::adopt_monitors`]. Call this before the
-    /// monitors start, so that a first probe has its secrets.
-    pub(crate) fn carry(&self, handle: &NodeHandle, monitors: &[CarriedMonitor]) {
+impl MonitorKeeper for MonitorsApp {
+    fn carry(&self, handle: &NodeHandle, monitors: &[CarriedMonitor]) {
         let parse = |it: &CarriedMonitor| match MonitorRecord::parse(&it.record)? {
             MonitorRecord::Set(definition) => Some((
                 definition,
@@ -93,11 +93,18 @@ impl MonitorsApp {
         self.seat.replace(SeatMonitors { carried, ..SeatMonitors::default() });
     }
 
+    fn adopt<'a>(&'a self, handle: &'a NodeHandle) -> BoxFuture<'a, Result<bool, ApiError>> {
+        Box::pin(self.adopt_monitors(handle))
+    }
+
+    fn list_own<'a>(&'a self, handle: &'a NodeHandle) -> BoxFuture<'a, OwnMonitors> {
+        Box::pin(self.own_monitors(handle))
+    }
+}
+
+impl MonitorsApp {
     /// This member's monitors, with those that are still to be added, and also after it has left.
-    pub(crate) async fn own_monitors(
-        &self,
-        handle: &NodeHandle,
-    ) -> Result<Vec<CarriedMonitor>, ApiError> {
+    async fn own_monitors(&self, handle: &NodeHandle) -> OwnMonitors {
         let carry = |definition| {
             let secrets = self.find_secrets(handle, &definition)?.secrets;
             let secrets = serde_json::to_value(secrets).expect("plain data");
@@ -124,7 +131,7 @@ impl MonitorsApp {
 
     /// Gives restored monitors their secrets, and writes those that our key lacks. Returns whether
     /// that is complete.
-    pub(crate) async fn adopt_monitors(&self, handle: &NodeHandle) -> Result<bool, ApiError> {
+    async fn adopt_monitors(&self, handle: &NodeHandle) -> Result<bool, ApiError> {
         let (engine, _turn) = (&handle.context.engine, self.change_lock.lock().await);
         let is_ready = engine.borrow().node()?.knows_own_past();
         if self.seat.borrow().carried.is_empty() && engine.borrow().node()?.former_keys().is_empty()

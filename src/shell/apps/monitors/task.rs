@@ -1,8 +1,7 @@
 //! The task that runs the monitors beside the core. It reads their records, steps their machine,
-//! writes incidents into the chain, and starts a worker if the owner runs none.
+//! writes incidents into the chain, and has the node start a worker if the owner runs none.
 
-use std::process::Command;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::time::Duration;
 
 use hypernode_core::contract::event::PeerId;
@@ -11,16 +10,16 @@ use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::Message;
 use hypernode_monitors::{Line, LineEvidence};
-use smol::{LocalExecutor, Task, Timer};
+use smol::channel::Sender;
+use smol::{Task, Timer};
 
 use super::MonitorsApp;
 use super::files::MonitorFiles;
 use super::host::{MonitorHost, ReadProgress};
 use super::placement::place_late_names;
 use super::routes::write_record;
-use crate::shell::host::child;
-use crate::shell::host::tasks::Job;
 use crate::shell::http::api::NodeHandle;
+use crate::shell::http::api::app::{App, AppContext, AppFrame};
 
 /// The pause while the records of the monitors cannot be read.
 const LOAD_RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -29,36 +28,19 @@ const STEP_GAP_MS: u64 = 50;
 /// The pause after the core has refused a record of incidents.
 const WRITE_RETRY_MS: u64 = 10_000;
 
-/// Makes the command of a worker, which runs while there are monitors and the owner runs none.
-pub(crate) type FallbackWorker = Rc<dyn Fn() -> Command>;
-
 /// The state of the task.
 pub(crate) struct MonitorTask {
     app: Rc<MonitorsApp>,
     handle: Rc<NodeHandle>,
-    executor: Weak<LocalExecutor<'static>>,
-    fallback_worker: Option<FallbackWorker>,
-    /// Runs the fallback worker. Dropping it kills that process.
-    fallback: Option<Task<()>>,
+    frames: Sender<AppFrame>,
     next_write: Monotonic,
 }
 
 impl MonitorTask {
-    pub(crate) fn spawn(
-        executor: &Rc<LocalExecutor<'static>>,
-        app: Rc<MonitorsApp>,
-        handle: Rc<NodeHandle>,
-        fallback_worker: Option<FallbackWorker>,
-    ) -> Task<()> {
-        let mut task = MonitorTask {
-            next_write: handle.now().mono,
-            app,
-            handle,
-            executor: Rc::downgrade(executor),
-            fallback_worker,
-            fallback: None,
-        };
-        executor.spawn(async move {
+    pub(super) fn spawn(app: Rc<MonitorsApp>, context: &AppContext) -> Task<()> {
+        let (handle, frames) = (Rc::clone(&context.handle), context.frames.clone());
+        let mut task = MonitorTask { next_write: handle.now().mono, app, handle, frames };
+        context.executor.spawn(async move {
             while let Some(host) = task.load().await {
                 task.app.host.replace(Some(host));
                 let (app, handle) = (Rc::clone(&task.app), Rc::clone(&task.handle));
@@ -100,7 +82,7 @@ impl MonitorTask {
             let Some(frames) = self.step() else { return };
             for (peer, frame) in frames {
                 // Sending fails only when the driver has stopped.
-                let _ = app.frames.send((peer, Message::Monitor(frame))).await;
+                let _ = self.frames.send((peer, Message::Monitor(frame))).await;
             }
             self.write_incidents().await;
             let earliest = handle.now().mono.plus(STEP_GAP_MS);
@@ -132,34 +114,18 @@ impl MonitorTask {
         let zone_of = |owner: &PublicKey| handle.settings.zone_of(node, owner);
         let frames =
             host.step(now, node, line, &zone_of, handle.settings.configured.probes_for_others);
-        let has_work = host.machine.needs_worker()
-            || engine.contact().is_some()
-            || node.watchers().serves_boards();
-        self.keep_fallback(has_work && host.worker.needs_fallback(now.mono));
+        let has_work = host.machine.needs_worker();
+        let lacks_worker = has_work && host.worker.needs_fallback(now.mono);
+        handle.alert_service.demand(lacks_worker);
         if !host.machine.is_idle() {
             handle.ticker.request(now.mono);
-        } else if has_work && self.fallback.is_none() {
+        } else if has_work && !lacks_worker {
             handle.ticker.request_at(now.mono, host.worker.fallback_needed_at());
         }
         drop(engine);
         let LineEvidence { doubt_at, answered_at, hosts } = host.machine.line_evidence();
         handle.engine_mut().line.evidence = ProbeEvidence { doubt_at, answered_at, hosts };
         Some(frames)
-    }
-
-    /// Starts or stops the fallback worker.
-    fn keep_fallback(&mut self, is_needed: bool) {
-        if is_needed == self.fallback.is_some() {
-            return;
-        }
-        let tasks = &self.handle.tasks;
-        if self.fallback.take().is_some() {
-            return tasks.forget(Job::Prober);
-        }
-        if let Some((make, executor)) = self.fallback_worker.clone().zip(self.executor.upgrade()) {
-            let attempt = async move || child::run_once(&mut make()).await;
-            self.fallback = Some(tasks.spawn(&executor, Job::Prober, attempt));
-        }
     }
 
     /// Writes the next record of incidents. If the core refuses it, the reports wait in the state.

@@ -1,7 +1,5 @@
 //! The routes that choose a mailbox or a DNS name, and that make and take an address card.
 
-use std::rc::Rc;
-
 use hypernode_core::contract::event::Input;
 use hypernode_core::types::host_port::{HostPort, is_home_name};
 use hypernode_core::types::key::Verifier;
@@ -13,19 +11,18 @@ use crate::documents::{ReconnectChange, ReconnectDocument, display_name};
 use crate::settings::mailbox::MailboxChoice;
 use crate::shell::http::api::Access::Write;
 use crate::shell::http::api::route::Handler::{Async, Sync};
-use crate::shell::http::api::route::{get, post};
-use crate::shell::http::api::{ApiError, ApiRequest, ApiResult, AppRoutes, ok};
+use crate::shell::http::api::route::{Route, get, post};
+use crate::shell::http::api::{ApiError, ApiRequest, ApiResult, ok};
 
 const SCHEMA: &str = "hypernode.reconnect/1";
 
-pub(crate) fn routes(state: Rc<ReconnectApp>) -> AppRoutes {
-    let routes = vec![
+pub(super) fn routes() -> Vec<Route> {
+    vec![
         get("/v1/reconnect", Write, Sync(|it| ok(SCHEMA, describe(it)?)))
             .summary("How members are found after a new address"),
         post("/v1/reconnect", Write, Async(|it| Box::pin(change(it))))
             .summary("Set the mailbox or a DNS name, or make or paste a line"),
-    ];
-    AppRoutes { routes, state, write_metrics: None }
+    ]
 }
 
 fn describe(request: &ApiRequest<'_>) -> Result<ReconnectDocument, ApiError> {

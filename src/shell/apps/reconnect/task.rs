@@ -20,9 +20,9 @@ use super::letter::Pair;
 use super::risk::{Home, describe_blocked_port, find_warning};
 use super::search::Search;
 use crate::documents::display_name;
-use crate::shell::apps::AppFrame;
 use crate::shell::host::random;
 use crate::shell::http::api::NodeHandle;
+use crate::shell::http::api::app::AppFrame;
 use crate::shell::outbound::mailbox::{self, Events, MailboxError};
 
 /// How often a subscription looks whether it has a letter to write.

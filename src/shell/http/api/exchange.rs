@@ -68,7 +68,7 @@ enum Reply {
     Whole(StatusCode, &'static str, Bytes),
     Stream(Box<RecordStream>),
     /// The address at which the page is.
-    Redirect(&'static str),
+    Redirect(String),
 }
 
 /// Answers one request on a stream, and closes it. `may_send` is asked whether there is memory for
@@ -127,7 +127,7 @@ impl HttpExchange<'_> {
                 hand_over.try_send(*records).unwrap_or_default();
                 smol::future::pending().await
             }
-            Ok(Reply::Redirect(location)) => redirect_response(location),
+            Ok(Reply::Redirect(location)) => redirect_response(&location),
             Err(error) => error_response(&error),
         };
 
@@ -152,7 +152,7 @@ impl HttpExchange<'_> {
         let (head, incoming) = request.into_parts();
         let (needed, route) = route::find(&service.apps, &head.method, head.uri.path());
         let client = self.listener.authorize(service, &head, needed)?;
-        if let Some(location) = page::find_redirect(head.uri.path()) {
+        if let Some(location) = service.page.find_redirect(head.uri.path()) {
             return Ok(Reply::Redirect(location));
         }
         // An unknown path is reported only to a client that has passed the access check.
@@ -224,9 +224,10 @@ impl HttpExchange<'_> {
         let is_off = path == page::PUBLIC_LIST_PATH && !public_list::is_on(self.service);
         let status = if is_off { StatusCode::NOT_FOUND } else { StatusCode::OK };
 
-        let file = self.throttle(|| page::file(path)).await;
-        let (media_type, text) = file.expect("the route matches only files that exist");
-        Ok(Reply::Whole(status, media_type, text.into()))
+        let file = self.throttle(|| self.service.page.find(path)).await;
+        let (media_type, bytes) =
+            file.ok_or_else(|| ApiError::not_found("there is nothing of this name"))?;
+        Ok(Reply::Whole(status, media_type, bytes))
     }
 
     /// Runs a read: at once for the socket, and in turn with other clients for the port.
@@ -400,9 +401,9 @@ pub(crate) fn error_response(error: &ApiError) -> FullResponse {
     response
 }
 
-fn redirect_response(location: &'static str) -> FullResponse {
+fn redirect_response(location: &str) -> FullResponse {
     let mut response = response(StatusCode::MOVED_PERMANENTLY, "text/plain", Bytes::new());
-    response.headers_mut().insert(LOCATION, HeaderValue::from_static(location));
+    response.headers_mut().insert(LOCATION, location.parse().expect("it is the name of a page"));
     response
 }
 

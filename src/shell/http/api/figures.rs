@@ -74,7 +74,7 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
         });
         let mut period = found?.ok_or_else(explain_missing_figures)?;
         if let Some(book) = AddressBook::new(node, network, request.now(), "") {
-            period.add_coin_addresses(&book);
+            period.add_coin_addresses(|hash| book.find(hash));
         }
         return ok("hypernode.figures/1", period);
     }

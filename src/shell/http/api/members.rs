@@ -12,6 +12,7 @@ use hypernode_core::types::decision::Decision;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Listed, Network};
 
+use super::access::Access;
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::lookup;
 use super::node_handle::NodeHandle;
@@ -103,6 +104,9 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
     }
 
     let can_tell = order.can_tell;
+    if can_tell && !order.is_fallback && request.client.access == Access::Owner {
+        request.handle.alert_service.on_poll(request.now().mono);
+    }
     let Answer::Watched(notices) =
         ask_core(request.context(), Request::Watch(Box::new(order.call()))).await?
     else {

@@ -74,17 +74,7 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
         );
     }
 
-    for write in service.apps.iter().filter_map(|app| app.write_metrics) {
-        write(request, &mut metrics);
-    }
-
-    let spaces = super::spaces::list(request.handle).spaces;
-    let running = spaces.iter().map(|it| {
-        (label("topic", &it.topic), u8::from(it.phase == hypernode_runner::Phase::Running))
-    });
-    metrics.write_family("space_running", "Whether a key space runs, and has caught up.", running);
-    let sizes = spaces.iter().map(|it| (label("topic", &it.topic), it.bytes));
-    metrics.write_family("space_bytes", "Size of a key space's state.", sizes);
+    service.apps.iter().for_each(|it| it.app.write_metrics(request, &mut metrics));
 
     let archive = service.handle.data_dir.as_deref().and_then(ArchiveState::read);
     let pushed = archive.map(|it| it.last_success.unwrap_or(0));

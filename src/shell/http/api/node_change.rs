@@ -17,12 +17,12 @@ use smol::Timer;
 use smol::future::FutureExt;
 
 use super::answer::{ApiResult, ask_core, ok};
+use super::app::list_own_monitors;
 use super::change_state::{ChangeProgress, ChangeState};
 use super::node_handle::NodeHandle;
 use super::request::ApiRequest;
 use super::{ApiError, ApiState, members};
 use crate::documents::{Invitation, find_member};
-use crate::shell::disk::backup_file::CarriedMonitor;
 use crate::shell::disk::carried_evidence::CarriedEvidence;
 use crate::shell::disk::json_file;
 use crate::shell::disk::repair_request::RepairRequest;
@@ -37,8 +37,6 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a node that starts over tries to reach its watchers.
 const WATCHERS_WAIT_MS: u64 = 5_000;
 
-/// The monitors of this member, or why they cannot be read at present.
-pub(crate) type OwnMonitors = Result<Vec<CarriedMonitor>, ApiError>;
 /// The new progress of a change, or `None` while a step is still under way.
 type StepResult = Result<Option<ChangeProgress>, ApiError>;
 
@@ -269,16 +267,15 @@ async fn check_recovery(request: &ApiRequest<'_>, gone: &[String]) -> Result<(),
     members::recovery_checkpoint(request.context(), gone).await.map(drop)
 }
 
-/// Does the work of all changes, and returns when the node is to restart. `monitors` reads those
-/// that a new node takes over.
-pub(crate) async fn work(service: &ApiState, monitors: impl AsyncFn(&NodeHandle) -> OwnMonitors) {
+/// Does the work of all changes, and returns when the node is to restart.
+pub(crate) async fn work(service: &ApiState) {
     let change = &service.change;
     // A wish from before the start may be waiting.
     let mut is_busy = change.files().is_ok();
     while change.state() != ChangeState::Restarting {
         let mut pause = (!vote_to_drop_gone_members(service).await).then_some(RETRY_INTERVAL);
         if is_busy {
-            pause = step(service, &monitors).await.or(pause);
+            pause = step(service).await.or(pause);
         }
 
         let woken = async { change.wake.1.recv().await.is_ok() };
@@ -301,15 +298,12 @@ pub(crate) async fn work(service: &ApiState, monitors: impl AsyncFn(&NodeHandle)
 }
 
 /// Takes the next step of the change, and returns the time until the one after it.
-async fn step(
-    service: &ApiState,
-    monitors: &impl AsyncFn(&NodeHandle) -> OwnMonitors,
-) -> Option<Duration> {
+async fn step(service: &ApiState) -> Option<Duration> {
     let change = &service.change;
     let gone = change.gone.borrow().clone();
     // Only two kinds of change take steps, and only `go_on_without` names members that are gone.
     let outcome = if gone.is_empty() {
-        start_over(service, monitors).await
+        start_over(service).await
     } else {
         go_on_without(service, &gone).await
     };
@@ -339,17 +333,14 @@ async fn step(
     }
 }
 
-async fn start_over(
-    service: &ApiState,
-    monitors: &impl AsyncFn(&NodeHandle) -> OwnMonitors,
-) -> StepResult {
+async fn start_over(service: &ApiState) -> StepResult {
     let change = &service.change;
     let progress = change.files()?.make_node()?;
     if progress.as_ref().is_none_or(|it| it.state != ChangeState::Restarting) {
         return Ok(progress);
     }
 
-    let monitors = match monitors(&service.handle).await {
+    let monitors = match list_own_monitors(&service.apps, &service.handle).await {
         _ if change.has_new_order() => return Ok(None),
         Err(error) if !change.may_skip_monitors.get() => {
             let message = format!("your monitors cannot be taken along yet: {}", error.message);

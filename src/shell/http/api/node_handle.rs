@@ -14,13 +14,14 @@ use super::ApiContext;
 use super::absence_causes::AbsenceCauses;
 use crate::settings::Settings;
 use crate::shell::engine::Engine;
-use crate::shell::health::KeySpaces;
 use crate::shell::host::idle_pace::IdlePace;
 use crate::shell::host::tasks::JobSupervisor;
 use crate::shell::host::ticker::Ticker;
 use crate::shell::host::worker::run_in_turn;
+use alert_service::AlertServiceLink;
 use owner_settings::OwnerSettings;
 
+mod alert_service;
 mod own_address;
 mod owner_settings;
 mod watched_owners;
@@ -32,7 +33,7 @@ const WORK_SLICE_MS: u64 = 4;
 pub(crate) struct NodeHandle {
     pub context: ApiContext,
     pub data_dir: Option<PathBuf>,
-    pub key_spaces: RefCell<KeySpaces>,
+    pub alert_service: AlertServiceLink,
     /// Why the members would lose each other after a new address.
     pub address_warning: RefCell<Option<Reason>>,
     pub absence_causes: RefCell<AbsenceCauses>,
@@ -53,7 +54,7 @@ impl NodeHandle {
     ) -> Self {
         NodeHandle {
             data_dir: data_dir.map(Path::to_owned),
-            key_spaces: RefCell::default(),
+            alert_service: AlertServiceLink::new(context.clock.now().mono),
             address_warning: RefCell::default(),
             absence_causes: RefCell::default(),
             tasks: tasks.clone(),

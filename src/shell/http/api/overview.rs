@@ -15,7 +15,7 @@ use super::access::Access;
 use super::answer::{ApiResult, ok, status_code};
 use super::error::redact_storage_error;
 use super::request::ApiRequest;
-use super::{masternode, public_list, spaces};
+use super::{masternode, public_list};
 use crate::documents::{
     AwayDocument, DaysDocument, HaltDocument, OverviewDocument, PeersDocument, StatusDocument,
     TaskReport, WatchDocument, find_member, redact_for_public,
@@ -156,7 +156,7 @@ pub(crate) fn serve_daily_uptime(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
-    let spaces = spaces::list(request.handle).spaces;
+    let spaces = request.service.apps.iter().flat_map(|it| it.app.key_spaces(request.handle));
     let (engine, now, access) = (request.engine(), request.now(), request.client.access);
     let (verdict, facts) = engine.judge(now);
     let refused = request.context().refused.counts();
@@ -166,7 +166,7 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
         open_files_max: process::open_files_max(),
         bytes_written: process::bytes_written(),
         process_ms: now.mono.0,
-        spaces,
+        spaces: spaces.collect(),
         tasks: request.handle.tasks.reports(),
         ..StatusDocument::of_core(verdict, None)
     };

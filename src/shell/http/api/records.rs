@@ -7,6 +7,7 @@ use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::record::is_topic_of_rules_2;
+use hypernode_runner::access::is_batch;
 
 use super::answer::{ApiResult, ok};
 use super::lookup;
@@ -43,7 +44,7 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     let page = engine.read(|db| {
         let mut search = RecordSearch::new(db, node, &filter);
         if request.query.number("programs") == Some(0) {
-            search = search.without_program_records();
+            search = search.without_program_records(is_batch);
         }
         let waiting = (request.query.number("waiting") == Some(1)).then(|| search.list_waiting());
         let page = if before.is_some() || count_option == Some("last") {

@@ -21,7 +21,7 @@ const QUOTED_OPTION_CHARS_MAX: usize = 40;
 
 /// A request that has passed the access checks, with what its handler needs to answer it.
 pub(crate) struct ApiRequest<'a> {
-    pub(super) service: &'a ApiState,
+    pub service: &'a ApiState,
     pub handle: &'a NodeHandle,
     pub connection: &'a Connection,
     pub client: AuthorizedClient,

@@ -15,11 +15,12 @@ use hypernode_core::types::network::Parameter;
 
 use super::access::Access::{self, Owner, Read, Write, WriteData};
 use super::answer::{ApiResult, RawResult};
+use super::app::MountedApp;
 use super::request::ApiRequest;
 use super::{
-    ApiError, AppRoutes, HttpExchange, chain, cold_key, figures, invitations, masternode, members,
-    metrics, node_change, overview, payouts, public_list, records, registration_change,
-    registrations, restart, session, settings, spaces, stamps, stream, tokens, trust, updates,
+    ApiError, HttpExchange, chain, cold_key, figures, invitations, masternode, members, metrics,
+    node_change, overview, payouts, public_list, records, registration_change, registrations,
+    restart, session, settings, stamps, stream, tokens, trust, updates,
 };
 use crate::shell::http::page;
 use Handler::{Async, LongBody, PageFile, Raw, Stream, Sync, WriteRecords};
@@ -111,20 +112,6 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("Allow the waiting version, or take that back"),
         post("/v1/update/automatic", Write, Sync(updates::switch))
             .summary("Switch automatic updates on or off"),
-        get("/v1/fresh", Read, Async(|it| Box::pin(spaces::serve_fresh_read_height(it))))
-            .summary("A height above which nothing was final anywhere"),
-        get("/v1/spaces", Read, Sync(spaces::serve_key_spaces))
-            .summary("How the key spaces of this node are")
-            .numeric_options(&["height"]),
-        post("/v1/spaces", Owner, Sync(spaces::receive_key_space_report))
-            .summary("A program says how its key space is"),
-        get("/v1/snapshots", Owner, Async(|it| Box::pin(spaces::fetch_snapshot_part(it))))
-            .summary("Fetch a part of a snapshot from another member")
-            .numeric_options(&["height", "part", "source"])
-            .text_options(&["topic"])
-            .media_type("application/octet-stream"),
-        post("/v1/snapshots", Owner, Async(|it| Box::pin(spaces::announce_snapshot(it))))
-            .summary("Tell all members that this one holds a snapshot"),
         get("/v1/members", Read, Sync(members::list))
             .summary("Members, parameters, requests to join, and open decisions")
             .numeric_options(&["followed", "figures", "offset", "limit"])
@@ -206,7 +193,6 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .numeric_options(&["may_halt", "reunite", "force"])
             .summary("Whether a trust list should be signed"),
         get("/", Access::None, PageFile).summary("The page"),
-        get("/status", Access::None, PageFile).summary("The status page of the public monitors"),
         get(page::PUBLIC_LIST_PATH, Access::None, PageFile)
             .summary("The public list of masternodes"),
         get("/page/{file}", Access::None, PageFile).summary("A file of the page"),
@@ -226,13 +212,13 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
 pub(crate) struct Route {
     /// GET or POST. A route for GET also answers HEAD.
     pub method: Method,
-    /// The path, whose last segment may be a parameter in braces. For a raw handler, the parameter
-    /// may span several segments.
+    /// The path, whose last segment may be a parameter in braces. For a raw handler and a file, the
+    /// parameter may span several segments.
     pub path: &'static str,
     /// The access that a client needs at least.
-    required_access: Access,
-    #[allow(dead_code, reason = "the test that writes the OpenAPI file reads it")]
-    summary: &'static str,
+    pub required_access: Access,
+    /// One line for the OpenAPI file.
+    pub summary: &'static str,
     pub handler: Handler,
     /// The names of the query's options that are whole numbers.
     pub numeric_query_options: Vec<&'static str>,
@@ -258,7 +244,8 @@ pub(crate) enum Handler {
 }
 
 type AsyncHandler = for<'a> fn(&'a ApiRequest<'a>) -> BoxFuture<'a, ApiResult>;
-type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+/// A future that a table or a trait object can return.
+pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 impl Route {
     pub(crate) fn summary(self, summary: &'static str) -> Route {
@@ -279,8 +266,9 @@ impl Route {
 
     fn matches(&self, path: &str) -> bool {
         match self.path.split_once('{') {
-            Some(_) if matches!(self.handler, PageFile) => page::file(path).is_some(),
-            Some((prefix, _)) if matches!(self.handler, Raw(_)) => path.starts_with(prefix),
+            Some((prefix, _)) if matches!(self.handler, PageFile | Raw(_)) => {
+                path.starts_with(prefix)
+            }
             Some((prefix, _)) => path.strip_prefix(prefix).is_some_and(|rest| !rest.contains('/')),
             None => self.path == path,
         }
@@ -290,7 +278,7 @@ impl Route {
 /// Returns the access that a request needs, and its route or else the error 404 or 405. A literal
 /// path wins over one with a parameter.
 pub(crate) fn find<'a>(
-    apps: &'a [AppRoutes],
+    apps: &'a [MountedApp],
     method: &Method,
     path: &str,
 ) -> (Access, Result<&'a Route, ApiError>) {
@@ -313,7 +301,7 @@ pub(crate) fn find<'a>(
 
 /// The access that a client needs to learn that a request has no route. With less, it gets the same
 /// 401 or 403 as for the routes whose paths begin with the same two segments.
-fn access_for_unknown_route(apps: &[AppRoutes], method: &Method, path: &str) -> Access {
+fn access_for_unknown_route(apps: &[MountedApp], method: &Method, path: &str) -> Access {
     let nearby = all(apps).filter(|it| it.path.split('/').take(3).eq(path.split('/').take(3)));
     match nearby.map(|it| it.required_access).max() {
         _ if !path.starts_with("/v1") => Access::None,
@@ -325,8 +313,8 @@ fn access_for_unknown_route(apps: &[AppRoutes], method: &Method, path: &str) -> 
 }
 
 /// The masternode's routes, followed by those of the applications.
-pub(super) fn all(apps: &[AppRoutes]) -> impl Iterator<Item = &Route> {
-    ROUTES.iter().chain(apps.iter().flat_map(|app| &app.routes))
+pub(crate) fn all(apps: &[MountedApp]) -> impl Iterator<Item = &Route> {
+    ROUTES.iter().chain(apps.iter().flat_map(|app| app.routes.iter()))
 }
 
 pub(crate) fn get(path: &'static str, required_access: Access, handler: Handler) -> Route {
@@ -345,6 +333,3 @@ pub(crate) fn get(path: &'static str, required_access: Access, handler: Handler)
 pub(crate) fn post(path: &'static str, access: Access, handler: Handler) -> Route {
     Route { method: Method::POST, ..get(path, access, handler) }
 }
-
-#[cfg(test)]
-mod tests;

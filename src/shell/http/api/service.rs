@@ -15,11 +15,12 @@ use hypernode_http::server::Connection;
 use hypernode_http::signal::Signal;
 use smol::lock::Semaphore;
 
+use super::app::MountedApp;
 use super::change_state::NodeChange;
 use super::error::ApiError;
 use super::history::StatusHistory;
 use super::login::Login;
-use super::{ApiContext, AppRoutes, NodeHandle};
+use super::{ApiContext, NodeHandle};
 use crate::documents::SharesDocument;
 use crate::documents::public_list::PublicList;
 use crate::settings::value::HttpPortConfig;
@@ -30,6 +31,7 @@ use crate::shell::engine::Engine;
 use crate::shell::health;
 use crate::shell::health::machine::MachineHealth;
 use crate::shell::host::tasks::JobSupervisor;
+use crate::shell::http::page::PageFiles;
 use block_cache::BlockCache;
 use payouts::Payouts;
 use sealed_answers::SealedAnswers;
@@ -62,7 +64,8 @@ pub(crate) struct ApiState {
     departures: RefCell<Departures>,
     pub change: NodeChange,
     pub long_body_permits: Semaphore,
-    pub apps: Vec<AppRoutes>,
+    pub apps: Vec<MountedApp>,
+    pub(super) page: PageFiles,
     /// Where the updater leaves its status.
     pub updater_dir: PathBuf,
     pub(super) damaged_files: RefCell<health::DamagedFiles>,
@@ -88,7 +91,7 @@ impl ApiState {
         ApiState::with_apps(handle, Vec::new())
     }
 
-    pub(crate) fn with_apps(handle: NodeHandle, apps: Vec<AppRoutes>) -> ApiState {
+    pub(crate) fn with_apps(handle: NodeHandle, apps: Vec<MountedApp>) -> ApiState {
         let (context, data_dir) = (&handle.context, handle.data_dir.as_deref());
         ApiState {
             port: RefCell::default(),
@@ -102,6 +105,7 @@ impl ApiState {
             departures: RefCell::default(),
             change: NodeChange::new(),
             long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),
+            page: PageFiles::with_screens(apps.iter().filter_map(|it| it.app.screen())),
             apps,
             updater_dir: update_status::DIRECTORY.into(),
             damaged_files: RefCell::default(),
@@ -168,10 +172,10 @@ impl ApiState {
     }
 
     /// Updates the problems that health reports name beside those of the core.
-    pub(super) fn refresh_health_problems(&self) {
+    pub(crate) fn refresh_health_problems(&self) {
         let (mut engine, now) = (self.handle.engine_mut(), self.handle.now());
-        let mut problems =
-            self.handle.key_spaces.borrow_mut().find_problems(&engine, &self.handle.tasks, now);
+        let of_apps = self.apps.iter().flat_map(|it| it.app.find_problems(&self.handle, &engine));
+        let mut problems = Vec::from_iter(of_apps);
         problems.extend(health::find_storage_problems(
             &engine,
             self.handle.data_dir.as_deref(),

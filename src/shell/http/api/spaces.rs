@@ -18,16 +18,18 @@ use hypernode_core::types::network::Source;
 use hypernode_runner::{Outlook, Phase, Quota, Report};
 use serde_json::json;
 
-use super::access::Access;
+use super::access::Access::{self, Owner, Read};
 use super::answer::{ApiResult, ask_core, ok};
+use super::metrics::{MetricsWriter, label};
 use super::node_handle::NodeHandle;
 use super::request::ApiRequest;
+use super::route::Handler::{Async, Sync};
+use super::route::{Route, get, post};
 use super::{ApiContext, ApiError, writing};
-use crate::documents::{
-    ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocument, display_name,
-};
+use crate::documents::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, display_name};
+use crate::shell::apps::store::StoreApp;
 use crate::shell::disk::snapshot_file;
-use crate::shell::health::REPORT_TIMEOUT_MS;
+use crate::shell::health::key_spaces::{KeySpaces, REPORT_TIMEOUT_MS};
 
 /// The name of a key space if a client or a command gives none.
 pub(crate) const DEFAULT_KEY_SPACE: &str = "default";
@@ -39,8 +41,35 @@ const SNAPSHOTS_PER_ANSWER_MAX: usize = 3;
 const NO_QUORUM_RETRY_SECONDS: u64 = 30;
 const TOPIC_FORM: &str = "the topic of a key space is PROGRAM:NAME";
 
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        get("/v1/fresh", Read, Async(|it| Box::pin(serve_fresh_read_height(it))))
+            .summary("A height above which nothing was final anywhere"),
+        get("/v1/spaces", Read, Sync(serve_key_spaces))
+            .summary("How the key spaces of this node are")
+            .numeric_options(&["height"]),
+        post("/v1/spaces", Owner, Sync(receive_key_space_report))
+            .summary("A program says how its key space is"),
+        get("/v1/snapshots", Owner, Async(|it| Box::pin(fetch_snapshot_part(it))))
+            .summary("Fetch a part of a snapshot from another member")
+            .numeric_options(&["height", "part", "source"])
+            .text_options(&["topic"])
+            .media_type("application/octet-stream"),
+        post("/v1/snapshots", Owner, Async(|it| Box::pin(announce_snapshot(it))))
+            .summary("Tell all members that this one holds a snapshot"),
+    ]
+}
+
+pub(crate) fn write_metrics(spaces: &[SpaceDocument], metrics: &mut MetricsWriter) {
+    let running =
+        spaces.iter().map(|it| (label("topic", &it.topic), u8::from(it.phase == Phase::Running)));
+    metrics.write_family("space_running", "Whether a key space runs, and has caught up.", running);
+    let sizes = spaces.iter().map(|it| (label("topic", &it.topic), it.bytes));
+    metrics.write_family("space_bytes", "Size of a key space's state.", sizes);
+}
+
 /// Asks the voters for a height above which nothing was final anywhere.
-pub(crate) async fn serve_fresh_read_height(request: &ApiRequest<'_>) -> ApiResult {
+async fn serve_fresh_read_height(request: &ApiRequest<'_>) -> ApiResult {
     request.connection.is_request_queued.set(true);
     // A program that could read but not write would look healthy.
     require_rules_2(request.context())?;
@@ -86,13 +115,13 @@ pub(crate) fn require_rules_2(context: &ApiContext) -> Result<(), ApiError> {
 
 /// Stores a program's report on its key space, and answers with the voters and the agreed
 /// snapshots.
-pub(crate) fn receive_key_space_report(request: &ApiRequest<'_>) -> ApiResult {
+fn receive_key_space_report(request: &ApiRequest<'_>) -> ApiResult {
     let report: Report = request.parse_json_body("bad_report")?;
     if !snapshot::is_topic_of_calls(&report.topic) {
         return Err(ApiError::bad_request("bad_report", TOPIC_FORM));
     }
     let (topic, now) = (report.topic.clone(), request.now());
-    request.handle.key_spaces.borrow_mut().insert(report, now.mono);
+    request.app::<StoreApp>().key_spaces.borrow_mut().insert(report, now.mono);
     // Each report is checked, since a program can restart between two periodic checks.
     request.service.refresh_health_problems();
     let engine = request.engine();
@@ -122,13 +151,13 @@ fn to_runner_snapshot(snapshot: Snapshot) -> hypernode_runner::Snapshot {
 
 /// Lists the key spaces. Clients on the socket also get the data directory. With `height`, a
 /// program gets the hash of that block, to check that its state belongs to our chain.
-pub(crate) fn serve_key_spaces(request: &ApiRequest<'_>) -> ApiResult {
+fn serve_key_spaces(request: &ApiRequest<'_>) -> ApiResult {
     let height = request.query.number("height").map(Height);
     let is_owner = request.client.access == Access::Owner;
     let data_dir = request.handle.data_dir.as_ref().filter(|_| is_owner);
     let data_dir = data_dir.and_then(|it| it.canonicalize().ok());
-    let (spaces, data_dir) =
-        (list(request.handle).spaces, data_dir.as_deref().and_then(Path::to_str));
+    let data_dir = data_dir.as_deref().and_then(Path::to_str);
+    let spaces = list(&request.app::<StoreApp>().key_spaces.borrow(), request.handle);
     let engine = request.engine();
     let node = engine.node().ok();
     let final_height = node.map(Node::sealed_height);
@@ -155,7 +184,7 @@ pub(crate) fn serve_key_spaces(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// The key spaces that have reported since the node has started.
-pub(crate) fn list(handle: &NodeHandle) -> SpacesDocument {
+pub(crate) fn list(known: &KeySpaces, handle: &NodeHandle) -> Vec<SpaceDocument> {
     let engine = handle.engine();
     let now = handle.now().mono;
     let document = |(report, at): &(Report, Monotonic)| {
@@ -195,9 +224,8 @@ pub(crate) fn list(handle: &NodeHandle) -> SpacesDocument {
             calls_gone_below,
         }
     };
-    let reports = &handle.key_spaces.borrow().reports;
-    let recent = reports.values().filter(|it| now.since(it.1) < REPORT_EXPIRY_MS);
-    SpacesDocument { spaces: recent.map(document).collect() }
+    let recent = known.reports.values().filter(|it| now.since(it.1) < REPORT_EXPIRY_MS);
+    recent.map(document).collect()
 }
 
 fn member_names(names: Names<'_>, keys: Vec<String>) -> Vec<String> {
@@ -209,7 +237,7 @@ fn member_names(names: Names<'_>, keys: Vec<String>) -> Vec<String> {
 
 /// Writes the record that says that this member holds a snapshot. Others will rely on that, so the
 /// file must exist.
-pub(crate) async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
+async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
     let held: Snapshot = request.parse_json_body("bad_snapshot")?;
     let data_dir = request.handle.data_dir.as_ref();
     let length =
@@ -226,7 +254,7 @@ pub(crate) async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Fetches a part of a snapshot from another member.
-pub(crate) async fn fetch_snapshot_part(request: &ApiRequest<'_>) -> ApiResult {
+async fn fetch_snapshot_part(request: &ApiRequest<'_>) -> ApiResult {
     request.mark_long_lived()?;
     let number = |name: &str| request.query.number(name).unwrap_or(0);
     let topic = request.query.text("topic")?.filter(|it| snapshot::is_topic_of_calls(it));
@@ -248,4 +276,13 @@ pub(crate) async fn fetch_snapshot_part(request: &ApiRequest<'_>) -> ApiResult {
         ));
     };
     Ok((StatusCode::OK, bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    /// The runner does not depend on the core, so it has a copy of the limit.
+    #[test]
+    fn runner_and_core_have_the_same_limit_for_topics() {
+        assert_eq!(hypernode_runner::TOPIC_BYTES_MAX, hypernode_core::types::record::TOPIC_MAX);
+    }
 }

@@ -3,9 +3,12 @@
 use curve25519_dalek::constants::EIGHT_TORSION;
 
 use super::*;
+use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::hex;
 use crate::types::key::{Purpose, Signature, Verifier};
 use crate::types::rng::Rng;
+
+const _: () = assert!(KEY_POINTS_MAX > REGISTRY_MAX, "a full registry must fit");
 
 fn random_scalar(rng: &mut Rng) -> Scalar {
     Scalar::from_bytes_mod_order(hash("scalar", &[&rng.next_u64().to_be_bytes()]).0)

@@ -43,7 +43,7 @@ impl Board {
         parts.contact = contact;
         let context = context(parts, smol::channel::bounded(1).0);
         let mut service = ApiState::new(context, Some(dir.path()));
-        service.apps = Apps::new().routes();
+        service.apps = Apps::new(Vec::new()).mounted;
         service.updater_dir = dir.path().to_owned();
         Board { service, dir }
     }
@@ -109,18 +109,8 @@ fn code(answer: &Value) -> &str {
     answer["error"]["code"].as_str().unwrap_or_default()
 }
 
-/// The index of the row of "Who may ask what" that has a route, from anybody to the socket only.
-fn documented_row(method: &Method, path: &str) -> usize {
-    let text = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/access.md"));
-    let section = text.split("# Who may ask what").nth(1).unwrap();
-    let rows: Vec<&str> = section.lines().filter(|it| it.starts_with("| ")).skip(1).collect();
-    let listed = rows[..5].iter().position(|row| row.contains(&format!("`{method} {path}`")));
-    let is_other_read = method == Method::GET && path.starts_with("/v1/");
-    listed.or(is_other_read.then_some(1)).unwrap_or_else(|| panic!("no row has {method} {path}"))
-}
-
 #[test]
-fn each_route_lets_in_whom_the_manual_names_and_no_foreign_site() {
+fn each_route_lets_in_whom_its_row_names_and_no_foreign_site() {
     let board = Board::new();
     let clients = [
         JSON.to_owned(),
@@ -128,7 +118,10 @@ fn each_route_lets_in_whom_the_manual_names_and_no_foreign_site() {
         board.token("data", false, true),
         board.token("writer", true, false),
     ];
-    for route::Route { method, path: pattern, .. } in route::all(&board.service.apps) {
+    let levels = [Access::None, Access::Read, Access::WriteData, Access::Write];
+    for route::Route { method, path: pattern, required_access, .. } in
+        route::all(&board.service.apps)
+    {
         let path = pattern.replace("{file}", "main.js").replace(['{', '}'], "");
         let refusal = |headers: &str| {
             let fields = headers.lines().filter_map(|it| it.split_once(": "));
@@ -140,7 +133,7 @@ fn each_route_lets_in_whom_the_manual_names_and_no_foreign_site() {
             port(HOME).authorize(&board.service, &head, needed).err().map(|it| it.code)
         };
         for (level, headers) in clients.iter().enumerate() {
-            let is_due = level >= documented_row(method, pattern);
+            let is_due = levels[level] >= *required_access;
             assert_eq!(refusal(headers).is_none(), is_due, "{method} {path} at level {level}");
             let own = format!("{headers}Host: anna.fritz.box\r\nOrigin: http://anna.fritz.box");
             assert_eq!(refusal(&own).is_none(), is_due, "{method} {path} at level {level}");

@@ -1,4 +1,4 @@
-//! Compares the table of routes with the API's documents, and writes the OpenAPI file's paths.
+//! Compares the routes of the node and of all side products with the API's documents, and writes the OpenAPI file's paths.
 //!
 //! The table decides which operations the file has, and their summaries, security and parameters.
 //! Their descriptions, `$ref`s and examples are written by hand in the file, and are kept.
@@ -7,8 +7,14 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::*;
+use hyper::Method;
+
+use super::SIDE_PRODUCTS;
 use crate::shell::apps::Apps;
+use crate::shell::http::api::Access::{self, Owner, Read, Write, WriteData};
+use crate::shell::http::api::app::MountedApp;
+use crate::shell::http::api::route::Handler::PageFile;
+use crate::shell::http::api::route::{Route, all};
 
 const REFERENCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference");
 /// The order of keys in the file. Paths have the order of the table, and other keys come last.
@@ -16,6 +22,10 @@ const KEY_ORDER: &str = "operationId tags summary name in required description s
     parameters requestBody responses schema type minimum maximum";
 /// A value that is longer than this, with its indentation, is written on several lines.
 const WIDTH: usize = 120;
+
+fn apps() -> Vec<MountedApp> {
+    Apps::new((SIDE_PRODUCTS.apps)()).mounted
+}
 
 /// The operation of a route, with all that `file` says about it and the table does not.
 fn operation(route: &Route, method: &str, file: &Value) -> Value {
@@ -65,7 +75,7 @@ fn format_json(value: &Value, indent: &str) -> String {
     let (open, items, close): (_, Vec<_>, _) = match value {
         Value::Array(items) => ('[', items.iter().map(|it| format_json(it, &inner)).collect(), ']'),
         Value::Object(fields) => {
-            let order = || KEY_ORDER.split(' ').chain(ROUTES.iter().map(|it| it.path));
+            let order = || KEY_ORDER.split(' ').chain(all(&[]).map(|it| it.path));
             let mut keys = Vec::from_iter(fields.keys());
             keys.sort_by_key(|key| order().take_while(|it| it != key).count());
             let field =
@@ -88,7 +98,7 @@ fn openapi_file_has_the_routes_of_the_table() {
     let mut text = std::fs::read_to_string(&path).unwrap();
     let file: Value = serde_json::from_str(&text).unwrap();
     let mut paths = json!({});
-    for route in all(&Apps::new().routes()) {
+    for route in all(&apps()) {
         let method = route.method.as_str().to_lowercase();
         assert!(paths[route.path][&method].is_null(), "{method} {} has two rows", route.path);
         assert!(!route.summary.is_empty(), "{method} {} has no summary", route.path);
@@ -122,7 +132,7 @@ fn each_operation_has_a_tag_and_an_id_of_its_own() {
 #[test]
 fn reference_names_each_route() {
     let text = std::fs::read_to_string(format!("{REFERENCE}/api.md")).unwrap();
-    let apps = Apps::new().routes();
+    let apps = apps();
     let names = all(&apps).filter(|it| !matches!(it.handler, PageFile)).map(|route| {
         let (prefix, parameter) = route.path.split_once('{').unwrap_or((route.path, ""));
         format!("`{} {prefix}{}", route.method, parameter.trim_end_matches('}').to_uppercase())
@@ -130,4 +140,19 @@ fn reference_names_each_route() {
     let is_named = |name: &String| text.split(name).skip(1).any(|it| it.starts_with(['`', '?']));
     let missing: Vec<_> = names.filter(|it| !is_named(it)).collect();
     assert!(missing.is_empty(), "api.md lacks {missing:?}");
+}
+
+#[test]
+fn each_route_needs_the_access_that_the_manual_names() {
+    let text = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/access.md"));
+    let section = text.split("# Who may ask what").nth(1).unwrap();
+    let rows = section.lines().filter(|it| it.starts_with("| ")).skip(1);
+    let rows = Vec::from_iter(rows.zip([Access::None, Read, WriteData, Write, Owner]));
+
+    for Route { method, path, required_access, .. } in all(&apps()) {
+        let listed = rows.iter().find(|(row, _)| row.contains(&format!("`{method} {path}`")));
+        let is_other_read = method == Method::GET && path.starts_with("/v1/");
+        let documented = listed.map(|it| it.1).or(is_other_read.then_some(Read));
+        assert_eq!(documented, Some(*required_access), "{method} {path}");
+    }
 }

@@ -11,8 +11,10 @@ use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
+use crate::base::global_options::GlobalOptions;
+use crate::base::global_options::JSON;
+use crate::base::side_command::{Pluggable, Syntax};
 use crate::base::text::output::{Output, print_stderr};
-use crate::cli::global_options::GlobalOptions;
 use crate::shell::host::clock::SystemClock;
 use crate::units::number::{format_count, parse_positive};
 
@@ -141,9 +143,15 @@ struct Printer<'a> {
     out: &'a mut Output,
 }
 
-impl Sim {
+impl Pluggable for Sim {
+    const SUMMARY: &'static str = "simulate a network with faults";
+
+    fn syntax(_: &[&str]) -> Syntax {
+        Syntax { global_options: &[JSON], ..Syntax::default() }
+    }
+
     /// Runs the simulation. Exits with 1 if an invariant was violated.
-    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let mut printer =
             Printer { json: global.json, clock: SystemClock::start(), shrink: None, out };
 

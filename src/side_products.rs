@@ -1,0 +1,83 @@
+//! Plugs the side products in: monitors, key-value store, gateway and simulator.
+//!
+//! This is the only file that names their packages. Without the feature `side-products`, as in a
+//! coin's build, `left_out` answers in their place.
+//!
+//! May import: `base`, `services`, `shell`, `documents`, `units`, `settings`.
+
+use crate::base::input::api::ApiClient;
+use crate::base::side_command::{SideCommand, Syntax};
+use crate::services::watch::side_alerts::SideAlerts;
+use crate::shell::http::api::app::MountedApp;
+
+pub(crate) mod left_out;
+#[cfg(feature = "side-products")]
+mod sim;
+#[cfg(test)]
+mod tests;
+
+/// All that the side products add to the program.
+pub(crate) struct SideProducts {
+    pub commands: &'static [SideCommand],
+    /// The names of the commands that this build lacks.
+    pub missing_commands: &'static [&'static str],
+    /// What they add to a running node.
+    pub apps: fn() -> Vec<MountedApp>,
+    /// What they add to `hypernode watch`.
+    pub alerts: fn() -> Option<SideAlerts>,
+    /// The line `monitors` of `hypernode status`, and whether all is well with them.
+    pub summarise_monitors: fn(&ApiClient) -> Option<(String, bool)>,
+}
+
+#[cfg(feature = "side-products")]
+pub(crate) const SIDE_PRODUCTS: SideProducts = {
+    use crate::cli::health::monitor::{Monitor, summarise_own};
+    use crate::cli::records::gateway::Gateway;
+    use crate::cli::records::kv::Kv;
+    use crate::services::watch::monitor_worker::side_alerts;
+    use crate::shell::apps::monitors::MonitorsApp;
+    use crate::shell::apps::store::StoreApp;
+    use crate::shell::http::api::APPS_MEMORY_BYTES;
+
+    assert!(StoreApp::MEMORY_BYTES + MonitorsApp::MEMORY_BYTES <= APPS_MEMORY_BYTES);
+    SideProducts {
+        commands: &[
+            SideCommand::of::<Monitor>(),
+            SideCommand::of::<Kv>(),
+            SideCommand::of::<Gateway>(),
+            SideCommand::of::<sim::Sim>(),
+        ],
+        missing_commands: &[],
+        apps: || {
+            vec![MountedApp::new(StoreApp::default()), MountedApp::new(MonitorsApp::default())]
+        },
+        alerts: || Some(side_alerts()),
+        summarise_monitors: summarise_own,
+    }
+};
+
+#[cfg(not(feature = "side-products"))]
+pub(crate) const SIDE_PRODUCTS: SideProducts = SideProducts {
+    commands: &[],
+    missing_commands: &["monitor", "kv", "gateway", "sim"],
+    apps: || vec![MountedApp::new(left_out::app::LeftOutApp::default())],
+    alerts: || None,
+    summarise_monitors: |_| None,
+};
+
+impl SideProducts {
+    /// Whether this build has them.
+    pub(crate) fn are_built_in(&self) -> bool {
+        self.missing_commands.is_empty()
+    }
+
+    pub(crate) fn find_command(&self, name: &str) -> Option<&'static SideCommand> {
+        self.commands.iter().find(|it| it.name == name)
+    }
+
+    /// How the command with these words is typed. The default if it is not a side product's.
+    pub(crate) fn syntax(&self, words: &[&str]) -> Syntax {
+        let Some((name, subcommands)) = words.split_first() else { return Syntax::default() };
+        self.find_command(name).map(|it| (it.syntax)(subcommands)).unwrap_or_default()
+    }
+}

@@ -1,0 +1,20 @@
+//! What a build without side products says when somebody asks for one.
+
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+
+#[cfg(any(test, not(feature = "side-products")))]
+pub(super) mod app;
+#[cfg(any(test, not(feature = "side-products")))]
+mod usage;
+
+/// The code of the error and of the health reason.
+const CODE: &str = "left_out";
+const ADVICE: &str = "the full build has it: take hypernode's own package in place of your coin's, \
+    or run `cargo install --locked --path .` in its source. See \"A coin's build\" in docs/start/install.md";
+
+/// The failure of a command or an option that needs a side product.
+pub(crate) fn failure(what: &str) -> Failure {
+    let message = format!("this is a coin's build of hypernode, which leaves out `{what}`");
+    Failure::new(Exit::Usage, CODE, message).action(ADVICE)
+}

@@ -1,0 +1,167 @@
+//! Takes the place of the side products in a node. It answers their routes with an error, and tells
+//! an owner who has used them that they have stopped. It touches none of their files.
+
+use std::cell::RefCell;
+use std::path::Path;
+use std::rc::Rc;
+
+use hyper::StatusCode;
+use hypernode_core::records::filter::Filter;
+use hypernode_core::report::health::Reason;
+use hypernode_core::types::clock::{Height, Timestamp};
+use serde::{Deserialize, Serialize};
+use smol::Task;
+
+use super::usage::Usage;
+use super::{ADVICE, CODE};
+use crate::documents::{PageRequest, RecordSearch};
+use crate::shell::disk::json_file;
+use crate::shell::disk::restore_file::PendingRestore;
+use crate::shell::engine::Engine;
+use crate::shell::http::api::app::{App, AppContext};
+use crate::shell::http::api::route::{Handler, Route, get, post};
+use crate::shell::http::api::{Access, ApiError, NodeHandle, exchange};
+
+/// Remembers what has stopped, so that the owner is told only once.
+const NOTE_FILE: &str = "left-out.json";
+/// How long the node's health names what has stopped. A holder could not end that otherwise.
+const SHOWN_MS: u64 = 14 * 24 * 3_600_000;
+/// How many of our records are read at a time.
+const RECORDS_PER_PAGE: usize = 16;
+/// How the paths of the side products begin, each with the access that it takes to be told why.
+const PATHS: [(&str, Access); 7] = [
+    ("/v1/monitor{rest}", Access::Read),
+    ("/v1/kv{rest}", Access::Read),
+    ("/v1/spaces", Access::Read),
+    ("/v1/fresh", Access::Read),
+    ("/ping/{secret}", Access::None),
+    ("/overview/monitors", Access::None),
+    ("/status", Access::None),
+];
+
+/// The application of a node that has no side products.
+#[derive(Default)]
+pub(crate) struct LeftOutApp {
+    stopped: RefCell<Option<Stopped>>,
+}
+
+/// What the owner has used, and since when it does not run.
+#[derive(Serialize, Deserialize)]
+struct Stopped {
+    since: Timestamp,
+    monitors: bool,
+    store: bool,
+}
+
+impl App for LeftOutApp {
+    fn routes(&self) -> Vec<Route> {
+        let refuse = Handler::Raw(|_, _, body| {
+            Box::pin(async {
+                exchange::discard_body(body).await;
+                let message = "this node runs a coin's build of hypernode, which leaves out \
+                               monitors, the key-value store and other programs";
+                Err(ApiError::new(StatusCode::NOT_FOUND, CODE, message, ADVICE))
+            })
+        });
+        let both = |(path, access)| [get(path, access, refuse), post(path, access, refuse)];
+        PATHS.into_iter().flat_map(both).collect()
+    }
+
+    fn start(self: Rc<Self>, context: &AppContext) -> Vec<Task<()>> {
+        let handle = Rc::clone(&context.handle);
+        let Some(dir) = handle.data_dir.clone() else { return Vec::new() };
+
+        // The note is read before the first status. A gap would make the alert go out again.
+        if let Ok(Some(stopped)) = json_file::read(&dir.join(NOTE_FILE)) {
+            self.stopped.replace(Some(stopped));
+            return Vec::new();
+        }
+        vec![context.executor.spawn(async move {
+            self.stopped.replace(find_and_note_stopped(&handle, &dir).await);
+        })]
+    }
+
+    fn find_problems(&self, handle: &NodeHandle, _engine: &Engine) -> Vec<Reason> {
+        let text = self.stopped.borrow().as_ref().and_then(|it| it.describe(handle.now().wall));
+        Vec::from_iter(text.map(|text| Reason::new(CODE, text)))
+    }
+}
+
+impl Stopped {
+    /// `None` if nothing has stopped, or if that is no news any more.
+    fn describe(&self, now: Timestamp) -> Option<String> {
+        let what = match (self.monitors, self.store) {
+            _ if now.since(self.since) > SHOWN_MS => return None,
+            (true, true) => "your monitors and the key-value store have",
+            (true, false) => "your monitors have",
+            (false, true) => "the key-value store has",
+            (false, false) => return None,
+        };
+        Some(format!(
+            "{what} stopped on this board, since your coin's build of hypernode is only a \
+             masternode. Nothing is deleted, and the board goes on earning"
+        ))
+    }
+}
+
+async fn find_and_note_stopped(handle: &NodeHandle, dir: &Path) -> Option<Stopped> {
+    let usage = read_own_records(handle).await;
+    let has_restored = PendingRestore::read(dir).is_ok_and(|it| !it.monitors.is_empty());
+    let monitors = usage.has_monitors() || has_restored;
+    let store = usage.has_calls || handle.settings.configured.etcd_listen.is_some();
+    let stopped =
+        (monitors || store).then(|| Stopped { since: handle.now().wall, monitors, store })?;
+
+    if let Err(error) = json_file::write(&dir.join(NOTE_FILE), &stopped) {
+        log::warn!("{NOTE_FILE} cannot be saved, so its alert may be sent again: {error}");
+    }
+    Some(stopped)
+}
+
+/// Reads our records in the chain, in turn with the node's clients. A failed read ends that early.
+async fn read_own_records(handle: &NodeHandle) -> Usage {
+    let read_page = |(from, skip): (Height, usize)| {
+        let engine = handle.engine();
+        let node = engine.node().ok()?;
+        let sender = Some(node.network().address_of(&node.public_key()));
+        let filter = Filter { topic: None, prefix: None, sender };
+        let page = PageRequest { count: Some(RECORDS_PER_PAGE), skip };
+        engine.read(|db| RecordSearch::new(db, node, &filter).search_forward(Some(from), page)).ok()
+    };
+
+    let (mut usage, mut position) = (Usage::default(), Some((Height(1), 0)));
+    while let Some(at) = position {
+        let Some(page) = handle.throttle(|| read_page(at)).await else { break };
+        page.records.iter().for_each(|it| usage.add(&it.topic, &it.content));
+        position = page.searched.next.map(|next| (next, page.skip));
+    }
+    usage
+}
+
+#[cfg(test)]
+mod tests {
+    use hypernode_core::report::health::Health;
+
+    use super::*;
+
+    #[test]
+    fn owner_is_alerted_of_what_has_stopped_for_two_weeks_and_the_node_stays_healthy() {
+        let stopped = Stopped { since: Timestamp(1_000), monitors: true, store: false };
+
+        let reason = Reason::new(CODE, stopped.describe(Timestamp(1_000 + SHOWN_MS)).unwrap());
+        assert!(reason.text.starts_with("your monitors have stopped"), "{}", reason.text);
+        assert!(reason.raises_alert(true) && reason.health == Health::Healthy);
+        assert_eq!(stopped.describe(Timestamp(1_001 + SHOWN_MS)), None);
+    }
+
+    #[test]
+    fn each_path_that_is_refused_is_one_of_a_side_product() {
+        let apps = (crate::side_products::SIDE_PRODUCTS.apps)();
+        let paths = Vec::from_iter(apps.iter().flat_map(|it| it.routes.iter()).map(|it| it.path));
+
+        for route in LeftOutApp::default().routes() {
+            let start = route.path.split('{').next().unwrap();
+            assert!(paths.iter().any(|it| it.starts_with(start)), "{}", route.path);
+        }
+    }
+}
