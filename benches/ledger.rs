@@ -16,9 +16,9 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use hypernode::shell::disk::ledger::Watch;
+use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::registry::ledger::LedgerFollower;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::network::Network;

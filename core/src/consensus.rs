@@ -25,7 +25,7 @@
 //!
 //! To understand the algorithm, read `algorithm.rs` with the paper beside it, then `instance.rs`.
 //!
-//! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `finality`, `registry`.
+//! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `finality`, `coin`.
 
 pub mod algorithm;
 mod conditions;
@@ -52,13 +52,13 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
+use crate::coin::registry::readers::RegistrySources;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, SIGNATURES_PER_EVENT_MAX, SignatureConsumer};
 use crate::contract::status::{QuickSealStatus, RegistryMismatch, SealStatus};
 use crate::contract::tables::{self, Overlay, Reader, Table};
 use crate::finality::certificates::Certificates;
 use crate::p2p::peers::Peers;
-use crate::registry::readers::RegistrySources;
 use crate::rules::names::Names;
 use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::sealed::SealedState;
@@ -69,16 +69,14 @@ use crate::types::network::{Network, Source};
 use crate::types::point::Point;
 use crate::types::seal::{Proposal, Quorum, Vote};
 use crate::types::sign::{ProtectionState, SignState, VoteRecord};
-
-pub(crate) use serving::VoteRequest;
-pub use verification_queue::VERIFICATION_QUEUE_BYTES;
-pub(crate) use votes::HeldVotes;
-
 use instance::timeout_ms;
 use mute_voters::MuteVoters;
 use open_instance::OpenInstance;
+pub(crate) use serving::VoteRequest;
 use timing::SealTiming;
+pub use verification_queue::VERIFICATION_QUEUE_BYTES;
 use verification_queue::{ConsensusItem, SignatureCheck, VerificationQueue};
+pub(crate) use votes::HeldVotes;
 
 /// Among this many voters, votes are asked for (`vote_polling.rs`), and each may wait for
 /// `BATCH_WAIT_MS` to be verified with others. That is little beside the hop that it has just made.

@@ -12,5 +12,6 @@ pub mod note;
 pub mod pruned;
 pub mod registry_status;
 pub mod snapshot;
+pub(crate) mod snapshot_row;
 pub mod status;
 pub mod tables;

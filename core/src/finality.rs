@@ -9,8 +9,3 @@ pub mod conflicting_certificates;
 pub mod halt;
 pub(crate) mod links;
 pub(crate) mod newest;
-pub mod restarts;
-pub(crate) mod trust_lists;
-
-pub use restarts::stored_restarts;
-pub use trust_lists::follow_lists;

@@ -43,10 +43,13 @@ pub mod blocks;
 /// Certificates of seals, and what happens when two of them conflict.
 pub mod finality;
 
-/// Registration on the PoW ledger.
-pub mod registry;
+/// What only a coin's network has.
+pub mod coin;
 
-/// Membership by vote: ballots and requests to join.
+/// What only a network of friends has.
+pub mod friends;
+
+/// Votes on decisions, and who was a member.
 pub mod membership;
 
 /// Fetches missing blocks from peers, and serves their requests.

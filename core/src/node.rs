@@ -34,7 +34,7 @@
 //! `node/peer_status.rs` and `node/queries.rs`.
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `finality`, `membership`, `fetch`,
-//! `consensus`, `validator`, `registry`, `homes`, `report`, `records`, `retention`.
+//! `consensus`, `validator`, `coin`, `friends`, `homes`, `report`, `records`, `retention`.
 
 mod availability;
 mod blocks;

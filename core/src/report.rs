@@ -3,7 +3,7 @@
 //! The node gathers the `facts`, and `judge` makes a verdict of them. `reasons` is the table of all
 //! that a verdict can say. The other modules are the checks, by subject.
 //!
-//! May import: `types`, `rules`, `contract`, `registry`, `membership`, `homes`.
+//! May import: `types`, `rules`, `contract`, `coin`, `friends`, `homes`.
 
 pub mod ages;
 pub(crate) mod calendar;

@@ -1,7 +1,7 @@
 //! How much of the past a node holds. It owns pruning, the jump to the newest seal, the older
 //! blocks that are fetched afterwards, and what an export holds.
 //!
-//! May import: `types`, `rules`, `contract`, `p2p`, `registry`, `membership`, `blocks`, `finality`,
+//! May import: `types`, `rules`, `contract`, `p2p`, `coin`, `membership`, `blocks`, `finality`,
 //! `records`.
 
 mod audit;

@@ -2,7 +2,7 @@
 //! between members, the protection against signing twice, the evidence against others who did, and
 //! the trust in our clock.
 //!
-//! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `registry`.
+//! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `coin`.
 
 pub(crate) mod double_sign;
 pub(crate) mod evidence;

@@ -21,7 +21,7 @@ use hypernode_core::types::pow::{PowBlock, PowBlockRef};
 use libfuzzer_sys::fuzz_target;
 use rusqlite::types::{ToSqlOutput, Value, ValueRef};
 use rusqlite::{Connection, params};
-use hypernode_core::registry::ledger::{LedgerFollower};
+use hypernode_core::coin::registry::ledger::LedgerFollower;
 
 const ROWS_MAX: usize = 40;
 /// A reader that needs more polls than this is in an endless loop.

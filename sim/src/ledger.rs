@@ -3,6 +3,7 @@
 
 use std::rc::Rc;
 
+use book::Book;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
@@ -11,7 +12,6 @@ use hypernode_core::types::pow::{
     COIN, Order, OrderKind, PowAddress, PowBlock, PowBlockRef, PowRow,
 };
 
-use super::oracle::Book;
 use super::participants::Participants;
 
 /// The number of an address on the ledger. Each host is owned by the account of its own number.
@@ -233,3 +233,4 @@ impl Transaction {
         PowRow { sender: Some(sender), recipient: None, sent: 0, received: 0, order }
     }
 }
+pub(crate) mod book;

@@ -7,7 +7,6 @@
 
 mod beats;
 mod blocks;
-mod book;
 mod decisions;
 mod draw;
 mod figures;
@@ -41,15 +40,13 @@ use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::seal::Quorum;
 use hypernode_core::types::tx::{Body, Tx, TxKey};
 
-pub(crate) use book::Book;
-pub(crate) use payout::Payout;
-pub(crate) use seals::{CertificateVerdict, ValidSeal};
-
 use draw::RoundDraw;
 use listed::ListedCheckpoint;
+pub(crate) use payout::Payout;
 pub(crate) use proposers::MARK;
 pub(crate) use records::CALLS_TOPIC;
 use records::{ChainRecord, record_of};
+pub(crate) use seals::{CertificateVerdict, ValidSeal};
 
 /// The position in `Oracle::listed_checkpoints` of the newest one that a chain follows, if any.
 type Listing = Option<usize>;

@@ -3,9 +3,9 @@
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
+use hypernode_core::coin::registry::leavers::{self, Departures, Leaver, Period};
 use hypernode_core::contract::pruned;
 use hypernode_core::contract::tables::{self, Reader, Table};
-use hypernode_core::registry::leavers::{self, Departures, Leaver, Period};
 use hypernode_core::rules::figures::{Figures, MemberFigures};
 use hypernode_core::rules::registry::Registry;
 use hypernode_core::rules::sealed::SealedState;

@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use hypernode_core::coin::registry::leavers::Departures;
+use hypernode_core::coin::registry::ledger::LedgerExtract;
 use hypernode_core::contract::event::IntendedRegistration;
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
-use hypernode_core::registry::leavers::Departures;
-use hypernode_core::registry::ledger::LedgerExtract;
 use hypernode_core::report::holder::HolderStatus;
 use hypernode_core::report::turns::TurnOutcome;
 use hypernode_core::types::clock::{DAY_MS, Round, Slot, Timestamp};

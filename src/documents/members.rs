@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use hypernode_core::contract::status::RulesStatus;
-use hypernode_core::membership::admission::AdmissionProgress;
-use hypernode_core::membership::join_requests::Invited;
+use hypernode_core::friends::admission::AdmissionProgress;
+use hypernode_core::friends::join_requests::Invited;
 use hypernode_core::node::{MemberConnectivity, Node};
 use hypernode_core::rules::beats::Beats;
 use hypernode_core::rules::decisions::{Ballots, Decided, Tally, tally};

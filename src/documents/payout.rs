@@ -6,9 +6,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use hypernode_core::coin::registry::leavers::Departures;
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
-use hypernode_core::registry::leavers::Departures;
 use hypernode_core::rules::registry::Registry;
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::network::Network;

@@ -3,8 +3,8 @@
 //! The shares of the sealed rounds are known. For the rest of the period, the estimate assumes that
 //! those who run now go on, and that the holder's own board does.
 
+use hypernode_core::coin::registry::leavers::Departures;
 use hypernode_core::node::Node;
-use hypernode_core::registry::leavers::Departures;
 use hypernode_core::types::address::Address;
 
 use super::FiguresDocument;

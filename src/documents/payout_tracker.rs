@@ -7,10 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use hypernode_core::coin::registry::leavers::Departures;
 use hypernode_core::contract::pruned;
 use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::node::Node;
-use hypernode_core::registry::leavers::Departures;
 use hypernode_core::types::clock::{Height, Round};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;

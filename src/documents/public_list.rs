@@ -9,9 +9,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use hypernode_core::coin::registry::leavers::Departures;
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
-use hypernode_core::registry::leavers::Departures;
 use hypernode_core::rules::registry::WEIGHT_MAX;
 use hypernode_core::types::checkpoint::{REGISTRY_MAX, Registered};
 use hypernode_core::types::clock::{DAY_MS, Round, Slot, Timestamp};

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hypernode_core::coin::registry::leavers::Departures;
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
-use hypernode_core::registry::leavers::Departures;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::network::Network;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::contract::status::Status;
-use hypernode_core::membership::admission::AdmissionProgress;
+use hypernode_core::friends::admission::AdmissionProgress;
 use hypernode_core::node::SwitchStatus;
 use hypernode_core::report::health::Verdict;
 use serde::de::DeserializeOwned;

@@ -1,8 +1,8 @@
 //! What the holder of one of Bitcoin's relatives needs: the transaction that registers, for any
 //! wallet or for our tool, and the registry's addresses as a wallet writes them.
 
+use hypernode_core::coin::registry::payees::LargePayee;
 use hypernode_core::node::Node;
-use hypernode_core::registry::payees::LargePayee;
 use hypernode_core::report::facts::Facts;
 use hypernode_core::report::holder::{HolderStatus, RegisterTransaction};
 use hypernode_core::rules::registry::{Registry, WEIGHT_MAX};

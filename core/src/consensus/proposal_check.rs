@@ -29,12 +29,12 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
+use crate::coin::registry::ledger::RegistryLookup;
+use crate::coin::registry::readers::RegistrySources;
 use crate::consensus::prepared_registries;
 use crate::consensus::proposals::Verdict;
 use crate::contract::status::RegistryMismatch;
 use crate::contract::tables::Reader;
-use crate::registry::ledger::RegistryLookup;
-use crate::registry::readers::RegistrySources;
 use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::sealed::SealedState;
 use crate::rules::validity::CLOCK_SKEW_MS_MAX;
@@ -42,7 +42,6 @@ use crate::types::checkpoint::{Checkpoint, Registered, registry_digest};
 use crate::types::clock::{Now, Round};
 use crate::types::key::PublicKey;
 use crate::types::point::Point;
-
 pub(super) use quick::proposers_block_checkpoint;
 
 /// The most computed states that are cached. Each takes up to 2 MiB.

@@ -130,7 +130,7 @@ pub fn is_readable(key: &[u8], value: &[u8]) -> bool {
         () if has_kind(RowKind::MissingRecords) => parses_as::<MissingRecords>(value),
         () if has_kind(RowKind::Holders) => parses_as::<Vec<PublicKey>>(value),
         () if has_kind(RowKind::Snapshot) => {
-            parses_as::<super::snapshot::row::AgreedSnapshot>(value)
+            parses_as::<super::snapshot_row::AgreedSnapshot>(value)
         }
         () if has_kind(RowKind::Link) => parses_as::<SignedSeal>(value),
         () if has_kind(RowKind::Registry) => parses_as::<Vec<Registered>>(value),

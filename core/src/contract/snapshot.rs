@@ -1,15 +1,13 @@
 //! The snapshots of programs, as far as a node knows them (`docs/protocol/20-programs.md`).
 
-pub(super) mod row;
-
 use super::pruned;
+pub(crate) use super::snapshot_row::AgreedSnapshot;
+pub use super::snapshot_row::Snapshot;
 use super::tables::{Reader, RowKind};
 use crate::types::clock::Height;
 use crate::types::hash::Hash;
 use crate::types::hex;
 use crate::types::record::is_topic_of_rules_2;
-pub(crate) use row::AgreedSnapshot;
-pub use row::Snapshot;
 
 /// The topic of the records in which members say that they hold a snapshot.
 pub const TOPIC: &str = "snapshot:";

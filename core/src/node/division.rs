@@ -19,8 +19,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
+use crate::coin::restarts::KnownRestart;
 use crate::contract::note::Ruling;
-use crate::finality::restarts::KnownRestart;
 use crate::p2p::peers::Peer;
 use crate::report::facts::Division;
 use crate::types::checkpoint::Checkpoint;

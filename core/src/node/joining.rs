@@ -10,7 +10,7 @@ use super::replica::Replica;
 use crate::contract::event::{InvitationOrder, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
-use crate::membership::join_requests::JoinRequests;
+use crate::friends::join_requests::JoinRequests;
 use crate::p2p::address_book::AddressBook;
 use crate::rules::refusal::Refusal;
 use crate::types::invitation::{JoinRequest, JoinVerdict, OpenInvitation, Revocation, Voucher};

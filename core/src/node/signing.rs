@@ -11,13 +11,13 @@ mod standstill;
 
 use super::replica::Replica;
 use super::setup::Setup;
+use crate::coin::registry::readers::RegistrySources;
 use crate::consensus::{Consensus, ConsensusOutcome, HeldVotes, VoteRequest, VoterInputs};
 use crate::contract::event::{IntendedRegistration, PeerId, RestoreProgress, RestoredKey};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
 use crate::contract::tables::{self, Reader, Table};
 use crate::homes::presence::Presence;
-use crate::registry::readers::RegistrySources;
 use crate::report::calendar::Calendar;
 use crate::rules::beacon::commitment_to;
 use crate::rules::beats::Beats;

@@ -4,11 +4,11 @@
 use std::rc::Rc;
 
 use super::{Node, Setup};
+use crate::coin::restarts::Restarts;
+use crate::coin::trust_lists::TrustLists;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
-use crate::finality::restarts::Restarts;
-use crate::finality::trust_lists::TrustLists;
 use crate::p2p::peers::{Peer, Peers};
 use crate::report::facts::TrustFacts;
 use crate::types::clock::Now;

@@ -5,8 +5,8 @@ use super::health::Reason;
 use super::holder::HolderStatus;
 use crate::contract::event::RestoreStage;
 use crate::contract::status::Status;
+use crate::friends::admission::AdmissionProgress;
 use crate::homes::line::LineState;
-use crate::membership::admission::AdmissionProgress;
 use crate::types::clock::Height;
 
 /// What is known about a node at one moment.

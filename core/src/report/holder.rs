@@ -23,11 +23,11 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use serde::{Deserialize, Serialize};
 
 use super::health::Reason;
+use crate::coin::registry::inquiry::LedgerView;
 use crate::contract::event::IntendedRegistration;
 use crate::contract::registry_status::RegistryStatus;
 use crate::contract::status::Status;
 use crate::homes::presence::Presence;
-use crate::registry::inquiry::LedgerView;
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
@@ -36,7 +36,6 @@ use crate::types::message::inquiry::Facts;
 use crate::types::network::Network;
 use crate::types::pow::coin::Coin;
 use crate::types::pow::{LedgerTip, PowAddress};
-
 pub use ledger_facts::LedgerFacts;
 pub use outlook::{LedgerFreshness, QuorumMargin, QuorumState, Turn};
 pub use stage::{RegisteredEntry, RegistrationStatus, Stage};

@@ -3,7 +3,7 @@
 use super::facts::Facts;
 use super::health::{Health, Reason};
 use crate::contract::status::{Standing, Status};
-use crate::membership::admission::{AdmissionProgress, join_names};
+use crate::friends::admission::{AdmissionProgress, join_names};
 use crate::types::clock::Timestamp;
 use crate::types::message::join::JoinStage;
 

@@ -30,12 +30,12 @@
 use std::collections::BTreeMap;
 
 use crate::blocks::chain::Chain;
+use crate::coin::registry::ledger::LedgerFollower;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned::Floor;
 use crate::contract::tables::{self, Reader, Table};
 use crate::p2p::peers::{Peer, Peers};
-use crate::registry::ledger::LedgerFollower;
 use crate::types::address::Address;
 use crate::types::clock::{Height, Monotonic, Round, Slot, Timestamp};
 use crate::types::hash::{Hash, hash};

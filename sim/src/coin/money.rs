@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hypernode_core::coin::registry::leavers::{self, Period};
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables;
-use hypernode_core::registry::leavers::{self, Period};
 use hypernode_core::rules::figures::Figures;
 use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::types::checkpoint::Registered;

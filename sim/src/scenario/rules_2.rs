@@ -3,9 +3,9 @@
 //!
 //! May import: `quick`, `quiet`.
 
+use hypernode_core::coin::registry::leavers;
 use hypernode_core::contract::event::Request;
 use hypernode_core::contract::tables::{self, Table};
-use hypernode_core::registry::leavers;
 use hypernode_core::report::health::Health;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;

@@ -4,8 +4,8 @@
 use std::net::IpAddr;
 use std::rc::Rc;
 
+use hypernode_core::coin::restarts::stored_restarts;
 use hypernode_core::contract::event::{Fault, Input, Output, PeerId};
-use hypernode_core::finality::stored_restarts;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::Step;
 

@@ -9,8 +9,8 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use hypernode_core::coin::restarts::with_stored_restarts;
 use hypernode_core::contract::snapshot::Snapshot as ProgramSnapshot;
-use hypernode_core::finality::restarts::with_stored_restarts;
 use hypernode_core::retention::export::ExportError;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Height;

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use hypernode_core::coin::registry::ledger::PowBlockRef;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
-use hypernode_core::registry::ledger::PowBlockRef;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::pow::{DATA_MAX, LedgerTip, PowBlock};
 use rusqlite::{

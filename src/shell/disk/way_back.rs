@@ -11,8 +11,8 @@
 use std::io;
 use std::path::Path;
 
+use hypernode_core::coin::trust_lists::follow_lists;
 use hypernode_core::contract::event::Input;
-use hypernode_core::finality::follow_lists;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostPort;

@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use hypernode_core::finality::stored_restarts;
+use hypernode_core::coin::restarts::stored_restarts;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{DAY_MS, Monotonic};
 

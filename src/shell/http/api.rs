@@ -98,7 +98,7 @@ pub const MEMORY_BYTES: usize = 2
     + 3 * service::CONCURRENT_LONG_BODIES_MAX * exchange::LONG_BODY_BYTES_MAX
     + stream::ALL_STREAMS_MEMORY_BYTES
     + service::sealed_answers::READ_AHEAD_BYTES_MAX
-    + hypernode_core::registry::leavers::DEPARTURES_BYTES
+    + hypernode_core::coin::registry::leavers::DEPARTURES_BYTES
     + crate::documents::public_list::MEMORY_BYTES
     + APPS_MEMORY_BYTES
     + login::MEMORY_BYTES;

@@ -9,9 +9,9 @@ use std::process::{Output, Stdio};
 use std::rc::Rc;
 
 use hypernode::shell::disk::ledger::Watch;
+use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::registry::ledger::LedgerFollower;
 use hypernode_core::types::network::Network;
 use serde_json::json;
 

@@ -4,6 +4,8 @@
 use std::rc::Rc;
 
 use super::{CACHED_CHECKPOINTS_MAX, OpenInstance};
+use crate::coin::registry::ledger::LedgerFollower;
+use crate::coin::registry::readers::{Readers, RegistrySources};
 use crate::consensus::VoterInputs;
 use crate::consensus::instance::Input;
 use crate::consensus::proposals::Verdict;
@@ -11,8 +13,6 @@ use crate::consensus::voter_votes::IndexedVote;
 use crate::contract::event::PeerId;
 use crate::finality::certificates::Certificates;
 use crate::fixture::{self, ChainBuilder, Disk};
-use crate::registry::ledger::LedgerFollower;
-use crate::registry::readers::{Readers, RegistrySources};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Round;
 use crate::types::key::{Signature, Verifier};

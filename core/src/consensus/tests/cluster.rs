@@ -6,6 +6,8 @@ use std::net::Ipv4Addr;
 use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
+use crate::coin::registry::ledger::LedgerFollower;
+use crate::coin::registry::readers::{Readers, RegistrySources};
 use crate::consensus::{Consensus, ConsensusOutcome, HeldVotes, VoteRequest, VoterInputs};
 use crate::contract::event::{Fault, Output, PeerId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
@@ -14,8 +16,6 @@ use crate::contract::tables::Overlay;
 use crate::finality::certificates::Certificates;
 use crate::fixture::{self, ChainBuilder, Disk};
 use crate::p2p::peers::Peers;
-use crate::registry::ledger::LedgerFollower;
-use crate::registry::readers::{Readers, RegistrySources};
 use crate::types::clock::Round;
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{Hash, hash};

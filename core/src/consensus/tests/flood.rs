@@ -4,13 +4,13 @@
 use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
+use crate::coin::registry::ledger::LedgerFollower;
+use crate::coin::registry::readers::{Readers, RegistrySources};
 use crate::consensus::{Consensus, ConsensusOutcome, VoterInputs};
 use crate::contract::event::PeerId;
 use crate::finality::certificates::Certificates;
 use crate::fixture::{self, ChainBuilder, Disk};
 use crate::p2p::peers::Peers;
-use crate::registry::ledger::LedgerFollower;
-use crate::registry::readers::{Readers, RegistrySources};
 use crate::types::clock::Monotonic;
 use crate::types::hash::Hash;
 use crate::types::key::{Purpose, Verifier};

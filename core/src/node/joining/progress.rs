@@ -16,7 +16,7 @@ use super::Joining;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::status::Standing;
-use crate::membership::admission::{AdmissionForecast, AdmissionProgress, UnsealedBallot};
+use crate::friends::admission::{AdmissionForecast, AdmissionProgress, UnsealedBallot};
 use crate::node::availability::Availability;
 use crate::node::members::Members;
 use crate::node::replica::Replica;

@@ -11,7 +11,7 @@ use super::Members;
 use crate::contract::event::WriteOrder;
 use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::{pruned, tables};
-use crate::membership::cold_keys::{ColdKeys, requested_admission};
+use crate::friends::cold_keys::{ColdKeys, requested_admission};
 use crate::node::records::Records;
 use crate::node::replica::Replica;
 use crate::node::signing::Signing;

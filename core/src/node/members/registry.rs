@@ -1,6 +1,9 @@
 //! Exchanges readings with peers, and notices when the list of members does not follow the PoW
 //! ledger (`docs/protocol.md` §25).
 
+use crate::coin::registry::ledger::LedgerFollower;
+use crate::coin::registry::own_readings::OwnReadings;
+use crate::coin::registry::readers::Readers;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::registry_status::{
@@ -9,9 +12,6 @@ use crate::contract::registry_status::{
 use crate::node::replica::Replica;
 use crate::p2p::address_book::AddressBook;
 use crate::p2p::peers::Target;
-use crate::registry::ledger::LedgerFollower;
-use crate::registry::own_readings::OwnReadings;
-use crate::registry::readers::Readers;
 use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::clock::{Monotonic, Now, Round, Slot};
 use crate::types::hash::{Hash, hash};

@@ -2,7 +2,7 @@
 //!
 //! No fixed age fits all coins: Bismuth has a block a minute, and Bitcoin's median time is an hour
 //! behind the clock. So the age of the newest block is compared with the ledger's own pace.
-//! A running node also watches the height (`core/src/registry/growth.rs`), and so knows sooner.
+//! A running node also watches the height (`core/src/coin/registry/growth.rs`), and so knows sooner.
 
 use serde::{Deserialize, Serialize};
 

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::{InvitationOrder, Output, Request};
 use hypernode_core::contract::status::Standing;
-use hypernode_core::membership::admission::AdmissionProgress;
+use hypernode_core::friends::admission::AdmissionProgress;
 use hypernode_core::node::Node;
 use hypernode_core::report::health::{Health, Verdict};
 use hypernode_core::types::clock::{DAY_MS, Round};

@@ -3,8 +3,8 @@
 
 mod drawn;
 
+use hypernode_core::coin::registry::leavers;
 use hypernode_core::contract::event::{Input, IntendedRegistration, Output};
-use hypernode_core::registry::leavers;
 use hypernode_core::report::facts::Facts;
 use hypernode_core::report::holder::HolderStatus;
 use hypernode_core::rules::figures::Figures;

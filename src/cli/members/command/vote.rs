@@ -9,7 +9,7 @@
 //! A new network admits nobody in its first round. A newcomer would not know that the network is
 //! meant to be private, so that is decided first.
 
-use hypernode_core::membership::admission::AdmissionProgress;
+use hypernode_core::friends::admission::AdmissionProgress;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::join::JoinStage;

@@ -5,8 +5,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
-use hypernode_core::registry::ledger::LedgerFollower;
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::rules::registry::Applied;
 use hypernode_core::types::pow::PowBlock;

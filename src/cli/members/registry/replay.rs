@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
+use hypernode_core::coin::registry::ledger::PowBlockRef;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
-use hypernode_core::registry::ledger::PowBlockRef;
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::rules::registry::{Change, Registry};
 use hypernode_core::rules::registry_cutoff::RegistryCutoff;

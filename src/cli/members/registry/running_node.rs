@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use hypernode_core::coin::registry::ledger::LedgerExtract;
 use hypernode_core::contract::status::LedgerState;
-use hypernode_core::registry::ledger::LedgerExtract;
 use hypernode_core::report::holder::{HolderStatus, Stage};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::text::plain;

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
+use hypernode_core::coin::registry::leavers::find_entry;
+use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
-use hypernode_core::registry::leavers::find_entry;
-use hypernode_core::registry::ledger::LedgerFollower;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;

@@ -7,9 +7,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use hypernode_core::coin::registry::ledger::{LedgerFollower, SUMMARY_BYTES_MAX};
 use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::registry::ledger::{LedgerFollower, SUMMARY_BYTES_MAX};
 use smol::Timer;
 
 use super::{LedgerFile, now};

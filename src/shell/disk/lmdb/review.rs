@@ -12,9 +12,9 @@ use hypernode_core::contract::tables::{
 };
 use hypernode_core::finality::conflicting_certificates::ConflictingCertificate;
 use hypernode_core::finality::halt::HaltRecord;
+use hypernode_core::friends::join_requests::Invited;
 use hypernode_core::homes::watchers::Watched;
 use hypernode_core::membership::ballot::OwnBallot;
-use hypernode_core::membership::join_requests::Invited;
 use hypernode_core::p2p::address_book;
 use hypernode_core::records::own_records::OrderedRecord;
 use hypernode_core::rules::figures::Figures;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::contract::ledger_news::LedgerFault;
 use hypernode_core::contract::tables::{self, Reader};
-use hypernode_core::registry::ledger::LedgerFollower;
 use hypernode_core::types::clock::{Round, Slot};
 
 use super::ApiError;

@@ -4,10 +4,10 @@ use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use hypernode_core::coin::registry::leavers::Departures;
+use hypernode_core::coin::registry::ledger::describe_excess_memory;
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
-use hypernode_core::registry::leavers::Departures;
-use hypernode_core::registry::ledger::describe_excess_memory;
 use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::{Height, Monotonic};
 use hypernode_core::types::point::SealRef;

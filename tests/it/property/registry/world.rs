@@ -5,8 +5,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hypernode::shell::disk::ledger::LedgerFile;
+use hypernode_core::coin::registry::ledger::{LedgerFollower, RegistryLookup};
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::registry::ledger::{LedgerFollower, RegistryLookup};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Network;
 use proptest::collection::vec;

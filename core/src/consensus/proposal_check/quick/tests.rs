@@ -4,11 +4,11 @@ use std::rc::Rc;
 
 use super::*;
 use crate::blocks::chain::{ChainTip, HeaderVerdict};
+use crate::coin::registry::ledger::LedgerFollower;
+use crate::coin::registry::readers::{Readers, RegistrySources};
 use crate::contract::event_context::SignatureBudget;
 use crate::contract::tables::Overlay;
 use crate::fixture::{self, ChainBuilder, Disk};
-use crate::registry::ledger::LedgerFollower;
-use crate::registry::readers::{Readers, RegistrySources};
 use crate::rules::refusal::Refusal;
 use crate::types::block::Block;
 use crate::types::clock::{Monotonic, Round, Slot};

@@ -8,8 +8,6 @@
 //!
 //! Meanwhile `inquiry.rs` asks where our own registration stands, for `report/holder.rs`.
 //! `growth.rs` tells whether a ledger has stopped growing.
-//!
-//! May import: `types`, `rules`, `contract`, `p2p`.
 
 mod growth;
 pub(crate) mod inquiry;

@@ -25,7 +25,7 @@ fn network_with_rules_1() -> Rc<Network> {
 }
 
 fn network_with(rules_table: &str) -> Rc<Network> {
-    let file = include_str!("../../../networks/main.toml");
+    let file = include_str!("../../../../networks/main.toml");
     let (head, _) = file.split_once("[ledger]").expect("it has one");
     let rules = format!("depth = 2\nstep = 3\nfirst_height = 1\ncontroller = \"{CONTROLLER}\"\n");
     let text = format!("{head}{rules_table}[ledger]\n{rules}");

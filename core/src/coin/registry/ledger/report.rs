@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::LedgerFollower;
 use super::history::Subject;
+use crate::coin::registry::growth::Growth;
 use crate::contract::ledger_news::LedgerFault;
-use crate::registry::growth::Growth;
 use crate::rules::registration::{IpRule, Removal, Verdict};
 use crate::rules::registry::Registry;
 use crate::types::address::Address;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::coin::registry::own_readings::send;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::registry_status::{ReaderState, ReaderStatus};
 use crate::p2p::peers::Peers;
-use crate::registry::own_readings::send;
 use crate::rules::registry::WEIGHT_MAX;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, registry_digest};
 use crate::types::clock::{Monotonic, Round};
