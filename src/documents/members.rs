@@ -255,7 +255,7 @@ impl MembersDocument {
     /// A warning, if seals would be at risk without the member of this address. `is_dropped`: the
     /// members drop it, and do not void it.
     pub(crate) fn removal_warning(&self, address: &str, is_dropped: bool) -> Option<String> {
-        // This predicts what `core/src/rules/sealed_state_builder.rs` will do.
+        // This predicts what `crates/core/src/rules/sealed_state_builder.rs` will do.
         let gone = self.members.iter().find(|it| it.address == address && it.votes)?;
         let gone = name::title(gone.name, &gone.address);
         let others = || {

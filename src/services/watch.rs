@@ -3,7 +3,7 @@
 //!
 //! With `--send` or `--on-change` it sends each message to the owner. Then it also does what other
 //! members ask of this node: it writes to their owners when they are away
-//! (`core/src/homes/watchers.rs`). And it sends the alerts of side products
+//! (`crates/core/src/homes/watchers.rs`). And it sends the alerts of side products
 //! (`side_alerts`).
 //!
 //! It polls the node every few seconds for the present situation, and compares that with what it

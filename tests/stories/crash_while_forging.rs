@@ -1,6 +1,6 @@
 //! A node never signs two blocks for one slot, wherever it crashes. Here whole processes crash: one
 //! at each write of a slot in which it forges, each in a network of its own. Then it is started
-//! again in the same slot, with other messages. `core/src/node/tests/crash_while_forging.rs` has
+//! again in the same slot, with other messages. `crates/core/src/node/tests/crash_while_forging.rs` has
 //! the same for the core alone.
 //!
 //! All networks keep the same time, so that the whole takes little more than two slots. Their

@@ -257,7 +257,7 @@ def test_reader_keeps_its_rows_after_a_crash_and_stops_on_a_wrong_login(new_coin
 
 
 def test_reader_decodes_raw_blocks_as_the_node_does(new_coin, monkeypatch):
-    monkeypatch.syspath_prepend(REPOSITORY / "programs/wallet")
+    monkeypatch.syspath_prepend(REPOSITORY / "wallet")
     from hypernode_wallet.blocks import decode_block
 
     def outputs(transactions):

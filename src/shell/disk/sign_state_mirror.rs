@@ -4,7 +4,7 @@
 //! The sign-state file notices by itself when it is a copy, because a copy is another file
 //! (`sign_state_file/identity.rs`). But `cp` and `rsync --inplace` write old bytes over the file
 //! itself, which remains the same file. The database lies elsewhere, and then knows later
-//! signatures than the file. `core/src/validator/double_sign.rs` compares the two at the start.
+//! signatures than the file. `crates/core/src/validator/double_sign.rs` compares the two at the start.
 
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::hash;

@@ -146,7 +146,7 @@ fn outline(holders: &[Value]) -> BTreeSet<[String; 3]> {
     holders.iter().map(|it| ["owner", "reward", "weight"].map(|key| it[key].to_string())).collect()
 }
 
-/// `programs/wallet/tests/test_released.py` tests what the tool itself reads.
+/// `wallet/tests/test_released.py` tests what the tool itself reads.
 #[test]
 fn ledger_that_the_wallet_tool_has_written_registers_its_holders() {
     for release in [WALLET_0_5_0, WALLET_0_6_0, WALLET_0_7_0] {

@@ -59,7 +59,7 @@ class ConfTrial(ExitStack):
     def __init__(self, top: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         super().__init__()
         self.top, self.calls = top, list[Call]()
-        monkeypatch.syspath_prepend(REPOSITORY / "programs/wallet")
+        monkeypatch.syspath_prepend(REPOSITORY / "wallet")
         monkeypatch.setenv("HOME", str(top))
 
         (top / "whole.cookie").write_text("__cookie__:whole")

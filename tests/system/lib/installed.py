@@ -311,5 +311,5 @@ class Installed:
 
 def wallet_tool(python=sys.executable):
     """Starts `hypernode-wallet` in a way that lets Python keep its compiled files, since a story runs it so often."""
-    folder = str(REPOSITORY / "programs/wallet")
+    folder = str(REPOSITORY / "wallet")
     return [python, "-c", f"import sys; sys.path.insert(0, {folder!r}); from hypernode_wallet.cli import main; main()"]

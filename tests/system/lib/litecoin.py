@@ -174,7 +174,7 @@ class Litecoin:
 def download_tool(folder):
     """Writes the file that a release has."""
     folder.mkdir(parents=True, exist_ok=True)
-    (folder / "hypernode-wallet").write_text(run(REPOSITORY / "programs/wallet/bundle"))
+    (folder / "hypernode-wallet").write_text(run(REPOSITORY / "wallet/bundle"))
     return folder / "hypernode-wallet"
 
 

@@ -1,1 +1,1 @@
-"""The real counterpart of the wallet tool's model in `programs/wallet/tests/model`. Begin with `events.py`."""
+"""The real counterpart of the wallet tool's model in `wallet/tests/model`. Begin with `events.py`."""

@@ -197,7 +197,7 @@ class TreasuryBitcoin(TreasuryCoin):
 
 def copy_tool(folder):
     """Returns the script of a compiled copy. In the checkout it keeps no cache, and each start would compile it."""
-    shutil.copytree(REPOSITORY / "programs/wallet/hypernode_wallet", folder / "programs/wallet/hypernode_wallet")
+    shutil.copytree(REPOSITORY / "wallet/hypernode_wallet", folder / "wallet/hypernode_wallet")
     assert compileall.compile_dir(folder, quiet=1)
     (folder / "examples").mkdir()
     return Path(shutil.copy(Litecoin.tool, folder / "examples"))
