@@ -15,7 +15,6 @@ use std::process::{Command, Stdio};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use hypernode::shell::disk::ledger::Watch;
 use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::LedgerNews;
@@ -24,6 +23,7 @@ use hypernode_core::types::hash::hash;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::rng::Rng;
+use hypernode_node::disk::ledger::Watch;
 use rusqlite::{Connection, params};
 use rustix::time::{ClockId, clock_gettime};
 

@@ -11,13 +11,13 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use hypernode::shell::disk::lmdb::Store;
 use hypernode_core::contract::tables::{self, Batch, Reader, Table};
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::Hash;
+use hypernode_node::disk::lmdb::Store;
 
 use harness::mesh::{self, Mesh};
 

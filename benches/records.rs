@@ -15,17 +15,17 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use hypernode::shell::disk::lmdb::Store;
-use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::engine::{Engine, Parts};
-use hypernode::shell::host::clock::SystemClock;
-use hypernode::shell::http::api::{ApiContext, serve};
-use hypernode::shell::net::connection_limits::Refused;
 use hypernode_core::contract::event::{Input, Request, RequestId, WriteOrder};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
+use hypernode_node::disk::lmdb::Store;
+use hypernode_node::disk::sign_state_file::SignStateFile;
+use hypernode_node::engine::{Engine, Parts};
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::http::api::{ApiContext, serve};
+use hypernode_node::net::connection_limits::Refused;
 
 const SIZES: [u64; 2] = [10_000, 100_000];
 const QUERIES: [&str; 3] = ["topic=common", "topic=rare/one", "prefix=ra&sender=anna"];

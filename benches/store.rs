@@ -17,9 +17,6 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Instant;
 
-use hypernode::shell::disk::lmdb::Store;
-use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::memory::MemoryClass;
 use hypernode_core::contract::tables::{Batch, Table, height_key, point_key};
 use hypernode_core::types::clock::{Height, Round, Slot};
 use hypernode_core::types::codec;
@@ -27,6 +24,9 @@ use hypernode_core::types::hash::{BlockHash, Hash, hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::sign::{BlockRecord, SignRecord};
+use hypernode_node::disk::lmdb::Store;
+use hypernode_node::disk::sign_state_file::SignStateFile;
+use hypernode_node::memory::MemoryClass;
 
 const HEADER_BYTES: usize = 300;
 const BODY_BYTES: usize = 5 * 1024;

@@ -11,14 +11,14 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use hypernode::shell::host::clock::SystemClock;
-use hypernode::shell::memory::MemoryClass;
-use hypernode::shell::net::tcp::Tcp;
 use hypernode_core::contract::event::{Input, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::{SecretKey, Verifier};
 use hypernode_core::types::message::{Hello, Message};
 use hypernode_core::types::network::Network;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::memory::MemoryClass;
+use hypernode_node::net::tcp::Tcp;
 use smol::future::FutureExt;
 use smol::{LocalExecutor, Timer};
 

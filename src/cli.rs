@@ -9,19 +9,18 @@
 use std::ffi::OsString;
 
 use argh::{ArgsInfo, CommandInfoWithArgs, EarlyExit, FromArgs, SubCommandInfo};
+pub use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::home;
+use hypernode_base::side_command::Invocation;
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_units::date;
 
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::home;
-use crate::base::side_command::Invocation;
-use crate::base::text::output::{Output, print_stderr};
 use crate::side_products::{SIDE_PRODUCTS, left_out};
-use crate::units::date;
 use command_line::CommandLine;
 use maintain::migrate;
 use tools::suggest::suggest;
-
-pub use crate::base::exit::Exit;
 
 mod chain;
 mod command_line;

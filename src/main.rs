@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use hypernode::cli::{self, Exit};
-use hypernode::shell::telemetry::nonblocking_writer;
+use hypernode_node::telemetry::nonblocking_writer;
 
 #[allow(clippy::disallowed_methods, reason = "here is where arguments are read")]
 fn main() -> ExitCode {

@@ -5,10 +5,10 @@
 //!
 //! May import: `base`, `services`, `shell`, `documents`, `units`, `settings`.
 
-use crate::base::input::api::ApiClient;
-use crate::base::side_command::{SideCommand, Syntax};
-use crate::services::watch::side_alerts::SideAlerts;
-use crate::shell::http::api::app::MountedApp;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::side_command::{SideCommand, Syntax};
+use hypernode_node::http::api::app::MountedApp;
+use hypernode_services::watch::side_alerts::SideAlerts;
 
 pub(crate) mod left_out;
 #[cfg(feature = "side-products")]
@@ -31,13 +31,13 @@ pub(crate) struct SideProducts {
 
 #[cfg(feature = "side-products")]
 pub(crate) const SIDE_PRODUCTS: SideProducts = {
-    use crate::cli::health::monitor::{Monitor, summarise_own};
-    use crate::cli::records::gateway::Gateway;
-    use crate::cli::records::kv::Kv;
-    use crate::services::watch::monitor_worker::side_alerts;
-    use crate::shell::apps::monitors::MonitorsApp;
-    use crate::shell::apps::store::StoreApp;
-    use crate::shell::http::api::APPS_MEMORY_BYTES;
+    use hypernode_monitors_app::app::MonitorsApp;
+    use hypernode_monitors_app::command::{Monitor, summarise_own};
+    use hypernode_monitors_app::worker::side_alerts;
+    use hypernode_node::http::api::APPS_MEMORY_BYTES;
+    use hypernode_store_app::app::StoreApp;
+    use hypernode_store_app::gateway::Gateway;
+    use hypernode_store_app::kv::Kv;
 
     assert!(StoreApp::MEMORY_BYTES + MonitorsApp::MEMORY_BYTES <= APPS_MEMORY_BYTES);
     SideProducts {

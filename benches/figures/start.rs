@@ -12,9 +12,6 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use heed::EnvOpenOptions;
-use hypernode::shell::disk::lmdb::Store;
-use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::memory::MemoryClass;
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables::{
     Batch, MainRecord, StoredHeader, Table, height_key, point_key,
@@ -30,6 +27,9 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::{SecretKey, Verifier};
 use hypernode_core::types::sign::SignState;
 use hypernode_core::types::tx::Tx;
+use hypernode_node::disk::lmdb::Store;
+use hypernode_node::disk::sign_state_file::SignStateFile;
+use hypernode_node::memory::MemoryClass;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::sample::{Sample, network_text, parent_of};

@@ -15,7 +15,6 @@ use std::path::Path;
 use std::rc::Rc;
 use std::str::FromStr;
 
-use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::{Registered, registry_digest};
 use hypernode_core::types::clock::{Round, Timestamp};
@@ -24,6 +23,7 @@ use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::key::{SecretKey, Verifier};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::PowAddress;
+use hypernode_node::disk::sign_state_file::SignStateFile;
 
 /// The number of the measured node. The other founders have the next ones.
 pub const NODE: usize = 0;

@@ -8,11 +8,11 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd};
 
-use hypernode::shell::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::message::compact::CompactMessage;
 use hypernode_core::types::message::{FRAME_HEAD, Message, parse_head};
+use hypernode_node::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
 use rustix::net::{AddressFamily, SocketType, bind, connect, socket};
 use serde::Serialize;
 

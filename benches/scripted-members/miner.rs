@@ -3,10 +3,10 @@
 
 use std::path::Path;
 
-use hypernode::shell::disk::ledger::{DummyError, DummyLedger, Sent};
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::pow::{COIN, OrderKind};
+use hypernode_node::disk::ledger::{DummyError, DummyLedger, Sent};
 
 use crate::coin::{Coin, FUNDING_HEIGHT};
 

@@ -12,11 +12,11 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd};
 
-use hypernode::shell::net::noise;
 use hypernode_core::rules::plan::is_on_dial_list;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::rng::Rng;
+use hypernode_node::net::noise;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 
 #![no_main]
 
-use hypernode::shell::net::discovery::port_mapping::{PortMapper, pmp_address};
+use hypernode_node::net::discovery::port_mapping::{PortMapper, pmp_address};
 use hypernode_core::contract::discovery::Mapping;
 use hypernode_core::types::endpoint::Family;
 use hypernode_core::types::host_port::HostPort;

@@ -6,10 +6,10 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use hypernode::base::input::config::Layers;
-use hypernode::base::input::config::fault::Source;
-use hypernode::base::input::config::raw::Raw;
-use hypernode::settings::SettingKey;
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::config::fault::Source;
+use hypernode_base::input::config::raw::Raw;
+use hypernode_node::settings::SettingKey;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {

@@ -3,7 +3,7 @@
 
 #![no_main]
 
-use hypernode::shell::net::frame::{DecodeError, FrameDecoder, Owed};
+use hypernode_node::net::frame::{DecodeError, FrameDecoder, Owed};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::message::Message;

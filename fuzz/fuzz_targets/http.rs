@@ -11,12 +11,12 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::disk::lmdb::Store;
-use hypernode::shell::engine::{Engine, Parts};
-use hypernode::shell::host::clock::SystemClock;
-use hypernode::shell::http::api::{ApiContext, Submission, serve};
-use hypernode::shell::net::connection_limits::Refused;
+use hypernode_node::disk::sign_state_file::SignStateFile;
+use hypernode_node::disk::lmdb::Store;
+use hypernode_node::engine::{Engine, Parts};
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::http::api::{ApiContext, Submission, serve};
+use hypernode_node::net::connection_limits::Refused;
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::types::clock::Timestamp;

@@ -4,7 +4,7 @@
 
 #![no_main]
 
-use hypernode::shell::net::noise::{Handshake, PREAMBLE_BYTES, Preamble, Role, StaticKey};
+use hypernode_node::net::noise::{Handshake, PREAMBLE_BYTES, Preamble, Role, StaticKey};
 use hypernode_core::types::network::Network;
 use libfuzzer_sys::fuzz_target;
 

@@ -4,7 +4,7 @@
 
 #![no_main]
 
-use hypernode::services::update::release::{Release, signers};
+use hypernode_services::update::release::{Release, signers};
 use libfuzzer_sys::fuzz_target;
 use minisign_verify::PublicKey;
 

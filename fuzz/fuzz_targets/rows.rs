@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode::shell::disk::ledger::LedgerFile;
+use hypernode_node::disk::ledger::LedgerFile;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::{Registry, Undo};
 use hypernode_core::types::address::Address;

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use hypernode::cli::maintain::sign_state::document::Document;
-use hypernode::shell::disk::sign_state_file::identity::Identity;
-use hypernode::shell::disk::sign_state_file::newest;
-use hypernode::shell::disk::sign_state_file::page::{self, Content, FORMAT, PAGE_BYTES, PageError};
+use hypernode_node::disk::sign_state_file::identity::Identity;
+use hypernode_node::disk::sign_state_file::newest;
+use hypernode_node::disk::sign_state_file::page::{self, Content, FORMAT, PAGE_BYTES, PageError};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash, hash};
 use hypernode_core::types::key::PublicKey;

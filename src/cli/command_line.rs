@@ -9,9 +9,9 @@
 use std::path::Path;
 
 use argh::{CommandInfoWithArgs, FlagInfoKind};
+use hypernode_base::global_options;
 
 use super::taken_options;
-use crate::base::global_options;
 use crate::side_products::SIDE_PRODUCTS;
 
 /// The words of a command line, by the command that they belong to.

@@ -6,16 +6,17 @@
 //!
 //! May import: `command_line`.
 
-use crate::services::rescue;
 use std::fs;
 use std::path::Path;
 
+use hypernode_base::failure::Failure;
+use hypernode_base::input::config::{CONFIG_FILE_NAME, Layers, is_trusted_entry};
+use hypernode_base::text::output::shell_quote;
+use hypernode_node::settings::SettingKey;
+use hypernode_services::devnet::files::Kind;
+use hypernode_services::rescue;
+
 use super::command_line::CommandLine;
-use crate::base::failure::Failure;
-use crate::base::input::config::{CONFIG_FILE_NAME, Layers, is_trusted_entry};
-use crate::base::text::output::shell_quote;
-use crate::services::devnet::files::Kind;
-use crate::settings::SettingKey;
 use crate::side_products::SIDE_PRODUCTS;
 
 /// The node of a devnet that commands ask.

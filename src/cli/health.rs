@@ -6,7 +6,6 @@
 mod alerts;
 pub(super) mod check;
 pub(super) mod duties;
-pub(crate) mod monitor;
 pub(super) mod page;
 pub(super) mod peers;
 pub(super) mod reconnect;

@@ -4,10 +4,11 @@
 
 use std::path::Path;
 
+use hypernode_base::input::config::Layers;
+use hypernode_node::documents::MemberNames;
+use hypernode_services::devnet::files::find_newcomer;
+
 use super::command_line::CommandLine;
-use crate::base::input::config::Layers;
-use crate::documents::MemberNames;
-use crate::services::devnet::files::find_newcomer;
 
 /// The commands whose arguments can name a member.
 const TAKE_MEMBERS: [&str; 3] = ["members", "outages", "address"];

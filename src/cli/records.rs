@@ -3,8 +3,6 @@
 //!
 //! May import: nothing else of the commands.
 
-pub(crate) mod gateway;
-pub(crate) mod kv;
 mod order;
 pub(super) mod read;
 pub(super) mod stamp;

@@ -3,8 +3,8 @@
 //! May import: nothing else of the commands.
 
 use argh::{CommandInfo, FlagInfo, FlagInfoKind};
+use hypernode_base::global_options::{ALL, API, CONFIG, Flag, JSON, api, config, json};
 
-use crate::base::global_options::{ALL, API, CONFIG, Flag, JSON, api, config, json};
 use crate::side_products::SIDE_PRODUCTS;
 
 const RUN_CONFIG: Flag =

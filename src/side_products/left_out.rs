@@ -1,7 +1,7 @@
 //! What a build without side products says when somebody asks for one.
 
-use crate::base::exit::Exit;
-use crate::base::failure::Failure;
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
 
 #[cfg(any(test, not(feature = "side-products")))]
 pub(super) mod app;

@@ -3,20 +3,18 @@
 use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::{GlobalOptions, JSON};
+use hypernode_base::side_command::{Pluggable, Syntax};
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_node::host::clock::SystemClock;
 use hypernode_sim::{
     CLOSED_PORTS_NODES_MAX, COIN_NODES_MIN, Mix, NODES_MAX, Options, ROUNDS_MAX, Report,
     SwitchReport, draw_coin_options, shrink_coin,
 };
+use hypernode_units::number::{format_count, parse_positive};
 use serde::Serialize;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::global_options::JSON;
-use crate::base::side_command::{Pluggable, Syntax};
-use crate::base::text::output::{Output, print_stderr};
-use crate::shell::host::clock::SystemClock;
-use crate::units::number::{format_count, parse_positive};
 
 /// The time budget for shrinking a failed run to the faults that matter.
 const SHRINK_BUDGET_MS: u64 = 30_000;

@@ -5,16 +5,15 @@
 
 use std::collections::BTreeSet;
 
+use hyper::Method;
+use hypernode_node::apps::Apps;
+use hypernode_node::http::api::Access::{self, Owner, Read, Write, WriteData};
+use hypernode_node::http::api::app::MountedApp;
+use hypernode_node::http::api::route::Handler::PageFile;
+use hypernode_node::http::api::route::{Route, all};
 use serde_json::{Value, json};
 
-use hyper::Method;
-
 use super::SIDE_PRODUCTS;
-use crate::shell::apps::Apps;
-use crate::shell::http::api::Access::{self, Owner, Read, Write, WriteData};
-use crate::shell::http::api::app::MountedApp;
-use crate::shell::http::api::route::Handler::PageFile;
-use crate::shell::http::api::route::{Route, all};
 
 const REFERENCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference");
 /// The order of keys in the file. Paths have the order of the table, and other keys come last.

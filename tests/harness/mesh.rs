@@ -20,10 +20,6 @@ use std::time::UNIX_EPOCH;
 
 use blake2::digest::consts::U32;
 use blake2::{Blake2b, Digest};
-use hypernode::shell::disk::lmdb::Store;
-use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::engine::{Engine, Parts};
-use hypernode::shell::virtual_node::VirtualNode;
 use hypernode_core::contract::event::{Answer, Input, Request, RequestId, WriteOrder};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::snapshot::{self, Snapshot};
@@ -38,6 +34,10 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Network, Profile};
+use hypernode_node::disk::lmdb::Store;
+use hypernode_node::disk::sign_state_file::SignStateFile;
+use hypernode_node::engine::{Engine, Parts};
+use hypernode_node::virtual_node::VirtualNode;
 
 use super::folder::Folder;
 use super::process::free_endpoint;

@@ -8,18 +8,17 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 
-use hypernode::documents::{PeersDocument, RecentBlock, RecentDocument};
-use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::host::crash;
-use hypernode::shell::http::client;
 use hypernode_core::contract::status::{Duty, Status};
 use hypernode_core::types::clock::{Round, Slot};
-use hypernode_core::types::codec;
-use hypernode_core::types::hex;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::BlockRecord;
 use hypernode_core::types::tx::Tx;
+use hypernode_core::types::{codec, hex};
+use hypernode_node::disk::sign_state_file::SignStateFile;
+use hypernode_node::documents::{PeersDocument, RecentBlock, RecentDocument};
+use hypernode_node::host::crash;
+use hypernode_node::http::client;
 use rustix::process::Signal;
 
 use super::folder::{copy, open_log};

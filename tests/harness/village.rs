@@ -1,7 +1,6 @@
 //! A network of founders whose nodes a test stops and starts as it likes.
 
 use std::collections::BTreeMap;
-
 use std::fs;
 use std::io::Write;
 use std::os::unix::net::UnixStream;
@@ -12,11 +11,9 @@ use hypernode_core::types::network::Profile;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::folder::Folder;
-use super::folder::open_log;
+use super::folder::{Folder, open_log};
 use super::mesh::{Mesh, NAMES};
-use super::process::program;
-use super::process::{free_endpoint, hypernode, json, text, wait_for};
+use super::process::{free_endpoint, hypernode, json, program, text, wait_for};
 
 pub struct RunningFriends {
     pub folder: Folder,
@@ -144,7 +141,7 @@ impl RunningFriends {
     #[cfg(debug_assertions)]
     pub fn start_to_crash_at(&mut self, name: &str, point: u64, armed: &str) {
         let mut command = self.command(name, &["run"]);
-        command.env(hypernode::shell::host::crash::VARIABLE, point.to_string());
+        command.env(hypernode_node::host::crash::VARIABLE, point.to_string());
         self.spawn_command(name, command.env("HYPERNODE_CRASH_AFTER", armed));
     }
 

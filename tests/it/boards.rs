@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use hypernode::shell::memory::MemoryClass;
+use hypernode_node::memory::MemoryClass;
 use serde::Deserialize;
 use toml::{Table, Value};
 

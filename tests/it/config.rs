@@ -205,7 +205,7 @@ fn configuration_is_found_wherever_it_is_named_and_in_the_present_directory() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("hypernode.toml"), "api_socket = \"here.sock\"\n").unwrap();
     fs::write(folder.path().join("other.toml"), "api_socket = \"other.sock\"\n").unwrap();
-    let is_installed = std::path::Path::new(hypernode::base::input::config::FILE).exists();
+    let is_installed = std::path::Path::new(hypernode_base::input::config::FILE).exists();
     for (line, socket) in [
         ("members admit ben --config other.toml --json", "other.sock"),
         ("--json --config=other.toml members admit ben", "other.sock"),

@@ -7,15 +7,15 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use hypernode::shell::disk::lmdb::Store;
-use hypernode::shell::disk::sign_state_file::{SignStateError, SignStateFile};
-use hypernode::shell::host::crash;
 use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::{BlockRecord, Lock, SignRecord, VoteRecord};
+use hypernode_node::disk::lmdb::Store;
+use hypernode_node::disk::sign_state_file::{SignStateError, SignStateFile};
+use hypernode_node::host::crash;
 
 use crate::disk;
 

@@ -11,7 +11,6 @@ use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 
-use hypernode::shell::disk::lmdb::{Depth, Flaw, Store, inspect};
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::tables::{
     Batch, DutyRecord, MainRecord, Overlay, Reader, StoredHeader, StoredSeal, Table, duty_key,
@@ -22,6 +21,7 @@ use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::{Quorum, Seal};
+use hypernode_node::disk::lmdb::{Depth, Flaw, Store, inspect};
 
 use crate::disk;
 use crate::harness::cli::{bad, bad_json, good, json, run, stderr, stdout};

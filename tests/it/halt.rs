@@ -7,7 +7,6 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use hypernode::shell::disk::lmdb::Store;
 use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
@@ -17,6 +16,7 @@ use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::{PublicKey, Signature};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::seal::Quorum;
+use hypernode_node::disk::lmdb::Store;
 use serde_json::Value;
 
 use crate::harness::sample::network_text;

@@ -8,8 +8,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use hypernode::shell::disk::directory::Lock;
 use hypernode_core::types::hex;
+use hypernode_node::disk::directory::Lock;
 use serde_json::Value;
 
 use crate::harness::cli::{command, json, stderr, stdout};

@@ -12,8 +12,6 @@ use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 
-use hypernode::shell::disk::lmdb::Store;
-use hypernode::shell::disk::sign_state_file::{SignStateError, SignStateFile};
 use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
@@ -23,6 +21,8 @@ use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::{
     BlockRecord, Lock, ProtectionState, SignRecord, SignState, VoteRecord,
 };
+use hypernode_node::disk::lmdb::Store;
+use hypernode_node::disk::sign_state_file::{SignStateError, SignStateFile};
 
 use self::replay::{Action, Card, Loss, Operation};
 use crate::disk;

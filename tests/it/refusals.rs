@@ -8,10 +8,6 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::net::UnixListener;
 use std::path::PathBuf;
 
-use hypernode::shell::disk::key_file;
-use hypernode::shell::disk::lmdb::Store;
-use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::telemetry::logging::note_line;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 use hypernode_core::types::hash::Hash;
@@ -19,6 +15,10 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::SignState;
 use hypernode_core::validator::timekeeper::Timekeeper;
+use hypernode_node::disk::key_file;
+use hypernode_node::disk::lmdb::Store;
+use hypernode_node::disk::sign_state_file::SignStateFile;
+use hypernode_node::telemetry::logging::note_line;
 
 use crate::disk;
 use crate::harness::cli::{bad, good};

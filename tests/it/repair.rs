@@ -5,8 +5,8 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Output, Stdio};
 
-use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState, UnprovenReason};
+use hypernode_node::disk::sign_state_file::SignStateFile;
 use tempfile::TempDir;
 
 use crate::harness::cli::{command, json, stderr, stdout};

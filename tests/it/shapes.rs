@@ -72,7 +72,7 @@ fn generate_page_types(definitions: &Definitions, config: &Value, openapi: &str)
 /// The types of `/v1/settings`, whose fields come from the table of settings.
 pub fn page_settings() -> Source {
     let (mut shown, mut changed) = (String::new(), String::new());
-    for (key, description, is_list) in hypernode::settings::page_settings() {
+    for (key, description, is_list) in hypernode_node::settings::page_settings() {
         let (answer, request) = if is_list { ("Vec", "Vec<String>") } else { ("Option", "String") };
         shown += &format!("/// {description}\n{key}: {answer}<String>,\n");
         changed += &format!("/// {description}\n{key}: Option<{request}>,\n");

@@ -6,13 +6,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::{BlockRecord, Lock, SignRecord, VoteRecord};
+use hypernode_node::disk::sign_state_file::SignStateFile;
 use serde_json::{Value, json};
 
 use crate::disk;

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use hypernode::shell::disk::sign_state_file::{SignStateError, SignStateFile};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::{BlockHash, Hash, hash};
@@ -15,6 +14,7 @@ use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::{
     BlockRecord, Gaps, Lock, ProtectionState, SignRecord, SignState, UnprovenReason, VoteRecord,
 };
+use hypernode_node::disk::sign_state_file::{SignStateError, SignStateFile};
 
 use crate::disk;
 

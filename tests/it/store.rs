@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use hypernode::shell::disk::lmdb::{Depth, FORMAT, Store, StoreError, inspect};
-use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode_core::contract::tables::{Batch, Overlay, Reader, Table};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::sign::{BlockRecord, SignRecord};
+use hypernode_node::disk::lmdb::{Depth, FORMAT, Store, StoreError, inspect};
+use hypernode_node::disk::sign_state_file::SignStateFile;
 use proptest::prelude::*;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

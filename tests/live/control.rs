@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
-use hypernode::shell::disk::lmdb::Store;
+use hypernode_node::disk::lmdb::Store;
 use rustix::process::Signal;
 
 use crate::harness::folder::Folder;

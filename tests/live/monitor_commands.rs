@@ -5,7 +5,7 @@
 use std::net::TcpListener;
 use std::process::Command;
 
-use hypernode::shell::http::client;
+use hypernode_node::http::client;
 use serde_json::Value;
 
 use crate::harness::folder::Folder;

@@ -1,8 +1,7 @@
 //! Members write and read, with commands and over the API.
 
-use std::io::Write;
-
 use std::fs;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
@@ -78,7 +77,7 @@ fn newest_records_are_shown_as_they_were_typed() {
     assert_eq!(net.on("anna", &["read", "--last", "5"]).stderr, b"");
     let socket = net.path("anna/api.sock");
     let answer =
-        hypernode::shell::http::client::get(Path::new(&socket), "/v1/records?topic=a%2Fb").unwrap();
+        hypernode_node::http::client::get(Path::new(&socket), "/v1/records?topic=a%2Fb").unwrap();
     assert_eq!(serde_json::from_slice::<Value>(&answer.body).unwrap()["records"][0]["number"], 5);
     assert_eq!(net.ask("anna", &["address", "Anna"])["name"], "anna");
 }

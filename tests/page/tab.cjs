@@ -9,7 +9,7 @@ const axe = require("axe-core");
 const puppeteer = require("puppeteer-core");
 const { until } = require("./devnet.cjs");
 
-const PAGE = path.join(__dirname, "../../src/page");
+const PAGE = path.join(__dirname, "../../crates/node/page");
 const POLICY = "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 /** @type {Record<string, string>} */
 const TYPES = { ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml" };
@@ -18,7 +18,7 @@ const { values, positionals } = parseArgs({
   options: { "from-disk": { type: "boolean" }, pictures: { type: "string" } },
 });
 
-/** The script and the styles of each page, as `src/shell/http/page.rs` has them. @type {Record<string, string>} */
+/** The script and the styles of each page, as `crates/node/src/http/page.rs` has them. @type {Record<string, string>} */
 const FRAMES = {
   "/": "main cards tools masternode",
   "/status": "status cards",

@@ -52,7 +52,7 @@ class Maintainer:
         self.checkout, self.home, self.server = checkout, checkout.home, server
         checkout.copy("boards/coin", "boards/dist", "boards/release", "boards/env.sh")
         checkout.copy("boards/guards.py", "boards/publishers.py", "boards/served.py")
-        checkout.copy("src/shell/disk/lmdb.rs", "src/shell/disk/sign_state_file/page.rs")
+        checkout.copy("crates/node/src/disk/lmdb.rs", "crates/node/src/disk/sign_state_file/page.rs")
         checkout.add_script("boards/deb", PACK)
         for unused in "bin/jq", "bin/xz", "bin/hypernode":
             checkout.add_script(unused, "")

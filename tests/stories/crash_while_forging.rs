@@ -15,13 +15,13 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::Status;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::sign::{BlockRecord, SignRecord};
 use hypernode_core::types::tx::Tx;
+use hypernode_node::disk::sign_state_file::SignStateFile;
 use rustix::process::Signal;
 
 use crate::harness::folder::{Folder, copy};

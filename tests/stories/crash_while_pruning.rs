@@ -5,7 +5,7 @@
 use std::fs::{self, File};
 use std::process::Stdio;
 
-use hypernode::shell::host::crash;
+use hypernode_node::host::crash;
 
 use crate::harness::mesh::Mesh;
 use crate::harness::past::{

@@ -12,7 +12,7 @@ use crate::harness::village::RunningFriends;
 fn try_write(net: &RunningFriends, content: &str) -> bool {
     let (socket, body) = (net.path("anna/api.sock"), format!(r#"{{"content":"{content}"}}"#));
     let answer =
-        hypernode::shell::http::client::post(socket.as_ref(), "/v1/records", None, body.as_bytes());
+        hypernode_node::http::client::post(socket.as_ref(), "/v1/records", None, body.as_bytes());
     answer.is_ok_and(|it| it.status < 300)
 }
 

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState, UnprovenReason};
+use hypernode_node::disk::sign_state_file::SignStateFile;
 use rustix::process::Signal;
 
 use crate::harness::folder::Folder;

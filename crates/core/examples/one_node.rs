@@ -2,7 +2,7 @@
 //! and seals two rounds in a moment, since no time has to pass.
 //!
 //! This is the least that a driver does: give the node an input, do what it asks for in that order,
-//! wake it when it says. The program's driver is `src/shell/engine.rs`, with LMDB and real time,
+//! wake it when it says. The program's driver is `crates/node/src/engine.rs`, with LMDB and real time,
 //! the simulator's `crates/sim/src/world/driver.rs`. They leave it to `crates/core/src/node/supervisor.rs` what
 //! happens when a disk fails.
 

@@ -76,5 +76,8 @@ pub mod retention;
 /// The node, which passes each event to the state machines of the other modules.
 pub mod node;
 
+/// Searches in the chain.
+pub mod search;
+
 #[cfg(test)]
 mod fixture;

@@ -24,8 +24,8 @@ mod reserve;
 #[cfg(test)]
 mod rules_2;
 mod runner;
-mod sealing;
-mod stored;
+pub mod sealing;
+pub mod stored;
 #[cfg(test)]
 mod urgent;
 
@@ -41,8 +41,6 @@ use super::faults::{Fault, FaultKind};
 use super::participants::{NetworkKind, NetworkSpec, Participants};
 use super::traffic::Traffic;
 use super::world::World;
-use prebuilt_chain::PrebuiltChain;
-
 pub use crate::village::{OutageCause, Route, Village};
 pub use attack::bodyless::{Bait, Bodyless, bodyless};
 pub use attack::late::{LateBlocks, Moment, late_block};
@@ -62,6 +60,7 @@ pub use membership::outages::ListedOutage;
 pub use membership::outdated::{Outdated, outdated};
 pub use membership::registry::{LateRegistry, late_registry};
 pub use membership::vanish::{Vanished, vanish};
+use prebuilt_chain::PrebuiltChain;
 pub use sealing::{Sealing, Trial, sealing, sealing_with_loss};
 pub use stored::stored;
 

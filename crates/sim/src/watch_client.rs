@@ -1,7 +1,7 @@
 //! What `hypernode watch` remembers on a simulated host, and when it sends. `world/watch.rs` runs
 //! it.
 //!
-//! It follows `src/services/alerts/uplink.rs`: while its node reaches hardly anybody, it calls a
+//! It follows `crates/services/src/alerts/uplink.rs`: while its node reaches hardly anybody, it calls a
 //! member away only after its own line has worked for a while. Otherwise the message would leave in
 //! the moment in which a dead line comes back.
 

@@ -6,11 +6,11 @@
 #![warn(unreachable_pub)]
 
 mod answer;
-mod check;
+pub mod check;
 mod counts;
 mod lease;
 pub mod messages;
-mod query;
+pub mod query;
 mod range;
 mod refusal;
 mod retention;

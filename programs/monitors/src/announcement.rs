@@ -2,11 +2,11 @@
 
 use hypernode_core::homes::alert_limits::DAILY_ALARMS_MAX;
 use hypernode_core::types::clock::{DAY_MS, Timestamp, words};
+use hypernode_units::local_time::LocalTime;
 use jiff::tz::TimeZone;
 
 use crate::definition::Check;
 use crate::document::MonitorState;
-use crate::local_time::LocalTime;
 use crate::patience::FLAPPING_UP_AFTER_MS;
 use crate::probe::AlertEvent;
 use crate::surroundings::MemberNames;

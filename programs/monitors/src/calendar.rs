@@ -10,10 +10,10 @@ use std::cell::Cell;
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Seconds};
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
+use hypernode_units::local_time::to_zoned;
 use jiff::tz::TimeZone;
 
 use crate::definition::Definition;
-use crate::local_time::to_zoned;
 use crate::notation::longest_period;
 use crate::surroundings::Surroundings;
 

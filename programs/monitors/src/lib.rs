@@ -26,7 +26,6 @@ mod incidents;
 mod job;
 mod job_proof;
 mod job_reports;
-mod local_time;
 mod machine;
 mod news;
 pub mod notation;
@@ -48,7 +47,6 @@ mod wire;
 
 pub use checkpoint::HISTORY_SAVE_INTERVAL_MS;
 pub use job_reports::JobSignal;
-pub use local_time::{LocalTime, format_time};
 pub use machine::{MonitorEffects, Monitors};
 pub use own_line::{Line, LineEvidence};
 pub use record::{IncidentReport, MonitorRecord};

@@ -5,12 +5,12 @@
 //! Equal parts would not do, since most networks have one member that writes nearly everything. If
 //! others have nearly filled the space, one member can still take the reserve.
 
+use hypernode_spaces::encoding::{decode, encode};
+use hypernode_spaces::error::Fault;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::database::Table;
-use crate::encoding::{decode, encode};
-use crate::error::Fault;
 use crate::fuel::FuelBudget;
 use crate::state::State;
 

@@ -15,17 +15,17 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::time::Duration;
 
+use hypernode_spaces::batch::Entry;
+use hypernode_spaces::encoding::StateRoot;
+use hypernode_spaces::phase::Phase;
 use smol::Timer;
 use smol::channel::{self, Sender};
 use smol::future::FutureExt;
 
-use crate::batch::Entry;
-use crate::encoding::StateRoot;
 use crate::executor::{ExecutorInput, ReplySender};
 use crate::http::unavailable;
 use crate::log::{Log, Outlook, Snapshot};
 use crate::machine::ROOT_REQUEST_GAP_MS_MIN;
-use crate::phase::Phase;
 use crate::progress::{Progress, RootComparison, SharedProgress};
 use crate::{database, snapshot};
 

@@ -1,9 +1,9 @@
 //! The LMDB database of a key space, and the marker files that have a wrong state rebuilt.
 #![allow(unsafe_code, reason = "a memory map is unsafe to open")]
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,12 +11,9 @@ use std::time::Duration;
 
 use heed::types::Bytes;
 use heed::{CompactionOption, Env, EnvFlags, EnvOpenOptions, RoTxn, RwTxn, WithoutTls};
-use rustix::fs::{FlockOperation, flock};
-use rustix::io::Errno;
+use hypernode_spaces::encoding::{decode, encode};
+use hypernode_spaces::error::Fault;
 use serde::{Deserialize, Serialize};
-
-use crate::encoding::{decode, encode};
-use crate::error::Fault;
 
 /// The limit for the rows of all gateways' ranges together. Above it, new ranges are refused.
 pub(crate) const GATEWAY_RANGES_BYTES_MAX: u64 = 64 * 1024 * 1024;
@@ -273,17 +270,6 @@ fn drop_state_if_marked(dir: &Path) -> Result<(), Fault> {
 /// The size of the database's file in the directory of a key space.
 pub(crate) fn file_bytes(dir: &Path) -> io::Result<u64> {
     Ok(fs::metadata(dir.join(DATA_FILE))?.len())
-}
-
-/// Creates a private directory, and locks it against other processes until the file is dropped.
-/// LMDB's own lock would let two processes take turns.
-pub fn lock(dir: &Path) -> io::Result<File> {
-    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-    let file = File::create(dir.join("runner.lock"))?;
-    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        Err(Errno::WOULDBLOCK) => Err(io::Error::other("another process uses this directory")),
-        locked => Ok(locked.map(|()| file)?),
-    }
 }
 
 /// Marks the state as different from the other members', so that the next start drops it.

@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::thread::{Builder, JoinHandle};
 
+use hypernode_spaces::batch::{Nonce, now_ms};
+use hypernode_spaces::error::Fault;
+use hypernode_spaces::phase::Phase;
 use smol::Timer;
 use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 
-use crate::batch::{Nonce, now_ms};
 use crate::database::{self, Cursor, Database, Head};
-use crate::error::Fault;
 use crate::log::{ChainStreamItem, News, Sealed};
 use crate::machine::{Reply, StateMachine, StateRootRequest};
-use crate::phase::Phase;
 use crate::program::Program;
 use crate::progress::SharedProgress;
 use crate::snapshot;
@@ -300,10 +300,10 @@ mod tests {
     use std::path::Path;
     use std::time::Duration;
 
+    use hypernode_spaces::batch::{Batch, Entry};
     use smol::channel;
 
     use super::*;
-    use crate::batch::{Batch, Entry};
     use crate::database::SimulationSettings;
     use crate::program::Call;
     use crate::state::open_database;

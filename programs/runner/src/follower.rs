@@ -6,16 +6,16 @@ use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use hypernode_spaces::error::Error;
+use hypernode_spaces::layout::snapshot_file;
+use hypernode_spaces::phase::Phase;
 use smol::Timer;
 use smol::channel::{self, Sender};
 
 use crate::download_pace::DownloadPace;
-use crate::error::Error;
 use crate::executor::ExecutorInput;
 use crate::http::unavailable;
-use crate::layout::snapshot_file;
 use crate::log::{ChainStreamItem, Log, News, Snapshot};
-use crate::phase::Phase;
 use crate::position::{self, AppliedPosition, ChainMatch};
 use crate::progress::SharedProgress;
 use crate::snapshot::{self, DOWNLOAD_FILE};

@@ -24,9 +24,8 @@
 
 use std::cell::Cell;
 
+use hypernode_spaces::error::Fault;
 use serde::{Deserialize, Serialize};
-
-use crate::error::Fault;
 
 /// The most fuel that a call may use, apart from prepaid work: about a second on a small board.
 pub const CALL_FUEL_MAX: u64 = 250_000;

@@ -14,11 +14,10 @@ use hyper::client::conn::http1;
 use hyper::http::request::Builder;
 use hyper::{Response, StatusCode};
 use hypernode_http::{client, read_body, timeout};
+use hypernode_spaces::error::Error;
 use smol::io::{AsyncRead, AsyncWrite};
 use smol::net::TcpStream;
 use smol::net::unix::{UnixListener, UnixStream};
-
-use crate::error::Error;
 
 /// The longest answer that is read whole.
 pub const ANSWER_BYTES_MAX: usize = 4 * 1024 * 1024;

@@ -76,27 +76,19 @@
 
 #![warn(unreachable_pub)]
 
-pub mod access;
 mod accounts;
-mod batch;
 mod checker;
 mod database;
 mod download_pace;
-mod encoding;
-mod error;
 mod executor;
 mod follower;
 mod fuel;
-mod group;
 pub mod http;
-mod layout;
-mod limit;
 mod log;
 mod machine;
 mod node;
 mod part_writer;
 mod parts;
-mod phase;
 mod position;
 mod program;
 mod progress;
@@ -111,18 +103,18 @@ mod standalone;
 mod state;
 mod writer;
 
-pub use batch::{URGENT_KEY_PREFIX, now_ms};
-pub use database::lock;
-pub use error::{Error, Fault};
 pub use fuel::CALL_FUEL_MAX;
-pub use layout::{directory, snapshot_file};
-pub use limit::CALL_BYTES_MAX;
+pub use hypernode_spaces::batch::{URGENT_KEY_PREFIX, now_ms};
+pub use hypernode_spaces::error::{Error, Fault};
+pub use hypernode_spaces::layout::lock;
+pub use hypernode_spaces::layout::{directory, snapshot_file};
+pub use hypernode_spaces::limit::CALL_BYTES_MAX;
+pub use hypernode_spaces::phase::Phase;
 pub use log::{
     Agreement, ChainStreamItem, FinalBlockLookup, Log, News, Outlook, Quota, Report, Sealed,
     Snapshot,
 };
 pub use node::Node;
-pub use phase::Phase;
 pub use program::{Call, Program};
 pub use quorum::Quorum;
 pub use space::{Space, topic};

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use hypernode_spaces::error::Error;
+use hypernode_spaces::phase::Phase;
 use serde::{Deserialize, Serialize};
-
-use crate::error::Error;
-use crate::phase::Phase;
 
 /// The replicated log of records, as a key space uses it. [`Node`](crate::Node) implements it.
 #[allow(async_fn_in_trait, reason = "its futures stay on the thread that has made them")]

@@ -4,11 +4,12 @@
 //! (`fuel.rs`), are charged for their bytes (`accounts.rs`), and may have entries that are signed
 //! or in parts (`parts.rs`).
 
+use hypernode_spaces::batch::{Batch, Entry, Nonce, Part};
+use hypernode_spaces::encoding::StateRoot;
+use hypernode_spaces::error::{Error, Fault};
+
 use crate::accounts::Account;
-use crate::batch::{Batch, Entry, Nonce, Part};
 use crate::database::Head;
-use crate::encoding::StateRoot;
-use crate::error::{Error, Fault};
 use crate::fuel::{self, CALL_FUEL_MAX, FuelMeter, NoFuel, READ_FUEL_MAX};
 use crate::log::Sealed;
 use crate::parts::{self, Arrival};
@@ -275,7 +276,7 @@ impl<P: Program> BatchRunner<'_, P> {
         if let Some(Account { budget, .. }) = &mut self.sender_account {
             // A short group can rewrite a long row.
             let (price, allowance) =
-                (group.overhead_fuel(state)?, fuel::call_fuel_allowance(group.bytes(), 2));
+                (ranges::overhead_fuel(group, state)?, fuel::call_fuel_allowance(group.bytes(), 2));
             if let Some(wait) =
                 budget.check_may_exceed_allowance().err().filter(|_| price > allowance)
             {
@@ -292,7 +293,7 @@ impl<P: Program> BatchRunner<'_, P> {
                 self.charge_sender(fuel::ENTRY_FUEL);
                 self.run_call(state, call)
             };
-            group.run(state, sender, &mut head.cursor.range_bytes, run)?
+            ranges::run_group(group, state, sender, &mut head.cursor.range_bytes, run)?
         };
         Ok(result.map(|result| Ok(ranges::encode(&result))))
     }

@@ -8,13 +8,13 @@ use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
 use hyper::http::request::Builder;
 use hyper::{Request, Response, StatusCode};
+use hypernode_spaces::error::Error;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use smol::Timer;
 use smol::future::poll_once;
 
-use crate::error::Error;
 use crate::http::{self, Server, unavailable};
 use crate::log::{
     ChainStreamItem, FinalBlockLookup, Log, News, Outlook, Quota, Report, Sealed, Snapshot,
@@ -115,7 +115,7 @@ impl Node {
     pub async fn directory(&self, topic: &str) -> Result<PathBuf, Error> {
         let data_dir = self.fetch_spaces().await?.data_dir;
         let data_dir = data_dir.ok_or_else(|| unavailable("the node names no data directory"))?;
-        Ok(crate::layout::directory(&data_dir, topic))
+        Ok(hypernode_spaces::layout::directory(&data_dir, topic))
     }
 
     /// Asks for `/v1/spaces`. Fails permanently if the node is now in another network, as after a

@@ -7,12 +7,12 @@
 
 use std::time::Duration;
 
+use hypernode_spaces::batch::Entry;
+use hypernode_spaces::error::Error;
 use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
 use smol::future::FutureExt;
 
-use crate::batch::Entry;
-use crate::error::Error;
 use crate::executor::ReplySender;
 use crate::http::unavailable;
 use crate::log::{Log, Quota};

@@ -9,13 +9,13 @@
 //! part for ten minutes is dropped, and so is the one that has waited longest if there are too
 //! many.
 
+use hypernode_spaces::batch::{PART_PAYLOAD_BYTES, Part};
+use hypernode_spaces::encoding::decode;
+use hypernode_spaces::error::Fault;
 use serde::{Deserialize, Serialize};
 
 use crate::accounts::{self, PART_PREFIX, UNFINISHED_ENTRY_PREFIX};
-use crate::batch::{PART_PAYLOAD_BYTES, Part};
 use crate::database::Table;
-use crate::encoding::decode;
-use crate::error::Fault;
 use crate::state::State;
 
 /// How much longer than its call an entry may be, for a gateway's numbers and its signature.

@@ -5,8 +5,9 @@
 use std::io;
 use std::path::Path;
 
+use hypernode_spaces::error::Error;
+
 use crate::database::{self, Head};
-use crate::error::Error;
 use crate::log::{FinalBlockLookup, Log};
 use crate::snapshot;
 

@@ -1,6 +1,7 @@
 //! The trait that a program implements, and the calls that it receives.
 
-use crate::error::Fault;
+use hypernode_spaces::error::Fault;
+
 use crate::state::State;
 
 /// A deterministic state machine. It must not use clocks, IO, randomness or the order of hash maps.

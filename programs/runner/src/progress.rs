@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use hypernode_http::signal::Signal;
+use hypernode_spaces::encoding::{StateRoot, hex};
+use hypernode_spaces::error::Error;
+use hypernode_spaces::phase::Phase;
 
-use crate::encoding::{StateRoot, hex};
-use crate::error::Error;
 use crate::log::{Agreement, Report, Snapshot};
-use crate::phase::Phase;
 
 /// For how many marks we collect roots. A slow member writes its root after later marks.
 const ROOT_COMPARISONS_MAX: usize = 4;

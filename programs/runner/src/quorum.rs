@@ -8,11 +8,11 @@
 use std::time::{Duration, Instant};
 
 use hypernode_http::timeout;
+use hypernode_spaces::error::Error;
 use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
 use smol::future::FutureExt;
 
-use crate::error::Error;
 use crate::http::{unavailable, within};
 use crate::log::Log;
 use crate::progress::SharedProgress;

@@ -20,16 +20,17 @@
 
 use std::collections::BTreeMap;
 
+pub use hypernode_spaces::encoding::{decode, digest, encode};
+use hypernode_spaces::error::Fault;
+pub use hypernode_spaces::group::{
+    CallGroup, GROUP_MAX, GatewaySigningKey, GroupResult, Outcome, Signature,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::accounts::{self, RANGE_OWNERSHIP_PREFIX, RANGE_USAGE_PREFIX};
 use crate::database::{GATEWAY_RANGES_BYTES_MAX, Table};
-use crate::error::Fault;
 use crate::fuel::{self, NoFuel};
 use crate::state::State;
-
-pub use crate::encoding::{decode, digest, encode};
-pub use crate::group::{CallGroup, GROUP_MAX, GatewaySigningKey, GroupResult, Outcome, Signature};
 
 /// How many bytes of a group's results are stored, for a gateway that sends the group again.
 const STORED_RESULT_BYTES_MAX: usize = 64 * 1024;
@@ -88,105 +89,101 @@ impl RangeOwnership {
     }
 }
 
-impl CallGroup {
-    /// The fuel for reading and writing the row of its range.
-    pub(crate) fn overhead_fuel(&self, state: &State<'_>) -> Result<u64, Fault> {
-        let row = state.value_in(Table::Ranges, &self.range.to_be_bytes())?;
-        Ok(CALL_GROUP_BASE_FUEL + fuel::write_cost(2 * row.map_or(0, <[u8]>::len)))
-    }
+/// The fuel for reading and writing the row of a group's range.
+pub(crate) fn overhead_fuel(group: &CallGroup, state: &State<'_>) -> Result<u64, Fault> {
+    let row = state.value_in(Table::Ranges, &group.range.to_be_bytes())?;
+    Ok(CALL_GROUP_BASE_FUEL + fuel::write_cost(2 * row.map_or(0, <[u8]>::len)))
+}
 
-    /// Runs the calls of this group that have not run yet, and updates `bytes`, the size of all
-    /// ranges. If the fuel runs out midway, there are fewer outcomes than calls.
-    pub(crate) fn run(
-        &self,
-        state: &mut State<'_>,
-        sender: Option<GroupSender<'_>>,
-        bytes: &mut u64,
-        mut run: impl FnMut(&mut State<'_>, &[u8]) -> Result<Result<Outcome, NoFuel>, Fault>,
-    ) -> Result<Result<GroupResult, NoFuel>, Fault> {
-        let key = self.range.to_be_bytes();
-        let stored = state.value_in(Table::Ranges, &key)?;
-        let old_bytes = stored.map_or(0, <[u8]>::len) as u64;
-        let range = stored.map(decode).transpose()?;
-        let claim = sender.map(|it| RangeOwnership::load(state, &key, it)).transpose()?;
-        let is_full = *bytes >= GATEWAY_RANGES_BYTES_MAX
-            || claim.as_ref().is_some_and(|it| it.1 >= RANGE_BYTES_PER_MEMBER_MAX);
-        if self.calls.len() > GROUP_MAX || range.is_none() && is_full {
-            return Ok(Ok(GroupResult::Full));
-        }
-        let mut range = range.unwrap_or(Range { owner: self.owner, ..Range::default() });
-        let range_key = claim.as_ref().and_then(|(claim, _)| claim.key);
-        let signer = sender.and_then(|it| it.key);
-        if let Err(refusal) = self.check_sequence(&mut range, range_key, signer) {
-            return Ok(Ok(refusal));
-        }
-        let mut outcomes: Vec<Outcome> =
-            range.last.iter().take(self.calls.len()).map(|(_, outcome)| outcome.clone()).collect();
-        let (mut results, mut wait) = (outcomes.iter().map(Outcome::bytes).sum::<usize>(), None);
-        let first_new = range.next;
-        for call in self.calls.iter().skip(range.last.len()) {
-            let Ok(outcome) = run(state, call)?.map_err(|it| wait = Some(it)) else { break };
-            results += outcome.bytes();
-            let is_too_long = results > STORED_RESULT_BYTES_MAX || is_full;
-            let mut remembered = outcome.clone().unless(is_too_long);
-            if let (Outcome::Refused(reason), true) =
-                (&mut remembered, is_too_long && sender.is_some())
-            {
-                // The first byte is the store's code of the refusal.
-                reason.truncate(1);
-            }
-            range.last.push((digest(call), remembered));
-            range.next += 1;
-            outcomes.push(outcome.unless(results > RETURNED_RESULT_BYTES_MAX));
-        }
-        let has_run = range.next > first_new;
-        let mut new_bytes = old_bytes;
-        if has_run {
-            let row = encode(&range);
-            state.set_or_delete_in(Table::Ranges, &key, Some(&row))?;
-            new_bytes = row.len() as u64;
-            *bytes = (*bytes + new_bytes).saturating_sub(old_bytes);
-        }
-        let has_changed = has_run || old_bytes > 0 && range_key != signer;
-        if let Some((RangeOwnership { payer, bytes: before, .. }, paid)) =
-            claim.filter(|_| has_changed)
+/// Runs the calls of a group that have not run yet, and updates `bytes`, the size of all
+/// ranges. If the fuel runs out midway, there are fewer outcomes than calls.
+pub(crate) fn run_group(
+    group: &CallGroup,
+    state: &mut State<'_>,
+    sender: Option<GroupSender<'_>>,
+    bytes: &mut u64,
+    mut run: impl FnMut(&mut State<'_>, &[u8]) -> Result<Result<Outcome, NoFuel>, Fault>,
+) -> Result<Result<GroupResult, NoFuel>, Fault> {
+    let key = group.range.to_be_bytes();
+    let stored = state.value_in(Table::Ranges, &key)?;
+    let old_bytes = stored.map_or(0, <[u8]>::len) as u64;
+    let range = stored.map(decode).transpose()?;
+    let claim = sender.map(|it| RangeOwnership::load(state, &key, it)).transpose()?;
+    let is_full = *bytes >= GATEWAY_RANGES_BYTES_MAX
+        || claim.as_ref().is_some_and(|it| it.1 >= RANGE_BYTES_PER_MEMBER_MAX);
+    if group.calls.len() > GROUP_MAX || range.is_none() && is_full {
+        return Ok(Ok(GroupResult::Full));
+    }
+    let mut range = range.unwrap_or(Range { owner: group.owner, ..Range::default() });
+    let range_key = claim.as_ref().and_then(|(claim, _)| claim.key);
+    let signer = sender.and_then(|it| it.key);
+    if let Err(refusal) = check_sequence(group, &mut range, range_key, signer) {
+        return Ok(Ok(refusal));
+    }
+    let mut outcomes: Vec<Outcome> =
+        range.last.iter().take(group.calls.len()).map(|(_, outcome)| outcome.clone()).collect();
+    let (mut results, mut wait) = (outcomes.iter().map(Outcome::bytes).sum::<usize>(), None);
+    let first_new = range.next;
+    for call in group.calls.iter().skip(range.last.len()) {
+        let Ok(outcome) = run(state, call)?.map_err(|it| wait = Some(it)) else { break };
+        results += outcome.bytes();
+        let is_too_long = results > STORED_RESULT_BYTES_MAX || is_full;
+        let mut remembered = outcome.clone().unless(is_too_long);
+        if let (Outcome::Refused(reason), true) = (&mut remembered, is_too_long && sender.is_some())
         {
-            let bytes = CHARGED_BYTES_PER_RANGE_MIN.max(new_bytes);
-            accounts::put(state, RANGE_USAGE_PREFIX, payer.as_bytes(), &(paid + bytes - before))?;
-            accounts::put(
-                state,
-                RANGE_OWNERSHIP_PREFIX,
-                &key,
-                &RangeOwnership { payer, bytes, key: signer },
-            )?;
+            // The first byte is the store's code of the refusal.
+            reason.truncate(1);
         }
-        Ok(wait.filter(|_| !has_run).map_or(Ok(GroupResult::All(outcomes)), Err))
+        range.last.push((digest(call), remembered));
+        range.next += 1;
+        outcomes.push(outcome.unless(results > RETURNED_RESULT_BYTES_MAX));
     }
+    let has_run = range.next > first_new;
+    let mut new_bytes = old_bytes;
+    if has_run {
+        let row = encode(&range);
+        state.set_or_delete_in(Table::Ranges, &key, Some(&row))?;
+        new_bytes = row.len() as u64;
+        *bytes = (*bytes + new_bytes).saturating_sub(old_bytes);
+    }
+    let has_changed = has_run || old_bytes > 0 && range_key != signer;
+    if let Some((RangeOwnership { payer, bytes: before, .. }, paid)) = claim.filter(|_| has_changed)
+    {
+        let bytes = CHARGED_BYTES_PER_RANGE_MIN.max(new_bytes);
+        accounts::put(state, RANGE_USAGE_PREFIX, payer.as_bytes(), &(paid + bytes - before))?;
+        accounts::put(
+            state,
+            RANGE_OWNERSHIP_PREFIX,
+            &key,
+            &RangeOwnership { payer, bytes, key: signer },
+        )?;
+    }
+    Ok(wait.filter(|_| !has_run).map_or(Ok(GroupResult::All(outcomes)), Err))
+}
 
-    /// Checks that this group continues or repeats the calls of `range`, and makes the range forget
-    /// the results of calls before this group.
-    fn check_sequence(
-        &self,
-        range: &mut Range,
-        range_key: Option<[u8; 32]>,
-        signer: Option<[u8; 32]>,
-    ) -> Result<(), GroupResult> {
-        if range.owner != self.owner || range_key.is_some() && range_key != signer {
-            return Err(GroupResult::Taken);
-        }
-        let known = range.next.checked_sub(self.first).ok_or(GroupResult::Gap)?;
-        let older = range.last.len().checked_sub(usize::try_from(known).unwrap_or(usize::MAX));
-        range.last.drain(..older.unwrap_or(0));
-        let is_same = |((known, _), call): (&([u8; 8], Outcome), &Vec<u8>)| *known == digest(call);
-        if older.is_some() && range.last.iter().zip(&self.calls).all(is_same) {
-            return Ok(());
-        }
-        // Some member has used these numbers before the range had its key. The first signature
-        // takes them back.
-        (range_key.is_none() && signer.is_some()).then_some(()).ok_or(GroupResult::Used)?;
-        (range.next, range.last) = (self.first, Vec::new());
-        Ok(())
+/// Checks that a group continues or repeats the calls of `range`, and makes the range forget
+/// the results of calls before this group.
+fn check_sequence(
+    group: &CallGroup,
+    range: &mut Range,
+    range_key: Option<[u8; 32]>,
+    signer: Option<[u8; 32]>,
+) -> Result<(), GroupResult> {
+    if range.owner != group.owner || range_key.is_some() && range_key != signer {
+        return Err(GroupResult::Taken);
     }
+    let known = range.next.checked_sub(group.first).ok_or(GroupResult::Gap)?;
+    let older = range.last.len().checked_sub(usize::try_from(known).unwrap_or(usize::MAX));
+    range.last.drain(..older.unwrap_or(0));
+    let is_same = |((known, _), call): (&([u8; 8], Outcome), &Vec<u8>)| *known == digest(call);
+    if older.is_some() && range.last.iter().zip(&group.calls).all(is_same) {
+        return Ok(());
+    }
+    // Some member has used these numbers before the range had its key. The first signature
+    // takes them back.
+    (range_key.is_none() && signer.is_some()).then_some(()).ok_or(GroupResult::Used)?;
+    (range.next, range.last) = (group.first, Vec::new());
+    Ok(())
 }
 
 /// The next expected call number of each range.

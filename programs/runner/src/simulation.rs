@@ -4,17 +4,17 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-pub use crate::batch::{Entry, Part};
-pub use crate::fuel::NoFuel;
-pub use crate::machine::Reply;
+use hypernode_spaces::batch::Batch;
+pub use hypernode_spaces::batch::{Entry, Part};
+use hypernode_spaces::encoding::hex;
+use hypernode_spaces::error::{Error, Fault};
 
-use crate::batch::Batch;
 use crate::database::{Database, SimulationSettings};
-use crate::encoding::hex;
-use crate::error::{Error, Fault};
 use crate::executor::ExecutorInput;
 use crate::follower::LogFollower;
+pub use crate::fuel::NoFuel;
 use crate::log::{ChainStreamItem, Log, News, Snapshot};
+pub use crate::machine::Reply;
 use crate::machine::StateMachine;
 use crate::position::AppliedPosition;
 use crate::program::Program;

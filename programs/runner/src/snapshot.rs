@@ -12,11 +12,11 @@ use std::path::Path;
 
 use blake2::Digest;
 use heed::{PutFlags, RoTxn};
+use hypernode_spaces::encoding::{Hasher, StateRoot, encode, hex};
+use hypernode_spaces::error::Fault;
+use hypernode_spaces::layout::{CONFIRMED_PREFIX, snapshot_file};
 
 use crate::database::{Database, Head};
-use crate::encoding::{Hasher, StateRoot, encode, hex};
-use crate::error::Fault;
-use crate::layout::{CONFIRMED_PREFIX, snapshot_file};
 use crate::log::Snapshot;
 
 /// The line that begins a snapshot: version 1 before the switch, and version 2 after it.

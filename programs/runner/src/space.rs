@@ -5,14 +5,15 @@ use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use hypernode_spaces::batch::Entry;
+use hypernode_spaces::error::{Error, Fault};
+use hypernode_spaces::layout;
 use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
 use smol::lock::Semaphore;
 
-use crate::batch::Entry;
 use crate::checker::StateChecker;
 use crate::database::{self, SimulationSettings};
-use crate::error::{Error, Fault};
 use crate::executor::{Executor, ExecutorInput, PENDING_READS_MAX, ReplySender, spawn};
 use crate::follower::LogFollower;
 use crate::http::{unavailable, within};
@@ -86,7 +87,7 @@ impl Space {
         log: impl Log,
     ) -> Result<Space, Error> {
         let topic = topic(P::NAME, name).map_err(Error::Stopped)?;
-        let lock = database::lock(dir)
+        let lock = layout::lock(dir)
             .map_err(|error| unavailable(format_args!("{}: {error}", dir.display())))?;
         let opened = open_database(dir, &topic, P::BYTES_MAX, SimulationSettings::default());
         let shared = SharedProgress::default();

@@ -2,16 +2,15 @@
 
 use std::path::Path;
 
+use hypernode_spaces::batch::{Batch, Entry};
+use hypernode_spaces::error::{Error, Fault};
 use smol::future::FutureExt;
 
-use crate::CALL_BYTES_MAX;
-use crate::batch::{Batch, Entry};
 use crate::database::SimulationSettings;
-use crate::error::{Error, Fault};
 use crate::log::{ChainStreamItem, Log, News};
 use crate::program::Program;
 use crate::state::{State, open_database};
-use crate::writer;
+use crate::{CALL_BYTES_MAX, writer};
 
 /// Runs `work` on an empty state in `dir`, without a node, and discards its changes. For tests.
 pub fn with_state<P: Program, T>(

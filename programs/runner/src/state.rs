@@ -9,11 +9,11 @@ use std::ops::Bound;
 use std::path::Path;
 
 use heed::{PutFlags, RwTxn};
+use hypernode_spaces::encoding::{decode, encode};
+use hypernode_spaces::error::Fault;
 use serde::{Deserialize, Serialize};
 
 use crate::database::{Database, Head, SimulationSettings, Table};
-use crate::encoding::{decode, encode};
-use crate::error::Fault;
 use crate::fuel::{self, FuelMeter};
 
 /// The longest key before the switch, and for programs without prices. Writing a longer key, or an

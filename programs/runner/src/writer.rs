@@ -7,11 +7,11 @@
 
 use std::time::{Duration, Instant};
 
+use hypernode_spaces::batch::{Batch, Entry};
+use hypernode_spaces::error::Error;
 use smol::Timer;
 use smol::channel::{Receiver, Sender};
 
-use crate::batch::{Batch, Entry};
-use crate::error::Error;
 use crate::executor::{ExecutorInput, ReplySender};
 use crate::log::Log;
 use crate::quota::{QUOTA_POLL_INTERVAL, QuotaBudget};

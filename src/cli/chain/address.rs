@@ -2,20 +2,19 @@
 //! node's chain says of one.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_base::text::table::Table;
 use hypernode_core::types::address::Address as Parsed;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hex;
 use hypernode_core::types::network::Network;
+use hypernode_node::documents::AccountDocument;
+use hypernode_units::number::parse_unsigned;
 use serde::Serialize;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::ApiClient;
-use crate::base::text::output::{Output, print_stderr};
-use crate::base::text::table::Table;
-use crate::documents::AccountDocument;
-use crate::units::number::parse_unsigned;
 
 /// Show what a node's chain says of an address, print the address of a public key, or check one.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -1,17 +1,16 @@
 //! `block`, `blocks` and `headers`: the chain as a node holds it.
 
 use argh::{ArgsInfo, FromArgs};
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::ApiClient;
-use crate::base::text::output::Output;
-use crate::base::text::table::Table;
-use crate::documents::{BlockDocument, BlocksDocument, HeaderDocument, HeadersDocument};
-use crate::units::date::format_to_second;
-use crate::units::number::{parse_positive, parse_unsigned};
-use crate::units::short_form::parse_number_or_hash;
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::text::output::Output;
+use hypernode_base::text::table::Table;
+use hypernode_node::documents::{BlockDocument, BlocksDocument, HeaderDocument, HeadersDocument};
+use hypernode_units::date::format_to_second;
+use hypernode_units::number::{parse_positive, parse_unsigned};
+use hypernode_units::short_form::parse_number_or_hash;
 
 /// Show a block of the best chain.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -1,17 +1,16 @@
 //! `clock`: round and slot of a network at a moment.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::period;
+use hypernode_base::text::output::Output;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_units::date::format_to_second;
+use hypernode_units::duration::words;
 use serde::Serialize;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::period;
-use crate::base::text::output::Output;
-use crate::shell::host::clock::SystemClock;
-use crate::units::date::format_to_second;
-use crate::units::duration::words;
 
 /// Print the round and slot of a network, now or at another time.
 #[derive(FromArgs, ArgsInfo, Debug)]

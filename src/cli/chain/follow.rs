@@ -3,18 +3,17 @@
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::text::output::{Output, print_stderr};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
+use hypernode_node::documents::{BlockDocument, BlocksDocument};
+use hypernode_node::host::clock::sleep;
+use hypernode_units::number::parse_unsigned;
 use serde::Serialize;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::ApiClient;
-use crate::base::text::output::{Output, print_stderr};
-use crate::documents::{BlockDocument, BlocksDocument};
-use crate::shell::host::clock::sleep;
-use crate::units::number::parse_unsigned;
 
 /// The time between two polls of the node.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -139,9 +138,9 @@ impl PrintedBlocks {
 #[cfg(test)]
 mod tests {
     use hypernode_core::types::hash::{BlockHash, Hash};
+    use hypernode_node::documents::HeaderDocument;
 
     use super::*;
-    use crate::documents::HeaderDocument;
 
     fn block(height: u64, byte: u8, below: u8) -> BlockDocument {
         let hash = |byte| Some(BlockHash(Hash([byte; 32])));

@@ -3,17 +3,16 @@
 use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::Output;
+use hypernode_base::text::table::Table;
 use hypernode_core::contract::status::PeerStatus;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
+use hypernode_node::documents::PeersDocument;
+use hypernode_units::number::format_count;
 use serde::Serialize;
-
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::Output;
-use crate::base::text::table::Table;
-use crate::documents::PeersDocument;
-use crate::units::number::format_count;
 
 /// Show how many chains are out there: the tips of a node and of its peers, and whether they lie on
 /// one chain.

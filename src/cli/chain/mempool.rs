@@ -1,13 +1,12 @@
 //! `mempool`: the messages that wait for a block.
 
 use argh::{ArgsInfo, FromArgs};
-
-use crate::base::exit::Exit;
-use crate::base::failure::CommandResult;
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::Output;
-use crate::base::text::table::Table;
-use crate::documents::MempoolDocument;
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::CommandResult;
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::Output;
+use hypernode_base::text::table::Table;
+use hypernode_node::documents::MempoolDocument;
 
 /// List the messages that wait for a block.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -3,23 +3,22 @@
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::peer_client::{PeerClient, with_peer};
+use hypernode_base::text::output::Output;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::{Hello, Message, Tip};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::version;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::outbound::instant;
+use hypernode_units::number::parse_positive;
 use serde::Serialize;
 use smol::Timer;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::peer_client::{PeerClient, with_peer};
-use crate::base::text::output::Output;
-use crate::shell::host::clock::SystemClock;
-use crate::shell::outbound::instant;
-use crate::units::number::parse_positive;
 
 /// The time between two pings.
 const PING_INTERVAL: Duration = Duration::from_millis(100);

@@ -1,20 +1,21 @@
 //! `round`: whose slots a round has, and what became of them.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::CommandResult;
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::text::output::Output;
+use hypernode_base::text::table::Table;
 use hypernode_core::report::reasons;
 use hypernode_core::report::turns::TurnOutcome;
 use hypernode_core::types::clock::Timestamp;
-
-use crate::base::exit::Exit;
-use crate::base::failure::CommandResult;
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::ApiClient;
-use crate::base::text::output::Output;
-use crate::base::text::table::Table;
-use crate::documents::{ADVICE_TO_WRITE, RoundDocument, SlotDocument, SlotOutcome, StatusDocument};
-use crate::units::date::format_to_second;
-use crate::units::duration::words;
-use crate::units::number::{format_count, parse_unsigned};
+use hypernode_node::documents::{
+    ADVICE_TO_WRITE, RoundDocument, SlotDocument, SlotOutcome, StatusDocument,
+};
+use hypernode_units::date::format_to_second;
+use hypernode_units::duration::words;
+use hypernode_units::number::{format_count, parse_unsigned};
 
 const IDLE_RESULT: &str = "idle: nothing to forge or seal";
 

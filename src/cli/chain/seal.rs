@@ -3,16 +3,15 @@
 use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::CommandResult;
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::Output;
+use hypernode_base::text::table::Table;
 use hypernode_core::types::name::Name;
-
-use crate::base::exit::Exit;
-use crate::base::failure::CommandResult;
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::Output;
-use crate::base::text::table::Table;
-use crate::documents::{SealDocument, VoterDocument};
-use crate::units::date;
-use crate::units::short_form::parse_number_or_hash;
+use hypernode_node::documents::{SealDocument, VoterDocument};
+use hypernode_units::date;
+use hypernode_units::short_form::parse_number_or_hash;
 
 /// Show a seal, the newest round seal by default: its block, who signed it, who votes on the next
 /// one.

@@ -1,22 +1,21 @@
 //! `tx`: one message, and the block that holds it.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::text::output::Output;
+use hypernode_base::text::progress::Progress;
+use hypernode_base::text::wrap::keep_whole;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::text::plain;
+use hypernode_node::documents::{FoundDocument, MessageStage, SentDocument, TraceStep};
+use hypernode_units::date::format_to_millisecond;
+use hypernode_units::number::parse_unsigned;
+use hypernode_units::short_form::ShortForm;
 use serde::{Deserialize, Serialize};
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::ApiClient;
-use crate::base::text::output::Output;
-use crate::base::text::progress::Progress;
-use crate::base::text::wrap::keep_whole;
-use crate::documents::{FoundDocument, MessageStage, SentDocument, TraceStep};
-use crate::units::date::format_to_millisecond;
-use crate::units::number::parse_unsigned;
-use crate::units::short_form::ShortForm;
 
 /// How many blocks the search goes back at a time.
 const SEARCH_STEP_BLOCKS: u64 = 4_096;

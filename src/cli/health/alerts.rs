@@ -1,13 +1,12 @@
 //! Whether anybody would tell the owner when something is wrong, in the words of `status` and
 //! `check`.
 
+use hypernode_base::check::{Finding, Level};
+use hypernode_base::text::advice::START_WATCH_COMMAND;
 use hypernode_core::contract::status::{AlertStatus, Status};
-
-use crate::base::check::{Finding, Level};
-use crate::base::text::advice::START_WATCH_COMMAND;
-use crate::settings::contact::{why_not_public, why_unusable};
-use crate::units::date;
-use crate::units::number::format_count;
+use hypernode_node::settings::contact::{why_not_public, why_unusable};
+use hypernode_units::date;
+use hypernode_units::number::format_count;
 
 /// A node picks its watchers within this time after its start.
 const PICK_WATCHERS_WITHIN_MS: u64 = 90_000;

@@ -3,20 +3,20 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::check::{Finding, Level};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::file;
+use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_base::text::style::Style;
 use hypernode_core::types::network::Network;
+use hypernode_node::disk::directory::folder_of;
+use hypernode_node::documents::StatusDocument;
 use serde::Serialize;
 
 use super::status::beside;
-use crate::base::check::{Finding, Level};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::config::Layers;
-use crate::base::input::file;
-use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::base::text::style::Style;
-use crate::documents::StatusDocument;
-use crate::shell::disk::directory::folder_of;
 
 mod hardware;
 mod machine;
@@ -76,7 +76,7 @@ impl Check {
                 Level::Good => 3,
             });
             for finding in &findings {
-                out.line(finding.line(style))?;
+                out.line(format_finding(finding, style))?;
             }
         }
 
@@ -132,19 +132,17 @@ fn run_checks(global: &GlobalOptions, status: &Result<StatusDocument, Failure>) 
     findings
 }
 
-impl Finding {
-    fn line(&self, style: Style) -> String {
-        let level = match self.level {
-            Level::Note => style.warn("note    "),
-            Level::Good => style.good("good    "),
-            Level::Warning => style.warn("warning "),
-            Level::Critical => style.bad("critical"),
-        };
-        let line = format!("{level}  {:<13}  {}", self.subject, self.message);
-        match &self.action {
-            Some(action) => format!("{line}\n{:<25}{action}", ""),
-            None => line,
-        }
+fn format_finding(finding: &Finding, style: Style) -> String {
+    let level = match finding.level {
+        Level::Note => style.warn("note    "),
+        Level::Good => style.good("good    "),
+        Level::Warning => style.warn("warning "),
+        Level::Critical => style.bad("critical"),
+    };
+    let line = format!("{level}  {:<13}  {}", finding.subject, finding.message);
+    match &finding.action {
+        Some(action) => format!("{line}\n{:<25}{action}", ""),
+        None => line,
     }
 }
 
@@ -156,8 +154,13 @@ mod tests {
     fn finding_is_one_line_with_its_action_below() {
         assert!(Level::Good < Level::Warning && Level::Warning < Level::Critical);
         let finding = Finding::warning("clock", "it is wrong", "set it");
-        let text = finding.line(Style::for_terminal(false));
+        let text = format_finding(&finding, Style::for_terminal(false));
         assert_eq!(text, format!("warning   clock          it is wrong\n{}set it", " ".repeat(25)));
-        assert_eq!(Finding::good("clock", "x").line(Style::for_terminal(false)).lines().count(), 1);
+        assert_eq!(
+            format_finding(&Finding::good("clock", "x"), Style::for_terminal(false))
+                .lines()
+                .count(),
+            1
+        );
     }
 }

@@ -1,22 +1,21 @@
 //! `duties`: the slots of a node: which it will forge, which it forged, lost or missed, and why.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::text::output::Output;
+use hypernode_base::text::style::Style;
+use hypernode_base::text::wrap::{COLUMNS, wrap};
 use hypernode_core::contract::status::{Duties as Report, Duty, Status};
 use hypernode_core::report::ages::{idle_ms_until_next_beat, seal_age};
 use hypernode_core::report::signing::why_unsigned;
 use hypernode_core::report::turns::{PastTurn, TurnOutcome};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
+use hypernode_node::documents::{RoundDocument, SlotOutcome, StatusDocument, TurnsDocument};
+use hypernode_units::date::format_to_second;
+use hypernode_units::duration::words;
 use serde::Serialize;
-
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::ApiClient;
-use crate::base::text::output::Output;
-use crate::base::text::style::Style;
-use crate::base::text::wrap::{COLUMNS, wrap};
-use crate::documents::{RoundDocument, SlotOutcome, StatusDocument, TurnsDocument};
-use crate::units::date::format_to_second;
-use crate::units::duration::words;
 
 mod gap;
 

@@ -3,27 +3,27 @@
 use std::path::Path;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::config::raw::Raw;
+use hypernode_base::input::config::{self, Layers};
+use hypernode_base::input::file;
+use hypernode_base::text::advice::NO_HTTP_PORT_ADVICE;
+use hypernode_base::text::output::{Output, escape_path, print_stderr};
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_node::disk::directory::folder_of;
+use hypernode_node::disk::tokens::{LINK_NAME_PREFIX, TokenFile};
+use hypernode_node::documents::{NewToken, Token};
+use hypernode_node::http::login::LoginFile;
+use hypernode_node::settings::{self, SettingKey};
+use hypernode_services::new_node::DATA_DIR_NAME;
+use hypernode_services::setup;
+pub(super) use hypernode_services::setup::port_url;
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde::Serialize;
 
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::config::raw::Raw;
-use crate::base::input::config::{self, Layers};
-use crate::base::input::file;
-use crate::base::text::advice::NO_HTTP_PORT_ADVICE;
-use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::cli::maintain::token::TokenStore;
-use crate::documents::{NewToken, Token};
-use crate::services::new_node::DATA_DIR_NAME;
-use crate::services::setup;
-pub(super) use crate::services::setup::port_url;
-use crate::settings::{self, SettingKey};
-use crate::shell::disk::directory::folder_of;
-use crate::shell::disk::tokens::{LINK_NAME_PREFIX, TokenFile};
-use crate::shell::http::login::LoginFile;
 
 /// The most links that work at once. A further one revokes the oldest.
 const LOGIN_LINKS_MAX: usize = 32;

@@ -1,17 +1,17 @@
 //! `peers`: the connections of a node, and how others ended.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::Output;
+use hypernode_base::text::table::Table;
 use hypernode_core::contract::status::{BannedPeer, EndedPeer, UnreachedMember};
 use hypernode_core::types::text::plain;
+use hypernode_node::documents::PeersDocument;
+use hypernode_units::duration::words;
 
 use super::status::reach;
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::Output;
-use crate::base::text::table::Table;
-use crate::documents::PeersDocument;
-use crate::units::duration::words;
 
 const LEGEND: &str =
     "out, in: who dialled (we, the peer); ms: round trip; clock: how far it is ahead";

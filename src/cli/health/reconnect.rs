@@ -1,14 +1,13 @@
 //! `reconnect`: how members find each other after a new internet address.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api;
+use hypernode_base::text::output::Output;
 use hypernode_core::types::text::plain;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api;
-use crate::base::text::output::Output;
-use crate::documents::{ReconnectChange, ReconnectDocument};
+use hypernode_node::documents::{ReconnectChange, ReconnectDocument};
 
 const PATH: &str = "/v1/reconnect";
 

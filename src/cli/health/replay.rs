@@ -4,23 +4,23 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::period;
+use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_base::text::progress::Progress;
 use hypernode_core::report::judge::judge;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
+use hypernode_node::documents::StatusDocument;
+use hypernode_node::engine::recording::{self, Difference, ReplayError};
+use hypernode_units::date::format_to_millisecond;
+use hypernode_units::duration::format_precise;
+use hypernode_units::number::{format_count, parse_positive};
 use serde_json::json;
 
 use super::status::{Lines, add_status};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::period;
-use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::base::text::progress::Progress;
-use crate::documents::StatusDocument;
-use crate::shell::engine::recording::{self, Difference, ReplayError};
-use crate::units::date::format_to_millisecond;
-use crate::units::duration::format_precise;
-use crate::units::number::{format_count, parse_positive};
 
 /// Run a recording through the core again, check its effects, and show the status at its end.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -4,6 +4,19 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::check::{Finding, Level, REASONS_WITH_OWN_LINES};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::{self, ApiClient};
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::period;
+use hypernode_base::text::output::{Output, shorten_address};
+use hypernode_base::text::repeat::print_every_second;
+use hypernode_base::text::rules;
+use hypernode_base::text::seal::{describe_late, describe_missing_voters};
+use hypernode_base::text::style::Style;
+use hypernode_base::text::wrap::{COLUMNS, wrap};
 use hypernode_core::contract::note::{ClockDistrust, Ruling};
 use hypernode_core::contract::status::{
     ClockStatus, ConflictStatus, EvidenceStatus, PeerCounts, SealStatus, Status, SyncStatus,
@@ -13,27 +26,14 @@ use hypernode_core::report::health::{Health, Verdict};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::text::plain;
+use hypernode_node::documents::{MemberNames, StatusDocument, TurnsDocument};
+use hypernode_units::date;
+use hypernode_units::duration::{format_precise, words};
+use hypernode_units::number::format_count;
 
 use super::alerts;
 use super::duties::{describe_counts, list_turns};
-use crate::base::check::{Finding, Level, REASONS_WITH_OWN_LINES};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::{self, ApiClient};
-use crate::base::input::config::Layers;
-use crate::base::input::period;
-use crate::base::text::output::{Output, shorten_address};
-use crate::base::text::repeat::print_every_second;
-use crate::base::text::rules;
-use crate::base::text::seal::{describe_late, describe_missing_voters};
-use crate::base::text::style::Style;
-use crate::base::text::wrap::{COLUMNS, wrap};
-use crate::documents::{MemberNames, StatusDocument, TurnsDocument};
 use crate::side_products::SIDE_PRODUCTS;
-use crate::units::date;
-use crate::units::duration::{format_precise, words};
-use crate::units::number::format_count;
 
 pub(crate) mod beside;
 mod history;

@@ -3,25 +3,25 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::{self, ApiClient};
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::parent;
+use hypernode_base::input::period::{Deadline, parse_deadline};
+use hypernode_base::text::advice::START_WATCH_COMMAND;
+use hypernode_base::text::output::{Output, print_stderr};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
+use hypernode_node::documents::{WatchDocument, WatchOrder};
+use hypernode_node::host::clock::sleep;
+use hypernode_services::alerts::sender::{self, Sender};
+use hypernode_services::rescue;
+use hypernode_services::watch::{POLL_INTERVAL, WatchService, now};
+use hypernode_units::date;
 
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::{self, ApiClient};
-use crate::base::input::config::Layers;
-use crate::base::input::parent;
-use crate::base::input::period::{Deadline, parse_deadline};
-use crate::base::text::advice::START_WATCH_COMMAND;
-use crate::base::text::output::{Output, print_stderr};
-use crate::documents::{WatchDocument, WatchOrder};
-use crate::services::alerts::sender::{self, Sender};
-use crate::services::rescue;
-use crate::services::watch::{POLL_INTERVAL, WatchService, now};
-use crate::shell::host::clock::sleep;
 use crate::side_products::SIDE_PRODUCTS;
-use crate::units::date;
 
 /// The latest Unix time until which alerts can be muted: the end of the year 9999.
 const MUTE_UNTIL_UNIX_MAX: u64 = 253_402_300_799;

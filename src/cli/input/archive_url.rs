@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use crate::base::exit::Exit;
-use crate::base::failure::Failure;
-use crate::shell::archive::object_store::ObjectStore;
-use crate::shell::archive::objects::HEAD_OBJECT_NAME;
-use crate::shell::archive::s3::Bucket;
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_node::archive::object_store::ObjectStore;
+use hypernode_node::archive::objects::HEAD_OBJECT_NAME;
+use hypernode_node::archive::s3::Bucket;
 
 const DEFAULT_S3_REGION: &str = "us-east-1";
 

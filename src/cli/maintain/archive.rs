@@ -4,24 +4,24 @@
 use std::io::{self, ErrorKind};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_base::text::progress::Progress;
 use hypernode_core::types::checkpoint::Checkpoint;
+use hypernode_node::archive::disks;
+use hypernode_node::archive::object_store::ObjectStore;
+use hypernode_node::archive::objects::{self, Pushed};
+use hypernode_node::archive::state::ArchiveState;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_units::number::{format_bytes, format_count, parse_positive};
 use serde_json::json;
 
 use super::transfer::{
     Node, SNAPSHOT_ADVICE, describe_missing_snapshots, failure, progress_printer,
 };
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::{Output, print_stderr};
-use crate::base::text::progress::Progress;
 use crate::cli::input::archive_url;
-use crate::shell::archive::disks;
-use crate::shell::archive::object_store::ObjectStore;
-use crate::shell::archive::objects::{self, Pushed};
-use crate::shell::archive::state::ArchiveState;
-use crate::shell::host::clock::SystemClock;
-use crate::units::number::{format_bytes, format_count, parse_positive};
 
 const OBJECT_KIB_DEFAULT: u64 = 8 * 1024;
 const OBJECT_KIB_MAX: u64 = 64 * 1024;

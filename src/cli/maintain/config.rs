@@ -6,18 +6,17 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::input::config::fault::{Fault, Source};
+use hypernode_base::input::config::{FILE, Layers};
+use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_base::text::table::Table;
+use hypernode_node::settings::SettingKey;
+use hypernode_services::change::last_good::LastGood;
+use hypernode_services::change::last_good::review::{self, Review};
+use hypernode_services::rescue;
 use serde::Serialize;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::fault::{Fault, Source};
-use crate::base::input::config::{FILE, Layers};
-use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::base::text::table::Table;
-use crate::services::change::last_good::LastGood;
-use crate::services::change::last_good::review::{self, Review};
-use crate::services::rescue;
-use crate::settings::SettingKey;
 
 /// An example configuration with every key and its default.
 pub(crate) const EXAMPLE: &str = include_str!("../../../config/hypernode.toml");
@@ -279,9 +278,10 @@ fn origin(read_from: Option<&Source>) -> Origin {
 
 #[cfg(test)]
 mod tests {
+    use hypernode_base::input::config::raw::Raw;
+    use hypernode_node::settings::SettingKey;
+
     use super::*;
-    use crate::base::input::config::raw::Raw;
-    use crate::settings::SettingKey;
 
     #[test]
     fn example_lists_every_key_with_its_default() {

@@ -5,30 +5,30 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::file;
+use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_base::text::progress::Progress;
+use hypernode_base::text::table::Table;
 use hypernode_core::contract::tables;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
+use hypernode_node::archive::disks;
+use hypernode_node::archive::file::{export, import};
+use hypernode_node::disk::draft::Draft;
+use hypernode_node::disk::lmdb::{Depth, Flaw, Flaws, Inspection, StoreError, inspect};
+use hypernode_node::driver::RunError;
+use hypernode_units::number::format_bytes;
 use serde::Serialize;
 
 use super::migrate::Migrate;
 use super::transfer::{
     Node, SNAPSHOT_ADVICE, describe_missing_snapshots, failure, progress_printer,
 };
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::config::Layers;
-use crate::base::input::file;
-use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::base::text::progress::Progress;
-use crate::base::text::table::Table;
-use crate::shell::archive::disks;
-use crate::shell::archive::file::{export, import};
-use crate::shell::disk::draft::Draft;
-use crate::shell::disk::lmdb::{Depth, Flaw, Flaws, Inspection, StoreError, inspect};
-use crate::shell::driver::RunError;
-use crate::units::number::format_bytes;
 
 /// Show what is in the database of a stopped node, check it, export, import or migrate it.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -3,11 +3,10 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::text::output::{Output, print_stderr};
-use crate::services::first_boot::{Preseed, join};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_services::first_boot::{Preseed, join};
 
 /// The file that Raspberry Pi Imager writes.
 const PRESEED_PATH: &str = "/boot/firmware/rpi-preseed.toml";

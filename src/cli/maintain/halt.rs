@@ -3,22 +3,21 @@
 use std::path::Path;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::{api, file};
+use hypernode_base::text::output::Output;
 use hypernode_core::finality::halt;
 use hypernode_core::types::checkpoint::Checkpoint;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::config::Layers;
-use crate::base::input::{api, file};
-use crate::base::text::output::Output;
-use crate::documents::{Document, Evidence, HaltDocument};
-use crate::settings::Settings;
-use crate::shell::disk::lmdb::{ReadOnlyStore, Store, StoreError, StoreReader};
-use crate::shell::driver::RunError;
-use crate::shell::host::clock::SystemClock;
-use crate::units::date::format_to_second;
-use crate::units::duration::words;
+use hypernode_node::disk::lmdb::{ReadOnlyStore, Store, StoreError, StoreReader};
+use hypernode_node::documents::{Document, Evidence, HaltDocument};
+use hypernode_node::driver::RunError;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::settings::Settings;
+use hypernode_units::date::format_to_second;
+use hypernode_units::duration::words;
 
 /// Show why a node has halted, or let it go on.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -4,18 +4,17 @@ use std::io;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::{file, network_file, secret};
+use hypernode_base::text::output::{Output, print_stderr};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
+use hypernode_node::settings::SettingKey;
 use serde::Serialize;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::config::Layers;
-use crate::base::input::{file, network_file, secret};
-use crate::base::text::output::{Output, print_stderr};
-use crate::settings::SettingKey;
 
 mod cold;
 

@@ -4,17 +4,17 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::config::{CONFIG_FILE_NAME, Layers};
+use hypernode_base::text::output::{Output, print_stderr, shell_quote};
+use hypernode_node::settings::SettingKey;
+use hypernode_services::migrate::chain::{self, Export};
+use hypernode_services::migrate::{Migration, find_old_file, migrate, network};
+use hypernode_units::number::format_count;
 
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::config::{CONFIG_FILE_NAME, Layers};
-use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::command_line::CommandLine;
-use crate::services::migrate::chain::{self, Export};
-use crate::services::migrate::{Migration, find_old_file, migrate, network};
-use crate::settings::SettingKey;
-use crate::units::number::format_count;
 
 /// Carry a stopped node over from the early version with database format 1. The key stays, the old
 /// chain is written out as JSON lines, and all founders get the same new network. Nothing is

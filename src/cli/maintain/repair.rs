@@ -4,19 +4,18 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::file;
+use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_node::disk::json_file;
+use hypernode_node::http::login::PASSWORD_CHARS_MIN;
+use hypernode_services::first_boot::wish::WISH_BYTES_MAX;
+use hypernode_services::rescue::command::{ChosenWay, StoppedNode};
+use hypernode_services::rescue::{self, Way};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::json;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::file;
-use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::services::first_boot::wish::WISH_BYTES_MAX;
-use crate::services::rescue::command::{ChosenWay, StoppedNode};
-use crate::services::rescue::{self, Way};
-use crate::shell::disk::json_file;
-use crate::shell::http::login::PASSWORD_CHARS_MIN;
 
 /// Show why a node cannot start and which repairs its page offers, or make one of them.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -7,27 +7,27 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::sign_state::{mark_waiting, sign_state_failure};
+use hypernode_base::input::{file, secret};
+use hypernode_base::text::output::{Output, print_stderr};
 use hypernode_core::report::signing::advice;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenReason, VoteRecord};
+use hypernode_node::disk::file_permissions;
+use hypernode_node::disk::sign_state_file::{Look, SignStateError, SignStateFile};
+use hypernode_node::host::clock::SystemClock;
 
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::Layers;
-use crate::base::input::sign_state::{mark_waiting, sign_state_failure};
-use crate::base::input::{file, secret};
-use crate::base::text::output::{Output, print_stderr};
-use crate::shell::disk::file_permissions;
-use crate::shell::disk::sign_state_file::{Look, SignStateError, SignStateFile};
-use crate::shell::host::clock::SystemClock;
 use confirm::Confirm;
 use document::Document;
 
 mod confirm;
 pub mod document;
 
-pub use crate::base::input::sign_state::begin;
+pub use hypernode_base::input::sign_state::begin;
 
 /// The most bytes that `import` reads. Real exports are far smaller.
 const IMPORT_BYTES_MAX: u64 = 64 * 1024;

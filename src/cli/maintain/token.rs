@@ -1,21 +1,20 @@
 //! `token new|accept|list|revoke`: the tokens with which programs use the node's HTTP port.
 
 use argh::{ArgsInfo, FromArgs};
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::{self, ApiClient};
-use crate::base::input::config::Layers;
-use crate::base::text::advice::NO_HTTP_PORT_ADVICE;
-use crate::base::text::output::{Output, print_stderr};
-use crate::base::text::table::Table;
-use crate::documents::{self, NewToken, TokenOrder, TokensDocument};
-use crate::settings::SettingKey;
-use crate::shell::disk::file_permissions;
-use crate::shell::disk::tokens::{TokenError, TokenFile};
-use crate::shell::host::clock::SystemClock;
-use crate::units::date;
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::{self, ApiClient};
+use hypernode_base::input::config::Layers;
+use hypernode_base::text::advice::NO_HTTP_PORT_ADVICE;
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_base::text::table::Table;
+use hypernode_node::disk::file_permissions;
+use hypernode_node::disk::tokens::{TokenError, TokenFile};
+use hypernode_node::documents::{self, NewToken, TokenOrder, TokensDocument};
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::settings::SettingKey;
+use hypernode_units::date;
 
 /// Make, list or revoke the tokens with which programs use the node's HTTP port.
 #[derive(FromArgs, ArgsInfo, Debug)]

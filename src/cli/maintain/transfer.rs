@@ -9,31 +9,30 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::file;
+use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_base::text::progress::Progress;
 use hypernode_core::coin::restarts::with_stored_restarts;
 use hypernode_core::contract::snapshot::Snapshot as ProgramSnapshot;
 use hypernode_core::retention::export::ExportError;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::key::PublicKey;
+use hypernode_node::archive::error::ArchiveError;
+use hypernode_node::archive::loader::{ImportOutcome, RestoreTarget};
+use hypernode_node::archive::s3;
+use hypernode_node::archive::source::BackupSource;
+use hypernode_node::disk::lmdb::{ReadOnlyStore, StoreError};
+use hypernode_node::disk::sign_state_file::SignStateFile;
+use hypernode_node::disk::{key_file, mount};
+use hypernode_node::driver::RunError;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::http::client;
+use hypernode_node::settings::Settings;
 use serde::Serialize;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::Layers;
-use crate::base::input::file;
-use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::base::text::progress::Progress;
-use crate::settings::Settings;
-use crate::shell::archive::error::ArchiveError;
-use crate::shell::archive::loader::{ImportOutcome, RestoreTarget};
-use crate::shell::archive::s3;
-use crate::shell::archive::source::BackupSource;
-use crate::shell::disk::lmdb::{ReadOnlyStore, StoreError};
-use crate::shell::disk::sign_state_file::SignStateFile;
-use crate::shell::disk::{key_file, mount};
-use crate::shell::driver::RunError;
-use crate::shell::host::clock::SystemClock;
-use crate::shell::http::client;
 
 /// The node whose database is copied or restored.
 pub(crate) struct Node {

@@ -3,18 +3,19 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::CommandResult;
+use hypernode_base::text::output::{Output, print_stderr, shell_quote};
+use hypernode_services::update::memory::{Memory, Rejected};
+use hypernode_services::update::release::{Release, Urgency};
+use hypernode_services::update::settings::{Policy, Settings};
+use hypernode_services::update::source::Source;
+use hypernode_services::update::trial::{HEALTH_CHECKS_MAX, Step, Trial};
+use hypernode_services::update::{
+    VerifiedRelease, apply, enable, install, settings, status, version,
+};
+use hypernode_units::duration::words;
 use serde::Serialize;
-
-use crate::base::exit::Exit;
-use crate::base::failure::CommandResult;
-use crate::base::text::output::{Output, print_stderr, shell_quote};
-use crate::services::update::memory::{Memory, Rejected};
-use crate::services::update::release::{Release, Urgency};
-use crate::services::update::settings::{Policy, Settings};
-use crate::services::update::source::Source;
-use crate::services::update::trial::{HEALTH_CHECKS_MAX, Step, Trial};
-use crate::services::update::{VerifiedRelease, apply, enable, install, settings, status, version};
-use crate::units::duration::words;
 
 /// Get newer versions of hypernode from publishers that you trust, by hand or by themselves.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -346,8 +347,9 @@ fn status_text(report: &status::UpdaterReport) -> String {
 
 #[cfg(test)]
 mod tests {
+    use hypernode_services::update::status::SOURCE_STALE_AFTER_MS;
+
     use super::*;
-    use crate::services::update::status::SOURCE_STALE_AFTER_MS;
 
     #[test]
     fn advice_can_be_pasted_into_a_shell() {

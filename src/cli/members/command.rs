@@ -1,15 +1,15 @@
 //! `members`: who belongs to the network, and this node's votes on members and parameters.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::host_name::parse_name;
+use hypernode_base::text::output::Output;
+use hypernode_base::text::repeat::print_every_second;
 use hypernode_core::types::name::Name;
+use hypernode_node::documents::{MemberOrder, WantedDecision};
 
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::host_name::parse_name;
-use crate::base::text::output::Output;
-use crate::base::text::repeat::print_every_second;
-use crate::documents::{MemberOrder, WantedDecision};
 use vote::VoteClient;
 
 mod follow;

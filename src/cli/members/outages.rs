@@ -1,22 +1,21 @@
 //! `outages`: lists when members were out, and why.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::period;
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_base::text::table::Table;
 use hypernode_core::homes::line::VerdictKind;
 use hypernode_core::homes::outages::{Outage, OutageCause};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::period;
-use crate::base::text::output::{Output, print_stderr};
-use crate::base::text::table::Table;
-use crate::documents::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
-use crate::shell::host::clock::SystemClock;
-use crate::units::csv;
-use crate::units::date::format_to_second;
-use crate::units::duration::words;
+use hypernode_node::documents::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
+use hypernode_node::host::clock::SystemClock;
+use hypernode_units::csv;
+use hypernode_units::date::format_to_second;
+use hypernode_units::duration::words;
 
 const CSV_HEAD: &str = "name,address,from,to,seconds,cause,from_known,to_known,confirmed";
 

@@ -1,18 +1,17 @@
 //! `payouts`: lists what the holder of this node has received.
 
 use argh::{ArgsInfo, FromArgs};
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::period;
-use crate::base::text::output::{Output, print_stderr};
-use crate::base::text::table::Table;
-use crate::documents::payout_csv::TaxLayout;
-use crate::documents::payout_list::{PayoutsDocument, ReceivedPayout};
-use crate::documents::payout_plan::parse_ticker;
-use crate::units::date::format_day;
-use crate::units::number::format_count;
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::period;
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_base::text::table::Table;
+use hypernode_rewards::export::TaxLayout;
+use hypernode_rewards::list::{PayoutsDocument, ReceivedPayout};
+use hypernode_rewards::plan::parse_ticker;
+use hypernode_units::date::format_day;
+use hypernode_units::number::format_count;
 
 /// List the payouts to this node's reward address, and their sum. These are the maintainers'
 /// reports: only your wallet proves that the coins have arrived.

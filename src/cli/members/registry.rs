@@ -4,22 +4,22 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::{GlobalOptions, configured_network, no_network_failure};
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::network_file;
+use hypernode_base::text::output::Output;
 use hypernode_core::contract::ledger_news::LedgerFault;
 use hypernode_core::rules::registry::Registry as Read;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::network::{Network, Source};
+use hypernode_node::settings::SettingKey;
+use hypernode_services::devnet::directory::MARKER_FILE;
+use hypernode_services::devnet::ledger::LEDGER_FILE;
 use serde::Serialize;
 
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::{GlobalOptions, configured_network, no_network_failure};
-use crate::base::input::config::Layers;
-use crate::base::input::network_file;
-use crate::base::text::output::Output;
-use crate::services::devnet::directory::MARKER_FILE;
-use crate::services::devnet::ledger::LEDGER_FILE;
-use crate::settings::SettingKey;
 use colors::Colors;
 use explain::Explain;
 use feed::Feed;

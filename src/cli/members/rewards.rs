@@ -13,29 +13,31 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::input::period;
+use hypernode_base::text::output::{Output, escape_path, print_stderr, shorten_address};
+use hypernode_base::text::table::Table;
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::hash::Hash;
-use hypernode_core::types::name::{Name, title};
+use hypernode_core::types::name::title;
 use hypernode_core::types::pow::PowAddress;
-use serde::{Serialize, Serializer};
+use hypernode_node::documents::MasternodeDocument;
+use hypernode_node::documents::wallet::UNKNOWN_PAYEE;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_rewards::amount::{format_amount, parse_amount};
+use hypernode_rewards::figures::FiguresDocument;
+use hypernode_rewards::payout::parse_payee;
+use hypernode_rewards::plan::parse_ticker;
+use hypernode_rewards::split::{LostShares, Reward, split_among_payees};
+use hypernode_units::date::format_to_second;
+use hypernode_units::number::{format_count, parse_unsigned};
+use serde::Serialize;
 
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::ApiClient;
-use crate::base::input::period;
-use crate::base::text::output::{Output, escape_path, print_stderr, shorten_address};
-use crate::base::text::table::Table;
-use crate::documents::payout::{parse_payee, part_of_seller, split_proportionally};
-use crate::documents::payout_plan::parse_ticker;
-use crate::documents::wallet::UNKNOWN_PAYEE;
-use crate::documents::{FigureDocument, FiguresDocument, MasternodeDocument};
-use crate::shell::host::clock::SystemClock;
-use crate::units::date::format_to_second;
-use crate::units::number::{format_count, parse_unsigned};
 use payout::PayoutDirectory;
 use plan::{LaterStep, parse_percentage, parse_step};
-use sellers::LostShares;
 
 mod announce;
 mod paid;
@@ -43,8 +45,6 @@ mod payout;
 mod plan;
 mod sellers;
 
-/// Amounts have eight decimals, as on the PoW ledger.
-const DECIMALS: usize = 8;
 /// The default amount is 100, so that the shares read as percentages.
 const DEFAULT_AMOUNT: u64 = 100 * 10_u64.pow(8);
 const DAY_SECONDS: u64 = 86_400;
@@ -166,28 +166,6 @@ struct Answer {
     /// The payout file, if one was written.
     #[serde(skip_serializing_if = "Option::is_none")]
     file: Option<PathBuf>,
-}
-
-#[derive(Serialize)]
-struct Reward {
-    name: Option<Name>,
-    address: String,
-    /// Null where there is no PoW ledger, and for founders that were not registered.
-    reward_address: Option<String>,
-    /// How a wallet writes `reward_address`, where that is a hash.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    coin_address: Option<String>,
-    /// The digest of a `Bis1` reward address whose text this node does not know.
-    #[serde(skip)]
-    digest: Option<PowAddress>,
-    /// The number of rounds in which the member was present.
-    rounds: u64,
-    /// In the smallest units.
-    #[serde(serialize_with = "serialize_amount")]
-    amount: u64,
-    /// The shares that are paid, if the member has lost any of them.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    paid_shares: Option<u64>,
 }
 
 impl Rewards {
@@ -441,42 +419,14 @@ fn list_sellers(rewards: &[Reward]) -> Result<Vec<String>, Failure> {
     Ok(sold)
 }
 
-/// Splits an amount among the payees, and sorts them for printing. The `lost` shares are not shared
-/// again, so that all others get what any node computes.
-fn share(
-    amount: u64,
-    mut period: FiguresDocument,
-    lost: &LostShares,
-) -> Result<Vec<Reward>, Failure> {
-    let coin_addresses = period.coin_addresses.take().unwrap_or_default();
-    let (may_have_digests, payees) =
-        (period.has_only_hex_addresses != Some(true), period.into_payees());
-    let shares: Vec<u64> = payees.iter().map(|member| member.shares).collect();
-    let all_shares = shares.iter().sum();
-    if all_shares == 0 {
+/// Splits an amount among the payees, and warns of those who cannot be paid.
+fn share(amount: u64, period: FiguresDocument, lost: &LostShares) -> Result<Vec<Reward>, Failure> {
+    let may_have_digests = period.has_only_hex_addresses != Some(true);
+    let mut rewards = split_among_payees(amount, period, lost).ok_or_else(|| {
         let message = "nobody was there in these rounds, so there is nobody to share with";
-        return Err(Failure::new(Exit::Failed, "nobody", message));
-    }
+        Failure::new(Exit::Failed, "nobody", message)
+    })?;
 
-    let describe = |(member, part): (FigureDocument, u64)| {
-        let lost = lost.get(&(member.address.clone(), member.reward.clone()));
-        let paid_shares =
-            lost.filter(|_| member.shares > 0).map(|it| member.shares.saturating_sub(*it));
-        Reward {
-            name: member.name,
-            address: member.address,
-            coin_address: member.reward.as_ref().and_then(|it| coin_addresses.get(it)).cloned(),
-            reward_address: member.reward,
-            digest: None,
-            rounds: member.rounds,
-            amount: paid_shares.map_or(part, |it| part_of_seller(amount, it, all_shares)),
-            paid_shares,
-        }
-    };
-    let parts = split_proportionally(amount, &shares);
-    let mut rewards = Vec::from_iter(payees.into_iter().zip(parts).map(describe));
-
-    rewards.sort_by_key(|reward| (reward.name, reward.address.clone()));
     warn_of_missing_addresses(&mut rewards, may_have_digests);
     Ok(rewards)
 }
@@ -683,40 +633,13 @@ fn parse_block_time(text: &str) -> Result<Timestamp, String> {
     seconds.map(Timestamp::from_secs).ok_or_else(error)
 }
 
-/// Parses a decimal amount into its smallest units.
-fn parse_amount(text: &str) -> Result<u64, String> {
-    let (coins, decimals) = text.split_once('.').unwrap_or((text, "0"));
-    let error = || {
-        format!("{text:?} is no amount above 0 with at most {DECIMALS} decimals, such as 1250.5")
-    };
-    if decimals.is_empty() || decimals.len() > DECIMALS {
-        return Err(error());
-    }
-    let coins = parse_unsigned(coins).map_err(|_| error())?;
-    let decimals = parse_unsigned(&format!("{decimals:0<DECIMALS$}")).map_err(|_| error())?;
-    let units = coins.checked_mul(10_u64.pow(8)).and_then(|units| units.checked_add(decimals));
-    units.filter(|units| *units > 0).ok_or_else(error)
-}
-
 fn format_rounds(from: Round, to: Round) -> String {
     if from == to { format!("round {from}") } else { format!("rounds {from} to {to}") }
-}
-
-/// Formats an amount with all eight decimals.
-fn format_amount(units: u64) -> String {
-    let coin = 10_u64.pow(8);
-    format!("{}.{:0DECIMALS$}", units / coin, units % coin)
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-fn serialize_amount<S: Serializer>(units: &u64, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(&format_amount(*units))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::documents::payout::tests::payee;
 
     #[test]
     fn period_ends_at_a_round_a_day_or_a_moment() {
@@ -740,6 +663,13 @@ mod tests {
 
     #[test]
     fn seller_is_paid_for_the_shares_that_are_left_and_the_others_no_more() {
+        let payee = |node: &str, reward: &str, shares: u64| {
+            serde_json::json!({
+                "name": null, "address": node, "reward": reward, "shares": shares, "rounds": 1,
+                "of_rounds": 1, "slots": 0, "blocks": 0, "tests_passed": 0, "tests_failed": 0,
+                "tests_disputed": 0, "tests_disputed_as_tester": 0, "median_latency_ms": null,
+            })
+        };
         let members = vec![payee("2", "x", 6), payee("3", "y", 4)];
         let rewards_after = |lost: &[(&str, &str, u64)]| {
             let period = serde_json::json!({
@@ -766,20 +696,5 @@ mod tests {
     fn amount_for_all_rounds_is_exact_or_refused() {
         assert_eq!(amount_for_rounds(7, 24).unwrap(), 168);
         assert!(amount_for_rounds(u64::MAX / 23, 24).is_err());
-    }
-
-    #[test]
-    fn amounts_have_eight_decimals() {
-        for (text_of, units) in [("1", 100_000_000), ("0.00000001", 1), ("1250.5", 125_050_000_000)]
-        {
-            assert_eq!(parse_amount(text_of), Ok(units));
-        }
-        assert_eq!(
-            (format_amount(1), format_amount(DEFAULT_AMOUNT)),
-            ("0.00000001".into(), "100.00000000".into())
-        );
-        for bad in ["", "0", "-1", "1.", ".5", "1.000000001", "1e3", "999999999999999"] {
-            assert!(parse_amount(bad).is_err(), "{bad:?}");
-        }
     }
 }

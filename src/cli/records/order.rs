@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::input::api::{self, ApiClient};
+use hypernode_base::text::output::print_stderr;
 use hypernode_core::report::reasons;
-
-use crate::base::exit::Exit;
-use crate::base::failure::Failure;
-use crate::base::input::api::{self, ApiClient};
-use crate::base::text::output::print_stderr;
-use crate::documents::{NewRecord, RecordDocument, StatusDocument};
-use crate::shell::host::clock::{SystemClock, sleep};
-use crate::shell::http::api::QUOTA_WAIT_MS_MAX;
+use hypernode_core::search::record::{NewRecord, RecordDocument};
+use hypernode_node::documents::StatusDocument;
+use hypernode_node::host::clock::{SystemClock, sleep};
+use hypernode_node::http::api::QUOTA_WAIT_MS_MAX;
 
 /// The longest time between two polls of the node.
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
@@ -145,7 +145,7 @@ impl WriteRequest<'_> {
     fn poll(&self, number: u64) -> Result<(RecordDocument, Option<String>), Failure> {
         let StatusDocument { verdict, .. } = self.api.fetch_json("/v1/status")?;
         let record = match self.api.fetch_json::<RecordDocument>(&format!("/v1/records/{number}")) {
-            Ok(record) if record.check(self.new).is_ok() => record,
+            Ok(record) if check_written(&record, self.new).is_ok() => record,
             Err(failure) if !failure.has_code("not_found") => return Err(failure),
             // The node has a new database, or has given the record another number.
             Ok(_) | Err(_) => self.post()?,
@@ -160,7 +160,7 @@ impl WriteRequest<'_> {
     fn post(&self) -> Result<RecordDocument, Failure> {
         let answer = self.api.post_idempotent("/v1/records", Some(self.key), self.new)?;
         let record: RecordDocument = api::parse(&answer)?;
-        record.check(self.new).map(|()| record)
+        check_written(&record, self.new).map(|()| record)
     }
 }
 
@@ -171,15 +171,13 @@ fn is_temporary(failure: &Failure) -> bool {
         || failure.has_code("fetching_records")
 }
 
-impl RecordDocument {
-    /// Fails if this is not what was to be written. That is so when somebody asks for a number that
-    /// is taken.
-    pub(crate) fn check(&self, wanted: &NewRecord) -> Result<(), Failure> {
-        if (&self.topic, &self.content) == (&wanted.topic, &wanted.content) {
-            return Ok(());
-        }
-        let message = format!("record {} of this node has another text", self.number);
-        let action = "without --number a new one is written";
-        Err(Failure::new(Exit::Failed, "number_taken", message).action(action))
+/// Fails if `written` is not what was to be written. That is so when somebody asks for a number that
+/// is taken.
+fn check_written(written: &RecordDocument, wanted: &NewRecord) -> Result<(), Failure> {
+    if (&written.topic, &written.content) == (&wanted.topic, &wanted.content) {
+        return Ok(());
     }
+    let message = format!("record {} of this node has another text", written.number);
+    let action = "without --number a new one is written";
+    Err(Failure::new(Exit::Failed, "number_taken", message).action(action))
 }

@@ -4,21 +4,20 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_base::text::progress::Progress;
+use hypernode_base::text::wrap::keep_whole;
+use hypernode_core::search::record::{RecordDocument, RecordsDocument};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::record::is_topic_of_rules_2;
 use hypernode_core::types::text::plain;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::ApiClient;
-use crate::base::text::output::{Output, print_stderr};
-use crate::base::text::progress::Progress;
-use crate::base::text::wrap::keep_whole;
-use crate::documents::{RecordDocument, RecordsDocument};
-use crate::shell::host::clock::sleep;
-use crate::units::date;
-use crate::units::number::{parse_positive, parse_unsigned};
+use hypernode_node::host::clock::sleep;
+use hypernode_units::date;
+use hypernode_units::number::{parse_positive, parse_unsigned};
 
 /// The time between two polls for new blocks.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -8,22 +8,23 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 use blake2::digest::consts::U32;
 use blake2::{Blake2b, Digest};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::input::file;
+use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_base::text::progress::Progress;
 use hypernode_core::rules::proof::{PROOF_BYTES_MAX, Proof, ProofError};
+use hypernode_core::search::record::{NewRecord, ProofDocument};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::{Hash, TxId};
 use hypernode_core::types::tx::Body;
+use hypernode_node::documents::stamp_record;
+use hypernode_units::date;
 use serde::Serialize;
 
 use super::order::WriteRequest;
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::ApiClient;
-use crate::base::input::file;
-use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::base::text::progress::Progress;
-use crate::documents::{NewRecord, ProofDocument};
-use crate::units::date;
 
 /// How much of a file is read between two reports of progress.
 const PROGRESS_STEP_MIB: u64 = 16;
@@ -230,5 +231,5 @@ pub(crate) fn stamp_record_for_file(path: &Path) -> Result<NewRecord, Failure> {
             _ => failure,
         }
     })?;
-    Ok(NewRecord::stamp(Hash(hasher.finalize().into())))
+    Ok(stamp_record(Hash(hasher.finalize().into())))
 }

@@ -3,18 +3,18 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::{Output, escape_path};
 use hypernode_core::rules::proof::{ProofError, Root};
 use hypernode_core::types::clock::words;
 use hypernode_core::types::key::Verifier;
 use hypernode_core::types::name::title;
+use hypernode_node::documents::Verified;
+use hypernode_units::date;
 
 use super::stamp;
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::{Output, escape_path};
-use crate::documents::Verified;
-use crate::units::date;
 
 /// Check a proof that a file existed. No node is needed, only the network file: it says who has
 /// founded the network.

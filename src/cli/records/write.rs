@@ -3,17 +3,18 @@
 use std::io::{self, IsTerminal};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::{file, secret};
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_core::search::record::NewRecord;
+use hypernode_core::search::record_search::is_built_in_topic;
 use hypernode_core::types::hex;
 use hypernode_core::types::record::LONG_CONTENT_MAX;
+use hypernode_units::number::parse_positive;
 
 use super::order::WriteRequest;
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::{file, secret};
-use crate::base::text::output::{Output, print_stderr};
-use crate::documents::{NewRecord, is_built_in_topic};
-use crate::units::number::parse_positive;
 
 /// The most bytes that are read from standard input. In UTF-16, a CRLF takes four bytes for one of
 /// the record.

@@ -5,22 +5,22 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::{BLOCKED_WRITE_TIMEOUT, Output};
 use hypernode_core::types::network::SLOTS_MAX;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::{BLOCKED_WRITE_TIMEOUT, Output};
-use crate::services::devnet::directory::Directory;
-use crate::services::devnet::files::{
+use hypernode_node::telemetry::nonblocking_writer::has_room;
+use hypernode_services::devnet::directory::Directory;
+use hypernode_services::devnet::files::{
     COIN_WEIGHTS, DevnetFiles, Kind, NETWORK_FILE, NetworkOptions,
 };
-use crate::services::devnet::observations::Summary;
-use crate::services::devnet::runner::{RunOptions, Runner};
-use crate::shell::telemetry::nonblocking_writer::has_room;
+use hypernode_services::devnet::observations::Summary;
+use hypernode_services::devnet::runner::{RunOptions, Runner};
+use hypernode_units::duration::{self, format_precise};
+use hypernode_units::number::{format_count, parse_positive};
+
 use crate::side_products::{SIDE_PRODUCTS, left_out};
-use crate::units::duration::{self, format_precise};
-use crate::units::number::{format_count, parse_positive};
 
 /// Nodes of one devnet: their addresses are 127.R.S.1 to 127.R.S.254.
 const NODES_MAX: u64 = 254;

@@ -2,13 +2,12 @@
 
 use std::path::Path;
 
+use hypernode_base::failure::Failure;
+use hypernode_base::input::config;
+use hypernode_base::text::output::{Output, escape_path, print_stderr, shell_quote};
 use hypernode_core::types::contact::Contact;
-
-use crate::base::failure::Failure;
-use crate::base::input::config;
-use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
-use crate::services::new_node::{NewNode, PagePort, contact_warning};
-use crate::settings::value::parse_http_port;
+use hypernode_node::settings::value::parse_http_port;
+use hypernode_services::new_node::{NewNode, PagePort, contact_warning};
 
 /// Warns if alerts would not reach the owner, and says how to open the page of a new node.
 pub(super) fn print_contact_and_page(

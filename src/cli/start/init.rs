@@ -3,17 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::{config, network_file};
+use hypernode_base::text::output::{Output, escape_path, print_stderr};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::network::{Network, Source};
+use hypernode_node::settings::contact::parse_contact;
+use hypernode_services::new_node::{NewNode, NodeOptions, absolute, contact_warning, systemd};
 
 use super::hints;
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::{config, network_file};
-use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::services::new_node::{NewNode, NodeOptions, absolute, contact_warning, systemd};
-use crate::settings::contact::parse_contact;
 
 /// Make a key, a configuration and the directories of a node. Nothing that exists is overwritten; a
 /// key that is there already is used.

@@ -3,23 +3,25 @@
 use std::io::{self, IsTerminal};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::{self, ApiClient};
+use hypernode_base::input::invitation::{self, Invitation, one_time_key};
+use hypernode_base::input::secret;
+use hypernode_base::text::output::{Output, print_stderr};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::Verifier;
+use hypernode_node::documents::{
+    EndedInvitations, InvitationChange, InvitationDocument, StatusDocument,
+};
+use hypernode_node::host::clock::SystemClock;
+use hypernode_units::duration::words;
+use hypernode_units::number::format_count;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::network::line;
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::{self, ApiClient};
-use crate::base::input::invitation::{Invitation, one_time_key};
-use crate::base::input::secret;
-use crate::base::text::output::{Output, print_stderr};
-use crate::documents::{EndedInvitations, InvitationChange, InvitationDocument, StatusDocument};
-use crate::shell::host::clock::SystemClock;
-use crate::units::duration::words;
-use crate::units::number::format_count;
 
 /// Print a line of text for a friend who wants to join the network: `hypernode join` takes it. It
 /// works once, for a week. On a public network it prints the join line, which anybody can use.
@@ -96,7 +98,7 @@ impl Invite {
     /// The invitation in the arguments or in standard input. `None` stands for all.
     fn invitation_to_revoke(&self) -> Result<Option<Invitation>, Failure> {
         if !self.invitation.is_empty() {
-            return Invitation::given(&self.invitation).map(Some);
+            return invitation::given(&self.invitation).map(Some);
         }
         if self.all || io::stdin().is_terminal() {
             return Ok(None);
@@ -106,7 +108,7 @@ impl Invite {
         if poll(&mut stdin, Some(&Timespec { tv_sec: 1, tv_nsec: 0 })) == Ok(0) {
             print_stderr("waiting for an invitation on standard input; to revoke all, add --all");
         }
-        Invitation::piped()
+        invitation::piped()
     }
 
     fn create_invitation(

@@ -3,6 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::cold_file::ColdKeyFile;
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::file;
+use hypernode_base::input::host_name::{self, parse_name};
+use hypernode_base::input::invitation::Invitation;
+use hypernode_base::input::join_target::JoinTarget;
+use hypernode_base::text::network_summary::NetworkSummary;
+use hypernode_base::text::output::{Output, escape_path, print_stderr};
 use hypernode_core::types::cold_key::ColdAnswer;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
@@ -10,28 +21,17 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::network::{Network, Profile, Source};
 use hypernode_core::types::pow::Coin;
+use hypernode_node::settings::contact::parse_contact;
+use hypernode_node::settings::mailbox::MailboxChoice;
+use hypernode_node::settings::value::parse_listen;
+use hypernode_services::first_boot::wish::WISH_BYTES_MAX;
+use hypernode_services::new_node::cold_key::Takeover;
+use hypernode_services::new_node::outcome::{JoinStanding, NodeOutcome};
+use hypernode_services::new_node::{NewNode, NodeOptions, PagePort, parse_http_option, systemd};
+use hypernode_units::duration::words;
+use hypernode_units::number::format_count;
 
 use super::{hints, launch, mailbox_question};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::cold_file::ColdKeyFile;
-use crate::base::input::config::Layers;
-use crate::base::input::file;
-use crate::base::input::host_name::{self, parse_name};
-use crate::base::input::invitation::Invitation;
-use crate::base::input::join_target::JoinTarget;
-use crate::base::text::network_summary::NetworkSummary;
-use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::services::first_boot::wish::WISH_BYTES_MAX;
-use crate::services::new_node::cold_key::Takeover;
-use crate::services::new_node::outcome::{JoinStanding, NodeOutcome};
-use crate::services::new_node::{NewNode, NodeOptions, PagePort, parse_http_option, systemd};
-use crate::settings::contact::parse_contact;
-use crate::settings::mailbox::MailboxChoice;
-use crate::settings::value::parse_listen;
-use crate::units::duration::words;
-use crate::units::number::format_count;
 
 /// Join a friend's network by an invitation, or a public network by its join line or its file.
 #[derive(FromArgs, ArgsInfo, Debug)]

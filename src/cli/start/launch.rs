@@ -4,12 +4,13 @@
 use std::path::Path;
 use std::process::Command;
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_services::new_node::systemd::is_service_config;
+
 use super::run::Run;
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::{Output, print_stderr};
-use crate::services::new_node::systemd::is_service_config;
 
 /// Starts the node. Without a service it runs until somebody ends it, and only then this returns.
 pub(crate) fn start(config: &Path, out: &mut Output) -> CommandResult {

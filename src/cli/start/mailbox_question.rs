@@ -2,12 +2,11 @@
 
 use std::io::{self, IsTerminal};
 
+use hypernode_base::failure::Failure;
+use hypernode_base::text::output::Output;
+use hypernode_node::settings::mailbox::MailboxChoice;
+use hypernode_services::new_node::NewNode;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-
-use crate::base::failure::Failure;
-use crate::base::text::output::Output;
-use crate::services::new_node::NewNode;
-use crate::settings::mailbox::MailboxChoice;
 
 /// A script that was started at a terminal must not wait for ever.
 const ANSWER_TIMEOUT: Timespec = Timespec { tv_sec: 60, tv_nsec: 0 };

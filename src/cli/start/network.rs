@@ -1,22 +1,22 @@
 //! `network`: creates or shows a network, checks its file, or computes a checkpoint for it.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::Output;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{
     Constants, Founder, GenesisRules, LedgerReader, LedgerRules, Listed, Network as Definition,
     Parameter, Parameters, Source,
 };
 use hypernode_core::types::pow::{AddressForms, Coin};
+use hypernode_node::documents::ListingDocument;
+use hypernode_units::date::format_to_second;
+use hypernode_units::duration::words;
+use hypernode_units::number::parse_unsigned;
 use serde::Serialize;
 
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::Output;
-use crate::documents::ListingDocument;
-use crate::units::date::format_to_second;
-use crate::units::duration::words;
-use crate::units::number::parse_unsigned;
 use check::Check;
 use line::Line;
 use new::New;

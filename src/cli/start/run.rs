@@ -6,25 +6,25 @@ use std::process::Command;
 use std::rc::Rc;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::config::{self, Layers};
+use hypernode_base::input::{network_file, parent};
+use hypernode_base::text::output::{escape_path, start_log};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::key_comments;
+use hypernode_node::disk::file_permissions;
+use hypernode_node::driver::{self, AfterStop, Fresh, Launch, Reload, Rescue};
+use hypernode_node::engine::recording::Recorder;
+use hypernode_node::settings::{SettingKey, Settings};
+use hypernode_services::change::install;
+use hypernode_services::change::last_good::LastGood;
+use hypernode_services::change::prepare::Preparer;
+use hypernode_services::rescue;
+use hypernode_units::number::parse_byte_size;
 
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::config::{self, Layers};
-use crate::base::input::{network_file, parent};
-use crate::base::text::output::{escape_path, start_log};
-use crate::services::change::install;
-use crate::services::change::last_good::LastGood;
-use crate::services::change::prepare::Preparer;
-use crate::services::rescue;
-use crate::settings::{SettingKey, Settings};
-use crate::shell::disk::file_permissions;
-use crate::shell::driver::{self, AfterStop, Fresh, Launch, Reload, Rescue};
-use crate::shell::engine::recording::Recorder;
 use crate::side_products::SIDE_PRODUCTS;
-use crate::units::number::parse_byte_size;
 
 /// The default size limit of a recording. A replay holds the database in memory, so a board could
 /// not replay more.

@@ -4,24 +4,24 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::config::raw::Raw;
+use hypernode_base::text::output::Output;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::ClockSource;
+use hypernode_node::settings::SettingKey;
+use hypernode_node::settings::value::parse_listen;
+use hypernode_services::first_boot::join::CommandArguments;
+use hypernode_services::new_node::{config_and_data_dir, parse_http_option};
+use hypernode_services::rescue;
+use hypernode_services::setup::{Ending, SetupPage};
+use hypernode_units::number::parse_positive;
 
 use super::launch;
 use super::network::new::{parse_clock_source, parse_slot};
 use super::run::Run;
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::Layers;
-use crate::base::input::config::raw::Raw;
-use crate::base::text::output::Output;
-use crate::services::first_boot::join::CommandArguments;
-use crate::services::new_node::{config_and_data_dir, parse_http_option};
-use crate::services::rescue;
-use crate::services::setup::{Ending, SetupPage};
-use crate::settings::SettingKey;
-use crate::settings::value::parse_listen;
-use crate::units::number::parse_positive;
 
 /// Where the page is if nothing else is said. Ports below 1024 need privileges.
 const DEFAULT_HTTP: &str = "home:8080";

@@ -2,11 +2,11 @@
 //! same tables as the help.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::CommandResult;
+use hypernode_base::text::output::Output;
 
 use super::tree;
-use crate::base::exit::Exit;
-use crate::base::failure::CommandResult;
-use crate::base::text::output::Output;
 
 mod bash;
 mod fish;

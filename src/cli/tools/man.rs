@@ -2,15 +2,15 @@
 //! for packages.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::input::config;
+use hypernode_base::text::output::Output;
+use hypernode_node::settings;
 
 use super::help;
 use super::tree::{self, CommandEntry};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config;
-use crate::base::text::output::Output;
 use crate::cli::maintain::config::EXAMPLE;
-use crate::settings;
 use roff::Page;
 
 mod roff;

@@ -5,19 +5,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::period;
+use hypernode_base::text::output::Output;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::pow::{OrderKind, units_of_decimal};
+use hypernode_node::disk::ledger::{DummyError, DummyLedger, Sent};
+use hypernode_node::host::clock::SystemClock;
+use hypernode_services::devnet::ledger::{FEE, ledger_failure, registry_transaction};
+use hypernode_units::duration;
+use hypernode_units::number::{format_count, parse_positive};
 use serde::Serialize;
-
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::period;
-use crate::base::text::output::Output;
-use crate::services::devnet::ledger::{FEE, ledger_failure, registry_transaction};
-use crate::shell::disk::ledger::{DummyError, DummyLedger, Sent};
-use crate::shell::host::clock::SystemClock;
-use crate::units::duration;
-use crate::units::number::{format_count, parse_positive};
 
 /// The most blocks that one command may mine.
 const POW_BLOCKS_PER_COMMAND_MAX: u64 = 100_000;

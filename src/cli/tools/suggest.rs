@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use hypernode_base::text::spelling::closest;
+
 use super::tree::{self, CommandEntry};
-use crate::base::text::spelling::closest;
 use crate::cli::taken_options;
 
 /// The most alternatives in one suggestion.

@@ -1,11 +1,11 @@
 //! `version`: what this binary is.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::failure::CommandResult;
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::Output;
 use serde::Serialize;
 
-use crate::base::failure::CommandResult;
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::Output;
 use crate::side_products::SIDE_PRODUCTS;
 
 /// Say what this binary is: version, target, and commit where known.

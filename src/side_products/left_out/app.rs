@@ -8,19 +8,19 @@ use std::rc::Rc;
 use hyper::StatusCode;
 use hypernode_core::records::filter::Filter;
 use hypernode_core::report::health::Reason;
+use hypernode_core::search::record_search::{PageRequest, RecordSearch};
 use hypernode_core::types::clock::{Height, Timestamp};
+use hypernode_node::disk::json_file;
+use hypernode_node::disk::restore_file::PendingRestore;
+use hypernode_node::engine::Engine;
+use hypernode_node::http::api::app::{App, AppContext};
+use hypernode_node::http::api::route::{Handler, Route, get, post};
+use hypernode_node::http::api::{Access, ApiError, NodeHandle, exchange};
 use serde::{Deserialize, Serialize};
 use smol::Task;
 
 use super::usage::Usage;
 use super::{ADVICE, CODE};
-use crate::documents::{PageRequest, RecordSearch};
-use crate::shell::disk::json_file;
-use crate::shell::disk::restore_file::PendingRestore;
-use crate::shell::engine::Engine;
-use crate::shell::http::api::app::{App, AppContext};
-use crate::shell::http::api::route::{Handler, Route, get, post};
-use crate::shell::http::api::{Access, ApiError, NodeHandle, exchange};
 
 /// Remembers what has stopped, so that the owner is told only once.
 const NOTE_FILE: &str = "left-out.json";

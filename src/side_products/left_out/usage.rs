@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use hypernode_core::contract::snapshot::is_topic_of_calls;
 use hypernode_core::types::record::MONITORS_TOPIC;
-use hypernode_runner::access::{is_batch, is_runner_only_record};
+use hypernode_spaces::access::{is_batch, is_runner_only_record};
 use serde::Deserialize;
 
 /// What the records that were seen so far say.

@@ -3,7 +3,7 @@
 use std::process::{Command, Output, Stdio};
 use std::rc::Rc;
 
-use hypernode::shell::http::client;
+use hypernode_node::http::client;
 use serde_json::Value;
 use smol::LocalExecutor;
 use smol::future::FutureExt;

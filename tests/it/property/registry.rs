@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode::shell::disk::ledger::LedgerFile;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::{Applied, Registry, Scope};
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::network::Network;
+use hypernode_node::disk::ledger::LedgerFile;
 use proptest::prelude::*;
 
 use super::cases;

@@ -8,11 +8,11 @@ use std::io::{BufRead, BufReader};
 use std::process::{Output, Stdio};
 use std::rc::Rc;
 
-use hypernode::shell::disk::ledger::Watch;
 use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::types::network::Network;
+use hypernode_node::disk::ledger::Watch;
 use serde_json::json;
 
 use super::*;
@@ -145,7 +145,7 @@ fn compressed_ledger_is_refused_at_the_first_look() {
             .connection
             .execute_batch("DELETE FROM transactions WHERE block_height < 0; VACUUM")
             .unwrap();
-        let mut file = hypernode::shell::disk::ledger::LedgerFile::new(&ledger.path());
+        let mut file = hypernode_node::disk::ledger::LedgerFile::new(&ledger.path());
         assert!(matches!(file.read(None, std::time::Duration::ZERO), LedgerNews::Fault(_)));
         for said in
             [ledger.ask(&["explain"]), ledger.would_register(OWNER, &[]), ledger.ask(&["colors"])]

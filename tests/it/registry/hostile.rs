@@ -3,8 +3,8 @@
 use std::fs;
 use std::time::Duration;
 
-use hypernode::shell::disk::ledger::LedgerFile;
 use hypernode_core::contract::ledger_news::LedgerNews;
+use hypernode_node::disk::ledger::LedgerFile;
 use rusqlite::types::Value as Cell;
 use serde_json::json;
 

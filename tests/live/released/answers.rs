@@ -12,7 +12,7 @@
 use std::fs;
 use std::path::Path;
 
-use hypernode::shell::http::client;
+use hypernode_node::http::client;
 use serde_json::{Value, json};
 
 use super::old_node::OldNode;

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
-use hypernode::shell::http::client;
+use hypernode_node::http::client;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 

@@ -6,14 +6,14 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use hypernode::shell::disk::lmdb::Store;
-use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::disk::{key_file, sign_state_mirror};
-use hypernode::shell::host::clock::SystemClock;
-use hypernode::shell::http::client;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
 use hypernode_core::types::network::Network;
+use hypernode_node::disk::lmdb::Store;
+use hypernode_node::disk::sign_state_file::SignStateFile;
+use hypernode_node::disk::{key_file, sign_state_mirror};
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::http::client;
 use serde_json::{Value, json};
 
 use super::answers::lost_values;

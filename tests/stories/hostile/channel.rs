@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use hypernode::documents::PeersDocument;
 use hypernode_core::types::hash::TxId;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::message::{BODIES_MAX, ByeReason, Hello, Message};
 use hypernode_core::types::point::Point;
+use hypernode_node::documents::PeersDocument;
 
 use super::stranger::{Stranger, connect, connect_narrow};
 use super::target::{Attack, Target};

@@ -4,9 +4,9 @@ use std::io::Write;
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-use hypernode::shell::net::noise::{Handshake, Preamble, Role, StaticKey};
 use hypernode_core::types::message::Message;
 use hypernode_core::types::rng::Rng;
+use hypernode_node::net::noise::{Handshake, Preamble, Role, StaticKey};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::stranger::{Stranger, connect, preamble, send_and_wait, wait_for_end};

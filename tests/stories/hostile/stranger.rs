@@ -6,14 +6,14 @@ use std::net::{Ipv4Addr, SocketAddrV4, TcpStream};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use hypernode::shell::net::frame::{FrameDecoder, Owed};
-use hypernode::shell::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::{Purpose, SecretKey, Verifier};
 use hypernode_core::types::message::{ByeReason, Hello, Message};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::version;
+use hypernode_node::net::frame::{FrameDecoder, Owed};
+use hypernode_node::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
 
 /// Far longer than a node takes for anything here, also on a busy machine.

@@ -11,7 +11,7 @@ from .gateway import coded
 from .spaces import STORE, Etcd, post, prefix
 
 CALL_BYTES_MAX = 45 * 1024 - 64
-# The tags of `Entry` in programs/runner/src/batch.rs.
+# The tags of `Entry` in crates/spaces/src/batch.rs.
 CALL, MARK = b"\0", b"\3"
 
 

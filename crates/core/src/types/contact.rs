@@ -8,7 +8,7 @@
 //! - It must not reach into the home of who sends: `https://192.168.1.1/reboot` would be the router
 //!   there. So only names that can be public are taken, and no IP addresses. A public name can
 //!   still lead to a private address: the sender looks at that again
-//!   (`src/shell/outbound/guard.rs`).
+//!   (`crates/node/src/outbound/guard.rs`).
 //! - It must not be anything else than a contact for a shell, a mail program or `curl`. So only a
 //!   few characters are allowed.
 //!

@@ -3,7 +3,7 @@
 //!
 //! The ledger is an SQLite file that stores amounts as floating-point numbers. Sums of those depend
 //! on the order of the additions, and then nodes would disagree about who has enough coins. So the
-//! reader (`src/shell/disk/ledger.rs`) turns each amount into a whole number of units first, and
+//! reader (`crates/node/src/disk/ledger.rs`) turns each amount into a whole number of units first, and
 //! the rules only calculate with these.
 
 use std::cmp::Ordering;

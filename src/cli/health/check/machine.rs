@@ -7,31 +7,30 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hypernode_base::check::{Finding, Level, MIB, check_disk_space, sensors};
+use hypernode_base::failure::Failure;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::report::signing::advice;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{ClockSource, Source};
 use hypernode_core::types::sign::ProtectionState;
-use rustix::fs::{Access, access};
-
-use crate::base::check::{Finding, Level, MIB, check_disk_space, sensors};
-use crate::base::failure::Failure;
-use crate::documents::StatusDocument;
-use crate::services::update::settings::how_to_trust_publishers;
-use crate::settings::Settings;
-use crate::shell::disk::key_file::{self, KeyError};
-use crate::shell::disk::ledger::LedgerFile;
-use crate::shell::disk::publishers::{Publishers, PublishersState};
-use crate::shell::disk::sign_state_file::{SignStateError, SignStateFile};
-use crate::shell::disk::{file_permissions, mount};
-use crate::shell::host::clock::SystemClock;
-use crate::shell::host::gauges::{
+use hypernode_node::disk::key_file::{self, KeyError};
+use hypernode_node::disk::ledger::LedgerFile;
+use hypernode_node::disk::publishers::{Publishers, PublishersState};
+use hypernode_node::disk::sign_state_file::{SignStateError, SignStateFile};
+use hypernode_node::disk::{file_permissions, mount};
+use hypernode_node::documents::StatusDocument;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::host::gauges::{
     LOW_MEMORY_BYTES, LOW_OPEN_FILES_LIMIT, SYSFS_PATH, parse_available_memory,
 };
-use crate::shell::host::process;
-use crate::shell::host::system_support::{self, OsSupport};
-use crate::shell::net::tcp;
+use hypernode_node::host::process;
+use hypernode_node::host::system_support::{self, OsSupport};
+use hypernode_node::net::tcp;
+use hypernode_node::settings::Settings;
+use hypernode_services::update::settings::how_to_trust_publishers;
+use rustix::fs::{Access, access};
 
 /// The time limit for the test read of the PoW ledger.
 const LEDGER_READ_TIME: Duration = Duration::from_millis(50);

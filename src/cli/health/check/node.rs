@@ -1,18 +1,18 @@
 //! Turns the status of a running node into findings for `check`.
 
+use hypernode_base::check::{Finding, Level, REASONS_WITH_OWN_LINES};
+use hypernode_base::failure::Failure;
 use hypernode_core::contract::status::Status;
 use hypernode_core::report::health::{Health, Reason};
 use hypernode_core::report::holder::{HolderStatus, Stage};
 use hypernode_core::report::reasons::is_wait;
 use hypernode_core::types::name::title;
 use hypernode_core::types::peer_record::PortState;
+use hypernode_node::documents::{StatusDocument, TurnsDocument};
+use hypernode_units::duration::words;
 
-use crate::base::check::{Finding, Level, REASONS_WITH_OWN_LINES};
-use crate::base::failure::Failure;
 use crate::cli::health::alerts;
 use crate::cli::health::status::{reach, storage};
-use crate::documents::{StatusDocument, TurnsDocument};
-use crate::units::duration::words;
 
 /// The health reasons about things that `check` measures by itself.
 const CHECKED_REASONS: [&str; 8] = [

@@ -6,18 +6,18 @@
 use std::io::{self, Write};
 use std::path::Path;
 
+use hypernode_base::check::{Finding, sensors};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::{Purpose, SecretKey};
+use hypernode_node::documents::StatusDocument;
+use hypernode_node::host::card::runs_card_image;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::host::gauges::SYSFS_PATH;
+use hypernode_node::host::process;
+use hypernode_units::duration::words;
 use serde::Serialize;
 
 use super::hardware::Hardware;
-use crate::base::check::{Finding, sensors};
-use crate::documents::StatusDocument;
-use crate::shell::host::card::runs_card_image;
-use crate::shell::host::clock::SystemClock;
-use crate::shell::host::gauges::SYSFS_PATH;
-use crate::shell::host::process;
-use crate::units::duration::words;
 
 /// The messages of these findings have only figures. Those of the others may name paths and members.
 const PUBLIC_SUBJECTS: [&str; 5] = ["memory", "open_files", "clock", "node_clock", "system"];

@@ -6,17 +6,17 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::text::output::print_stderr;
 use hypernode_core::report::ages::idle_ms_until_next_beat;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_node::documents::RoundDocument;
+use hypernode_node::host::clock::sleep;
+use hypernode_units::duration::words;
 
 use super::{Schedule, is_beat, upcoming_slots};
-use crate::base::exit::Exit;
-use crate::base::failure::Failure;
-use crate::base::input::api::ApiClient;
-use crate::base::text::output::print_stderr;
-use crate::documents::RoundDocument;
-use crate::shell::host::clock::sleep;
-use crate::units::duration::words;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many slots we wait at most for a short gap.
@@ -129,9 +129,9 @@ fn slot_ms(round: &RoundDocument) -> u64 {
 #[cfg(test)]
 mod tests {
     use hypernode_core::types::clock::{Round, Slot};
+    use hypernode_node::documents::{SlotDocument, SlotOutcome, SlotState};
 
     use super::*;
-    use crate::documents::{SlotDocument, SlotOutcome, SlotState};
 
     /// Round 7, which begins at `starts_at`. It has one seal slot, and we are the juror of `own`.
     fn round(starts_at: u64, slot_ms: u64, slots: u32, own: &[u32]) -> RoundDocument {

@@ -1,15 +1,15 @@
 //! What `status` says of all that is beside the core: key spaces, tasks and the operating system.
 
+use hypernode_base::text::rules::describe_switch;
 use hypernode_core::types::text::plain;
-use hypernode_runner::Phase;
+use hypernode_node::documents::{AwayDocument, SpaceDocument, StatusDocument};
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::host::system_support::{OS_UPGRADE_ADVICE, OsSupport};
+use hypernode_spaces::phase::Phase;
+use hypernode_units::date;
+use hypernode_units::number::format_bytes;
 
 use super::Lines;
-use crate::base::text::rules::describe_switch;
-use crate::documents::{AwayDocument, SpaceDocument, StatusDocument};
-use crate::shell::host::clock::SystemClock;
-use crate::shell::host::system_support::{OS_UPGRADE_ADVICE, OsSupport};
-use crate::units::date;
-use crate::units::number::format_bytes;
 
 /// Adds upgrade, absent members, monitors, key spaces, tasks and system support. `monitors` is
 /// their summary, and whether all is well with them.

@@ -3,17 +3,16 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::CommandResult;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_base::text::table::Table;
 use hypernode_core::types::clock::Timestamp;
-
-use crate::base::exit::Exit;
-use crate::base::failure::CommandResult;
-use crate::base::input::api::ApiClient;
-use crate::base::text::output::{Output, print_stderr};
-use crate::base::text::table::Table;
-use crate::documents::{HistoryDocument, HistoryRow};
-use crate::shell::disk::status_history::{HOUR_MS, HOURS_KEPT};
-use crate::units::date;
-use crate::units::duration::words;
+use hypernode_node::disk::status_history::{HOUR_MS, HOURS_KEPT};
+use hypernode_node::documents::{HistoryDocument, HistoryRow};
+use hypernode_units::date;
+use hypernode_units::duration::words;
 
 /// The columns `database` and `written`.
 const DISK_COLUMNS: Range<usize> = 5..7;

@@ -2,20 +2,20 @@
 
 use std::path::Path;
 
+use hypernode_base::text::output::shell_quote;
+use hypernode_base::text::wrap::keep_whole;
 use hypernode_core::report::health::{Health, Verdict};
 use hypernode_core::report::holder::{
     HolderStatus, QuorumState, RegisterTransaction, RegistrationStatus, Stage, Warning,
 };
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
+use hypernode_node::documents::change::ChangeDocument;
+use hypernode_node::documents::wallet::{ReleaseAddress, WeightChoice};
+use hypernode_node::documents::{MasternodeDocument, SharesDocument};
+use hypernode_units::duration::words;
 
 use super::Lines;
-use crate::base::text::output::shell_quote;
-use crate::base::text::wrap::keep_whole;
-use crate::documents::change::ChangeDocument;
-use crate::documents::wallet::{ReleaseAddress, WeightChoice};
-use crate::documents::{MasternodeDocument, SharesDocument};
-use crate::units::duration::words;
 
 /// Adds all answers for the holder.
 pub(super) fn add_holder(

@@ -1,9 +1,8 @@
 //! The lines of `status` about the PoW ledger.
 
+use hypernode_base::text::style::Style;
 use hypernode_core::contract::status::{LedgerState, LedgerStatus, RegistryMismatch};
-
-use crate::base::text::style::Style;
-use crate::units::number::format_count;
+use hypernode_units::number::format_count;
 
 /// How the ledger is followed, what is wrong with it, and why a proposed registry is not taken.
 pub(crate) fn lines(ledger: &LedgerStatus, style: Style) -> Vec<String> {

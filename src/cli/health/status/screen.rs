@@ -3,22 +3,22 @@
 //! The answers to the daily questions always have their place. Problems and advice share the rows
 //! that are left, the most urgent first, and the last line counts those that found no room.
 
+use hypernode_base::text::wrap::{COLUMNS, width, wrap};
 use hypernode_core::contract::status::Status;
 use hypernode_core::report::ages::seal_age;
 use hypernode_core::report::health::Health;
 use hypernode_core::report::holder::Stage;
 use hypernode_core::types::text::plain;
+use hypernode_node::documents::{MasternodeDocument, StatusDocument};
+use hypernode_units::date::format_to_second;
+use hypernode_units::duration::words;
+use hypernode_units::number::format_count;
 
 use super::holder::{
     add_earlier_payees, add_halted_standing, add_income, is_active_but_halted, present_payee,
 };
 use super::{Lines, Paragraph, describe_seal, describe_sync, paint, round_and_slot, wrapped};
-use crate::base::text::wrap::{COLUMNS, width, wrap};
 use crate::cli::health::duties::{describe_counts, schedule_may_change};
-use crate::documents::{MasternodeDocument, StatusDocument};
-use crate::units::date::format_to_second;
-use crate::units::duration::words;
-use crate::units::number::format_count;
 
 /// The typed command and the next prompt take the other two rows.
 const ROWS: usize = 22;
@@ -259,11 +259,11 @@ fn cut(text: &str, rows_max: usize) -> String {
 
 #[cfg(test)]
 mod tests {
+    use hypernode_base::text::style::Style;
     use hypernode_core::report::health::{Reason, Verdict};
     use hypernode_core::types::clock::Timestamp;
 
     use super::*;
-    use crate::base::text::style::Style;
     use crate::cli::health::status::holder::add_holder;
 
     #[test]

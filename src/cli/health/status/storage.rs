@@ -2,9 +2,8 @@
 
 use hypernode_core::contract::status::{DiskLimit, DiskStatus, JumpState, KeptStatus, Status};
 use hypernode_core::types::clock::{DAY_MS, Height, Timestamp};
-
-use crate::units::duration::words;
-use crate::units::number::format_bytes;
+use hypernode_units::duration::words;
+use hypernode_units::number::format_bytes;
 
 /// One sentence on the database's size and one on its blocks. A replay knows no size.
 pub(crate) fn describe_storage(status: &Status) -> Vec<String> {

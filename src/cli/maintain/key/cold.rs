@@ -4,22 +4,22 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::{file, secret};
+use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_core::search::record::NewRecord;
 use hypernode_core::types::cold_key::{ColdOrder, ORDERS_MAX, Role, TOPIC};
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::network::{Network, Source};
+use hypernode_node::documents::{ColdKeyDocument, MembersDocument};
+use hypernode_node::host::clock::{SystemClock, sleep};
+use hypernode_units::duration::words;
 use serde::Serialize;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::ApiClient;
-use crate::base::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
-use crate::base::input::config::Layers;
-use crate::base::input::{file, secret};
-use crate::base::text::output::{Output, escape_path, print_stderr};
-use crate::documents::{ColdKeyDocument, MembersDocument, NewRecord};
-use crate::shell::host::clock::{SystemClock, sleep};
-use crate::units::duration::words;
 
 /// How many rounds the command waits for the seal.
 const SEAL_WAIT_ROUNDS_MAX: u64 = 10;

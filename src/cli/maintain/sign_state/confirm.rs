@@ -3,13 +3,12 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::text::output::Output;
 use hypernode_core::contract::event::RestoreStage;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::ApiClient;
-use crate::base::text::output::Output;
-use crate::documents::restore::{RestoreConfirmation, RestoreDocument};
+use hypernode_node::documents::restore::{RestoreConfirmation, RestoreDocument};
 
 /// Let a running node go on that has lost its sign state, and waits for members or for a seal. You
 /// say with it that no other node has this key, and that no absent member has a newer seal.

@@ -1,16 +1,15 @@
 //! `members follow`: chooses the members of a public network about which the owner gets alerts.
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::input::api::{self, ApiClient};
+use hypernode_base::text::output::{Output, print_stderr};
 use hypernode_core::types::name::{Name, is_called};
+use hypernode_node::documents::MembersDocument;
+use hypernode_node::settings::followed::parse_followed;
+use hypernode_units::short_form::{Purpose, expand_address};
 use serde::{Deserialize, Serialize};
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::{self, ApiClient};
-use crate::base::text::output::{Output, print_stderr};
-use crate::documents::MembersDocument;
-use crate::settings::followed::parse_followed;
-use crate::units::short_form::{Purpose, expand_address};
 
 /// Get alerts when these members of a public network are away or back. Without a member, it lists
 /// those that you follow.

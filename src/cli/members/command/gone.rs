@@ -8,17 +8,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::input::api::{self, ApiClient};
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::{file, network_file};
+use hypernode_base::text::output::{Output, print_stderr};
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::Source;
-
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::{self, ApiClient};
-use crate::base::input::config::Layers;
-use crate::base::input::{file, network_file};
-use crate::base::text::output::{Output, print_stderr};
-use crate::documents::{ListingDocument, RecoveryOrder};
-use crate::shell::host::clock::sleep;
+use hypernode_node::documents::{ListingDocument, RecoveryOrder};
+use hypernode_node::host::clock::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many rounds to wait for the node to forge the block that the checkpoint needs.

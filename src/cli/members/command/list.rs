@@ -3,20 +3,20 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use hypernode_base::failure::Failure;
+use hypernode_base::input::api::{self, ApiClient};
+use hypernode_base::text::output::{Output, shell_quote};
+use hypernode_base::text::rules;
+use hypernode_base::text::table::Table;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
-
-use super::work;
-use crate::base::failure::Failure;
-use crate::base::input::api::{self, ApiClient};
-use crate::base::text::output::{Output, shell_quote};
-use crate::base::text::rules;
-use crate::base::text::table::Table;
-use crate::documents::{
+use hypernode_node::documents::{
     DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument,
 };
-use crate::shell::host::clock::SystemClock;
-use crate::units::duration::words;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_units::duration::words;
+
+use super::work;
 
 /// Members choose their names and addresses. Without this ending, one called `localhost` or
 /// `printer` could redirect the owner's programs. `.internal` is reserved for private use.

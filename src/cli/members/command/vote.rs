@@ -9,23 +9,23 @@
 //! A new network admits nobody in its first round. A newcomer would not know that the network is
 //! meant to be private, so that is decided first.
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::input::api::{self, ApiClient};
+use hypernode_base::input::host_name::parse_name;
+use hypernode_base::text::output::{Output, print_stderr};
 use hypernode_core::friends::admission::AdmissionProgress;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::join::JoinStage;
 use hypernode_core::types::name::{Name, is_called, title};
-
-use super::list;
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::{self, ApiClient};
-use crate::base::input::host_name::parse_name;
-use crate::base::text::output::{Output, print_stderr};
-use crate::documents::{
+use hypernode_node::documents::{
     EndedInvitations, InvitationChange, MembersDocument, RequestDocument, VoteOrder, WantedDecision,
 };
-use crate::shell::host::clock::SystemClock;
-use crate::units::short_form::{Purpose, expand_address};
+use hypernode_node::host::clock::SystemClock;
+use hypernode_units::short_form::{Purpose, expand_address};
+
+use super::list;
 
 /// The node that votes, and how its answer is printed.
 pub(crate) struct VoteClient<'a> {

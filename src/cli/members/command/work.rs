@@ -3,19 +3,20 @@
 
 use std::collections::BTreeMap;
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::text::output::Output;
 use hypernode_core::contract::status::Status;
 use hypernode_core::rules::figures::LATENCY_BOUNDS_MS;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::name::{is_called, title};
+use hypernode_node::documents::OutagesDocument;
+use hypernode_rewards::figures::{FigureDocument, FiguresDocument};
+use hypernode_units::short_form::{OWN_NODE, Purpose, expand_address};
 use serde::Serialize;
 
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::ApiClient;
-use crate::base::text::output::Output;
 use crate::cli::members::outages::{self, Since};
-use crate::documents::{FigureDocument, FiguresDocument, OutagesDocument};
-use crate::units::short_form::{OWN_NODE, Purpose, expand_address};
 
 const DAYS_SHOWN: u64 = 30;
 const A_MONTH_AGO: Since = Since::Ago(DAYS_SHOWN * DAY_MS / 1000);

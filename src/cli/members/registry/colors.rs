@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::{Output, print_stderr};
 use hypernode_core::contract::ledger_news::LedgerFault;
+use hypernode_node::disk::draft::Draft;
+use hypernode_node::disk::ledger::{HostListsByColor as Lists, LedgerFile};
 use serde::Serialize;
 
 use super::replay::retry_while_locked;
 use super::{failure, ledger_and_network};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::{Output, print_stderr};
-use crate::shell::disk::draft::Draft;
-use crate::shell::disk::ledger::{HostListsByColor as Lists, LedgerFile};
 
 /// The time between two polls of the ledger.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -4,21 +4,21 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_base::text::table::Table;
 use hypernode_core::report::holder::NETWORK_IS_FULL;
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::types::checkpoint::{REGISTRY_MAX, Registered};
 use hypernode_core::types::pow::Order;
+use hypernode_units::number::{format_count, parse_unsigned};
 use serde::Serialize;
 
 use super::replay::{Replay, ReplayExtent, stale_warning};
 use super::running_node::{Wanted, fetch_or_replay};
 use super::{RegisteredRow, ledger_and_network};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::{Output, print_stderr};
-use crate::base::text::table::Table;
-use crate::units::number::{format_count, parse_unsigned};
 
 /// Characters of a data field in the table.
 const DATA_CHARS_SHOWN: usize = 72;

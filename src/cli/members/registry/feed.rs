@@ -5,20 +5,20 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::{Output, print_stderr};
 use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::rules::registry::Applied;
 use hypernode_core::types::pow::PowBlock;
+use hypernode_node::disk::ledger::LedgerFile;
+use hypernode_node::host::clock::sleep;
+use hypernode_units::number::parse_unsigned;
 use serde::Serialize;
 
 use super::{failure, ledger_and_network};
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::{Output, print_stderr};
-use crate::shell::disk::ledger::LedgerFile;
-use crate::shell::host::clock::sleep;
-use crate::units::number::parse_unsigned;
 
 /// The time to wait after reaching the end of the ledger.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,21 +3,21 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::CommandResult;
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_base::text::table::Table;
 use hypernode_core::rules::registry::sealable;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::Network;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_units::number::{format_count, parse_unsigned};
 use serde::Serialize;
 
 use super::replay::ReplayExtent;
 use super::running_node::{Wanted, fetch_or_replay};
 use super::{RegisteredRow, ledger_and_network};
-use crate::base::exit::Exit;
-use crate::base::failure::CommandResult;
-use crate::base::global_options::GlobalOptions;
-use crate::base::text::output::{Output, print_stderr};
-use crate::base::text::table::Table;
-use crate::shell::host::clock::SystemClock;
-use crate::units::number::{format_count, parse_unsigned};
 
 /// List the members that a PoW ledger has for a round, the present one by default.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -4,6 +4,11 @@ use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::network_file;
+use hypernode_base::text::output::Output;
 use hypernode_core::report::holder::{NETWORK_IS_FULL, read_registration, registration_fee};
 use hypernode_core::rules::registration::{Registration, Verdict};
 use hypernode_core::rules::registry::WEIGHT_MAX;
@@ -12,20 +17,15 @@ use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{COIN, Coin, Order, OrderKind, coins};
 use hypernode_core::types::text::plain;
+use hypernode_node::documents::wallet::tool_options;
+use hypernode_node::documents::{GivenChange, bis_link};
+use hypernode_node::settings::pow_address::has_bad_checksum;
+use hypernode_units::number::parse_unsigned;
 use serde::Serialize;
 
 use super::default_network;
 use super::replay::{ReplayExtent, newest_block, stale_warning};
 use super::running_node::{Wanted, fetch_or_replay, prepare_registration};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::network_file;
-use crate::base::text::output::Output;
-use crate::documents::wallet::tool_options;
-use crate::documents::{GivenChange, bis_link};
-use crate::settings::pow_address::has_bad_checksum;
-use crate::units::number::parse_unsigned;
 
 const NO_IP: &str = "0.0.0.0";
 

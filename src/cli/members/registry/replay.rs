@@ -3,6 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::text::output::print_stderr;
+use hypernode_base::text::progress::Progress;
 use hypernode_core::coin::registry::ledger::PowBlockRef;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::rules::registration::Verdict;
@@ -12,15 +16,11 @@ use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{LedgerTip, Order, PowBlock};
+use hypernode_node::disk::ledger::LedgerFile;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_rewards::registrations::RegistrationSpan;
 
 use super::failure;
-use crate::base::exit::Exit;
-use crate::base::failure::Failure;
-use crate::base::text::output::print_stderr;
-use crate::base::text::progress::Progress;
-use crate::documents::registrations::RegistrationSpan;
-use crate::shell::disk::ledger::LedgerFile;
-use crate::shell::host::clock::SystemClock;
 
 /// The time between two updates of the progress line.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);

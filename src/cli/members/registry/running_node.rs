@@ -4,22 +4,22 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::{self, ApiClient};
+use hypernode_base::input::config::Layers;
+use hypernode_base::text::output::Output;
 use hypernode_core::coin::registry::ledger::LedgerExtract;
 use hypernode_core::contract::status::LedgerState;
 use hypernode_core::report::holder::{HolderStatus, Stage};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::text::plain;
+use hypernode_node::documents::{GivenChange, LedgerDocument, MasternodeDocument};
+use hypernode_node::host::clock::{SystemClock, sleep};
 
 use super::replay::{Replay, ReplayExtent, newest_block, replay};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::api::{self, ApiClient};
-use crate::base::input::config::Layers;
-use crate::base::text::output::Output;
 use crate::cli::health::status::{Lines, holder};
-use crate::documents::{GivenChange, LedgerDocument, MasternodeDocument};
-use crate::shell::host::clock::{SystemClock, sleep};
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 /// A node looks at its ledger at least every 5 s, and readers answer sooner.

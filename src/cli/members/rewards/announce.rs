@@ -7,27 +7,28 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::input::file;
+use hypernode_base::text::output::{Output, escape_path};
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::pow::coins;
 use hypernode_core::types::record::LONG_CONTENT_MAX;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_rewards::amount::parse_amount;
+use hypernode_rewards::announced::{AnnouncementsDocument, Obstacle, ReportedPeriod};
+use hypernode_rewards::figures::FiguresDocument;
+use hypernode_rewards::payout::{
+    PaidShares, PayoutReport, Withdrawal, find_last_rounded_up, parse_payee,
+};
+use hypernode_units::date::format_day;
+use hypernode_units::number::format_count;
 use serde::{Deserialize, Serialize};
 
 use super::paid::FILE_BYTES_MAX;
-use super::{PeriodBound, Rewards, check_exact, format_rounds, parse_amount};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::ApiClient;
-use crate::base::input::file;
-use crate::base::text::output::{Output, escape_path};
-use crate::documents::FiguresDocument;
-use crate::documents::payout::{
-    PaidShares, PayoutReport, Withdrawal, find_last_rounded_up, parse_payee,
-};
-use crate::documents::payout_announced::{AnnouncementsDocument, Obstacle, ReportedPeriod};
-use crate::shell::host::clock::SystemClock;
-use crate::units::date::format_day;
-use crate::units::number::format_count;
+use super::{PeriodBound, Rewards, check_exact, format_rounds};
 
 /// The lengths of Bismuth's ids, and of Bitcoin's.
 const ID_CHARS: [usize; 2] = [56, 64];

@@ -12,14 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::input::file;
+use hypernode_base::text::output::escape_path;
 use hypernode_core::types::clock::Round;
+use hypernode_rewards::payout::ID_DIGITS;
 use serde::Deserialize;
-
-use crate::base::exit::Exit;
-use crate::base::failure::Failure;
-use crate::base::input::file;
-use crate::base::text::output::escape_path;
-use crate::documents::payout::ID_DIGITS;
 
 /// It is hidden, so that `mv *` and `rm *` leave it in place.
 pub(super) const RECORD_NAME: &str = ".paid-rounds";

@@ -8,19 +8,21 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::input::file;
+use hypernode_base::text::output::{escape_path, print_stderr};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::title;
+use hypernode_rewards::amount::format_amount;
+use hypernode_rewards::payout::ID_DIGITS;
+use hypernode_rewards::split::Reward;
 use rustix::fs::{FlockOperation, flock};
 use serde::Serialize;
 
 use super::paid::{self, Payout, Payouts, RECORD_NAME};
-use super::{Answer, Reward, format_amount, format_rounds};
-use crate::base::exit::Exit;
-use crate::base::failure::Failure;
-use crate::base::input::file;
-use crate::base::text::output::{escape_path, print_stderr};
-use crate::documents::payout::ID_DIGITS;
+use super::{Answer, format_rounds};
 
 /// A directory of payouts, locked so that two commands cannot pay the same rounds.
 pub(super) struct PayoutDirectory {

@@ -1,18 +1,19 @@
 //! `rewards --every` and `--plan`: announce how the maintainers pay, and show what is announced.
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::text::output::Output;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::pow::coins;
+use hypernode_rewards::amount::parse_amount;
+use hypernode_rewards::announced::AnnouncementsDocument;
+use hypernode_rewards::plan::{PayoutPlan, PlanStep, STEPS_MAX};
+use hypernode_units::date::format_in_words;
+use hypernode_units::number::format_count;
 
 use super::announce::{fetch_announcements, fetch_as_reader};
-use super::{PeriodBound, Rewards, parse_amount, parse_round};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::api::ApiClient;
-use crate::base::text::output::Output;
-use crate::documents::payout_announced::AnnouncementsDocument;
-use crate::documents::payout_plan::{PayoutPlan, PlanStep, STEPS_MAX};
-use crate::units::date::format_in_words;
-use crate::units::number::format_count;
+use super::{PeriodBound, Rewards, parse_round};
 
 /// The value of one `--then`.
 #[derive(Debug, Clone, PartialEq, Eq)]

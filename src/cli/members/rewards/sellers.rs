@@ -6,21 +6,20 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::input::api::ApiClient;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Network;
-
-use crate::base::exit::Exit;
-use crate::base::failure::Failure;
-use crate::base::input::api::ApiClient;
-use crate::cli::members::registry::replay::replay_registrations;
-use crate::documents::registrations::{
+use hypernode_node::documents::MasternodeDocument;
+use hypernode_rewards::figures::FiguresDocument;
+use hypernode_rewards::registrations::{
     Earner, LedgerSource, LostRounds, RegistrationSpan, RegistrationsDocument,
 };
-use crate::documents::{FiguresDocument, MasternodeDocument};
-use crate::units::date::format_to_second;
+use hypernode_rewards::split::LostShares;
+use hypernode_units::date::format_to_second;
 
-/// The shares that are not paid, by member and reward address.
-pub(super) type LostShares = BTreeMap<(String, Option<String>), u64>;
+use crate::cli::members::registry::replay::replay_registrations;
 
 /// Fails unless the ledger has passed the period, and returns the shares that sellers lose in it.
 ///

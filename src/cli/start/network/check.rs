@@ -3,20 +3,20 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::network_file;
+use hypernode_base::text::output::Output;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::{Network, Source};
+use hypernode_node::host::clock::SystemClock;
 use serde::Serialize;
 
 use super::launch_check::{self, Risk, launch_time, stops_launch};
 use super::ledger_check;
 use super::review::{self, Finding};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::config::Layers;
-use crate::base::input::network_file;
-use crate::base::text::output::Output;
-use crate::shell::host::clock::SystemClock;
 
 /// Check a network file: errors, and what is allowed but hardly meant, each with its line. Before
 /// the first round, exit with 1 if it has older rules, or unless a coin's founders are registered.

@@ -4,11 +4,10 @@
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
+use hypernode_base::failure::Failure;
+use hypernode_base::text::output::{Output, print_stderr};
 use hypernode_core::types::network::ClockSource;
-
-use crate::base::failure::Failure;
-use crate::base::text::output::{Output, print_stderr};
-use crate::shell::host::clock::{SystemClock, sleep};
+use hypernode_node::host::clock::{SystemClock, sleep};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How many polls a script waits. A machine that has just come online needs a few seconds.

@@ -3,17 +3,16 @@
 
 use std::path::{Path, PathBuf};
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::{api, file, secret};
+use hypernode_base::text::output::{escape_path, print_stderr, shell_quote};
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::network::Network;
+use hypernode_node::documents::Document;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-
-use crate::base::exit::Exit;
-use crate::base::failure::Failure;
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::{api, file, secret};
-use crate::base::text::output::{escape_path, print_stderr, shell_quote};
-use crate::documents::Document;
 
 /// The file holds a network file, and up to 4,096 voters.
 const FILE_BYTES_MAX: u64 = 16 << 20;

@@ -8,10 +8,9 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Founder, Network, Source};
 use hypernode_core::types::pow::Coin;
-
-use crate::documents::join_line;
-use crate::units::duration::words;
-use crate::units::number::format_count;
+use hypernode_node::documents::join_line;
+use hypernode_units::duration::words;
+use hypernode_units::number::format_count;
 
 /// With fewer founders, one or two machines decide everything until holders have joined.
 const ADVISED_FOUNDERS_MIN: usize = 3;

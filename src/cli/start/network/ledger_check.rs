@@ -5,6 +5,8 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
+use hypernode_base::text::output::{escape_path, shell_quote};
+use hypernode_base::text::progress::Progress;
 use hypernode_core::coin::registry::leavers::find_entry;
 use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
@@ -13,14 +15,12 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{Founder, Network};
 use hypernode_core::types::pow::Coin;
+use hypernode_node::disk::ledger::LedgerFile;
+use hypernode_node::documents::wallet::describe_large_payees;
+use hypernode_units::date;
+use hypernode_units::duration::words;
 
 use super::launch_check::{Risk, founder_title, launch_time, registration_data};
-use crate::base::text::output::{escape_path, shell_quote};
-use crate::base::text::progress::Progress;
-use crate::documents::wallet::describe_large_payees;
-use crate::shell::disk::ledger::LedgerFile;
-use crate::units::date;
-use crate::units::duration::words;
 
 /// The time between blocks is averaged over this many of the newest ones.
 const SAMPLE_BLOCKS: u64 = 100;

@@ -5,6 +5,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::config::PORT;
+use hypernode_base::input::host_name::{self, parse_name};
+use hypernode_base::input::period::{Deadline, parse_deadline};
+use hypernode_base::text::output::{Output, shell_quote};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
@@ -14,29 +21,22 @@ use hypernode_core::types::network::{
     ClockSource, Constants, Founder, Network, NetworkError, Profile,
 };
 use hypernode_core::types::pow::Coin;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::net::discovery::route::local_ip;
+use hypernode_node::settings::contact::parse_contact;
+use hypernode_node::settings::mailbox::MailboxChoice;
+use hypernode_node::settings::value::parse_listen;
+use hypernode_services::new_node::outcome::NodeOutcome;
+use hypernode_services::new_node::{
+    NewNode, NodeOptions, PagePort, absolute, parse_http_option, systemd, wildcard_endpoint,
+};
+use hypernode_units::duration::{self, words};
+use hypernode_units::number::{parse_positive, parse_unsigned};
 use serde::Serialize;
 
 use super::clock_check;
 use super::review::{self, Finding};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::config::PORT;
-use crate::base::input::host_name::{self, parse_name};
-use crate::base::input::period::{Deadline, parse_deadline};
-use crate::base::text::output::{Output, shell_quote};
 use crate::cli::start::{hints, launch, mailbox_question};
-use crate::services::new_node::outcome::NodeOutcome;
-use crate::services::new_node::{
-    NewNode, NodeOptions, PagePort, absolute, parse_http_option, systemd, wildcard_endpoint,
-};
-use crate::settings::contact::parse_contact;
-use crate::settings::mailbox::MailboxChoice;
-use crate::settings::value::parse_listen;
-use crate::shell::host::clock::SystemClock;
-use crate::shell::net::discovery::route::local_ip;
-use crate::units::duration::{self, words};
-use crate::units::number::{parse_positive, parse_unsigned};
 use public::FounderRegistration;
 
 mod public;

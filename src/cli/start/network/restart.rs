@@ -11,25 +11,27 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::{api, file, network_file};
+use hypernode_base::text::output::{Output, escape_path, print_stderr, shell_quote};
 use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::types::checkpoint::Voter;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::message::restart;
 use hypernode_core::types::network::Network;
+use hypernode_node::documents::keepers::{
+    RestartDocument, RestartOrder, TrustDocument, VoteChanges,
+};
+use hypernode_node::host::clock::sleep;
+use hypernode_units::duration::words;
+use hypernode_units::number::format_count;
 use serde::Serialize;
 
 use super::keeper::{self, FILE_MODE, FileKind, Keys};
 use super::trust::{Purpose, Trust};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::{api, file, network_file};
-use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
-use crate::documents::keepers::{RestartDocument, RestartOrder, TrustDocument, VoteChanges};
-use crate::shell::host::clock::sleep;
-use crate::units::duration::words;
-use crate::units::number::format_count;
 
 const FILE: FileKind =
     FileKind { name: "restart", schema: "hypernode.restart/1", code: "bad_restart" };

@@ -3,19 +3,19 @@
 use std::fmt;
 use std::path::Path;
 
+use hypernode_base::failure::Failure;
+use hypernode_base::input::network_file;
+use hypernode_base::text::output::Output;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{
     ClockSource, Network, NetworkError, Profile, Source, key_comments,
 };
+use hypernode_units::date;
 use serde::Serialize;
 use toml::de::{DeTable, DeValue};
 
 use super::launch_check::{self, Risk};
-use crate::base::failure::Failure;
-use crate::base::input::network_file;
-use crate::base::text::output::Output;
-use crate::units::date;
 
 /// No network began before this, which is in 2001. An earlier origin is a date that was written as
 /// a number.

@@ -12,19 +12,19 @@ mod text;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::{api, file, network_file};
+use hypernode_base::text::output::Output;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::trust_list::TrustList;
 use hypernode_core::types::network::{LedgerReader, Network};
+use hypernode_node::documents::keepers::{MemberElsewhere, TrustDocument};
 use serde::Serialize;
 
 use super::keeper::{self, FILE_MODE, FileKind, Keys};
-use crate::base::exit::Exit;
-use crate::base::failure::{CommandResult, Failure};
-use crate::base::global_options::GlobalOptions;
-use crate::base::input::{api, file, network_file};
-use crate::base::text::output::Output;
-use crate::documents::keepers::{MemberElsewhere, TrustDocument};
 use signers::Signers;
 
 const FILE: FileKind =

@@ -1,8 +1,7 @@
 //! A manual page in roff with the macros of man(7). Text in backticks is set in bold.
 
 use hypernode_core::types::clock::Timestamp;
-
-use crate::units::date;
+use hypernode_units::date;
 
 /// The line width of the roff source.
 const LINE_MAX: usize = 78;

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use hypernode::shell::disk::ledger::{DummyLedger, LedgerFile};
 use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::types::clock::{Slot, Timestamp};
+use hypernode_node::disk::ledger::{DummyLedger, LedgerFile};
 
 use crate::harness::mesh::{ANNA, EVE, FAY, Mesh, PATIENCE_ROUNDS};
 use crate::harness::process::{hypernode, text};

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode::shell::disk::ledger::LedgerFile;
 use hypernode_core::coin::registry::ledger::{LedgerFollower, RegistryLookup};
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Network;
+use hypernode_node::disk::ledger::LedgerFile;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::Index;

@@ -6,7 +6,7 @@
 //! not the newest one, but that of an earlier block, the *cut-off*
 //! (`crates/core/src/rules/registry_cutoff.rs`).
 //!
-//! 1. The reader outside the core (`src/shell/disk/ledger.rs`) sends [`LedgerNews`]: new blocks, or
+//! 1. The reader outside the core (`crates/node/src/disk/ledger.rs`) sends [`LedgerNews`]: new blocks, or
 //!    that our newest block is gone.
 //! 2. The [`LedgerFollower`] applies each new block to its [`Registry`], and writes into a journal
 //!    when the block was mined and how to take it back. The journal holds the newest 8,192 blocks.
@@ -44,10 +44,9 @@ use crate::types::clock::{Round, Timestamp};
 use crate::types::codec;
 use crate::types::hash::{Hash, hash};
 use crate::types::network::{LEDGER_DEPTH_PLUS_STEP_MAX, Network, Source};
+pub use crate::types::pow::PowBlockRef;
 use crate::types::pow::{PowAddress, PowBlock};
 use history::{History, SavedHistory};
-
-pub use crate::types::pow::PowBlockRef;
 pub use report::LedgerExtract;
 
 /// How many blocks can be taken back. The cut-off lies up to `LEDGER_DEPTH_PLUS_STEP_MAX` blocks

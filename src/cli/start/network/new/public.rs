@@ -1,21 +1,21 @@
 //! The part of `network new` that makes a public network, whose members register on a PoW ledger.
 
+use hypernode_base::failure::Failure;
+use hypernode_base::text::output::{Output, shell_quote};
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Founder, LedgerReader, LedgerRules, Network, NetworkError};
 use hypernode_core::types::pow::Coin;
+use hypernode_node::documents::wallet::tool_options;
+use hypernode_services::new_node::{NewNode, systemd};
+use hypernode_units::date;
+use hypernode_units::duration::words;
 use serde::Serialize;
 
 use super::super::launch_check::{founder_title, registration_data};
 use super::super::review;
 use super::{New, invalid_network};
-use crate::base::failure::Failure;
-use crate::base::text::output::{Output, shell_quote};
 use crate::cli::start::hints;
-use crate::documents::wallet::tool_options;
-use crate::services::new_node::{NewNode, systemd};
-use crate::units::date;
-use crate::units::duration::words;
 
 /// The founders need time to register, and their registrations must get deep enough.
 pub(super) const START_DELAY_SECONDS: u64 = 24 * 3600;

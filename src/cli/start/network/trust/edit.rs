@@ -1,5 +1,6 @@
 //! Applies the options of `network trust` to a list.
 
+use hypernode_base::failure::Failure;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::Name;
@@ -7,7 +8,6 @@ use hypernode_core::types::network::Network;
 use hypernode_core::types::network::trust_list::TrustList;
 
 use super::Trust;
-use crate::base::failure::Failure;
 
 impl Trust {
     pub(super) fn has_changes(&self) -> bool {

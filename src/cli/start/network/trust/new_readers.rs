@@ -1,14 +1,13 @@
 //! Checks the readers that a list adds, so that a mistyped host or a missing registration shows
 //! before anybody signs.
 
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::input::api::ApiClient;
+use hypernode_base::input::peer_client::{PeerClient, with_peer};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::network::trust_list::TrustList;
-
-use crate::base::exit::Exit;
-use crate::base::failure::Failure;
-use crate::base::input::api::ApiClient;
-use crate::base::input::peer_client::{PeerClient, with_peer};
-use crate::documents::AccountDocument;
+use hypernode_node::documents::AccountDocument;
 
 /// Fails if another node answers at a reader's host. Silence gives only a warning, since a keeper
 /// behind the reader's own router may be unable to reach it.

@@ -3,9 +3,9 @@
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::network::trust_list::SignedList;
+use hypernode_node::documents::keepers::TrustDocument;
 
 use super::Trust;
-use crate::documents::keepers::TrustDocument;
 
 /// The keys that are asked to sign one list.
 pub(super) struct Signers {

@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
+use hypernode_base::failure::Failure;
+use hypernode_base::text::output::{Output, escape_path, print_stderr, shell_quote};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::network::trust_list::TrustList;
+use hypernode_node::documents::keepers::MemberElsewhere;
+use hypernode_units::number::format_count;
 
 use super::{Purpose, TrustReport};
-use crate::base::failure::Failure;
-use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
 use crate::cli::start::network::launch_check::find_trust_risks;
-use crate::documents::keepers::MemberElsewhere;
-use crate::units::number::format_count;
 
 /// What the keepers should know about a network with their new list.
 pub(super) fn warnings(after: &Network, rival: Option<&TrustList>) -> Vec<String> {

@@ -1,0 +1,321 @@
+//! An archive: segments of the history, which never change, and a head that lists them and holds
+//! the newest state.
+//!
+//! The head also lists the snapshots of programs, and is written last. So an archive is usable at
+//! every moment. A segment is named by its digest, so two nodes that push at once do no harm, and a
+//! push that is repeated finds what the first attempt has sent.
+
+use std::io;
+
+use hypernode_core::contract::pruned::Floor;
+use hypernode_core::contract::tables;
+use hypernode_core::retention::export::Export;
+use hypernode_core::retention::extent::GapFinder;
+use hypernode_core::retention::item::{Item, Position};
+use hypernode_core::types::clock::Height;
+use hypernode_core::types::hash::Hash;
+use hypernode_core::types::network::Network;
+use serde::{Deserialize, Serialize};
+
+use super::error::{ArchiveError, missing_object};
+use super::loader::{BackupImporter, ImportOutcome, Progress, RestoreTarget};
+use super::object_store::{ObjectStore, SEGMENTS_FOLDER, Uploader};
+use super::snapshots::{self, Entry, NewestSnapshot};
+use super::source::{self, BackupSource, BackupSummary};
+use super::stored_snapshots;
+use super::stream::{Reader, StreamKind, Writer};
+use super::view::{self, ChunkSink};
+use crate::disk::lmdb::ReadOnlyStore as Database;
+
+/// The name of the object that lists an archive's segments and holds its newest state.
+pub const HEAD_OBJECT_NAME: &str = "head.zst";
+/// A file that is written after the first head, to distinguish a lost head from a new archive.
+const README: (&str, &str) = (
+    "README.txt",
+    "An archive of hypernode. Change nothing here. See `hypernode archive --help`.\n",
+);
+/// A copy of the network file, without which nobody can restore the archive.
+const NETWORK_FILE: &str = "network.toml";
+/// A push to S3 checks that up to this many older segments exist. The sample varies.
+const SEGMENTS_SPOT_CHECKED_MAX: usize = 16;
+
+/// An archive's list of segments, which is the first value in its head.
+#[derive(Serialize, Deserialize)]
+struct Index {
+    /// Where the segments end.
+    end: Position,
+    segments: Vec<Hash>,
+}
+
+/// What a push has done.
+#[derive(Debug, Serialize)]
+pub struct Pushed {
+    /// The newest seal in the archive, and its height.
+    pub seal: u64,
+    pub height: Height,
+    /// The segments in the archive.
+    pub segments: usize,
+    /// The number of objects uploaded, including the head.
+    pub objects_sent: usize,
+    pub bytes_sent: u64,
+    /// Blocks without records from the first height up to the second were pruned before they could
+    /// be pushed.
+    pub pruned_before: Option<(Height, Height)>,
+    /// The topics of the key spaces that cannot be rebuilt from the archive.
+    #[serde(skip)]
+    pub missing_snapshots: Vec<String>,
+    /// Why old snapshots were not deleted.
+    #[serde(skip)]
+    pub cleanup_error: Option<ArchiveError>,
+}
+
+/// The object that lists an archive's segments and snapshots, and holds its newest state.
+struct ArchiveHead {
+    index: Index,
+    state_items: Vec<Item>,
+    snapshots: Vec<Entry>,
+}
+
+/// A segment that is ready to be sent.
+struct Segment {
+    bytes: Vec<u8>,
+    digest: Hash,
+}
+
+/// What a push reads from the database apart from the segments.
+struct HeadInput {
+    history_end: Position,
+    state_items: Vec<Item>,
+    newest_snapshots: Vec<NewestSnapshot>,
+    prune_floor: Floor,
+}
+
+/// Adds what the archive lacks. A segment ends when it has `segment_bytes` before compression.
+pub fn push(
+    database: Database,
+    source: &BackupSource<'_>,
+    store: &ObjectStore,
+    segment_bytes: usize,
+    progress: &mut Progress<'_>,
+) -> Result<Pushed, ArchiveError> {
+    let network = source.network;
+    let (Index { end: since, mut segments }, old) = match read_head(store, network)? {
+        Some(head) => (head.index, head.snapshots),
+        None if store.has_other_files()? => return Err(ArchiveError::NotEmpty),
+        None => (Index { end: Position::genesis(network), segments: Vec::new() }, Vec::new()),
+    };
+
+    // Do not add to an archive that has lost segments. A remote one is only sampled.
+    let step = if store.is_remote() {
+        segments.len().div_ceil(SEGMENTS_SPOT_CHECKED_MAX).max(1)
+    } else {
+        1
+    };
+    for (number, digest) in segments.iter().enumerate().skip(segments.len() % step).step_by(step) {
+        let name = segment_name(number, digest);
+        if !store.has(&name)? {
+            return Err(missing_object(&name));
+        }
+    }
+
+    store.create_archive_dir()?;
+    let first = since.checkpoint.height.next();
+    let mut upload = Uploader { store, objects_uploaded: 0, bytes: 0 };
+    let HeadInput { history_end: end, state_items, newest_snapshots, prune_floor } =
+        view::stream_backup_chunks(
+            database,
+            |db, emit| write_segments(db, source, since.clone(), segment_bytes, emit, progress),
+            |Segment { bytes, digest }| {
+                let name = segment_name(segments.len(), &digest);
+                segments.push(digest);
+                if store.is_known_to_exist(&name)? { Ok(()) } else { upload.send(&name, &bytes) }
+            },
+        )?;
+
+    // The head goes after all that it lists, so that a push that breaks off leaves a valid archive.
+    let snapshots = stored_snapshots::push(&mut upload, source, newest_snapshots, &old, first)?;
+    let head = ArchiveHead { index: Index { end, segments }, state_items, snapshots };
+    upload.send(HEAD_OBJECT_NAME, &head.encode(network.id())?)?;
+
+    if !store.is_known_to_exist(README.0)? {
+        store.put(README.0, README.1.as_bytes())?;
+    }
+    let network_file = network.to_toml().into_bytes();
+    if store.get(NETWORK_FILE)?.as_ref() != Some(&network_file) {
+        store.put(NETWORK_FILE, &network_file)?;
+    }
+
+    let cleanup =
+        || stored_snapshots::delete_old(store, [&head.snapshots, &old], since.checkpoint.height);
+    Ok(Pushed {
+        seal: head.index.end.checkpoint.index,
+        height: head.index.end.checkpoint.height,
+        segments: head.index.segments.len(),
+        objects_sent: upload.objects_uploaded,
+        bytes_sent: upload.bytes,
+        pruned_before: prune_floor
+            .is_above(first)
+            .then(|| (first, Height(prune_floor.height.0 - 1))),
+        missing_snapshots: snapshots::spaces_lacking_snapshot(&head.snapshots),
+        cleanup_error: if head.snapshots.is_empty() { None } else { cleanup().err() },
+    })
+}
+
+/// Cuts the history after a position into segments.
+fn write_segments(
+    db: &dyn tables::Reader,
+    source: &BackupSource<'_>,
+    since: Position,
+    segment_bytes: usize,
+    emit: &mut ChunkSink<'_, Segment>,
+    progress: &mut Progress<'_>,
+) -> Result<HeadInput, ArchiveError> {
+    let export = Export::new(db, source.network).map_err(ArchiveError::Export)?;
+    let (state_items, newest_snapshots, prune_floor) = (
+        source::head_items(&export)?,
+        NewestSnapshot::list(&export, db, source.data_dir),
+        Floor::of(db),
+    );
+
+    let mut close = |open: Option<Writer>| match open.map(Writer::finish) {
+        Some((bytes, digest)) => emit(Segment { bytes, digest }),
+        None => Ok(()),
+    };
+
+    let (network, mut open) = (source.network.id(), None);
+    let history_end = source::visit_history(&export, since, progress, |item| {
+        open.get_or_insert_with(|| Writer::new(StreamKind::Segment, network, false)).put(item)?;
+        close(open.take_if(|it| it.plain_bytes() >= segment_bytes))
+    })?;
+    close(open)?;
+    Ok(HeadInput { history_end, state_items, newest_snapshots, prune_floor })
+}
+
+impl AsRef<[u8]> for Segment {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl ArchiveHead {
+    fn encode(&self, network: Hash) -> io::Result<Vec<u8>> {
+        let mut stream = Writer::new(StreamKind::Head, network, !self.snapshots.is_empty());
+        stream.put(&self.index)?;
+        self.state_items.iter().try_for_each(|item| stream.put(item))?;
+        stream.put_snapshot_list(&self.snapshots)?;
+        Ok(stream.finish().0)
+    }
+
+    fn decode(bytes: &[u8], network: Hash) -> Result<ArchiveHead, ArchiveError> {
+        let mut stream = Reader::open(bytes, StreamKind::Head, network)?;
+        let index = stream.next_required()?;
+        let state_items =
+            std::iter::from_fn(|| stream.next().transpose()).collect::<Result<_, _>>()?;
+        let snapshots = stream.snapshot_list()?;
+        stream.finish().map(|_| ArchiveHead { index, state_items, snapshots })
+    }
+}
+
+/// Restores a node's database and its programs' snapshots from an archive.
+pub fn restore(
+    store: &ObjectStore,
+    target: &RestoreTarget<'_>,
+    progress: &mut Progress<'_>,
+) -> Result<ImportOutcome, ArchiveError> {
+    let head = read_head(store, &target.network)?.ok_or(ArchiveError::Missing)?;
+    let (Index { end, segments }, network) = (&head.index, target.network.id());
+
+    let mut loader = BackupImporter::begin(target)?;
+    for (number, digest) in segments.iter().enumerate() {
+        let bytes = read_segment(store, network, number, digest)?;
+        let mut stream = Reader::open(&bytes[..], StreamKind::Segment, network)?;
+        loader.import_stream(&mut stream, &end.checkpoint, None, progress)?;
+    }
+    loader.write(head.state_items.into_iter().filter(|it| !it.is_private()).collect())?;
+
+    for snapshot in head.snapshots.iter().filter_map(|it| it.held.as_ref()) {
+        let part = |number| stored_snapshots::read_part(store, network, snapshot, number);
+        match loader.spaces.stage_snapshot(snapshot, part) {
+            // Restore the chain anyway. The result reports the snapshot if it is needed.
+            Err(ArchiveError::Damaged(_)) => {}
+            received => received?,
+        }
+    }
+    loader.finish()
+}
+
+/// Checks all objects against their digests. `progress` gets the number read and the total.
+pub fn check(
+    store: &ObjectStore,
+    network: &Network,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<BackupSummary, ArchiveError> {
+    let ArchiveHead { index: Index { end, segments }, snapshots: entries, .. } =
+        read_head(store, network)?.ok_or(ArchiveError::Missing)?;
+
+    let held = || entries.iter().filter_map(|it| it.held.as_ref());
+    let all = segments.len() as u64 + held().map(snapshots::part_count).sum::<u64>();
+    let mut done = 0;
+    let mut report_progress = || {
+        progress(done, all);
+        done += 1;
+    };
+
+    let mut gaps = GapFinder::default();
+    for (number, digest) in segments.iter().enumerate() {
+        report_progress();
+        let bytes = read_segment(store, network.id(), number, digest)?;
+        let mut stream = Reader::open(&bytes[..], StreamKind::Segment, network.id())?;
+        while let Some(item) = stream.next()? {
+            gaps.add(&item);
+        }
+    }
+
+    for snapshot in held() {
+        let part = |number| {
+            report_progress();
+            stored_snapshots::read_part(store, network.id(), snapshot, number)
+        };
+        snapshots::join_parts(snapshot, part, &mut io::sink())?;
+    }
+
+    let spaces_lacking_snapshot = match gaps.finish() {
+        // A head of format 1 lists no snapshots, also if calls were pruned.
+        topics if topics.is_empty() || entries.is_empty() => topics.into_iter().collect(),
+        _ => snapshots::spaces_lacking_snapshot(&entries),
+    };
+    Ok(BackupSummary { sealed: end.checkpoint, spaces_lacking_snapshot })
+}
+
+fn read_head(store: &ObjectStore, network: &Network) -> Result<Option<ArchiveHead>, ArchiveError> {
+    let Some(bytes) = store.get(HEAD_OBJECT_NAME)? else {
+        let is_lost = store.get(README.0)?.is_some_and(|text| text == README.1.as_bytes());
+        return if is_lost { Err(missing_object(HEAD_OBJECT_NAME)) } else { Ok(None) };
+    };
+    match ArchiveHead::decode(&bytes, network.id()) {
+        Err(ArchiveError::Damaged(why)) => {
+            Err(ArchiveError::Damaged(format!("{HEAD_OBJECT_NAME}: {why}")))
+        }
+        head => head.map(Some),
+    }
+}
+
+fn read_segment(
+    store: &ObjectStore,
+    network: Hash,
+    number: usize,
+    digest: &Hash,
+) -> Result<Vec<u8>, ArchiveError> {
+    let name = segment_name(number, digest);
+    let bytes = store.get(&name)?.ok_or_else(|| missing_object(&name))?;
+    let found =
+        Reader::open(&bytes[..], StreamKind::Segment, network).and_then(|mut it| it.finish());
+    match found.is_ok_and(|found| found == *digest) {
+        true => Ok(bytes),
+        false => Err(ArchiveError::Damaged(format!("{name} is changed or cut off"))),
+    }
+}
+
+fn segment_name(number: usize, digest: &Hash) -> String {
+    format!("{SEGMENTS_FOLDER}/{:08}-{}.zst", number + 1, &digest.to_string()[..32])
+}

@@ -1,0 +1,81 @@
+//! Reads with a limit, and operations on files that may be absent or on a failing disk.
+
+use std::fs::{self, File, Metadata};
+use std::io::{self, ErrorKind, Read, Write};
+use std::path::Path;
+
+use rustix::io::Errno;
+
+/// The most that is read of a small file. It is far more than any of ours holds.
+const SMALL_FILE_BYTES_MAX: u64 = 8 << 20;
+
+/// What an attempt to write has shown, from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DiskState {
+    Writable,
+    Full,
+    /// It is read-only, or reports errors.
+    Failing,
+}
+
+impl DiskState {
+    /// Writes one page in this directory. If that is missing or not ours, the disk is not to blame.
+    pub fn probe(dir: &Path) -> DiskState {
+        let write = |mut file: File| file.write_all(&[1; 4096]).and_then(|()| file.sync_all());
+        let Err(error) = tempfile::tempfile_in(dir).and_then(write) else {
+            return DiskState::Writable;
+        };
+        match error.kind() {
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => DiskState::Full,
+            ErrorKind::ReadOnlyFilesystem => DiskState::Failing,
+            _ if is_bad_block(&error) => DiskState::Failing,
+            _ => DiskState::Writable,
+        }
+    }
+}
+
+/// Whether the card cannot deliver a block, or the file system has found one corrupt. ext4 says the
+/// latter with `EUCLEAN`, or with `EBADMSG` if a checksum is wrong.
+pub(crate) fn is_bad_block(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::UCLEAN | Errno::BADMSG))
+}
+
+/// Reads a file that should be small. Damage can make it any size, and then the rest is left out.
+pub fn read_small(path: &Path) -> io::Result<Vec<u8>> {
+    read_up_to(File::open(path)?, SMALL_FILE_BYTES_MAX)
+}
+
+/// Reads to the end of `source`, but at most `bytes_max` bytes.
+pub fn read_up_to(source: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    source.take(bytes_max).read_to_end(&mut bytes).map(|_| bytes)
+}
+
+/// Turns the error for a missing file into `None`.
+pub fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Reads a small file, if it exists. One whose blocks the card cannot deliver counts as emptied.
+pub(super) fn read_with_metadata(path: &Path) -> io::Result<Option<(Vec<u8>, Metadata)>> {
+    let file = match if_found(File::open(path)) {
+        Ok(Some(file)) => file,
+        Ok(None) => return Ok(None),
+        Err(error) if is_bad_block(&error) => return Ok(Some((Vec::new(), fs::metadata(path)?))),
+        Err(error) => return Err(error),
+    };
+    let bytes = match read_up_to(&file, SMALL_FILE_BYTES_MAX) {
+        Err(error) if is_bad_block(&error) => Vec::new(),
+        read => read?,
+    };
+    Ok(Some((bytes, file.metadata()?)))
+}
+
+/// Whether the disk of this directory refuses all writes. Only an attempt tells, since ext4 does not
+/// always change the flags of its mount after an error.
+pub(crate) fn is_read_only(dir: &Path) -> bool {
+    tempfile::tempfile_in(dir).is_err_and(|it| it.kind() == ErrorKind::ReadOnlyFilesystem)
+}

@@ -1,0 +1,228 @@
+//! Measures and checks a database by reading its file directly, without LMDB.
+//!
+//! The node must be stopped, because otherwise pages would change while they are read. What the
+//! journal holds is checked and counted as if it had been taken in.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::path::Path;
+
+use hypernode_core::contract::tables::{StoredSeal, Table, parse};
+use hypernode_core::types::hash::Hash;
+use hypernode_core::types::hex;
+
+use super::changes::Changes;
+use super::journal::damage::JournalDamage;
+use super::pages::{self, PageError};
+use super::review::RecordChecker;
+use super::walk::{Flaws, PageWalk, RecordVisitor};
+use super::{
+    CLEAN_SHUTDOWN_KEY, FORMAT, FORMAT_KEY, JOURNAL_SALT_KEY, NETWORK_ID_KEY,
+    SIGN_STATE_MIRROR_KEY, StoreError, journal, layout, raw, value,
+};
+use crate::disk::directory::Lock;
+use crate::disk::sign_state_mirror;
+
+/// The table name under which flaws in the store's metadata records are reported.
+const METADATA_TABLE_NAME: &str = "marks";
+
+/// How thoroughly `inspect` checks a database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Depth {
+    /// Check only the structure of the pages.
+    Pages,
+    /// Check the pages and the content of every record.
+    Records,
+}
+
+/// What is in a database.
+#[derive(Debug, Default)]
+pub struct Inspection {
+    pub file_bytes: u64,
+    pub page_bytes: u64,
+    /// The size of the memory map at the last write.
+    pub map_bytes: u64,
+    /// The size of all allocated pages, including the free ones.
+    pub used_bytes: u64,
+    /// The size of the free pages, which later writes reuse.
+    pub free_bytes: u64,
+    pub network: Option<Hash>,
+    /// Whether the database was cleanly closed.
+    pub is_clean: bool,
+    pub tables: BTreeMap<Table, TableSize>,
+    /// The height of the best chain, or 0 without blocks.
+    pub height: u64,
+    /// The index and the height of the newest seal.
+    pub sealed: Option<(u64, u64)>,
+    pub flaws: Flaws,
+}
+
+/// How much is in a table.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct TableSize {
+    pub entries: u64,
+    /// The total size of keys and values.
+    pub bytes: u64,
+}
+
+/// Checks the database in `<dir>/chain`, which must belong to `network` if that is given.
+/// `progress` gets the number of pages visited and the total.
+pub fn inspect(
+    dir: &Path,
+    network: Option<Hash>,
+    depth: Depth,
+    progress: &mut dyn FnMut(usize, usize),
+) -> Result<Inspection, StoreError> {
+    let dir = dir.join("chain");
+    let failed = |error| StoreError::io(&dir, "read", error);
+    let _lock =
+        Lock::acquire_to_read(&dir.join("lock")).map_err(|error| StoreError::lock(&dir, error))?;
+    let file = File::open(dir.join(super::DATA_FILE)).map_err(failed)?;
+    let id = raw::read_metadata(&dir).map_err(failed)?.journal;
+    let journaled = id.map(|id| journal::replay(&dir, id)).transpose().map_err(failed)?;
+    let mut found = inspect_file(&file, &journaled.unwrap_or_default(), network, depth, progress)
+        .map_err(failed)?;
+    if let Some(damage) = id.map_or(Ok(None), |id| JournalDamage::find(&dir, id)).map_err(failed)? {
+        found.flaws.add(journal::JOURNAL_FILE, None, damage.describe());
+    }
+    Ok(found)
+}
+
+fn inspect_file(
+    file: &File,
+    journaled: &Changes,
+    network: Option<Hash>,
+    depth: Depth,
+    progress: &mut dyn FnMut(usize, usize),
+) -> io::Result<Inspection> {
+    let mut found = Inspection { file_bytes: file.metadata()?.len(), ..Inspection::default() };
+    let meta = match pages::read_newest_meta(file) {
+        Ok(meta) => meta,
+        Err(PageError::Io(error)) => return Err(error),
+        Err(PageError::Corrupt(why)) => {
+            found.flaws.add("metadata", None, why);
+            return Ok(found);
+        }
+    };
+
+    let bytes = |pages: usize| pages as u64 * meta.page_bytes as u64;
+    found.page_bytes = bytes(1);
+    found.map_bytes = meta.map_bytes as u64;
+    found.used_bytes = bytes(meta.last_page + 1);
+
+    let mut flaws = Flaws::default();
+    let mut walk = PageWalk::new(file, meta, progress)?;
+    let mut marks = BTreeMap::new();
+    let mut review = RecordChecker::default();
+    let mut newest_seal = Vec::new();
+    visit_with_journal(&mut walk, journaled, &mut flaws, &mut |tree_key, stored, flaws| {
+        if let Some(name) = layout::parse_metadata_key(tree_key) {
+            marks.insert(name.to_vec(), stored.to_vec());
+            // Metadata sorts first, so the network is known when block 1's parent is checked.
+            review.set_network(stored_network_id(&marks));
+            return;
+        }
+
+        let Some((table, key)) = layout::split_tree_key(tree_key) else {
+            flaws.add("tree", Some(hex::encode(tree_key)), "it belongs to no table");
+            return;
+        };
+
+        let extent = found.tables.entry(table).or_default();
+        extent.entries += 1;
+        extent.bytes += (tree_key.len() + stored.len()) as u64;
+
+        // Records come in key order, so the last height and the last seal are the newest.
+        match (table, key.as_slice().try_into().map(u64::from_be_bytes)) {
+            (Table::Main, Ok(height)) => found.height = height,
+            (Table::Seals, Ok(_)) => {
+                newest_seal =
+                    value::strip_checksum(table, &key, stored).unwrap_or_default().to_vec();
+            }
+            _ => {}
+        }
+
+        if depth == Depth::Records {
+            review.check(table, &key, stored, flaws);
+        }
+    })?;
+
+    if depth == Depth::Records {
+        review.finish(&mut flaws);
+    }
+    found.free_bytes = bytes(walk.check_free_pages(&mut flaws)?);
+    check_metadata(&marks, network, &mut flaws);
+
+    found.network = stored_network_id(&marks);
+    found.is_clean = marks.get(CLEAN_SHUTDOWN_KEY.as_bytes()).is_some_and(|mark| mark == &[1]);
+    found.sealed = parse::<StoredSeal>(&newest_seal).map(|stored| {
+        let checkpoint = stored.checkpoint();
+        (checkpoint.index, checkpoint.height.0)
+    });
+    found.flaws = flaws;
+    Ok(found)
+}
+
+/// Calls `visit` on every record in key order, with the journal's changes in place of LMDB's rows.
+fn visit_with_journal(
+    walk: &mut PageWalk<'_>,
+    journaled: &Changes,
+    flaws: &mut Flaws,
+    visit: &mut RecordVisitor<'_>,
+) -> io::Result<()> {
+    let mut written = journaled.iter().filter_map(|(key, stored)| Some((key, stored?))).peekable();
+    walk.visit_records(flaws, &mut |tree_key, stored, flaws| {
+        while let Some((earlier, stored)) = written.next_if(|(key, _)| *key < tree_key) {
+            visit(earlier, stored, flaws);
+        }
+        if journaled.get(tree_key).is_none() {
+            visit(tree_key, stored, flaws);
+        }
+    })?;
+    written.for_each(|(tree_key, stored)| visit(tree_key, stored, flaws));
+    Ok(())
+}
+
+fn stored_network_id(marks: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Hash> {
+    marks.get(NETWORK_ID_KEY.as_bytes())?.as_slice().try_into().ok().map(Hash)
+}
+
+/// Checks the metadata records: format, network, clean flag and mirror of the sign state.
+fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, flaws: &mut Flaws) {
+    let mut add = |name: &str, why: &str| flaws.add(METADATA_TABLE_NAME, Some(name.into()), why);
+    let mark = |name: &str| marks.get(name.as_bytes()).map(Vec::as_slice);
+
+    match mark(FORMAT_KEY).and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes) {
+        Some(FORMAT) => {}
+        Some(found) => {
+            let why =
+                format!("{found}: this version reads {FORMAT}; a later one may have written it");
+            add(FORMAT_KEY, &why);
+        }
+        None => add(FORMAT_KEY, "there is no record of it"),
+    }
+
+    match (stored_network_id(marks), network) {
+        (None, _) => add(NETWORK_ID_KEY, "there is no record of it"),
+        (Some(found), Some(expected)) if found != expected => {
+            let why = format!("it is of network {found}, the configuration of {expected}");
+            add(NETWORK_ID_KEY, &why);
+        }
+        (Some(_), _) => {}
+    }
+
+    if !matches!(mark(CLEAN_SHUTDOWN_KEY), Some([0 | 1])) {
+        add(CLEAN_SHUTDOWN_KEY, "it is neither yes nor no");
+    }
+    if mark(SIGN_STATE_MIRROR_KEY).is_some_and(|bytes| !sign_state_mirror::is_whole(bytes)) {
+        add(SIGN_STATE_MIRROR_KEY, "it is damaged");
+    }
+
+    let known =
+        [FORMAT_KEY, NETWORK_ID_KEY, CLEAN_SHUTDOWN_KEY, SIGN_STATE_MIRROR_KEY, JOURNAL_SALT_KEY]
+            .map(str::as_bytes);
+    for other in marks.keys().filter(|other| !known.contains(&other.as_slice())) {
+        add(&String::from_utf8_lossy(other), "nobody knows it");
+    }
+}

@@ -1,0 +1,71 @@
+//! Creates a database atomically. LMDB writes a new file's first pages without flushing them, so a
+//! power cut could otherwise leave a file that can never be opened.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use rustix::fs::{FlockOperation, flock};
+
+use super::{DATA_FILE, OpenStore, StoreError, ZEROS};
+use crate::disk::file_io::if_found;
+use crate::disk::{directory, file_permissions};
+
+/// The subdirectory in which a new database is built.
+const DRAFT_DIR: &str = "draft";
+/// The file with LMDB's table of readers, and its size: a header and 126 slots of 64 bytes.
+pub(crate) const READERS_FILE: &str = "lock.mdb";
+const READER_TABLE_BYTES: usize = 8192;
+
+/// Makes an empty database in `dir` when there is none, and takes away what an interrupted attempt
+/// has left.
+pub(crate) fn create_if_missing(dir: &Path, map_bytes: u64) -> Result<(), StoreError> {
+    let failed = |error| StoreError::io(dir, "make", error);
+    let (data, draft) = (dir.join(DATA_FILE), dir.join(DRAFT_DIR));
+    remove_draft(&draft).map_err(failed)?;
+    if if_found(fs::metadata(&data)).map_err(failed)?.is_some_and(|file| file.len() > 0) {
+        return Ok(());
+    }
+    directory::make(&draft).map_err(failed)?;
+    // Keep only the file, so that the environment is closed before the file is moved.
+    let file = OpenStore::open(&draft, map_bytes)?.file;
+    file_permissions::give(&file, &data);
+    let flushed = file.sync_all();
+    drop(file);
+    let moved = flushed.and_then(|()| fs::rename(draft.join(DATA_FILE), data));
+    moved.and_then(|()| directory::sync(dir)).and_then(|()| remove_draft(&draft)).map_err(failed)
+}
+
+/// Fills the table of readers with zeros, unless another process uses it. LMDB writes it through a
+/// memory map, so on a full disk a sparse file would kill the process with SIGBUS.
+pub(crate) fn clear_reader_table(dir: &Path) -> io::Result<()> {
+    let clear = || open_reader_table(dir)?.write_all_at(&ZEROS[..READER_TABLE_BYTES], 0);
+    match File::open(dir.join(DATA_FILE)) {
+        Ok(data) => run_if_no_readers(&data, clear).unwrap_or(Ok(())),
+        Err(_) => clear(),
+    }
+}
+
+/// Opens the table of readers. A new one belongs to the node's user.
+pub(crate) fn open_reader_table(dir: &Path) -> io::Result<File> {
+    file_permissions::open_or_make(&dir.join(READERS_FILE))
+}
+
+/// Runs `work` unless another process reads the database, and keeps readers out meanwhile.
+pub(crate) fn run_if_no_readers<T>(data: &File, work: impl FnOnce() -> T) -> Option<T> {
+    // If the file system has no locks, no other process can have opened it for reading.
+    if flock(data, FlockOperation::NonBlockingLockExclusive) == Err(rustix::io::Errno::WOULDBLOCK) {
+        return None;
+    }
+    let result = work();
+    let _ = flock(data, FlockOperation::Unlock);
+    Some(result)
+}
+
+fn remove_draft(draft: &Path) -> io::Result<()> {
+    for name in [DATA_FILE, READERS_FILE] {
+        if_found(fs::remove_file(draft.join(name)))?;
+    }
+    if_found(fs::remove_dir(draft)).map(drop)
+}

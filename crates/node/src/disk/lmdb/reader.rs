@@ -1,0 +1,182 @@
+//! Reading the database: one transaction, so that all answers are of one moment. The journal's
+//! changes lie over LMDB's rows.
+//!
+//! The methods of [`Reader`] cannot return errors. So a failed read returns `None`, and
+//! [`StoreReader::finish`] reports the first error.
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+use std::path::Path;
+
+use hypernode_core::contract::tables::{Reader, Table};
+use hypernode_core::types::message::space::SnapshotPart;
+
+use super::changes::{Change, Changes};
+use super::kept_txn::{KeptTxn, ReadTxn};
+use super::layout::{self, SearchStep, TableLayout};
+use super::{StoreError, Tree, value};
+use crate::disk::snapshot_file;
+
+/// The database as it was when the reader was made.
+pub struct StoreReader<'a> {
+    dir: &'a Path,
+    /// Invariant: if it is `None`, `failure` says why the transaction could not begin.
+    view: Option<TreeView<'a>>,
+    failure: RefCell<Option<StoreError>>,
+}
+
+/// The key and the value of a record.
+type Entry = (Vec<u8>, Vec<u8>);
+
+impl<'a> StoreReader<'a> {
+    pub(super) fn new(dir: &'a Path, view: Result<TreeView<'a>, StoreError>) -> StoreReader<'a> {
+        match view {
+            Ok(view) => StoreReader { dir, view: Some(view), failure: RefCell::new(None) },
+            Err(failure) => StoreReader { dir, view: None, failure: RefCell::new(Some(failure)) },
+        }
+    }
+
+    /// Ends the reading. After an error, discard everything that was derived from its reads.
+    pub fn finish(self) -> Result<(), StoreError> {
+        self.failure.into_inner().map_or(Ok(()), Err)?;
+        if let Some(TreeView { txn, keep_in: Some(kept), .. }) = self.view {
+            kept.keep(txn);
+        }
+        Ok(())
+    }
+
+    /// Reads one of the store's metadata records, and ends the transaction.
+    pub(super) fn into_metadata(self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
+        let value = self.read(|view| Ok(view.get(&layout::metadata_key(name))?.map(Vec::from)));
+        self.finish().map(|()| value)
+    }
+
+    /// Whether `finish` would fail.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.failure.borrow().is_some()
+    }
+
+    fn read<T>(
+        &self,
+        get: impl FnOnce(&TreeView<'_>) -> Result<Option<T>, ReadError>,
+    ) -> Option<T> {
+        get(self.view.as_ref()?).unwrap_or_else(|error| {
+            let failure = match error {
+                ReadError::Heed(error) => StoreError::from_lmdb(self.dir, "read", error),
+                damage => StoreError::damaged(self.dir, damage.to_string()),
+            };
+            self.failure.borrow_mut().get_or_insert(failure);
+            None
+        })
+    }
+}
+
+impl Reader for StoreReader<'_> {
+    fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
+        let tree_key = TableLayout::for_table(table).tree_key(key)?;
+        self.read(|view| {
+            let Some(stored) = view.get(&tree_key)? else { return Ok(None) };
+            Ok(Some(verified_entry(table, key.to_vec(), stored)?.1))
+        })
+    }
+
+    fn next(&self, table: Table, from: &[u8]) -> Option<Entry> {
+        self.read(|read| read.next(table, from))
+    }
+
+    fn last(&self, table: Table) -> Option<Entry> {
+        self.read(|read| read.last(table))
+    }
+
+    fn snapshot_part(&self, part: &SnapshotPart) -> Option<Vec<u8>> {
+        snapshot_file::read_part(self.dir.parent()?, part)
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ReadError {
+    #[error("{0}")]
+    Heed(#[from] heed::Error),
+    #[error("a value of table {} is not what was written", .0.name())]
+    BadChecksum(Table),
+    #[error("the records of table {} are not in their order", .0.name())]
+    OutOfOrder(Table),
+}
+
+/// One state of LMDB's tree, and the changes that the journal holds for that state.
+pub(super) struct TreeView<'a> {
+    pub tree: Tree,
+    pub txn: ReadTxn,
+    pub journaled: Cow<'a, Changes>,
+    /// Where the transaction waits for the next reader.
+    pub keep_in: Option<&'a KeptTxn>,
+}
+
+impl TreeView<'_> {
+    fn get(&self, tree_key: &[u8]) -> heed::Result<Option<&[u8]>> {
+        match self.journaled.get(tree_key) {
+            Some((_, stored)) => Ok(stored),
+            None => self.tree.get(&self.txn, tree_key),
+        }
+    }
+
+    fn next(&self, table: Table, from: &[u8]) -> Result<Option<Entry>, ReadError> {
+        let part = TableLayout::for_table(table);
+        let mut tree_key = part.lower_bound_key(from);
+        while let Some((found, stored)) = self.first_from(&tree_key)? {
+            // A corrupt key can be out of order, and continuing from it would loop for ever.
+            if found < tree_key.as_slice() {
+                return Err(ReadError::OutOfOrder(table));
+            }
+            tree_key = match (part.step_forward(found), stored) {
+                (SearchStep::Found(key), Some(stored)) => {
+                    return verified_entry(table, key, stored).map(Some);
+                }
+                (SearchStep::Found(_), None) => [found, &[0]].concat(),
+                (SearchStep::Seek(next), _) => next,
+                (SearchStep::End, _) => break,
+            };
+        }
+        Ok(None)
+    }
+
+    fn last(&self, table: Table) -> Result<Option<Entry>, ReadError> {
+        let part = TableLayout::for_table(table);
+        let mut bound = part.upper_bound_key();
+        while let Some((found, stored)) = self.last_before(&bound)? {
+            if found >= bound.as_slice() {
+                return Err(ReadError::OutOfOrder(table));
+            }
+            bound = match (part.step_backward(found), stored) {
+                (SearchStep::Found(key), Some(stored)) => {
+                    return verified_entry(table, key, stored).map(Some);
+                }
+                (SearchStep::Found(_), None) => found.to_vec(),
+                (SearchStep::Seek(next), _) => next,
+                (SearchStep::End, _) => break,
+            };
+        }
+        Ok(None)
+    }
+
+    /// The first row at or after a tree key. It has no value if the journal has deleted it.
+    fn first_from(&self, tree_key: &[u8]) -> heed::Result<Option<Change<'_>>> {
+        let committed = self.tree.get_greater_than_or_equal_to(&self.txn, tree_key)?;
+        let rows = [self.journaled.first_from(tree_key), committed.map(|(k, v)| (k, Some(v)))];
+        // Of equal keys `min_by_key` takes the first, which is the journal's.
+        Ok(rows.into_iter().flatten().min_by_key(|(key, _)| *key))
+    }
+
+    /// The last row before a tree key. It has no value if the journal has deleted it.
+    fn last_before(&self, tree_key: &[u8]) -> heed::Result<Option<Change<'_>>> {
+        let committed = self.tree.get_lower_than(&self.txn, tree_key)?;
+        let rows = [committed.map(|(k, v)| (k, Some(v))), self.journaled.last_before(tree_key)];
+        // Of equal keys `max_by_key` takes the last, which is the journal's.
+        Ok(rows.into_iter().flatten().max_by_key(|(key, _)| *key))
+    }
+}
+
+fn verified_entry(table: Table, key: Vec<u8>, stored: &[u8]) -> Result<Entry, ReadError> {
+    let value = value::strip_checksum(table, &key, stored).ok_or(ReadError::BadChecksum(table))?;
+    Ok((key, value.to_vec()))
+}

@@ -1,0 +1,192 @@
+//! The list of members with their figures, as a client has searched and sorted it.
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::str::FromStr;
+
+use hypernode_core::contract::tables::Reader;
+use hypernode_core::homes::line::HomeLine;
+use hypernode_core::node::{Node, OutageView};
+use hypernode_core::types::clock::{DAY_MS, Now, Round, Timestamp};
+use hypernode_core::types::name::is_called;
+use hypernode_core::types::network::{Network, Source};
+use hypernode_core::types::pow::PowAddress;
+use hypernode_rewards::figures::FiguresDocument;
+use hypernode_units::short_form::ShortForm;
+
+use super::members::{MemberDocument, MemberState, MembersDocument};
+use super::names::MemberNames;
+use super::outages::fraction;
+use super::presence::uptime_fraction;
+use super::vote::WantedDecision;
+use super::wallet::AddressBook;
+use crate::settings::followed::is_followed;
+
+/// The time that the figures cover.
+const PERIOD_MS: u64 = 30 * DAY_MS;
+
+/// Which members a client wants, and in which order.
+pub(crate) struct MemberQuery {
+    pub search: String,
+    /// Whether to list only this node and the members that its owner follows.
+    pub only_followed: bool,
+    pub order: Option<MemberOrder>,
+    pub offset: usize,
+    pub limit: usize,
+}
+
+/// What the members are sorted by. The largest figure and the newest absence come first.
+#[derive(Debug, Clone, Copy)]
+pub enum MemberOrder {
+    Name,
+    Weight,
+    State,
+    Since,
+    Present,
+    Blocks,
+}
+
+impl FromStr for MemberOrder {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<MemberOrder, Self::Err> {
+        match text.trim().to_lowercase().as_str() {
+            "name" | "address" => Ok(MemberOrder::Name),
+            "weight" => Ok(MemberOrder::Weight),
+            "state" => Ok(MemberOrder::State),
+            "since" => Ok(MemberOrder::Since),
+            "present" => Ok(MemberOrder::Present),
+            "blocks" => Ok(MemberOrder::Blocks),
+            _ => Err("sort by name, weight, state, since, present or blocks"),
+        }
+    }
+}
+
+impl MemberOrder {
+    fn compare(self, a: &MemberDocument, b: &MemberDocument) -> Ordering {
+        let states = [MemberState::Up, MemberState::Away, MemberState::New, MemberState::Void];
+        let rank = |it: &MemberDocument| states.iter().position(|state| *state == it.state);
+        let name = |it: &MemberDocument| (it.name.is_none(), it.name);
+        let order = match self {
+            MemberOrder::Name => Ordering::Equal,
+            MemberOrder::Weight => b.weight.cmp(&a.weight),
+            MemberOrder::State => rank(a).cmp(&rank(b)),
+            MemberOrder::Since => b.since.cmp(&a.since),
+            MemberOrder::Present => b.present.partial_cmp(&a.present).unwrap_or(Ordering::Equal),
+            MemberOrder::Blocks => b.blocks.cmp(&a.blocks),
+        };
+        order.then_with(|| (name(a), &a.address).cmp(&(name(b), &b.address)))
+    }
+}
+
+impl MembersDocument {
+    /// All members in the order of the registry, with all that a list shows except their figures.
+    pub(crate) fn with_details(
+        node: &Node,
+        network: &Network,
+        line: &HomeLine,
+        follow: &[String],
+        now: Now,
+    ) -> MembersDocument {
+        let mut list = MembersDocument::new(node, network, now);
+        let public = list.public;
+
+        // Newcomers are those who have asked to join, and those whose admission somebody has voted for.
+        let voted = list.decisions.iter().filter(|it| it.kind == "admit");
+        let voted = voted.filter_map(|it| match it.decision {
+            Some(WantedDecision::Admit { public_key, .. }) => Some(public_key),
+            _ => None,
+        });
+        let keys: BTreeSet<_> = list.requests.iter().map(|it| it.public_key).chain(voted).collect();
+        list.admissions = node.admissions(&Vec::from_iter(keys), now);
+
+        list.leave_warning = list.removal_warning(&list.own, network.source == Source::Members);
+        list.reach = OutageView::new(node, line).connectivity(now);
+        let is_member =
+            |who: &str| list.members.iter().any(|it| is_called(it.name, &it.address, who));
+        list.follow_missing =
+            follow.iter().filter(|who| public && !is_member(who)).cloned().collect();
+
+        let names = MemberNames::of(network);
+        for member in list.members.iter_mut().chain(&mut list.leaving) {
+            member.followed = !public || is_followed(follow, member.name, &member.address);
+            member.shown_as = names.name_or_start(member.name, &member.address);
+        }
+
+        // Only a member that has registered in the ledger has an owner. A founder's is all zeros.
+        let entries = list.members.iter_mut().zip(&node.sealed_state().registry);
+        for (member, entry) in entries.filter(|(_, it)| public && it.owner != PowAddress([0; 28])) {
+            member.owner = Some(node.ledger().registry().text_of(&entry.owner));
+            member.reward = Some(node.ledger().registry().text_of(&entry.reward));
+            member.registered_ip = Some(entry.endpoint().ip).filter(|ip| !ip.is_unspecified());
+        }
+        list
+    }
+
+    /// Adds the figures of the last 30 days. Call this before [`MembersDocument::select`].
+    pub(crate) fn add_figures(
+        &mut self,
+        db: &dyn Reader,
+        node: &Node,
+        network: &Network,
+        line: &HomeLine,
+        now: Now,
+    ) {
+        let state = node.sealed_state();
+        let from = Round(state.round.next().0.saturating_sub(PERIOD_MS / network.clock.round_ms()));
+        let period = FiguresDocument::read(db, (network, state), (from, state.round));
+        let figures: BTreeMap<_, _> =
+            period.iter().flat_map(|it| &it.members).map(|it| (&it.address, it)).collect();
+        for listed in &mut self.members {
+            let Some(it) = figures.get(&listed.address) else { continue };
+            (listed.blocks, listed.slots) = (Some(it.blocks), Some(it.slots));
+            listed.present = uptime_fraction(it.rounds, it.of_rounds)
+                .filter(|_| listed.state != MemberState::New);
+        }
+        if !self.public {
+            let since = Timestamp(now.wall.0.saturating_sub(PERIOD_MS));
+            let view = OutageView::new(node, line);
+            let histories = view.histories(now, state.registry.iter());
+            for (listed, (_, history)) in self.members.iter_mut().zip(histories) {
+                listed.present = history.tally(since, now.wall).uptime_per_mille().map(fraction);
+            }
+        }
+    }
+
+    /// Replaces the hashes of owners and reward addresses with what a wallet shows.
+    pub(crate) fn use_coin_addresses(&mut self, book: &AddressBook) {
+        for shown in self.members.iter_mut().flat_map(|it| [&mut it.owner, &mut it.reward]) {
+            *shown = shown.as_deref().and_then(|hash| book.find(hash));
+        }
+    }
+
+    /// Keeps the members that the query asks for, in its order.
+    pub(crate) fn select(&mut self, query: &MemberQuery) {
+        let MembersDocument { members, matching, own, .. } = self;
+        let search = query.search.trim().to_lowercase();
+        members.retain(|it| !query.only_followed || it.followed || it.address == *own);
+        members.retain(|it| search.is_empty() || it.matches(&search));
+        *matching = members.len();
+        if let Some(order) = query.order {
+            members.sort_by(|a, b| order.compare(a, b));
+        }
+        members.drain(..query.offset.min(*matching));
+        members.truncate(query.limit);
+    }
+}
+
+impl MemberDocument {
+    /// Whether the name or any address of this member contains `search`, which is in lower case.
+    fn matches(&self, search: &str) -> bool {
+        let MemberDocument { address, ips, .. } = self;
+        let addresses = [address].into_iter().chain(&self.owner).chain(&self.reward);
+        let mut texts = addresses
+            .map(|it| it.to_lowercase())
+            .chain([self.shown_as.to_lowercase()])
+            .chain(ips.iter().map(IpAddr::to_string));
+        let short = ShortForm::parse(search);
+        texts
+            .any(|text| text.contains(search) || short.as_ref().is_some_and(|it| it.matches(&text)))
+    }
+}

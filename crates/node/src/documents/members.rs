@@ -1,0 +1,540 @@
+//! Who belongs to the network, its parameters, and what its members are deciding.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use hypernode_core::contract::status::RulesStatus;
+use hypernode_core::friends::admission::AdmissionProgress;
+use hypernode_core::friends::join_requests::Invited;
+use hypernode_core::node::{MemberConnectivity, Node};
+use hypernode_core::rules::beats::Beats;
+use hypernode_core::rules::decisions::{Ballots, Decided, Tally, tally};
+use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_core::rules::sealed::{Heard, SealedState};
+use hypernode_core::types::address::Address;
+use hypernode_core::types::checkpoint::Registered;
+use hypernode_core::types::clock::{Now, Round, Timestamp};
+use hypernode_core::types::decision::Decision;
+use hypernode_core::types::host_port::HostPort;
+use hypernode_core::types::invitation::INVITATION_MS;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::name::{self, Name};
+use hypernode_core::types::network::{
+    BEAT_ROUNDS, Network, Parameters, SWITCH_PARAMETER_ID, Setting, Source,
+};
+use hypernode_core::types::version;
+use serde::{Deserialize, Serialize};
+
+use super::vote::WantedDecision;
+
+/// More than this part of the weight must be for a decision, in percent.
+const DECISION_THRESHOLD_PERCENT: u64 = 67;
+/// The chain shows a member as up if it was heard within this many rounds before the newest seal,
+/// since a heartbeat may be late. So a lack of new seals makes nobody count as away.
+const ONLINE_WINDOW_ROUNDS: u64 = 2;
+
+/// The members that a client has asked for, and what all are deciding (`hypernode.members/1`).
+///
+/// [`MembersDocument::new`] is cheap, and leaves out what only a list shows. `member_list.rs` adds
+/// that.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct MembersDocument {
+    pub members: Vec<MemberDocument>,
+    /// Whether the members register on a ledger.
+    pub public: bool,
+    /// How many members there are, and how many of them match the search.
+    pub total: usize,
+    pub matching: usize,
+    /// The names and addresses that the owner follows, and that no member has.
+    pub follow_missing: Vec<String>,
+    /// Voters that are no members any more, and whose votes seals still need.
+    pub leaving: Vec<MemberDocument>,
+    /// The network's parameters as of the newest seal.
+    pub parameters: Parameters,
+    /// The parameters of rules 2 that are decided, by their names.
+    pub later_parameters: BTreeMap<String, u64>,
+    /// Which rules apply. Null if the node does not know.
+    pub rules: Option<RulesStatus>,
+    /// The address of this node.
+    pub own: String,
+    /// Where connected members can be reached.
+    pub others: Vec<HostPort>,
+    /// Who wants to become a member.
+    pub requests: Vec<RequestDocument>,
+    /// The open decisions, oldest first.
+    pub decisions: Vec<DecisionDocument>,
+    #[serde(default, deserialize_with = "super::status::if_understood")]
+    pub admissions: Vec<AdmissionProgress>,
+    /// The warning that a drop of this node would have.
+    pub leave_warning: Option<String>,
+    /// What the node knows about reachability.
+    pub reach: MemberConnectivity,
+}
+
+/// A member, as the newest seal has it.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct MemberDocument {
+    pub name: Option<Name>,
+    pub address: String,
+    /// Null until the chain has heard from the member for the first time.
+    pub public_key: Option<PublicKey>,
+    pub weight: u8,
+    /// Whether the member votes on seals and decisions.
+    pub votes: bool,
+    pub state: MemberState,
+    /// Since when the member has been away, in Unix seconds; null if it is not away.
+    pub since: Option<u64>,
+    /// The version of its software; null if it is not connected to this node.
+    pub version: Option<String>,
+    /// Its present IP addresses, as far as this node knows them.
+    pub ips: Vec<IpAddr>,
+    /// Null if the member has no cold key, or if this node is still fetching old records.
+    pub cold_key: Option<ColdKeyDocument>,
+    /// Whether the owner gets alerts about this member. Among friends, that is so for all.
+    // 0.7.0 leaves this and `shown_as` out for a member that is leaving.
+    #[serde(default)]
+    pub followed: bool,
+    /// What screens call it: its name, also one that it had as a founder, or the start of its address.
+    #[serde(default)]
+    pub shown_as: String,
+    /// What the member has registered on the ledger. Null among friends, for founders, and where
+    /// this node knows only a hash of the coin's address.
+    pub owner: Option<String>,
+    pub reward: Option<String>,
+    pub registered_ip: Option<IpAddr>,
+    /// Among friends, the fraction of the known time in which the member was online. On a public
+    /// network, the fraction of its sealed rounds in which it was heard.
+    pub present: Option<f32>,
+    pub blocks: Option<u64>,
+    pub slots: Option<u64>,
+}
+
+/// The key with which the owner of a member can replace the key on its board.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct ColdKeyDocument {
+    pub public_key: PublicKey,
+    /// How many orders the member's cold keys have signed.
+    pub orders: u64,
+    /// The key that the members are voting into the member's place; null if there is none.
+    pub wanted: Option<PublicKey>,
+}
+
+/// Somebody who has asked to join with an invitation.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RequestDocument {
+    pub name: Name,
+    pub public_key: PublicKey,
+    /// The name or address of the member that invited the applicant.
+    pub invited_by: String,
+    /// When the request is forgotten, in Unix seconds.
+    pub until: u64,
+    /// Whether this node has voted to admit the applicant.
+    pub voted: bool,
+}
+
+/// Whether a member is online.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MemberState {
+    /// The member has never been heard from.
+    #[default]
+    New,
+    Up,
+    /// The member is offline, or this node cannot tell. `reach.unknown` lists the latter.
+    Away,
+    /// The other members have voted to void this member's registration.
+    Void,
+}
+
+/// An open decision that has some votes, but is not carried out yet.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct DecisionDocument {
+    pub kind: String,
+    /// The member (by name or address) or the parameter that the decision is about.
+    pub subject: String,
+    /// The name that the member would get.
+    pub name: Option<Name>,
+    pub weight: Option<u8>,
+    /// The value that the parameter is to have.
+    pub value: Option<u64>,
+    /// The address of the member that has this name now, and would lose its membership.
+    pub replaces: Option<String>,
+    /// The names or addresses of the members that have voted for the decision.
+    pub yes: Vec<String>,
+    /// The weight of the votes in favour, in percent of all who may vote.
+    pub percent: u64,
+    /// The percentage of the weight that the decision needs.
+    pub needed: u64,
+    /// A warning if the decision would put sealing at risk, otherwise null.
+    pub warning: Option<String>,
+    /// Whether this node has voted for the decision.
+    pub voted: bool,
+    /// What to send in order to vote for it. Null if this node lacks the key or the parameter.
+    pub decision: Option<WantedDecision>,
+}
+
+impl MembersDocument {
+    /// Lists the members as of the newest seal, with the node's current view of votes and peers.
+    pub(crate) fn new(node: &Node, network: &Network, now: Now) -> MembersDocument {
+        let state = node.sealed_state();
+        let ballots = node.ballots(now);
+        let open = tally(&ballots, &state.voters, &Decided::from(state), network);
+
+        let declined = node.declined_applicants(now);
+        let versions = software_versions(node, now);
+        let voters = state.voters.iter().map(|it| network.address_of(&it.public_key)).collect();
+        let listed = |hn| member_document(hn, &versions, &voters, node, network);
+        let leaving = state.leaving.iter().filter(|hn| !state.is_void(&hn.address));
+        let mut document = MembersDocument {
+            members: state.registry.iter().map(listed).collect(),
+            public: network.source == Source::Ledger,
+            total: state.registry.len(),
+            matching: state.registry.len(),
+            follow_missing: Vec::new(),
+            leaving: leaving.map(listed).collect(),
+            parameters: state.parameters,
+            later_parameters: state
+                .later_parameters
+                .iter()
+                .filter_map(|it| Some((it.name()?.to_owned(), it.value)))
+                .collect(),
+            rules: node.rules_status(now),
+            own: node.address().to_string(),
+            requests: node
+                .join_requests()
+                .filter(|it| !declined.contains(&it.request.applicant))
+                .map(|it| join_request_document(it, node, state, network))
+                .collect(),
+            others: node.other_hosts(),
+            decisions: Vec::new(),
+            admissions: Vec::new(),
+            leave_warning: None,
+            reach: MemberConnectivity::default(),
+        };
+
+        for tally in &open {
+            let mut decision = decision_document(tally, &ballots, node, network);
+            // Somebody's yes must not bring back a request that is declined. Our own yes stays
+            // listed, so that it can be taken back.
+            let is_declined = matches!(tally.decision, Decision::Admit { member, .. }
+                if declined.iter().any(|key| network.address_of(key) == member));
+            if is_declined && !decision.voted {
+                continue;
+            }
+
+            // A member is also removed if a newcomer takes its name.
+            let removed = match tally.decision {
+                Decision::Drop { member } | Decision::Void { member } => Some(member.to_string()),
+                Decision::Admit { .. } | Decision::Set(_) | Decision::Unvoid { .. } => {
+                    decision.replaces.clone()
+                }
+            };
+            decision.warning = removed
+                .and_then(|it| document.removal_warning(&it, network.source == Source::Members));
+            document.decisions.push(decision);
+        }
+        document
+    }
+
+    /// A warning if a cold key could not replace this node at present.
+    pub fn cold_key_warning(&self) -> Option<&'static str> {
+        self.quorum_needs_this_node().then_some(
+            "at present the other voters cannot seal without this board, and a cold key helps only when they can",
+        )
+    }
+
+    /// Whether the voters that run could not seal without this node.
+    pub(crate) fn quorum_needs_this_node(&self) -> bool {
+        let voters = || self.members.iter().chain(&self.leaving).filter(|it| it.votes);
+        let own =
+            voters().find(|it| it.address == self.own).map(|it| name::title(it.name, &it.address));
+        indispensable_voters(voters().collect())
+            .is_none_or(|names| own.is_some_and(|it| names.contains(&it)))
+    }
+
+    /// A warning, if seals would be at risk without the member of this address. `is_dropped`: the
+    /// members drop it, and do not void it.
+    pub fn removal_warning(&self, address: &str, is_dropped: bool) -> Option<String> {
+        // This predicts what `crates/core/src/rules/sealed_state_builder.rs` will do.
+        let gone = self.members.iter().find(|it| it.address == address && it.votes)?;
+        let gone = name::title(gone.name, &gone.address);
+        let others = || {
+            let known =
+                |it: &&MemberDocument| matches!(it.state, MemberState::Up | MemberState::Away);
+            self.members.iter().filter(known).filter(|it| it.address != address)
+        };
+        if indispensable_voters(others().collect()).is_some_and(|needed| needed.is_empty()) {
+            return None;
+        }
+        if !others().any(|it| it.votes) {
+            // Nobody can drop the last voter.
+            return None;
+        }
+        Some(
+            match indispensable_voters(others().filter(|it| it.votes).collect())
+                .filter(|_| is_dropped)
+            {
+                Some(needed) if needed.is_empty() => return None,
+                Some(needed) => format!(
+                    "without {gone} no voter is left to spare: no round can be sealed unless these run: {}",
+                    needed.join(", ")
+                ),
+                None => format!(
+                    "{gone} is still needed after this, because too few other voters run: without its node no round can be sealed"
+                ),
+            },
+        )
+    }
+}
+
+impl DecisionDocument {
+    /// Whether this drops a member who wants that.
+    pub fn is_leave(&self) -> bool {
+        self.kind == "drop" && self.yes.contains(&self.subject)
+    }
+}
+
+/// The running voters that a quorum cannot do without, or `None` if there is no quorum even now.
+fn indispensable_voters(voters: Vec<&MemberDocument>) -> Option<Vec<String>> {
+    let weight = |voter: &&MemberDocument| u64::from(voter.weight);
+    let all = voters.iter().map(weight).sum();
+    let running: Vec<_> = voters.into_iter().filter(|it| it.state == MemberState::Up).collect();
+    let present: u64 = running.iter().map(weight).sum();
+    let needed = running.iter().filter(|it| !is_two_thirds(present - weight(it), all));
+    let mut names: Vec<String> = needed.map(|it| name::title(it.name, &it.address)).collect();
+    names.sort();
+    is_two_thirds(present, all).then_some(names)
+}
+
+fn join_request_document(
+    invited: &Invited,
+    node: &Node,
+    state: &SealedState,
+    network: &Network,
+) -> RequestDocument {
+    let Invited { request, inviter, .. } = invited;
+    RequestDocument {
+        name: request.name,
+        public_key: request.applicant,
+        invited_by: name_or_address(&network.address_of(inviter), state),
+        until: request.voucher.until().plus(INVITATION_MS).0 / 1000,
+        voted: node.is_for_admitting(&request.applicant),
+    }
+}
+
+/// The versions of the software of this node and of its peers, by address.
+fn software_versions(node: &Node, now: Now) -> BTreeMap<String, String> {
+    let own = (node.address().to_string(), version::text(version::OWN));
+    let peers = node.peers(now).into_iter().filter_map(|peer| peer.address.zip(peer.version));
+    peers.chain([own]).collect()
+}
+
+fn member_document(
+    hn: &Registered,
+    versions: &BTreeMap<String, String>,
+    voters: &BTreeSet<Address>,
+    node: &Node,
+    network: &Network,
+) -> MemberDocument {
+    let state = node.sealed_state();
+    let heard = state.heard.binary_search_by_key(&hn.address, |heard| heard.address);
+    let heard = heard.ok().map(|at| &state.heard[at]);
+    let address = hn.address.to_string();
+    let is_connected = versions.contains_key(&address);
+
+    let since = match heard {
+        Some(heard) => find_absence(heard, is_connected, node, network),
+        None => find_absence_of_newcomer(&hn.address, node, network),
+    };
+
+    let was_in_a_block = state.figures.of(&hn.address).is_some_and(|it| it.rounds > 0);
+    let member_state = match heard {
+        _ if state.is_void(&hn.address) => MemberState::Void,
+        _ if since.is_some() => MemberState::Away,
+        // The state drops `heard` for members long away, or removed by a listed checkpoint.
+        None if was_in_a_block => MemberState::Away,
+        None => MemberState::New,
+        // A founder counts as heard from the beginning, even if it never ran.
+        Some(_) if is_out_of_sight(is_connected, network) && !was_in_a_block => MemberState::New,
+        Some(_) => MemberState::Up,
+    };
+
+    MemberDocument {
+        name: hn.name,
+        version: versions.get(&address).cloned(),
+        address,
+        public_key: heard.map(|heard| heard.public_key),
+        ips: node.ips_of(hn),
+        cold_key: node.cold_key_of(&hn.address).map(|it| ColdKeyDocument {
+            public_key: it.key,
+            orders: it.number,
+            wanted: it.wanted,
+        }),
+        weight: hn.weight,
+        votes: voters.contains(&hn.address),
+        state: member_state,
+        since: since.map(|since| since.0 / 1000),
+        ..MemberDocument::default()
+    }
+}
+
+/// Since when a member that the chain has heard of is away. `None` if it is up.
+fn find_absence(
+    heard: &Heard,
+    is_connected: bool,
+    node: &Node,
+    network: &Network,
+) -> Option<Timestamp> {
+    // This node knows that it is up itself. After a power cut, the chain of a public network may take
+    // an hour to show that.
+    if network.source == Source::Ledger && heard.address == node.address() {
+        return None;
+    }
+
+    // Connections show an absence sooner than blocks, unless it began before this node started.
+    let presence = node.presence();
+    if let Some(since) = presence.not_up_since(&heard.public_key) {
+        return Some(since);
+    }
+
+    let state = node.sealed_state();
+    // The chain misses the member once its next heartbeat is overdue.
+    let next_beat = Beats::of(state, network).from(heard.last_round.next());
+    let is_silent = next_beat.0 + ONLINE_WINDOW_ROUNDS - 1 <= state.round.0;
+
+    // This node may have seen the member after the chain last heard of it. That counts for as many
+    // rounds as a block would, or for as long as the connection lasts.
+    let heard_at = network.clock.end_of_forging(heard.last_round);
+    let window_start = Round(state.round.0.saturating_sub(ONLINE_WINDOW_ROUNDS - 1));
+    let lately = network.clock.end_of_forging(window_start);
+    let is_seen = match presence.seen_at(&heard.public_key) {
+        Some(at) => at > heard_at && (is_connected || at > lately),
+        None => false,
+    };
+    if is_silent && !is_seen {
+        return Some(heard_at);
+    }
+
+    // While this node is cut off, nothing shows that a stranger without a connection is still up.
+    if is_out_of_sight(is_connected, network) { presence.cut_off() } else { None }
+}
+
+/// Like [`find_absence`], for a friend who has not been in a block yet. The sealed state lacks the
+/// key of such a member.
+fn find_absence_of_newcomer(
+    address: &Address,
+    node: &Node,
+    network: &Network,
+) -> Option<Timestamp> {
+    if network.source != Source::Members {
+        return None;
+    }
+
+    let presence = node.presence();
+    let (key, _) = presence.known_members().find(|(key, _)| network.address_of(key) == *address)?;
+    presence.not_up_since(key)
+}
+
+/// Among friends, this node soon misses whoever is not connected. Among strangers it does not.
+fn is_out_of_sight(is_connected: bool, network: &Network) -> bool {
+    network.source == Source::Ledger && !is_connected
+}
+
+fn decision_document(
+    tally: &Tally,
+    ballots: &Ballots,
+    node: &Node,
+    network: &Network,
+) -> DecisionDocument {
+    let state = node.sealed_state();
+    let is_for = |key: &&PublicKey| {
+        ballots.get(*key).is_some_and(|it| it.iter().any(|it| it.decision == tally.decision))
+    };
+    let address = |key: &PublicKey| name_or_address(&network.address_of(key), state);
+
+    let (kind, name, weight) = match tally.decision {
+        Decision::Admit { member, name, weight } => {
+            let is_member = state.registered(&member).is_some();
+            (if is_member { "change" } else { "admit" }, Some(name), Some(weight))
+        }
+        Decision::Drop { .. } => ("drop", None, None),
+        Decision::Set(setting) if is_upgrade(&setting, node) => ("upgrade", None, None),
+        Decision::Set(_) => ("parameter", None, None),
+        Decision::Void { .. } => ("void", None, None),
+        Decision::Unvoid { .. } => ("unvoid", None, None),
+    };
+
+    let (subject, value) = match tally.decision {
+        Decision::Admit { member, .. }
+        | Decision::Drop { member }
+        | Decision::Void { member }
+        | Decision::Unvoid { member } => (name_or_address(&member, state), None),
+        Decision::Set(setting) if setting.parameter == SWITCH_PARAMETER_ID => {
+            (NEW_RULES_LABEL.to_owned(), None)
+        }
+        Decision::Set(setting) if is_upgrade(&setting, node) => ("rules 2".to_owned(), None),
+        // A parameter of a newer version has no name here, so it is shown by its number.
+        Decision::Set(setting) => match setting.name() {
+            Some(name) => (name.to_owned(), Some(setting.value)),
+            None => (format!("parameter {}", setting.parameter), Some(setting.value)),
+        },
+    };
+
+    // Admitting a key under the name of another member replaces that member.
+    let has_name = |hn: &&Registered| name.is_some() && hn.name == name;
+    let holder = state.registry.iter().find(has_name).map(|hn| hn.address);
+    let replaced = holder.filter(|holder| Some(holder) != tally.decision.member());
+
+    DecisionDocument {
+        kind: kind.to_owned(),
+        subject,
+        name,
+        weight,
+        value,
+        replaces: replaced.map(|address| address.to_string()),
+        yes: ballots.keys().filter(is_for).map(address).collect(),
+        percent: (tally.weight * 100).checked_div(tally.total).unwrap_or(0),
+        needed: DECISION_THRESHOLD_PERCENT,
+        warning: None,
+        voted: is_for(&&node.public_key()),
+        decision: to_wanted_decision(&tally.decision, node, network),
+    }
+}
+
+fn to_wanted_decision(
+    decision: &Decision,
+    node: &Node,
+    network: &Network,
+) -> Option<WantedDecision> {
+    Some(match *decision {
+        Decision::Admit { member, name, weight } => {
+            let members = node.sealed_state().heard.iter().map(|heard| heard.public_key);
+            let mut keys = node.join_requests().map(|it| it.request.applicant).chain(members);
+            let public_key = keys.find(|key| network.address_of(key) == member)?;
+            WantedDecision::Admit { name, public_key, weight }
+        }
+        Decision::Drop { member } => WantedDecision::Drop { member: member.to_string() },
+        Decision::Void { member } => WantedDecision::Void { member: member.to_string() },
+        Decision::Unvoid { member } => WantedDecision::Unvoid { member: member.to_string() },
+        Decision::Set(setting) if is_upgrade(&setting, node) => {
+            WantedDecision::Upgrade { force: false }
+        }
+        Decision::Set(setting) => {
+            WantedDecision::Parameter { name: setting.name()?.to_owned(), value: setting.value }
+        }
+    })
+}
+
+/// How the vote for the switch (§22) is shown to users.
+const NEW_RULES_LABEL: &str = "the rules of version 0.3";
+
+/// Whether `members upgrade` votes for this setting.
+fn is_upgrade(setting: &Setting, node: &Node) -> bool {
+    setting.parameter == SWITCH_PARAMETER_ID
+        || setting.parameter == BEAT_ROUNDS && !node.sealed_state().rule_set().has_rules_2()
+}
+
+/// How people call a member: by its name, or by its address if it has none.
+fn name_or_address(address: &Address, state: &SealedState) -> String {
+    name::title(state.name_of(address), &address.to_string())
+}

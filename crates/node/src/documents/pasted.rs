@@ -1,0 +1,144 @@
+//! Finds a word in Bech32m, such as an invitation, in the mail or chat that somebody has pasted.
+//!
+//! A mail only breaks such a word into lines. A chat may also split it over messages, and then puts
+//! a name and a time between its parts. [`rejoin`] handles that, for join lines too.
+
+use std::collections::BTreeSet;
+
+use bech32::primitives::checksum::Engine;
+use bech32::primitives::decode::CheckedHrpstring;
+use bech32::{Bech32m, Checksum, Fe32, Hrp};
+use hypernode_core::types::text::{is_invisible, mailed_words};
+
+/// How many places in a text are tried as the beginning of the word.
+const START_POSITIONS_MAX: usize = 64;
+/// How many of them are also tried as the beginning of a split word, which takes longer.
+pub(super) const SPLIT_STARTS_MAX: usize = 4;
+/// From this length on, a piece in the alphabet of Bech32 is no name, time or ordinary word.
+const LONG_PIECE_CHARS: usize = 16;
+/// How many ways to put a split word together are followed at once.
+const READINGS_MAX: usize = 256;
+
+/// The bytes of the word that has this prefix and a right checksum. It may be in pieces, and end
+/// wherever one of them ends.
+pub fn find_word(text: &str, prefix: Hrp) -> Result<Vec<u8>, String> {
+    let (text, beginning) = (text.to_lowercase(), format!("{prefix}1"));
+    let starts = || text.match_indices(&beginning).map(|(start, _)| &text[start..]);
+    if starts().next().is_none() {
+        return Err(format!("it does not begin with {beginning}"));
+    }
+
+    let is_valid = |word: &str| CheckedHrpstring::new::<Bech32m>(word).is_ok();
+    let mut found = BTreeSet::new();
+    for rest in starts().take(START_POSITIONS_MAX) {
+        let words = words_with_checksum(&rest[beginning.len()..], prefix);
+        found.extend(words.filter(|it| is_valid(it)));
+    }
+    if found.is_empty() {
+        let split = starts().take(SPLIT_STARTS_MAX);
+        found.extend(split.filter_map(|it| rejoin(it, Bech32m::CODE_LENGTH, is_valid)));
+    }
+
+    if found.len() > 1 {
+        return Err("the text holds several, and only one can be yours".to_owned());
+    }
+    let word = found.pop_first().ok_or("a character is missing or wrong")?;
+    let parsed = CheckedHrpstring::new::<Bech32m>(&word).expect("that is how it was found");
+    Ok(parsed.byte_iter().collect())
+}
+
+/// The word with which a text in lower case begins, if other text stands between its parts.
+///
+/// All long pieces belong to the word. Of the short ones between two of them, one may: the end of a
+/// message that was also broken into lines, or a short last message. `is_whole` tells which.
+pub(super) fn rejoin(
+    text: &str,
+    chars_max: usize,
+    is_whole: impl Fn(&str) -> bool,
+) -> Option<String> {
+    let visible: String = text.chars().filter(|it| !is_invisible(*it)).collect();
+    let mut pieces = visible.split(|it: char| !it.is_ascii_alphanumeric());
+    let mut readings = vec![pieces.next()?.to_owned()];
+    let is_bech32 = |it: &&str| !it.is_empty() && it.chars().all(|it| Fe32::from_char(it).is_ok());
+
+    // The readings from this index on have taken a short piece since the last long one.
+    let mut without_short = 1;
+    for piece in pieces.filter(is_bech32) {
+        let first_changed = if piece.len() >= LONG_PIECE_CHARS {
+            readings.iter_mut().for_each(|it| it.push_str(piece));
+            readings.retain(|it| it.len() <= chars_max);
+            without_short = readings.len();
+            0
+        } else {
+            let known = readings.len();
+            for at in 0..without_short.min(READINGS_MAX - known) {
+                readings.push(readings[at].clone() + piece);
+            }
+            known
+        };
+
+        if let Some(word) = readings[first_changed..].iter().find(|it| is_whole(it)) {
+            return Some(word.clone());
+        }
+    }
+    None
+}
+
+/// Whether a page or a chat may have put this character into a long word to break it.
+pub(super) fn is_hyphen(character: char) -> bool {
+    matches!(character, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}')
+}
+
+/// The words with a right checksum that end with one of the pieces of `rest`, which is the text
+/// after the prefix. The checksum runs along, since a text may have thousands of pieces.
+fn words_with_checksum(rest: &str, prefix: Hrp) -> impl Iterator<Item = String> {
+    let (mut word, mut checksum) = (format!("{prefix}1"), Engine::<Bech32m>::new());
+    checksum.input_hrp(prefix);
+    let mut found = Vec::new();
+    for piece in mailed_words(rest).flat_map(|it| it.split(is_hyphen)).filter(|it| !it.is_empty()) {
+        let letters =
+            piece.split(|it: char| !it.is_ascii_alphanumeric()).next().unwrap_or_default();
+        word += letters;
+        let mut values = letters.chars().map(Fe32::from_char);
+        if word.len() > Bech32m::CODE_LENGTH
+            || values.try_for_each(|it| it.map(|it| checksum.input_fe(it))).is_err()
+        {
+            break;
+        }
+        if *checksum.residue() == Bech32m::TARGET_RESIDUE {
+            found.push(word.clone());
+        }
+        if letters.len() < piece.len() {
+            break;
+        }
+    }
+    found.into_iter()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn word_that_a_chat_has_split_is_found_unless_a_part_is_missing() {
+        let prefix = Hrp::parse_unchecked("hn");
+        let word = bech32::encode::<Bech32m>(prefix, &Vec::from_iter(0..200)).unwrap();
+        let chat = |parts: &[&str]| {
+            String::from_iter(parts.iter().map(|it| format!("[21:04, 8.2.2027] Anna: {it}\n")))
+        };
+        let (head, middle, tail) = (&word[..90], &word[90..200], &word[200..]);
+
+        assert_eq!(find_word(&chat(&[head, middle, tail]), prefix), Ok(Vec::from_iter(0..200)));
+        assert!(find_word(&chat(&[head, tail]), prefix).is_err());
+    }
+
+    #[test]
+    fn word_in_thousands_of_pieces_is_decoded_once() {
+        let prefix = Hrp::parse_unchecked("hn");
+        let word = bech32::encode::<Bech32m>(prefix, &[7; 500]).unwrap();
+        let text =
+            String::from_iter(word[3..].chars().map(|it| format!("{it} - "))) + &"-".repeat(9_000);
+        assert_eq!(Vec::from_iter(words_with_checksum(&text, prefix)), [word]);
+        assert_eq!(find_word(&format!("hn1 hn1{text}"), prefix), Ok(vec![7; 500]));
+    }
+}

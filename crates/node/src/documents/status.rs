@@ -1,0 +1,117 @@
+//! The status of a node, as the API sends it to commands, services and the page.
+
+use std::collections::BTreeMap;
+
+use hypernode_core::contract::status::Status;
+use hypernode_core::friends::admission::AdmissionProgress;
+use hypernode_core::node::SwitchStatus;
+use hypernode_core::report::health::Verdict;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize};
+
+use super::{AwayDocument, MasternodeDocument, SpaceDocument, TurnsDocument};
+
+/// The status of the node. While its storage has failed, only the required keys are there.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct StatusDocument {
+    #[serde(default, deserialize_with = "if_understood")]
+    pub holder: Option<MasternodeDocument>,
+    #[serde(flatten)]
+    pub verdict: Verdict,
+    /// The software version of the node that answers.
+    #[serde(default)]
+    pub version: String,
+    /// How many connections were refused since the process started, by the code of the reason.
+    pub refused_connections: BTreeMap<String, u64>,
+    /// The process's limit of open file descriptors; null for no limit.
+    pub open_files_max: Option<u64>,
+    /// The bytes that the process has written to disk; null if the kernel does not count them.
+    #[serde(default)]
+    pub bytes_written: Option<u64>,
+    /// The age of the process. Unlike `uptime_ms`, it does not restart when the database is
+    /// reopened.
+    #[serde(default)]
+    pub process_ms: u64,
+    /// The core's status, whose keys are absent while the storage has failed.
+    #[serde(flatten)]
+    pub status: Option<Status>,
+    #[serde(default, deserialize_with = "if_understood")]
+    pub admission: Option<AdmissionProgress>,
+    #[serde(default, deserialize_with = "if_understood")]
+    pub switch: Option<SwitchStatus>,
+    #[serde(default, deserialize_with = "if_understood")]
+    pub spaces: Vec<SpaceDocument>,
+    #[serde(default)]
+    pub tasks: Vec<TaskReport>,
+    #[serde(default)]
+    pub away: Vec<AwayDocument>,
+    /// What became of the node's turns. Null if the node cannot read that.
+    #[serde(default, deserialize_with = "if_understood")]
+    pub turns: Option<TurnsDocument>,
+}
+
+/// The status of a supervised job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskReport {
+    pub name: String,
+    /// How often the job was restarted since the process started.
+    pub restarts: u64,
+    /// Why the job is down, or `None` while it works.
+    pub down: Option<String>,
+}
+
+impl TaskReport {
+    /// Describes the job's failure or restarts for the owner. `None` if there is neither.
+    pub fn describe(&self) -> Option<String> {
+        let TaskReport { name, restarts, down } = self;
+        match down {
+            Some(cause) => Some(format!("{name} is down: {cause}")),
+            None => (*restarts > 0).then(|| format!("{name} runs; restarts: {restarts}")),
+        }
+    }
+}
+
+impl StatusDocument {
+    /// A document that says nothing about the process, and about what runs beside the core.
+    pub fn of_core(verdict: Verdict, status: Option<Status>) -> StatusDocument {
+        StatusDocument {
+            holder: None,
+            verdict,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            refused_connections: BTreeMap::new(),
+            open_files_max: None,
+            bytes_written: None,
+            process_ms: 0,
+            status,
+            admission: None,
+            switch: None,
+            spaces: Vec::new(),
+            tasks: Vec::new(),
+            away: Vec::new(),
+            turns: None,
+        }
+    }
+}
+
+/// Leaves out a part that has a value of a newer version. The updater must still be able to read
+/// the health of the version that it has just installed.
+pub(super) fn if_understood<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(
+    part: D,
+) -> Result<T, D::Error> {
+    let json = serde_json::Value::deserialize(part)?.to_string();
+    Ok(serde_json::from_slice(json.as_bytes()).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn health_is_read_although_a_part_is_of_a_newer_version() {
+        let json = r#"{"health": "syncing", "reasons": [], "refused_connections": {},
+            "holder": {"registration": {"stage": "new"}}, "spaces": [{"phase": "new"}]}"#;
+        let document: StatusDocument = serde_json::from_str(json).unwrap();
+        assert_eq!(document.verdict.health.name(), "syncing");
+        assert!(document.holder.is_none() && document.spaces.is_empty());
+    }
+}

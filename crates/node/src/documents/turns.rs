@@ -1,0 +1,36 @@
+//! What became of this node's turns, as the sealed chain says.
+
+use hypernode_core::report::turns::{PastTurn, TurnCounts, TurnOutcome};
+use hypernode_core::types::clock::{DAY_MS, Timestamp};
+use hypernode_units::date::format_to_second;
+use serde::{Deserialize, Serialize};
+
+/// The node's past turns. The counts are of those that were not sealed here when the process
+/// started, so they include the turns that passed while it was off.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct TurnsDocument {
+    #[serde(flatten)]
+    pub counts: TurnCounts,
+    /// How many of the listed blocks wait for a seal.
+    pub pending: u64,
+    /// The newest 64 turns, and up to 64 older ones that were lost or missed. Oldest first.
+    pub recent: Vec<PastTurn>,
+}
+
+impl TurnsDocument {
+    /// Adds the turns of open rounds to the `counts` of the sealed ones.
+    pub(crate) fn new(mut counts: TurnCounts, recent: Vec<PastTurn>) -> TurnsDocument {
+        recent.iter().filter(|it| !it.sealed).for_each(|it| counts.add(it));
+        let pending = recent.iter().filter(|it| it.outcome == TurnOutcome::Pending).count() as u64;
+        TurnsDocument { counts, pending, recent }
+    }
+
+    /// A sentence about the newest turn that has failed, if that was within a day or is the last.
+    pub fn describe_last_failure(&self, now: Timestamp) -> Option<String> {
+        let turn = self.recent.iter().rfind(|it| it.has_failed())?;
+        let is_news = now.since(turn.starts_at) <= DAY_MS || self.recent.last() == Some(turn);
+        let what = if turn.outcome == TurnOutcome::Lost { "lost a block" } else { "missed a turn" };
+        let (time, cause) = (format_to_second(turn.starts_at), turn.cause()?);
+        is_news.then(|| format!("It {what} at {time}: {cause}."))
+    }
+}

@@ -1,0 +1,161 @@
+//! Keeps up to date what a later start needs after damage: the copy of the key, the way back, and
+//! the mark that tells a crash. It also ends a node whose database can be repaired without its owner.
+
+use std::path::PathBuf;
+
+use hypernode_core::coin::restarts::stored_restarts;
+use hypernode_core::node::Node;
+use hypernode_core::types::clock::{DAY_MS, Monotonic};
+
+use crate::disk::key_copy::KeyFiles;
+use crate::disk::repair_note::Repair;
+use crate::disk::repair_request::RepairRequest;
+use crate::disk::run_mark::RunMarkFile;
+use crate::disk::way_back::WayBack;
+use crate::engine::Engine;
+use crate::host::idle_pace::IdlePace;
+use crate::settings::Settings;
+
+/// A process that is killed later than this has at least started.
+const STARTED_AT: Monotonic = Monotonic(1_000);
+/// After a start, the hosts are saved once the node has had this long to find its peers.
+const FIRST_HOSTS_MS: u64 = 60_000;
+/// Peers come and go all day, and each write wears the card.
+const HOSTS_INTERVAL_MS: u64 = DAY_MS / 4;
+
+/// What `run --rescue` gives to the node that it starts.
+pub struct Rescue {
+    pub mark: RunMarkFile,
+    /// Whether a start that finds the database damaged would now fetch the chain by itself.
+    pub may_fetch_chain: Box<dyn Fn() -> bool>,
+    /// What is missing from the configuration, if that may be damage as well as an edit.
+    pub doubt: Option<String>,
+}
+
+pub(super) struct Safeguards {
+    data_dir: PathBuf,
+    /// `None` if the key is not to be copied.
+    key_files: Option<KeyFiles>,
+    way_back: WayBack,
+    /// Whether `way_back` has changes that are not on disk.
+    is_unsaved: bool,
+    rescue: Option<Rescue>,
+    /// The numbers of the trust list and of the seal at the last check.
+    checked: (u32, u64),
+    next_check_at: Monotonic,
+    next_hosts_at: Monotonic,
+    has_started: bool,
+}
+
+impl Safeguards {
+    pub(super) fn new(
+        settings: &Settings,
+        way_back: WayBack,
+        rescue: Option<Rescue>,
+    ) -> Safeguards {
+        Safeguards {
+            data_dir: settings.data_dir.clone(),
+            key_files: Some(KeyFiles::of(settings)).filter(KeyFiles::may_be_copied),
+            way_back,
+            is_unsaved: false,
+            rescue,
+            checked: (0, 0),
+            next_check_at: Monotonic(0),
+            next_hosts_at: Monotonic(FIRST_HOSTS_MS),
+            has_started: false,
+        }
+    }
+
+    /// When [`Self::turn`] has to be called although no input has come.
+    pub(super) fn next_wake(&self) -> Option<Monotonic> {
+        (!self.has_started && self.rescue.is_some()).then_some(STARTED_AT)
+    }
+
+    /// Call this after each input. Returns whether the node is to restart for a repair.
+    pub(super) fn turn(&mut self, now: Monotonic, engine: &Engine) -> bool {
+        if !self.has_started && now >= STARTED_AT {
+            self.has_started = true;
+            if let Some(rescue) = &self.rescue {
+                rescue.mark.update(|it| (it.early_deaths, it.repairs) = (0, 0));
+            }
+        }
+
+        let is_due = now >= self.next_check_at;
+        if let Ok(node) = engine.node() {
+            let numbers = (node.network().list_number(), node.newest_seal().index);
+            let is_first_seal = !self.way_back.has_had_chain() && node.sealed_height().0 > 0;
+            let has_changed = std::mem::replace(&mut self.checked, numbers) != numbers;
+            if (has_changed || is_first_seal) && !is_due {
+                self.note_chain(node);
+                self.save_way_back();
+            }
+        }
+        if !is_due {
+            return false;
+        }
+
+        self.next_check_at = now.plus(IdlePace::of(engine.network()).safeguards_ms);
+        self.bring_up_to_date(now, engine);
+        engine.has_found_damage()
+            && self.rescue.as_ref().is_some_and(|it| (it.may_fetch_chain)())
+            && RepairRequest::Check.leave(&self.data_dir).is_ok()
+    }
+
+    /// Saves all that has changed. Call it also before the node stops.
+    pub(super) fn bring_up_to_date(&mut self, now: Monotonic, engine: &Engine) {
+        self.maintain_key(engine);
+        let Ok(node) = engine.node() else { return };
+
+        self.note_chain(node);
+        let contact = engine.contact().cloned();
+        self.is_unsaved |= contact != self.way_back.contact;
+        self.way_back.contact = contact;
+        if let Ok(restarts) = engine.read(stored_restarts) {
+            self.is_unsaved |= self.way_back.add_restarts(restarts);
+        }
+        if now >= self.next_hosts_at {
+            self.next_hosts_at = now.plus(HOSTS_INTERVAL_MS);
+            self.is_unsaved |= self.way_back.add_hosts(&Vec::from_iter(node.recent_hosts()));
+        }
+        self.save_way_back();
+    }
+
+    /// Ignores a failure, since the node's health reports a bad key file.
+    fn maintain_key(&self, engine: &Engine) {
+        if let Some(Ok(true)) = self.key_files.as_ref().map(|it| it.maintain(engine.secret_key())) {
+            log::warn!("the key file was damaged, and is repaired");
+            Repair::Key.note(&self.data_dir);
+        }
+    }
+
+    /// Notes the trust lists, whether the node is alone, and hosts that cannot wait.
+    fn note_chain(&mut self, node: &Node) {
+        self.is_unsaved |= self.way_back.add_lists(node.stored_lists());
+
+        let hosts = Vec::from_iter(node.recent_hosts());
+        if self.way_back.has_stale_hosts(&hosts) {
+            self.is_unsaved |= self.way_back.add_hosts(&hosts);
+        }
+
+        // Records can be final before the first round is sealed.
+        if node.sealed_height().0 == 0 {
+            return;
+        }
+        let has_others = node.connected_members().next().is_some()
+            || node.sealed_state().registry.iter().any(|it| it.address != node.address());
+        // A node that fetches its chain passes through the time in which the founder was alone.
+        let is_past_known = node.knows_own_past() && node.restore_progress().is_none();
+        if has_others || is_past_known || self.way_back.is_alone.is_none() {
+            let is_alone = Some(!has_others);
+            self.is_unsaved |= is_alone != self.way_back.is_alone;
+            self.way_back.is_alone = is_alone;
+        }
+    }
+
+    /// After a failure, the next check tries again.
+    fn save_way_back(&mut self) {
+        if self.is_unsaved {
+            self.is_unsaved = self.way_back.write(&self.data_dir).is_err();
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Counts the node's turns as their rounds are sealed. The counts outlast a core that is reopened.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use hypernode_core::contract::status::Duties;
+use hypernode_core::node::{Node, TurnView};
+use hypernode_core::report::turns::{TurnCounts, TurnOutcome};
+use hypernode_core::types::clock::Timestamp;
+
+use crate::disk::status_history::{HOUR_MS, HOURS_KEPT};
+use crate::documents::TurnsDocument;
+
+/// The turns of the rounds that were sealed since the process started.
+#[derive(Default)]
+pub(crate) struct TurnTally {
+    /// These counts never go down.
+    pub sealed: TurnCounts,
+    /// The counts that the history has not taken yet, by the hour of the turn.
+    pub by_hour: RefCell<BTreeMap<Timestamp, TurnCounts>>,
+    /// When the present core was opened, and how many of the blocks that it forged were lost.
+    core_opened_at: Option<Timestamp>,
+    lost_by_core: u64,
+}
+
+impl TurnTally {
+    /// Call this once after each event of the core.
+    pub(super) fn count(&mut self, node: &Node, now: Timestamp) {
+        let (opened_at, by_hour) =
+            (*self.core_opened_at.get_or_insert(now), self.by_hour.get_mut());
+        for turn in TurnView::just_sealed(node) {
+            self.sealed.add(turn);
+            let is_of_core = node.network().clock.end_of(turn.round, turn.slot) > opened_at;
+            self.lost_by_core += u64::from(turn.outcome == TurnOutcome::Lost && is_of_core);
+            by_hour.entry(Timestamp(turn.starts_at.0 / HOUR_MS * HOUR_MS)).or_default().add(turn);
+            if by_hour.len() as u64 > HOURS_KEPT {
+                by_hour.pop_first();
+            }
+        }
+    }
+
+    pub(super) fn on_core_reopened(&mut self) {
+        (self.core_opened_at, self.lost_by_core) = (None, 0);
+    }
+
+    /// Corrects the core's account of what it did by what the sealed chain says.
+    pub(crate) fn correct(&self, duties: &mut Duties, turns: &TurnsDocument) {
+        duties.forged = duties.forged.saturating_sub(self.lost_by_core);
+        duties.missed = turns.counts.missed;
+        duties.recent = turns.recent.iter().map(|it| it.to_duty()).collect();
+    }
+}

@@ -1,0 +1,235 @@
+//! Finds what is wrong with the machine and with its updates. None of it makes the node unhealthy.
+
+use std::path::{Path, PathBuf};
+
+use hypernode_core::report::health::Reason;
+use hypernode_core::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
+use hypernode_core::types::key::PublicKey;
+use hypernode_units::date::format_day;
+use rustix::fs::{Access, access};
+use rustix::io::Errno;
+use rustix::system::sysinfo;
+
+use super::{debian_updates, payouts};
+use crate::disk::file_permissions;
+use crate::disk::key_file::{self, KeyError};
+use crate::disk::publishers::TRUSTED_FILE;
+use crate::disk::update_status::UpdateStatus;
+use crate::host::card::runs_card_image;
+use crate::host::gauges::{self, Voltage};
+use crate::host::process;
+use crate::host::system_support::OsSupport;
+use crate::settings::Settings;
+
+/// The machine changes slowly, and each check reads a dozen files.
+const CHECK_INTERVAL_MS: u64 = 15_000;
+/// An updater that has not run for this long has stopped.
+const UPDATER_SILENT_MS_MAX: u64 = 2 * DAY_MS;
+/// The publishers may need weeks to sign.
+const EXPIRY_WARNING_MS: u64 = 30 * DAY_MS;
+/// After the machine has started, the updater gets this long to make up for the time it was off.
+const UPDATER_START_MS: u64 = 30 * 60_000;
+
+/// The problems that the last check of the machine has found.
+pub struct MachineHealth {
+    data_dir: PathBuf,
+    sign_dir: PathBuf,
+    key: PathBuf,
+    public_key: PublicKey,
+    problems: Vec<Reason>,
+    next_check_at: Monotonic,
+}
+
+impl MachineHealth {
+    pub(crate) fn new(settings: &Settings, public_key: PublicKey) -> MachineHealth {
+        MachineHealth {
+            data_dir: settings.data_dir.clone(),
+            sign_dir: settings.sign_dir.clone(),
+            key: settings.key.clone(),
+            public_key,
+            problems: Vec::new(),
+            next_check_at: Monotonic(0),
+        }
+    }
+
+    /// Checks the machine, unless that was done lately.
+    pub(crate) fn find_problems(&mut self, updater_dir: &Path, now: Now) -> &[Reason] {
+        if now.mono >= self.next_check_at {
+            self.next_check_at = now.mono.plus(CHECK_INTERVAL_MS);
+            self.problems = find_hardware_problems(Some(&self.data_dir));
+            self.problems.extend(find_system_problems(updater_dir, now.wall));
+            let dirs = [&*self.data_dir, &self.data_dir.join("chain"), &self.sign_dir];
+            self.problems.extend(find_file_problem(&self.key, self.public_key, &dirs));
+        }
+        &self.problems
+    }
+}
+
+/// What is wrong with disk space, memory, temperature and power supply.
+pub fn find_hardware_problems(data_dir: Option<&Path>) -> Vec<Reason> {
+    let free = data_dir.and_then(|dir| gauges::read_free_bytes(dir).ok());
+    let disk = free.filter(|it| *it < gauges::DISK_FREE_WARNING_BYTES).map(|it| {
+        Reason::new("disk", format!("the disk has only {} MiB free. Make room", it >> 20))
+    });
+    let sys = Path::new(gauges::SYSFS_PATH);
+    let memory = gauges::read_available_memory(sys)
+        .filter(|it| *it < gauges::LOW_MEMORY_BYTES)
+        .map(|_| Reason::new("memory", "the board is short of memory. Stop what else runs on it"));
+    let heat = gauges::read_millidegrees(sys)
+        .filter(|it| *it >= gauges::HOT_MILLIDEGREES)
+        .map(|_| Reason::new("temperature", "the board is too hot. Give it a heat sink and air"));
+    let power = matches!(gauges::read_voltage(sys), Some(Voltage::Low | Voltage::WasLow))
+        .then(|| Reason::new("power", "the power supply is too weak. Use one made for the board"));
+    [disk, memory, heat, power].into_iter().flatten().collect()
+}
+
+/// What would keep the node from starting again. It has its files open, so it runs on for now.
+fn find_file_problem(key: &Path, own: PublicKey, dirs: &[&Path]) -> Option<Reason> {
+    let is_unusable = |dir: &&Path| {
+        access(*dir, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK) == Err(Errno::ACCESS)
+            || file_permissions::stranger(dir).is_some()
+    };
+    let text = match key_file::read_key(key) {
+        Err(KeyError::Wide { .. }) => "other users have access to the node's key",
+        Err(KeyError::Io { error, .. }) if file_permissions::is_denied(&error) => {
+            "the node may no longer read its key"
+        }
+        Err(_) => {
+            return Some(key_problem());
+        }
+        Ok(found) if found.public() != own => return Some(key_problem()),
+        Ok(_) if dirs.iter().any(is_unusable) => {
+            "some of the node's files have a wrong owner or wrong permissions"
+        }
+        Ok(_) => return None,
+    };
+    Some(Reason::new("permissions", format!("{text}; `hypernode check` says more")))
+}
+
+fn key_problem() -> Reason {
+    let text = "the key file no longer holds the node's key. Download a backup, and then restart \
+                the board on its page";
+    Reason::new("key_damaged", text)
+}
+
+fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
+    let files = process::open_files_max()
+        .filter(|it| *it < gauges::LOW_OPEN_FILES_LIMIT)
+        .map(|it| Reason::new("open_files", format!("the node may open only {it} files")));
+    let system = OsSupport::of_machine()
+        .filter(|it| it.ends_soon(now))
+        .map(|it| Reason::new("system", it.sentence()));
+
+    let uptime_ms = u64::try_from(sysinfo().uptime).unwrap_or_default() * 1000;
+    let status = UpdateStatus::read(updater_dir)
+        .unwrap_or_else(|_| UpdateStatus::of_damaged_file(updater_dir));
+    let are_wanted = match status.policy.as_deref() {
+        Some(policy) => matches!(policy, "auto" | "notify"),
+        None => Path::new(TRUSTED_FILE).exists(),
+    };
+    let updates = why_updates_stopped(&status, now, uptime_ms).filter(|_| are_wanted).map(|why| {
+        Reason::new("updates_stopped", format!("{why}; `hypernode update status` says more"))
+    });
+    let expiry = find_expiry(&status, now);
+
+    let payouts = payouts::find_problem(&payouts::TimerFiles::installed(), now, uptime_ms);
+    let debian = runs_card_image()
+        .then(|| debian_updates::find_problem(Path::new(debian_updates::APT_DIR), now, uptime_ms));
+
+    [files, system, updates, expiry, debian.flatten(), payouts].into_iter().flatten().collect()
+}
+
+/// The updater's own words are left out, since not every client may see them.
+fn why_updates_stopped(status: &UpdateStatus, now: Timestamp, uptime_ms: u64) -> Option<String> {
+    if uptime_ms < UPDATER_START_MS {
+        return None;
+    }
+    if status.checked_at.map_or(uptime_ms, |at| now.since(at)) > UPDATER_SILENT_MS_MAX {
+        return Some("the board has not looked for updates for more than two days".to_owned());
+    }
+    if let Some(remedy) = &status.remedy {
+        return Some(format!("the board can get no further release: {remedy}"));
+    }
+
+    // A run that rejects a version also fails, but the next version is installed as usual.
+    let problem = status.problem.as_ref()?;
+    let is_rejection = status.rejected.as_ref().is_some_and(|it| problem.contains(&it.why));
+    (!is_rejection).then(|| "the board's last attempt to get updates has failed".to_owned())
+}
+
+fn find_expiry(status: &UpdateStatus, now: Timestamp) -> Option<Reason> {
+    let expires_at = status.expires_at.filter(|it| now < *it)?;
+    let text = format!(
+        "the release expires on {}, and boards then refuse it. Renew it, and have it signed again",
+        format_day(expires_at)
+    );
+    (expires_at.since(now) <= EXPIRY_WARNING_MS).then(|| Reason::new("release_expiring", text))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, Permissions};
+    use std::os::unix::fs::PermissionsExt;
+
+    use hypernode_core::types::key::SecretKey;
+
+    use super::*;
+
+    #[test]
+    fn key_that_would_stop_the_next_start_is_reported() {
+        let dir = tempfile::tempdir().unwrap();
+        let [own, other] = [5, 6].map(|it| SecretKey::from_seed([it; 32]));
+        let (path, pem) = (dir.path().join("key.pem"), own.to_pem());
+        for (text, mode, code) in [
+            (&*pem, 0o600, None),
+            (&*pem, 0o644, Some("permissions")),
+            ("", 0o600, Some("key_damaged")),
+            (&other.to_pem(), 0o600, Some("key_damaged")),
+        ] {
+            fs::write(&path, text).unwrap();
+            fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
+            assert_eq!(
+                find_file_problem(&path, own.public(), &[dir.path()]).map(|it| it.code).as_deref(),
+                code
+            );
+        }
+    }
+
+    #[test]
+    fn updates_have_stopped_when_the_updater_fails_or_stays_silent() {
+        let have_stopped = |day: Option<u64>, problem: Option<&str>, uptime_ms| {
+            let status = UpdateStatus {
+                checked_at: day.map(|it| Timestamp(it * DAY_MS)),
+                problem: problem.map(str::to_owned),
+                ..UpdateStatus::default()
+            };
+            why_updates_stopped(&status, Timestamp(10 * DAY_MS), uptime_ms).is_some()
+        };
+        assert!(!have_stopped(Some(9), None, DAY_MS));
+        assert!(have_stopped(Some(9), Some("the release has expired"), DAY_MS));
+        assert!(have_stopped(Some(7), None, DAY_MS));
+        assert!(!have_stopped(Some(7), None, 60_000), "the board was off");
+        assert!(have_stopped(None, None, 3 * DAY_MS), "the updater has never run");
+    }
+
+    #[test]
+    fn dead_end_comes_with_its_remedy() {
+        let status = UpdateStatus {
+            checked_at: Some(Timestamp(DAY_MS)),
+            remedy: Some("tell the publishers".to_owned()),
+            ..UpdateStatus::default()
+        };
+        let why = why_updates_stopped(&status, Timestamp(DAY_MS), DAY_MS).unwrap();
+        assert_eq!(why, "the board can get no further release: tell the publishers");
+    }
+
+    #[test]
+    fn release_is_expiring_in_its_last_thirty_days() {
+        let status =
+            UpdateStatus { expires_at: Some(Timestamp(100 * DAY_MS)), ..UpdateStatus::default() };
+        let is_expiring = |day: u64| find_expiry(&status, Timestamp(day * DAY_MS)).is_some();
+        assert!(!is_expiring(69));
+        assert!(is_expiring(70) && is_expiring(99));
+        assert!(!is_expiring(100), "the updater then reports a dead end");
+    }
+}

@@ -1,0 +1,59 @@
+//! What the shell knows about why members are away. The core sees only silence or a goodbye, which
+//! alerts would call a power cut or a board that was switched off.
+
+use std::collections::BTreeMap;
+
+use hypernode_core::contract::event::PeerId;
+use hypernode_core::node::Node;
+use hypernode_core::report::health::Reason;
+use hypernode_core::types::clock::{Now, Timestamp};
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::Message;
+
+use crate::documents::{KnownCauses, display_name};
+
+/// The announcement explains only an absence that begins within this time.
+const GOODBYE_WITHIN_MS: u64 = 60_000;
+
+/// The causes that this process has learned.
+#[derive(Default)]
+pub struct AbsenceCauses {
+    /// The missing members that answer through the mailbox.
+    pub running: Vec<PublicKey>,
+    /// The warning about those of them that a closed port keeps away.
+    pub blocked_port: Option<Reason>,
+    /// When members have announced that they start over.
+    started_over: BTreeMap<PublicKey, Timestamp>,
+}
+
+impl AbsenceCauses {
+    /// Notes a member's announcement, and ignores all other messages.
+    pub(crate) fn on_message(
+        &mut self,
+        node: &Node,
+        now: Timestamp,
+        peer: PeerId,
+        message: &Message,
+    ) {
+        if *message == Message::StartingOver {
+            let (state, network) = (node.sealed_state(), node.network());
+            self.started_over.retain(|key, _| state.member(&network.address_of(key)).is_some());
+            let sender = node.connected_members().find(|(id, _)| *id == peer);
+            self.started_over.extend(sender.map(|(_, key)| (key, now)));
+        }
+    }
+
+    pub(super) fn describe(&self, node: &Node, now: Now) -> KnownCauses {
+        let outdated = Vec::from_iter(node.outdated_members(now));
+        let name = |key| display_name(node.names(), key);
+        let started_over = self.started_over.iter().filter(|(key, at)| {
+            node.presence().missing(key).is_some_and(|it| it.since <= at.plus(GOODBYE_WITHIN_MS))
+        });
+
+        KnownCauses {
+            running: self.running.iter().map(name).collect(),
+            started_over: started_over.map(|(key, _)| name(key)).collect(),
+            outdated: outdated.iter().map(name).collect(),
+        }
+    }
+}

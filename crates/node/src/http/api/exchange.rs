@@ -1,0 +1,426 @@
+//! One connection of the API: reads its request, checks access, calls the route's handler, and
+//! writes the answer, all within the connection's deadline.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::io::ErrorKind;
+use std::pin::Pin;
+use std::time::Duration;
+
+use hyper::body::{Body, Bytes, Incoming};
+use hyper::header::{
+    ALLOW, CONTENT_ENCODING, HeaderMap, HeaderValue, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
+};
+use hyper::{Method, Request, StatusCode};
+use hypernode_core::types::clock::Monotonic;
+use hypernode_http::server::{self, Connection, FullResponse};
+use smol::Timer;
+use smol::future::FutureExt;
+use smol::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use smol::lock::{Semaphore, SemaphoreGuard};
+
+use super::access::{Access, Listener};
+use super::answer::ApiResult;
+use super::error::ApiError;
+use super::node_handle::NodeHandle;
+use super::request::{ApiRequest, Query};
+use super::route::{self, Handler, JSON};
+use super::service::ApiState;
+use super::stream::{self, RecordStream};
+use super::{public_list, writing};
+use crate::http::page;
+
+/// The longest head of a request.
+pub(crate) const HEAD_BYTES_MAX: usize = 16 * 1024;
+/// The longest body of most routes. A message has at most 4,096 bytes, and twice that in hex.
+pub(crate) const BODY_BYTES_MAX: usize = 16 * 1024;
+/// The longest body with records. One text can take 360 KiB in JSON if every byte is escaped.
+pub(crate) const LONG_BODY_BYTES_MAX: usize = 512 * 1024;
+/// How long a connection may stay open, unless its handler has a reason to wait.
+pub const CONNECTION_TIMEOUT_MS: u64 = 10_000;
+/// How long the owner may wait for work on a file. A slow board needs many seconds for a backup.
+const SLOW_WORK_TIMEOUT_MS: u64 = 60_000;
+/// The headers of every answer. Browsers must not cache or frame it, guess its type, or let another
+/// site load it. The page loads only its own files.
+const SECURITY_HEADERS: [(&str, &str); 5] = [
+    (
+        "content-security-policy",
+        "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+    ),
+    ("cache-control", "no-store"),
+    ("x-content-type-options", "nosniff"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("referrer-policy", "same-origin"),
+];
+
+/// The handling of the one request on a connection.
+pub struct HttpExchange<'a> {
+    service: &'a ApiState,
+    pub handle: &'a NodeHandle,
+    listener: &'a Listener,
+    connection: &'a Connection,
+    /// When the connection is closed, whether or not it has been answered.
+    deadline: Cell<Monotonic>,
+}
+
+enum Reply {
+    /// The status, the media type and the complete body.
+    Whole(StatusCode, &'static str, Bytes),
+    Stream(Box<RecordStream>),
+    /// The address at which the page is.
+    Redirect(String),
+}
+
+/// Answers one request on a stream, and closes it. `may_send` is asked whether there is memory for
+/// an answer of the given length.
+pub(crate) async fn serve_connection(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    service: &ApiState,
+    listener: &Listener,
+    connection: &Connection,
+    may_send: impl Fn(usize) -> bool,
+) {
+    let handle = &service.handle;
+    let exchange =
+        HttpExchange { service, handle, listener, connection, deadline: Cell::default() };
+    exchange.close_after(CONNECTION_TIMEOUT_MS);
+
+    let serving = async {
+        // The future is boxed, so that its memory is free while a stream runs.
+        if let Some(records) = Box::pin(exchange.serve(&mut stream, may_send)).await {
+            exchange.send_events(stream, records).await;
+        }
+    };
+    let expired = async {
+        while let left @ 1.. = exchange.deadline.get().since(handle.now().mono) {
+            Timer::after(Duration::from_millis(left.min(CONNECTION_TIMEOUT_MS))).await;
+        }
+    };
+    serving.or(expired).await;
+}
+
+impl HttpExchange<'_> {
+    /// The state of an application, for its own handlers.
+    pub fn app<T: 'static>(&self) -> &T {
+        self.service.app()
+    }
+
+    pub fn close_after(&self, ms: u64) {
+        self.deadline.set(self.handle.now().mono.plus(ms));
+    }
+
+    /// Reads the request and answers it. If it asks for a stream of records, this returns the
+    /// stream, and writes nothing.
+    async fn serve(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+        may_send: impl Fn(usize) -> bool,
+    ) -> Option<RecordStream> {
+        let (hand_over, handed) = smol::channel::bounded(1);
+        let respond = async |request| match self.dispatch(request).await {
+            Ok(Reply::Whole(_, _, bytes)) if !may_send(bytes.len()) => {
+                error_response(&busy_error())
+            }
+            Ok(Reply::Whole(status, media_type, bytes)) => response(status, media_type, bytes),
+            Ok(Reply::Stream(records)) => {
+                // hyper must not answer. The `or` below takes the stream, and drops hyper's future.
+                hand_over.try_send(*records).unwrap_or_default();
+                smol::future::pending().await
+            }
+            Ok(Reply::Redirect(location)) => redirect_response(&location),
+            Err(error) => error_response(&error),
+        };
+
+        let answered = async {
+            let serving = server::serve_http1(
+                stream,
+                Duration::from_millis(CONNECTION_TIMEOUT_MS),
+                |http| http.max_buf_size(HEAD_BYTES_MAX).keep_alive(false),
+                respond,
+            );
+            if let Err(error) = serving.await {
+                log::debug!("the API lost a connection: {error}");
+            }
+            None
+        };
+        answered.or(async { handed.recv().await.ok() }).await
+    }
+
+    /// Finds the route of a request, checks access, and runs the handler.
+    async fn dispatch(&self, request: Request<Incoming>) -> Result<Reply, ApiError> {
+        let HttpExchange { service, handle, connection, .. } = *self;
+        let (head, incoming) = request.into_parts();
+        let (needed, route) = route::find(&service.apps, &head.method, head.uri.path());
+        let client = self.listener.authorize(service, &head, needed)?;
+        if let Some(location) = service.page.find_redirect(head.uri.path()) {
+            return Ok(Reply::Redirect(location));
+        }
+        // An unknown path is reported only to a client that has passed the access check.
+        let route = route?;
+
+        service.refresh_stale_health_problems(handle.now().mono);
+
+        let header = |name: &str| head.headers.get(name).map(HeaderValue::as_bytes);
+        let request = |body: Bytes| -> Result<ApiRequest<'_>, ApiError> {
+            if !body.is_empty() {
+                refuse_compressed(&head.headers)?;
+            }
+            let query = Query::parse(
+                head.uri.query().unwrap_or(""),
+                &route.numeric_query_options,
+                &route.text_query_options,
+            )?;
+            let path_parameter = head.uri.path().rsplit('/').next().unwrap_or("");
+            Ok(ApiRequest { service, handle, connection, client, path_parameter, query, body })
+        };
+        let is_post = head.method == Method::POST;
+        let short_request = async |body| {
+            request(if is_post { read_body(body, BODY_BYTES_MAX).await? } else { Bytes::new() })
+        };
+
+        // A HEAD runs the same handler as a GET, and hyper leaves the body out of the answer.
+        let (status, body) = match route.handler {
+            Handler::Sync(handler) if is_post => handler(&short_request(incoming).await?)?,
+            Handler::Sync(handler) => self.throttle(|| handler(&request(Bytes::new())?)).await?,
+            Handler::Async(handler) => handler(&short_request(incoming).await?).await?,
+            Handler::LongBody(handler) => {
+                if needed >= Access::Write {
+                    self.close_after(SLOW_WORK_TIMEOUT_MS);
+                }
+                let _permit = acquire_long_body_permit(&incoming, &service.long_body_permits).await;
+                handler(&request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?).await?
+            }
+            Handler::WriteRecords => {
+                self.write_records(incoming, request, header("idempotency-key")).await?
+            }
+            Handler::Stream if head.method == Method::HEAD => {
+                self.throttle(|| RecordStream::open(&request(Bytes::new())?, None)).await?;
+                (StatusCode::OK, Vec::new())
+            }
+            Handler::Stream => {
+                let records = RecordStream::open(&request(Bytes::new())?, header("last-event-id"))?;
+                service.mark_long_lived(connection)?;
+                return Ok(Reply::Stream(Box::new(records)));
+            }
+            Handler::Raw(handler) => {
+                let (status, media_type, answer) = handler(self, &head, incoming).await?;
+                // A read can wait for changes, and its token may have been revoked meanwhile.
+                if needed == Access::Read {
+                    self.listener.authorize(service, &head, needed)?;
+                }
+                return Ok(Reply::Whole(status, media_type, answer));
+            }
+            Handler::PageFile => return self.serve_page_file(head.uri.path()).await,
+        };
+
+        if !head.method.is_safe() {
+            handle.request_tick();
+        }
+        Ok(Reply::Whole(status, route.media_type, body.into()))
+    }
+
+    async fn serve_page_file(&self, path: &str) -> Result<Reply, ApiError> {
+        // A visitor gets the list's page also while the list is off. The page then says so.
+        let is_off = path == page::PUBLIC_LIST_PATH && !public_list::is_on(self.service);
+        let status = if is_off { StatusCode::NOT_FOUND } else { StatusCode::OK };
+
+        let file = self.throttle(|| self.service.page.find(path)).await;
+        let (media_type, bytes) =
+            file.ok_or_else(|| ApiError::not_found("there is nothing of this name"))?;
+        Ok(Reply::Whole(status, media_type, bytes))
+    }
+
+    /// Runs a read: at once for the socket, and in turn with other clients for the port.
+    pub async fn throttle<T>(&self, read: impl FnOnce() -> T) -> T {
+        if matches!(self.listener, Listener::Socket) {
+            return read();
+        }
+        self.connection.is_request_queued.set(true);
+        let result = self.handle.throttle(read).await;
+        self.connection.is_request_queued.set(false);
+        result
+    }
+
+    /// Writes the records in a body, which is dropped before any wait for their seal.
+    async fn write_records<'r>(
+        &self,
+        incoming: Incoming,
+        request: impl Fn(Bytes) -> Result<ApiRequest<'r>, ApiError>,
+        key: Option<&[u8]>,
+    ) -> ApiResult {
+        let HttpExchange { service, handle, connection, .. } = *self;
+
+        connection.is_request_queued.set(true);
+        // This is polled only if no permit is free, and never completes. The requests that have the
+        // permits may be waiting for the quota, so our connection must stay open for as long.
+        let extend_deadline = async {
+            if let Some(wait_ms) = writing::quota_wait_ms(&handle.context, key) {
+                self.keep_open_for(wait_ms).unwrap_or_default();
+            }
+            smol::future::pending().await
+        };
+        let permit = acquire_long_body_permit(&incoming, &service.long_body_permits)
+            .or(extend_deadline)
+            .await;
+        connection.is_request_queued.set(false);
+        self.close_after(CONNECTION_TIMEOUT_MS);
+
+        let request = request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?;
+        if !writing::should_wait_for_seal(&request.query)? {
+            return self.write_within_quota(&request, key).await?.answer(&handle.context);
+        }
+
+        // If too many others are waiting, the request must fail before anything is written.
+        let wait_ms = writing::seal_wait_ms(&handle.context);
+        self.keep_open_for(wait_ms)?;
+        let accepted = self.write_within_quota(&request, key).await?;
+
+        // A wait for the quota may have used up or changed the deadline.
+        self.close_after(wait_ms + CONNECTION_TIMEOUT_MS);
+        drop((request, permit));
+        accepted.answer_when_sealed(service, wait_ms).await
+    }
+
+    /// Writes records, and tries again in later rounds as far as [`writing::quota_wait_ms`] allows.
+    async fn write_within_quota(
+        &self,
+        request: &ApiRequest<'_>,
+        key: Option<&[u8]>,
+    ) -> Result<writing::AcceptedRecords, ApiError> {
+        let mut waited_ms = 0;
+        loop {
+            let refusal = match writing::write(request, key).await {
+                Err(error) if error.status == StatusCode::TOO_MANY_REQUESTS => error,
+                result => return result,
+            };
+            let pause_ms = 1_000 * refusal.retry_after.unwrap_or(0).max(1);
+            waited_ms += pause_ms;
+            let is_too_long =
+                writing::quota_wait_ms(request.context(), key).is_none_or(|most| waited_ms > most);
+            if is_too_long || self.keep_open_for(pause_ms).is_err() {
+                return Err(refusal);
+            }
+            Timer::after(Duration::from_millis(pause_ms)).await;
+        }
+    }
+
+    /// Lets the connection outlast a wait. Fails if too many others are waiting.
+    pub fn keep_open_for(&self, wait_ms: u64) -> Result<(), ApiError> {
+        self.service.mark_long_lived(self.connection)?;
+        self.close_after(wait_ms + CONNECTION_TIMEOUT_MS);
+        Ok(())
+    }
+
+    /// Writes a stream of records without hyper, which would hold 40 KiB for each. The next piece
+    /// is made when the kernel has taken the last, so a slow reader costs one piece and no work.
+    async fn send_events(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+        mut records: RecordStream,
+    ) {
+        let (mut reader, mut writer) = smol::io::split(stream);
+        // Without `x-accel-buffering`, nginx would hold the events back.
+        let own = [
+            ("content-type", stream::MEDIA_TYPE),
+            ("connection", "close"),
+            ("x-accel-buffering", "no"),
+        ];
+
+        let mut piece = b"HTTP/1.1 200 OK\r\n".to_vec();
+        for (name, value) in SECURITY_HEADERS.into_iter().chain(own) {
+            piece.extend(format!("{name}: {value}\r\n").bytes());
+        }
+        piece.extend(b"\r\n");
+
+        let writing = async {
+            loop {
+                self.close_after(stream::CLIENT_STALL_TIMEOUT_MS);
+                writer.write_all(&std::mem::take(&mut piece)).await.ok()?;
+                self.close_after(stream::CLIENT_STALL_TIMEOUT_MS);
+                piece = records.next(self.service).await?;
+            }
+        };
+        // The client sends nothing after its request, so any read that returns ends the stream.
+        writing.or(async { reader.read(&mut [0]).await.ok() }).await;
+    }
+}
+
+/// Waits for a permit, unless the body is known to be within [`BODY_BYTES_MAX`].
+pub async fn acquire_long_body_permit<'a>(
+    body: &Incoming,
+    permits: &'a Semaphore,
+) -> Option<SemaphoreGuard<'a>> {
+    let is_short = body.size_hint().upper().is_some_and(|it| it <= BODY_BYTES_MAX as u64);
+    if is_short { None } else { Some(permits.acquire().await) }
+}
+
+/// Refuses a compressed body. The node does not unpack any, and a parser would blame its content.
+pub fn refuse_compressed(headers: &HeaderMap) -> Result<(), ApiError> {
+    // Some clients name a character set in this header, and send a plain body.
+    let is_method = |name: &[u8]| {
+        ["gzip", "x-gzip", "deflate", "br", "zstd"]
+            .iter()
+            .any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
+    };
+    if headers.get(CONTENT_ENCODING).is_some_and(|it| is_method(it.as_bytes())) {
+        let message = "the body is compressed, and the node does not unpack gzip or the like";
+        let action = "send it uncompressed, without Content-Encoding";
+        return Err(ApiError::new(
+            StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            "compressed",
+            message,
+            action,
+        ));
+    }
+    Ok(())
+}
+
+/// Reads a body to its end. Closing with unread bytes makes a reset, which would overtake the answer.
+pub async fn discard_body(mut body: Incoming) {
+    while let Some(Ok(_)) = poll_fn(|waker| Pin::new(&mut body).poll_frame(waker)).await {}
+}
+
+fn busy_error() -> ApiError {
+    let message = "your programs have too many answers that they have not read yet";
+    ApiError::unavailable("busy", message, "ask again in a moment, with fewer requests at once")
+}
+
+pub fn error_response(error: &ApiError) -> FullResponse {
+    let mut response = response(error.status, JSON, error.to_json().into());
+    let headers = response.headers_mut();
+    if let Some(seconds) = error.retry_after {
+        headers.insert(RETRY_AFTER, seconds.into());
+    }
+    if let Some(method) = error.allowed {
+        let methods = HeaderValue::from_str(&method.replace("GET", "GET, HEAD"));
+        headers.insert(ALLOW, methods.expect("they are plain words"));
+    }
+    if error.status == StatusCode::UNAUTHORIZED {
+        headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    }
+    response
+}
+
+fn redirect_response(location: &str) -> FullResponse {
+    let mut response = response(StatusCode::MOVED_PERMANENTLY, "text/plain", Bytes::new());
+    response.headers_mut().insert(LOCATION, location.parse().expect("it is the name of a page"));
+    response
+}
+
+pub fn response(status: StatusCode, media_type: &'static str, body: Bytes) -> FullResponse {
+    let mut response = server::response(status, media_type, body);
+    for (name, value) in SECURITY_HEADERS {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+pub async fn read_body(body: Incoming, bytes_max: usize) -> Result<Bytes, ApiError> {
+    hypernode_http::read_body(body, bytes_max).await.map_err(|error| match error.kind() {
+        ErrorKind::FileTooLarge => {
+            let message = format!("the body is longer than {} KiB", bytes_max / 1024);
+            ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message, "send less")
+        }
+        _ => ApiError::bad_request("bad_body", "the body did not arrive whole"),
+    })
+}

@@ -1,0 +1,243 @@
+//! Measures the node every ten seconds, and keeps a row for each hour.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::path::{Path, PathBuf};
+
+use hypernode_core::report::health::Health;
+use hypernode_core::types::clock::{Monotonic, Timestamp};
+
+use super::ApiContext;
+use super::error::ApiError;
+use crate::disk::status_history::{HOUR_MS, HOURS_KEPT, HistoryFile};
+use crate::documents::{HistoryDocument, HistoryRow};
+use crate::host::process;
+use crate::host::ticker::period_end;
+use crate::net::byte_count;
+
+const SAMPLE_INTERVAL_MS: u64 = 10_000;
+/// The number of samples kept in memory, which cover an hour.
+const RECENT_SAMPLES_MAX: usize = 360;
+/// The upper bounds of the buckets in which the delays of seals are counted.
+pub(crate) const SEAL_DELAY_BUCKETS_MS: [u64; 9] =
+    [50, 100, 250, 500, 1_000, 2_500, 10_000, 60_000, 600_000];
+
+/// Samples the node's resource use and duties, and sums the samples up by hour.
+pub struct StatusHistory {
+    data_dir: Option<PathBuf>,
+    /// The counters at the last sample.
+    last: Counters,
+    recent_samples: VecDeque<HistoryRow>,
+    /// The sum of the current hour's samples so far.
+    current_hour: Option<HistoryRow>,
+    /// The turns that are in no row yet, by their hour. A turn is judged when its round is sealed,
+    /// which can be hours later. They are saved with the current hour, to spare the card.
+    unsaved_turns: BTreeMap<Timestamp, TurnTotals>,
+    pub delays: SealDelays,
+}
+
+/// The delays of all seals since the start.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct SealDelays {
+    pub count: u64,
+    pub sum_ms: u64,
+    /// How many delays were at most each bound of [`SEAL_DELAY_BUCKETS_MS`]. None exceeds `count`.
+    pub within: [u64; SEAL_DELAY_BUCKETS_MS.len()],
+    last_seal_index: u64,
+}
+
+/// The cumulative counters at one moment. A sample is the difference between two such readings.
+#[derive(Debug, Clone, Copy, Default)]
+struct Counters {
+    at: Monotonic,
+    cpu_ms: u64,
+    written_bytes: u64,
+    bytes_received_and_sent: (u64, u64),
+    delays: SealDelays,
+}
+
+impl StatusHistory {
+    /// Starts measuring. Without a data directory, finished hours are not saved.
+    pub(crate) fn new(context: &ApiContext, data_dir: Option<&Path>) -> StatusHistory {
+        let (delays, now) = (SealDelays::default(), context.clock.now());
+        let last = Counters::now(now.mono, delays);
+        if let Some(Err(error)) = data_dir.map(|dir| HistoryFile::in_dir(dir).repair()) {
+            log::warn!("the history of the status cannot be checked or repaired: {error}");
+        }
+        StatusHistory {
+            data_dir: data_dir.map(Path::to_owned),
+            last,
+            recent_samples: VecDeque::new(),
+            current_hour: None,
+            unsaved_turns: BTreeMap::new(),
+            delays,
+        }
+    }
+
+    /// Counts the delay of the newest seal, if this node saw it being decided.
+    pub(crate) fn record_seal_delay(&mut self, context: &ApiContext) {
+        let Ok(status) = context.engine.borrow().node_status(context.clock.now()) else { return };
+        let delays = &mut self.delays;
+        let is_new =
+            std::mem::replace(&mut delays.last_seal_index, status.seal.index) != status.seal.index;
+        let Some(delay) = status.seal.delay_ms.filter(|_| is_new) else { return };
+        (delays.count, delays.sum_ms) = (delays.count + 1, delays.sum_ms + delay);
+        for (within, bound) in delays.within.iter_mut().zip(SEAL_DELAY_BUCKETS_MS) {
+            *within += u64::from(delay <= bound);
+        }
+    }
+
+    /// Takes a sample, if one is due.
+    pub(crate) fn tick(&mut self, context: &ApiContext, now: Monotonic) {
+        if now >= period_end(self.last.at, SAMPLE_INTERVAL_MS) {
+            self.sample(context);
+        }
+    }
+
+    /// Saves the current hour when the node stops.
+    pub(crate) fn save_on_shutdown(&mut self, context: &ApiContext) {
+        self.sample(context);
+        self.save_hour();
+    }
+
+    /// Bytes of the database, and free bytes on its disk.
+    pub(crate) fn database_and_free_bytes(&self) -> Option<(u64, u64)> {
+        let dir = self.data_dir.as_ref()?;
+        let (database, disk) =
+            (dir.join("chain/data.mdb").metadata().ok()?, rustix::fs::statvfs(dir).ok()?);
+        Some((database.len(), disk.f_bavail.saturating_mul(disk.f_frsize)))
+    }
+
+    /// The rows of the last `hours` hours, and the recent samples.
+    pub(crate) fn document(&self, now: Timestamp, hours: u64) -> Result<HistoryDocument, ApiError> {
+        let stored = self.file().map(|file| file.read(now, hours)).transpose();
+        let stored = stored.map_err(|error| {
+            ApiError::storage_failed(format!("status.history: {error}"), "delete that file")
+        })?;
+        let from = (now.0 / HOUR_MS + 1).saturating_sub(hours) * HOUR_MS;
+        let mut hours = stored.unwrap_or_default();
+        hours.retain(|row| self.current_hour.is_none_or(|present| row.at < present.at));
+        hours.extend(self.current_hour);
+        for (&at, &turns) in self.unsaved_turns.range(Timestamp(from)..) {
+            match hours.binary_search_by_key(&at, |row| row.at) {
+                Ok(index) => hours[index] = with_turns(hours[index], turns),
+                Err(index) => hours
+                    .insert(index, with_turns(HistoryRow { at, ..HistoryRow::default() }, turns)),
+            }
+        }
+        Ok(HistoryDocument { hours, recent: self.recent_samples.iter().copied().collect() })
+    }
+
+    /// Measures the time since the last sample, and adds it to the recent samples and to the hour.
+    fn sample(&mut self, context: &ApiContext) {
+        let now = context.clock.now();
+        let (verdict, facts) = &*context.engine.borrow().judge_recently(now);
+        let status = facts.as_ref().map(|it| &it.status);
+
+        let current = Counters::now(now.mono, self.delays);
+        let previous = std::mem::replace(&mut self.last, current);
+        let mut row = current.since(&previous);
+        row.at = Timestamp(now.wall.0.saturating_sub(now.mono.since(previous.at)));
+        row.memory_bytes = process::memory_bytes().unwrap_or(0);
+        let (file_bytes, free_bytes) = self.database_and_free_bytes().unwrap_or_default();
+        // The size that `status` shows. The file is larger, as it has free pages too.
+        let used_bytes = status.and_then(|it| Some(it.disk?.used_bytes));
+        row.database_bytes = used_bytes.unwrap_or(file_bytes);
+        row.disk_free_bytes = free_bytes;
+        if verdict.health == Health::Healthy {
+            row.healthy_seconds = row.seconds;
+        }
+
+        if self.recent_samples.len() == RECENT_SAMPLES_MAX {
+            self.recent_samples.pop_front();
+        }
+
+        // A turn to forge is judged when its round is sealed, which can be hours later. So it is saved
+        // under the hour in which it took place, and not with `row`. The recent sample includes only
+        // the turns of this hour and the previous one.
+        let mut sample = row;
+        for (hour, turns) in context.engine.borrow().tally.by_hour.take() {
+            let turns = TurnTotals { forged: turns.forged, failed: turns.missed + turns.lost };
+            let unsaved = self.unsaved_turns.entry(hour).or_default();
+            unsaved.forged += turns.forged;
+            unsaved.failed += turns.failed;
+            if now.wall.since(hour) < 2 * HOUR_MS {
+                sample = with_turns(sample, turns);
+            }
+        }
+        self.recent_samples.push_back(sample);
+
+        // With a wrong clock the row would take the place of another hour.
+        if status.is_none_or(|it| it.clock.trusted) {
+            self.add_to_hour(&row, Timestamp(now.wall.0 / HOUR_MS * HOUR_MS));
+        }
+    }
+
+    fn add_to_hour(&mut self, row: &HistoryRow, at: Timestamp) {
+        if self.current_hour.is_none_or(|hour| hour.at != at) {
+            self.save_hour();
+            // The node may have run in this hour before.
+            let stored = self.file().and_then(|file| file.read(at, 1).ok()?.pop());
+            self.current_hour = Some(stored.unwrap_or(HistoryRow { at, ..HistoryRow::default() }));
+        }
+        self.current_hour.iter_mut().for_each(|hour| hour.merge_next_period(row));
+    }
+
+    fn save_hour(&mut self) {
+        let Some(current) = &mut self.current_hour else { return };
+        let mut turns = std::mem::take(&mut self.unsaved_turns);
+        *current = with_turns(*current, turns.remove(&current.at).unwrap_or_default());
+        let (current, Some(file)) = (*current, self.file()) else { return };
+        // An older row would take the place of a newer one in the file.
+        turns.retain(|at, _| current.at.since(*at) < HOURS_KEPT * HOUR_MS);
+        let others = turns.into_iter().map(|(at, turns)| {
+            let stored = file.read(at, 1).ok().and_then(|mut rows| rows.pop());
+            with_turns(stored.unwrap_or(HistoryRow { at, ..HistoryRow::default() }), turns)
+        });
+        if let Err(error) = others.chain([current]).try_for_each(|row| file.write(&row)) {
+            log::warn!("the last hour is missing in the history of the status: {error}");
+        }
+    }
+
+    fn file(&self) -> Option<HistoryFile> {
+        self.data_dir.as_deref().map(HistoryFile::in_dir)
+    }
+}
+
+/// The node's turns in one hour.
+#[derive(Clone, Copy, Default)]
+struct TurnTotals {
+    forged: u64,
+    /// Those that were missed or lost.
+    failed: u64,
+}
+
+fn with_turns(row: HistoryRow, turns: TurnTotals) -> HistoryRow {
+    HistoryRow { forged: row.forged + turns.forged, missed: row.missed + turns.failed, ..row }
+}
+
+impl Counters {
+    fn now(at: Monotonic, delays: SealDelays) -> Counters {
+        Counters {
+            at,
+            cpu_ms: process::cpu_ms(),
+            written_bytes: process::bytes_written().unwrap_or(0),
+            bytes_received_and_sent: byte_count::total_received_and_sent(),
+            delays,
+        }
+    }
+
+    fn since(&self, last: &Counters) -> HistoryRow {
+        let seals = self.delays.count - last.delays.count;
+        HistoryRow {
+            // Rounding each end, and not the difference, makes the seconds of many rows add up.
+            seconds: self.at.0 / 1000 - last.at.0 / 1000,
+            cpu_ms: self.cpu_ms.saturating_sub(last.cpu_ms),
+            written_bytes: self.written_bytes.saturating_sub(last.written_bytes),
+            received_bytes: self.bytes_received_and_sent.0 - last.bytes_received_and_sent.0,
+            sent_bytes: self.bytes_received_and_sent.1 - last.bytes_received_and_sent.1,
+            seals,
+            seal_delay_ms: (self.delays.sum_ms - last.delays.sum_ms).checked_div(seals),
+            ..HistoryRow::default()
+        }
+    }
+}

@@ -1,0 +1,270 @@
+//! The part of the API that makes invitations and join lines, revokes invitations, and declines
+//! requests to join.
+
+use std::net::IpAddr;
+
+use hypernode_core::contract::discovery::Mapping;
+use hypernode_core::contract::event::{Answer, InvitationOrder, Request};
+use hypernode_core::contract::status::PortStatus;
+use hypernode_core::node::Node;
+use hypernode_core::rules::refusal::Refusal;
+use hypernode_core::types::endpoint::{Endpoint, Family};
+use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
+use hypernode_core::types::invitation::OpenInvitation;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::name::Name;
+use serde::Serialize;
+
+use super::answer::{ApiResult, ask_core, no_storage_error, ok};
+use super::request::ApiRequest;
+use super::{ApiContext, ApiError};
+use crate::documents::join_line::{self, JoinLineDocument};
+use crate::documents::{
+    ENDPOINTS_MAX, EncodedInvitation, EndedInvitations, InvitationChange, InvitationDocument,
+    PortDocument, one_time_key,
+};
+use crate::host::container::is_bridge_ip;
+use crate::host::random;
+use crate::net::discovery::route;
+
+/// `hypernode.invite/1`, with what the page needs beside the invitation.
+#[derive(Serialize)]
+struct NewInvitation {
+    #[serde(flatten)]
+    invitation: EncodedInvitation,
+    key: PublicKey,
+    port: PortDocument,
+}
+
+/// The invitations that can be revoked (`hypernode.invitations/1`).
+#[derive(Serialize)]
+struct InvitationsDocument {
+    invitations: Vec<ListedInvitation>,
+    port: PortDocument,
+}
+
+#[derive(Serialize)]
+struct ListedInvitation {
+    key: PublicKey,
+    until_hour: u32,
+    /// In Unix seconds.
+    until: u64,
+    /// Who has asked to join with it.
+    used_by: Option<Name>,
+}
+
+/// Lists our invitations that have not expired, and have led to no member.
+pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
+    let (engine, now) = (request.engine(), request.now());
+    let node = engine.node()?;
+    let describe = |open: OpenInvitation| {
+        let used = node.join_requests().find(|it| it.request.invitation == open.key);
+        let (until, used_by) = (open.until().0 / 1000, used.map(|it| it.request.name));
+        ListedInvitation { key: open.key, until_hour: open.until_hour, until, used_by }
+    };
+    let open = engine.read(|db| node.open_invitations(db, now))?;
+    let invitations = open.into_iter().map(describe).collect();
+    let port = describe_port(&node.status(now).ports, engine.listen());
+    ok("hypernode.invitations/1", InvitationsDocument { invitations, port })
+}
+
+/// The join line of a public network. It adds hosts of today's members to those of the network
+/// file, which may all be gone.
+pub(crate) fn serve_join_line(request: &ApiRequest<'_>) -> ApiResult {
+    let address = request.query.text("address")?.as_deref().map(HostPort::typed).transpose();
+    let address = address.map_err(ApiError::bad_query)?;
+
+    let engine = request.engine();
+    let (node, mut network) = (engine.node()?, engine.network().clone());
+    // Signed restarts would make the join line long, and a new node fetches them from its peers.
+    network.checkpoints.clone_from(&engine.network_file().checkpoints);
+
+    let named = join_line::hosts(&network);
+    // An address in our home is of no use to strangers, unless the whole network is in that home.
+    let is_local = named.iter().all(HostPort::is_private);
+    let known = node.other_hosts().into_iter().chain(node.own_hosts());
+    let known = known.filter(|host| is_local || !host.is_private());
+
+    let mut added = Vec::new();
+    for host in address.into_iter().chain(known) {
+        if added.len() < ENDPOINTS_MAX && !named.contains(&host) && !added.contains(&host) {
+            added.push(host);
+        }
+    }
+    network.peers.truncate(PEERS_MAX - added.len());
+    network.peers.extend(added);
+
+    let document = JoinLineDocument::new(&network).map_err(|error| {
+        ApiError::unprocessable(error.code(), error.to_string(), error.action())
+    })?;
+    ok("hypernode.join_line/1", document)
+}
+
+/// An invitation for the owner of a one-time key. The node does not remember it.
+pub(crate) fn sign_for_key(request: &ApiRequest<'_>) -> ApiResult {
+    let bad = |_| ApiError::bad_request("bad_key", "a public key is 32 bytes in hex");
+    let key = request.path_parameter.parse().map_err(bad)?;
+    ok("hypernode.invitation/1", sign(request.context(), &key)?)
+}
+
+/// Makes or revokes invitations, or declines a request to join.
+pub(crate) async fn change_invitations(request: &ApiRequest<'_>) -> ApiResult {
+    let change = request.parse_json_body("bad_invitation")?;
+    if let InvitationChange::Make { key } = change {
+        let document = sign_with_present_address(request, &key).await?;
+        submit_order(request.context(), remember_order(key, &document)).await?;
+        return ok("hypernode.invitation/1", document);
+    }
+    if let InvitationChange::Line { address } = &change {
+        return create_full_invitation(request, address.as_deref().unwrap_or_default().trim())
+            .await;
+    }
+    let (wanted, ended) = plan_revocation(request.context(), &change)?;
+    submit_order(request.context(), wanted).await?;
+    ok("hypernode.revoked/1", ended)
+}
+
+/// The order with which the core remembers an invitation, so that it can be revoked.
+fn remember_order(key: PublicKey, document: &InvitationDocument) -> InvitationOrder {
+    let until_hour = document.voucher().map_or(0, |voucher| voucher.until_hour);
+    InvitationOrder::Remember(OpenInvitation { key, until_hour })
+}
+
+/// Makes a one-time key and answers with the complete invitation, for clients that cannot make a
+/// key.
+async fn create_full_invitation(request: &ApiRequest<'_>, address: &str) -> ApiResult {
+    let context = request.context();
+    let address = (!address.is_empty()).then(|| HostPort::typed(address)).transpose();
+    let address = address.map_err(|why| ApiError::bad_request("bad_invitation", why))?;
+    let secret = random::bytes()?;
+    let key = one_time_key(&secret).public();
+    let document = sign_with_present_address(request, &key).await?;
+    let remember = remember_order(key, &document);
+    let invitation = document
+        .complete_with_secret(secret, address)
+        .ok_or_else(|| ApiError::no_address("give its address, such as 192.168.1.11:6969"))?;
+    submit_order(context, remember).await?;
+    let engine = context.engine.borrow();
+    let port = describe_port(&engine.node_status(context.clock.now())?.ports, engine.listen());
+    ok("hypernode.invite/1", NewInvitation { invitation, key, port })
+}
+
+/// The core knows no public address before a friend has joined, and an old one after a move.
+async fn sign_with_present_address(
+    request: &ApiRequest<'_>,
+    key: &PublicKey,
+) -> Result<InvitationDocument, ApiError> {
+    let document = sign(request.context(), key)?;
+    let outer_ip = request.handle.look_up_outer_ip_if_allowed().await;
+    request.handle.wait_for_first_address().await;
+    Ok(InvitationDocument { own: request.handle.hosts_with(outer_ip), ..document })
+}
+
+fn sign(context: &ApiContext, key: &PublicKey) -> Result<InvitationDocument, ApiError> {
+    let engine = context.engine.borrow();
+    let (node, id) = (engine.node()?, engine.network().id());
+    let now = context.clock.now();
+    let document =
+        InvitationDocument::new(node, id, key, now).ok_or_else(ApiError::cannot_invite)?;
+    Ok(InvitationDocument { others: promising_hosts(node, engine.entry_points()), ..document })
+}
+
+/// The hosts of other members, beginning with those at which a newcomer most likely gets through.
+///
+/// The only open port may be that of a member that is off just now, so such members count too.
+fn promising_hosts(node: &Node, entry_points: &[HostPort]) -> Vec<HostPort> {
+    let mut hosts = node.other_hosts();
+    for absent in node.unreached() {
+        let known = absent.tried.iter().filter_map(|it| HostPort::typed(&it.host).ok());
+        // A founder learns its public address only a while after its first friend has joined.
+        let is_hidden = known.clone().all(|it| it.is_private());
+        for host in known.chain(entry_points.iter().filter(|_| is_hidden).cloned()) {
+            if !hosts.contains(&host) {
+                hosts.push(host);
+            }
+        }
+    }
+    // We have come in through one of the entry points ourselves.
+    hosts.sort_by_key(|it| (it.is_private(), !entry_points.contains(it)));
+    hosts
+}
+
+/// Prepares the core's order to revoke invitations or decline a request, and the answer that says
+/// what it ends.
+fn plan_revocation(
+    context: &ApiContext,
+    change: &InvitationChange,
+) -> Result<(InvitationOrder, EndedInvitations), ApiError> {
+    let (engine, now) = (context.engine.borrow(), context.clock.now());
+    let node = engine.node()?;
+
+    let invitations = match *change {
+        // `Make` and `Line` never get here, since the caller has answered them.
+        InvitationChange::Make { .. }
+        | InvitationChange::Line { .. }
+        | InvitationChange::RevokeAll => engine.read(|db| node.open_invitations(db, now))?,
+        InvitationChange::Revoke { key, until_hour } => {
+            let is_member = |applicant| {
+                node.sealed_state().registered(&engine.network().address_of(&applicant)).is_some()
+            };
+            if node.applicant_of(&key).is_some_and(is_member) {
+                let message = "who has used this invitation is a member already";
+                let action = "see `hypernode members drop --help`";
+                return Err(ApiError::unprocessable("used", message, action));
+            }
+            vec![OpenInvitation { key, until_hour }]
+        }
+        InvitationChange::Decline { public_key } => {
+            let found = node.join_requests().find(|it| it.request.applicant == public_key);
+            let invited =
+                found.ok_or_else(|| ApiError::not_found("nobody with this key wants to join"))?;
+            let key = invited.request.invitation;
+            let until_hour = invited.request.voucher.until_hour;
+            // We can revoke only our own invitations.
+            if invited.inviter != node.public_key() {
+                let ended = EndedInvitations { revoked: 0, requests: vec![invited.request.name] };
+                return Ok((InvitationOrder::Decline(key), ended));
+            }
+            vec![OpenInvitation { key, until_hour }]
+        }
+    };
+
+    let ended = summarize_revocation(node, &invitations);
+    Ok((InvitationOrder::Revoke(invitations), ended))
+}
+
+fn summarize_revocation(node: &Node, invitations: &[OpenInvitation]) -> EndedInvitations {
+    let requests = node.join_requests().map(|invited| &invited.request);
+    let requests =
+        requests.filter(|request| invitations.iter().any(|it| it.key == request.invitation));
+    EndedInvitations { revoked: invitations.len(), requests: requests.map(|it| it.name).collect() }
+}
+
+async fn submit_order(context: &ApiContext, order: InvitationOrder) -> Result<(), ApiError> {
+    match ask_core(context, Request::Invitation(Box::new(order))).await? {
+        Answer::Acknowledged(Ok(())) => Ok(()),
+        Answer::Acknowledged(Err(Refusal::PoolFull)) => Err(ApiError::unprocessable(
+            "not_revoked",
+            "not all could be revoked: a member can revoke 64 invitations of its own in two weeks, and none that has expired",
+            "an invitation admits nobody: decline the requests that you do not want",
+        )),
+        Answer::Acknowledged(Err(_)) => Err(ApiError::cannot_invite()),
+        _ => Err(no_storage_error()),
+    }
+}
+
+/// Describes the IPv4 port if there is one, since every friend can use that, and it is the one
+/// that routers forward.
+fn describe_port(ports: &[PortStatus], listen: Endpoint) -> PortDocument {
+    let port = ports.iter().min_by_key(|it| it.endpoint.family() != Family::V4);
+    let family = port.map_or(Family::V4, |it| it.endpoint.family());
+    let is_at_home = |ip: &IpAddr| !is_bridge_ip(listen, *ip);
+    PortDocument {
+        state: port.and_then(|it| it.state),
+        number: listen.port,
+        local_ip: route::local_ip(listen, family).filter(is_at_home),
+        public: port.map(|it| it.endpoint).filter(|it| !HostPort::Ip(*it).is_private()),
+        router_ip: route::router(Family::V4, 0).map(|it| it.ip()).filter(is_at_home),
+        is_mapped: port.is_some_and(|it| matches!(it.mapping, Mapping::Granted(_))),
+    }
+}

@@ -1,0 +1,80 @@
+//! Hashes passwords with Argon2id, on another thread and one at a time.
+
+use std::sync::Arc;
+
+use argon2::password_hash::{Output, Salt, SaltString};
+use argon2::{Algorithm, Params, PasswordHash, Version};
+use smol::lock::Mutex;
+
+use crate::host::key_derivation::{derive_key, form_to_store, unicode_forms};
+use crate::host::worker::run_in_turn;
+
+/// Of the costs that OWASP recommends, those with the least memory, for boards with 512 MB.
+const MEMORY_KIB: u32 = 7 * 1024;
+const PASSES: u32 = 5;
+/// The memory that hashing takes, in bytes.
+pub(crate) const MEMORY_BYTES: usize = MEMORY_KIB as usize * 1024;
+
+/// Makes and checks the hashes of passwords.
+#[derive(Default)]
+pub(super) struct Hasher {
+    turn: Arc<Mutex<()>>,
+}
+
+impl Hasher {
+    /// The PHC string of a password.
+    pub(super) async fn hash(&self, password: &str, salt: [u8; 16]) -> String {
+        let password = form_to_store(password);
+        let hash = move || {
+            let costs = Params::new(MEMORY_KIB, PASSES, 1, None).expect("the costs are valid");
+            let salt = SaltString::encode_b64(&salt).expect("16 bytes are a valid salt");
+            let hash = PasswordHash {
+                algorithm: Algorithm::Argon2id.ident(),
+                version: Some(Version::V0x13.into()),
+                params: (&costs).try_into().expect("three numbers fit"),
+                salt: Some(salt.as_salt()),
+                hash: compute(&password, salt.as_salt(), costs),
+            };
+            hash.to_string()
+        };
+        run_in_turn(&self.turn, hash).await
+    }
+
+    /// Whether `hash` is the PHC string of this password, in any Unicode form.
+    pub(super) async fn matches(&self, password: &str, hash: &str) -> bool {
+        let (password, hash) = (password.to_owned(), hash.to_owned());
+        let matches = move || {
+            let stored = PasswordHash::new(&hash).ok()?;
+            let (salt, costs, output) =
+                (stored.salt?, Params::try_from(&stored).ok()?, stored.hash?);
+            // Outputs are compared in constant time.
+            let is_right = |form: &String| compute(form, salt, costs.clone()) == Some(output);
+            Some(unicode_forms(&password).iter().any(is_right))
+        };
+        run_in_turn(&self.turn, matches).await == Some(true)
+    }
+}
+
+/// The Argon2id hash of a password. `None` if the salt is not valid.
+fn compute(password: &str, salt: Salt<'_>, costs: Params) -> Option<Output> {
+    let mut salt_bytes = [0; Salt::MAX_LENGTH];
+    let hash = derive_key(password, salt.decode_b64(&mut salt_bytes).ok()?, costs)?;
+    Output::new(&hash).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use argon2::{Argon2, PasswordVerifier};
+
+    use super::*;
+
+    #[test]
+    fn hash_is_a_standard_phc_string_that_only_its_password_matches() {
+        let hasher = Hasher::default();
+        let hash = smol::block_on(hasher.hash("correct horse", [7; 16]));
+        let parsed = PasswordHash::new(&hash).unwrap();
+        assert!(Argon2::default().verify_password(b"correct horse", &parsed).is_ok());
+        let matches = |password| smol::block_on(hasher.matches(password, &hash));
+        assert!(matches("correct horse") && !matches("correct house"));
+    }
+}

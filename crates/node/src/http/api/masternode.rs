@@ -1,0 +1,182 @@
+//! The routes for the holder of a node on a network with a PoW ledger.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use hypernode_core::contract::event::Request;
+use hypernode_core::node::Node;
+use hypernode_core::report::holder::HolderStatus;
+use hypernode_core::types::clock::{DAY_MS, Round};
+use hypernode_core::types::network::Source;
+use hypernode_core::types::pow::Coin;
+
+use super::ApiError;
+use super::answer::{ApiResult, ask_core, ok};
+use super::request::ApiRequest;
+use super::service::ApiState;
+use crate::disk::publishers::Publishers;
+use crate::documents::change::{ChangeDocument, Situation};
+use crate::documents::wallet::ReleaseAddress;
+use crate::documents::{
+    GivenChange, GivenDocument, LedgerDocument, MasternodeDocument, SharesDocument,
+};
+use crate::engine::Engine;
+use crate::settings::pow_address::{parse_owner, parse_reward};
+
+pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
+    let holder = find_holder(request)?;
+    ok("hypernode.masternode/1", describe(request, Some(holder)).ok_or_else(no_ledger_error)?)
+}
+
+pub(super) fn find_holder(request: &ApiRequest<'_>) -> Result<HolderStatus, ApiError> {
+    let engine = request.engine();
+    engine.gather_facts(engine.node()?, request.now()).holder.ok_or_else(no_ledger_error)
+}
+
+/// Stores the owner, the reward address or the IP that the registration should have.
+pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
+    let GivenChange { owner, reward, ip } = request.parse_json_body("bad_settings")?;
+    let settings = &request.handle.settings;
+    if request.engine().network().source != Source::Ledger {
+        return Err(no_ledger_error());
+    }
+    if settings.configured.has_registration() && (owner.is_some() || reward.is_some()) {
+        let message = "the node's configuration sets the owner and the reward address";
+        return Err(ApiError::conflict("configured", message, "change them there"));
+    }
+
+    let forms = request.engine().network().address_forms();
+    let coin = Coin::of(request.engine().network()).cloned();
+    let refuse = |code, why: String| {
+        ApiError::bad_request(code, why).with_advice("copy it from your wallet")
+    };
+
+    let mut intended = settings.saved().registration.clone();
+    if let Some(typed) = owner {
+        intended.owner =
+            parse_owner(&typed, forms, coin.as_ref()).map_err(|why| refuse("bad_owner", why))?;
+    }
+    if let Some(typed) = reward {
+        intended.reward =
+            parse_reward(&typed, forms, coin.as_ref()).map_err(|why| refuse("bad_reward", why))?;
+    }
+    if let Some(typed) = ip {
+        let is_only_a_hint = request.engine().network().begins_with_todays_rules();
+        intended.ip = parse_ip(typed.trim(), is_only_a_hint)?;
+    }
+
+    settings.change(request.context(), |it| it.registration = intended)?;
+    // The core learns of the change only before its next input, so send it one that does nothing.
+    ask_core(request.context(), Request::Watch(Box::default())).await?;
+    show(request)
+}
+
+/// Answers with what the node has read in its ledger, so that commands need not read it again.
+pub(crate) fn serve_ledger(request: &ApiRequest<'_>) -> ApiResult {
+    let (engine, query) = (request.engine(), &request.query);
+    let read = |text: String| {
+        let address = engine.network().address_forms().read(&text);
+        address.ok_or_else(|| ApiError::bad_query("owner is no PoW address"))
+    };
+    let owner = query.text("owner")?.map(read).transpose()?;
+    let (round, height) = (query.number("round").map(Round), query.number("height"));
+    if round.is_some() && height.is_some() {
+        return Err(ApiError::bad_query("round and height exclude each other"));
+    }
+    let extract = engine.node()?.ledger().extract(round, height, owner).ok_or_else(|| {
+        ApiError::not_found("this node has not read that part of a ledger, or no longer keeps it")
+            .with_advice("use `hypernode registry explain --ledger FILE`")
+    })?;
+    ok("hypernode.ledger/1", LedgerDocument { network_id: engine.network().id(), extract })
+}
+
+/// The core's answers for the holder, with those of the shell. `None` without a ledger.
+pub(super) fn describe(
+    request: &ApiRequest<'_>,
+    holder: Option<HolderStatus>,
+) -> Option<MasternodeDocument> {
+    let holder = holder?;
+    let engine = request.engine();
+    let node = engine.node().ok()?;
+
+    let mut shares = read_cached_shares(request, &engine, node);
+    add_payouts(&mut shares, request.service, &engine);
+
+    let settings = &request.handle.settings;
+    let given = GivenDocument {
+        intended: settings.registration(),
+        configured: settings.configured.has_registration(),
+    };
+    let goal = engine.change.as_ref();
+    let situation = Situation::gather(node, engine.network(), &holder, &given.intended, goal, None);
+
+    let mut document = MasternodeDocument::new(node, engine.network(), holder, given, shares);
+    document.change = ChangeDocument::find(&situation, goal);
+    document.old_boards = situation.old_boards;
+    if let Some(wallet) = &mut document.wallet {
+        wallet.release = find_release();
+    }
+    if let Some(turns) = engine.turns(request.now().wall) {
+        document.add_turns(&turns, request.now().wall);
+    }
+    Some(document)
+}
+
+/// Where holders get the wallet tool. A node never serves it, since it gets the wallet's login.
+fn find_release() -> Option<ReleaseAddress> {
+    let publishers = Publishers::of_this_machine();
+    let url = publishers.web_address()?.to_owned();
+    Some(ReleaseAddress { url, keys: publishers.signers.into_iter().map(|it| it.key).collect() })
+}
+
+/// Reads the shares only after a new seal, or on a new day. They are empty if the read fails.
+fn read_cached_shares(request: &ApiRequest<'_>, engine: &Engine, node: &Node) -> SharesDocument {
+    let day = request.now().wall.0 / DAY_MS;
+    let key = (node.newest_seal(), day);
+    let mut cache = request.service.shares.borrow_mut();
+    if let Some((cached_key, shares)) = cache.as_ref() {
+        if *cached_key == key {
+            return shares.clone();
+        }
+    }
+
+    let announced = request.service.announced(engine);
+    let read = request.service.read_with_departures(engine, |db, departures| {
+        SharesDocument::read(db, node, &announced, day, departures)
+    });
+    let Ok(shares) = read else {
+        *cache = None;
+        return SharesDocument::default();
+    };
+    *cache = Some((key, shares.clone()));
+    shares
+}
+
+/// Adds what the plan and the book of payouts say, which can change between seals.
+fn add_payouts(shares: &mut SharesDocument, service: &ApiState, engine: &Engine) {
+    shares.next_payout = service.next_payout(engine);
+    shares.income = service.list_payouts(engine, None).map(|it| it.income);
+
+    let Some(last) = &mut shares.last_payout else { return };
+    let (book, network) = (&service.announced(engine).book, engine.network());
+    if let Some(units) = book.find_received(&last.report) {
+        last.set_received(units, network, book.unit(network));
+    }
+}
+
+/// Where the IP `is_hint`, it may be IPv6. The registry holds such an address as 0.0.0.0.
+fn parse_ip(text: &str, is_hint: bool) -> Result<Option<Ipv4Addr>, ApiError> {
+    let message = match text.trim_matches(['[', ']']).parse() {
+        _ if text.is_empty() => return Ok(None),
+        Ok(IpAddr::V4(ip)) => return Ok(Some(ip)),
+        Ok(IpAddr::V6(_)) if is_hint => return Ok(Some(Ipv4Addr::UNSPECIFIED)),
+        _ if is_hint => "the IP must be an address without a port, such as 203.0.113.1",
+        _ => "the IP must be IPv4 without a port, such as 203.0.113.1",
+    };
+    Err(ApiError::bad_request("bad_ip", message)
+        .with_advice("copy it from your router, or leave it empty"))
+}
+
+fn no_ledger_error() -> ApiError {
+    ApiError::not_found("this network has no PoW ledger: its members admit each other")
+        .with_advice("see `hypernode members`")
+}

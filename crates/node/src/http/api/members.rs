@@ -1,0 +1,347 @@
+//! The routes about members: their list and outages, watching them, votes, and recovery when voters
+//! are gone for good.
+
+use hypernode_core::contract::event::{Answer, Request};
+use hypernode_core::contract::status::Status;
+use hypernode_core::node::{Node, OutageView, SwitchStatus};
+use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_core::rules::refusal::Refusal;
+use hypernode_core::types::address::Address;
+use hypernode_core::types::clock::{Now, Timestamp};
+use hypernode_core::types::decision::Decision;
+use hypernode_core::types::name::title;
+use hypernode_core::types::network::{Listed, Network};
+use hypernode_units::short_form::Purpose;
+
+use super::access::Access;
+use super::answer::{ApiResult, ask_core, no_storage_error, ok};
+use super::node_handle::NodeHandle;
+use super::request::ApiRequest;
+use super::{ApiContext, ApiError, lookup};
+use crate::documents::wallet::AddressBook;
+use crate::documents::{
+    LineDocument, ListingDocument, MemberQuery, MembersDocument, OutagesDocument, OwnerDocument,
+    RecoveryOrder, VoteError, VoteOrder, WantedDecision, WatchDocument, WatchOrder, find_member,
+};
+
+/// The members, and what they are deciding.
+pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
+    let query = parse_member_query(request)?;
+    let engine = request.engine();
+    let node = engine.node()?;
+    let now = request.now();
+    let network = engine.network();
+    let follow = request.handle.settings.in_force().follow.clone();
+    let mut members = MembersDocument::with_details(node, network, &engine.line, &follow, now);
+    if request.query.number("figures") != Some(0) {
+        engine.read(|db| members.add_figures(db, node, network, &engine.line, now))?;
+    }
+    if let Some(book) = AddressBook::new(node, network, now, &query.search) {
+        members.use_coin_addresses(&book);
+    }
+    members.select(&query);
+    ok("hypernode.members/1", members)
+}
+
+fn parse_member_query(request: &ApiRequest<'_>) -> Result<MemberQuery, ApiError> {
+    let query = &request.query;
+    let count = |name| query.number(name).map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+    let order = query.text("sort")?.map(|it| it.parse()).transpose();
+    Ok(MemberQuery {
+        search: query.text("search")?.unwrap_or_default(),
+        only_followed: query.number("followed") > Some(0),
+        order: order.map_err(ApiError::bad_query)?,
+        offset: count("offset").unwrap_or(0),
+        limit: count("limit").unwrap_or(usize::MAX),
+    })
+}
+
+/// The outages of all members, or of the one that is asked for.
+pub(crate) fn outages(request: &ApiRequest<'_>) -> ApiResult {
+    let since = request.query.number("since");
+    let since = Timestamp::from_secs(since.unwrap_or(0));
+    let (engine, now) = (request.engine(), request.now());
+    let node = engine.node()?;
+    let state = node.sealed_state();
+    let find = |who: String| {
+        find_member(state.members(), &who).ok_or_else(|| {
+            ApiError::not_found("no member has this name or address")
+                .with_advice("see who there is with `hypernode members`")
+        })
+    };
+    let wanted = lookup::member_option(request)?.map(find).transpose()?;
+    let members = state.members().filter(|it| wanted.is_none_or(|one| one.address == it.address));
+    let view = OutageView::new(node, &engine.line);
+    ok("hypernode.outages/1", OutagesDocument::new(&view, members, state, since, now))
+}
+
+/// Answers with the state of our line, and the recent verdicts.
+pub(crate) fn serve_line(request: &ApiRequest<'_>) -> ApiResult {
+    let engine = request.engine();
+    ok("hypernode.line/1", LineDocument::new(engine.node()?, &engine.line, request.now()))
+}
+
+/// Answers with the members that are away, for `hypernode watch`.
+pub(crate) fn serve_absent_members(request: &ApiRequest<'_>) -> ApiResult {
+    let engine = request.engine();
+    let node = engine.node()?;
+    let mut document = WatchDocument::new(node, request.now().wall, &[]);
+    document.contact = request.client.access.visible_contact(document.contact);
+    document.causes = request.handle.absence_causes.borrow().describe(node, request.now());
+    ok("hypernode.watch/1", document)
+}
+
+/// Takes a watcher's report, and answers with the members that are away and the notices that it
+/// must send.
+pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
+    let mut order: WatchOrder = request.parse_json_body("bad_watch")?;
+    if request.query.number("memory_lost") > Some(0) {
+        request.service.damaged_files.borrow_mut().note_watcher_loss(request.now().mono);
+    }
+    if let Some(report) = order.sending.take() {
+        ask_core(request.context(), Request::Sending(Box::new(report))).await?;
+    }
+
+    let can_tell = order.can_tell;
+    if can_tell && !order.is_fallback && request.client.access == Access::Owner {
+        request.handle.alert_service.on_poll(request.now().mono);
+    }
+    let Answer::Watched(notices) =
+        ask_core(request.context(), Request::Watch(Box::new(order.call()))).await?
+    else {
+        return Err(no_storage_error());
+    };
+
+    let engine = request.engine();
+    let node = engine.node()?;
+    let watched = node.watchers().members_for_client(request.now().wall);
+    let watched = watched.copied().take_while(|_| can_tell);
+    let owners = [node.public_key()].into_iter().chain(watched).map(|member| {
+        let settings = &request.handle.settings;
+        let preferences = settings.preferences_of(node, &member);
+        OwnerDocument::new(node, &member, preferences, settings.board_name_of(node, &member))
+    });
+    let document = WatchDocument::new(node, request.now().wall, &notices);
+    let causes = request.handle.absence_causes.borrow().describe(node, request.now());
+    ok("hypernode.watch/1", WatchDocument { owners: owners.collect(), causes, ..document })
+}
+
+/// Votes for a decision, or takes the vote back.
+pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
+    let mut order: VoteOrder = request.parse_json_body("bad_vote")?;
+
+    let vote = {
+        let (engine, is_for) = (request.engine(), order.is_for);
+        let node = engine.node()?;
+        if let Some(who) = order.decision.member_mut() {
+            *who = lookup::expand_member(node, who, Purpose::Vote)?;
+        }
+
+        let vote = match order.decision {
+            // Such a network needs no upgrade. That is no error, since scripts make a network and
+            // then upgrade it.
+            WantedDecision::Upgrade { .. } if engine.network().begins_with_todays_rules() => {
+                return list(request);
+            }
+            WantedDecision::Upgrade { force } => {
+                let status = node.status(request.now());
+                if status.rules.is_none() {
+                    return Err(ApiError::refused_vote(Refusal::Unregistered));
+                }
+                let needs_all_members = is_for && !force;
+                check_upgrade(&status, node.rule_switch_status(request.now()), needs_all_members)
+                    .map(|()| Request::Upgrade { is_for })
+            }
+            _ => order
+                .decision(node.sealed_state(), engine.network())
+                .map(|decision| Request::Vote { decision, is_for }),
+        };
+        vote.map_err(|why| ApiError::bad_vote(&why))?
+    };
+
+    let own_drop = Decision::Drop { member: request.engine().node()?.address() };
+    let is_own_drop = matches!(vote, Request::Vote { decision, .. } if decision == own_drop);
+    match ask_core(request.context(), vote).await? {
+        Answer::Acknowledged(Ok(())) => {
+            if is_own_drop {
+                note_wish_to_leave(request.handle, order.is_for);
+            }
+            list(request)
+        }
+        Answer::Acknowledged(Err(why)) | Answer::Submitted(Err(why)) => {
+            Err(ApiError::refused_vote(why))
+        }
+        _ => Err(no_storage_error()),
+    }
+}
+
+/// Forgets the owner's wish to leave if the node is a member that no longer votes for that: the
+/// vote has expired, or the node was admitted again.
+pub(crate) fn forget_old_wish_to_leave(handle: &NodeHandle) {
+    let stays = |node: &Node| {
+        let own_drop = Decision::Drop { member: node.address() };
+        let now = handle.now();
+        let own_votes = node.ballots(now).remove(&node.public_key()).unwrap_or_default();
+        node.sealed_state().registered(&node.address()).is_some()
+            && !own_votes.iter().any(|it| it.decision == own_drop)
+    };
+    let has_asked = handle.settings.saved().has_asked_to_leave;
+    if has_asked && handle.engine().node().is_ok_and(stays) {
+        note_wish_to_leave(handle, false);
+    }
+}
+
+fn note_wish_to_leave(handle: &NodeHandle, has_asked: bool) {
+    let own_name = |node: &Node| node.sealed_state().name_of(&node.address());
+    let name = handle.engine().node().ok().and_then(own_name);
+    // The note only chooses the words of reports, so the vote counts without it.
+    let _ = handle.settings.change(&handle.context, |it| {
+        (it.has_asked_to_leave, it.name_before_leaving) = (has_asked, name.filter(|_| has_asked));
+    });
+}
+
+/// Checks that there is an upgrade to vote on. With `needs_all`, it also fails while a member would
+/// be left behind.
+fn check_upgrade(
+    status: &Status,
+    switch: Option<SwitchStatus>,
+    needs_all: bool,
+) -> Result<(), VoteError> {
+    let upgrade = status.rules.as_ref().and_then(|rules| rules.upgrade.as_ref());
+    let switch = switch.filter(|it| it.height.is_none());
+    let waited_for = upgrade.map(|it| it.waited_for()).or(switch.map(|it| it.waited_for()));
+    match waited_for.ok_or(VoteError::HasRules2)? {
+        who if needs_all && !who.is_empty() => Err(VoteError::LeftBehind(who)),
+        _ => Ok(()),
+    }
+}
+
+/// The checkpoint with which the network goes on without some members. It does not count until the
+/// network file lists it.
+pub(crate) async fn build_recovery_checkpoint(request: &ApiRequest<'_>) -> ApiResult {
+    let RecoveryOrder { gone } = request.parse_json_body("bad_recovery")?;
+    let listing = recovery_checkpoint(request.context(), &gone).await?.ok_or_else(|| {
+        let message = "this node does not have a whole round of blocks after the last seal yet";
+        let action = "ask again in a round; `hypernode status` says whether it forges";
+        ApiError::unavailable("not_ready", message, action)
+    })?;
+    ok("hypernode.checkpoint/1", listing)
+}
+
+/// The checkpoint without the members that are `gone`. If its block is missing, this has the node
+/// forge, and returns `None`.
+pub(super) async fn recovery_checkpoint(
+    context: &ApiContext,
+    gone: &[String],
+) -> Result<Option<ListingDocument>, ApiError> {
+    let is_alone = {
+        let (engine, now) = (context.engine.borrow(), context.clock.now());
+        let node = engine.node()?;
+        let gone = resolve_lost_members(node, gone, now)?;
+        let is_alone = check_remaining_voters(node, engine.network(), &gone, now)? == 1;
+        let listed = engine.read(|db| node.listing_without(&gone, now, db))?;
+
+        let status = node.status(now);
+        // The last member may hold a header whose messages went with their forger.
+        let has_all = |round| {
+            status.seal.adopted == status.seal.index
+                && (is_alone || !status.sync.behind || status.tip.round > Some(round))
+        };
+        if let Some(listed) = listed.filter(|it| has_all(it.checkpoint.round)) {
+            return Ok(Some(ListingDocument::new(&listed, node.names())));
+        }
+        is_alone
+    };
+    ask_core(context, Request::Heartbeat).await?;
+    if is_alone {
+        ask_core(context, Request::ForgeAlone).await?;
+    }
+    Ok(None)
+}
+
+/// Looks up the addresses of the members that are said to be gone. Fails if one of them is
+/// connected.
+fn resolve_lost_members(node: &Node, names: &[String], now: Now) -> Result<Vec<Address>, ApiError> {
+    let find = |who: &String| {
+        let who = &lookup::expand_member(node, who, Purpose::Vote)?;
+        let member = find_member(node.sealed_state().members(), who);
+        let address =
+            member.ok_or_else(|| ApiError::bad_vote(&VoteError::NoMember(who.clone())))?.address;
+        if is_connected(node, &address, now) {
+            let message = format!("{who} is not gone: its node is running");
+            let action = "name only members that will never come back";
+            return Err(ApiError::unprocessable("not_gone", message, action));
+        }
+        Ok(address)
+    };
+    names.iter().map(find).collect()
+}
+
+/// Checks that a recovery is needed and would work: the voters that are not `gone` have too little
+/// weight to seal, and enough of the members that stay are running. Returns how many stay.
+fn check_remaining_voters(
+    node: &Node,
+    network: &Network,
+    gone: &[Address],
+    now: Now,
+) -> Result<usize, ApiError> {
+    let state = node.sealed_state();
+    let (mut remaining_weight, mut total_weight) = (0, 0);
+    for voter in &state.voters {
+        total_weight += u64::from(voter.weight);
+        if !gone.contains(&network.address_of(&voter.public_key)) {
+            remaining_weight += u64::from(voter.weight);
+        }
+    }
+
+    if is_two_thirds(remaining_weight, total_weight) {
+        // If the network file lists the newest seal with new voters, a recovery has just been made.
+        let last = network.listed(node.status(now).seal.index).filter(|it| it.voters.is_some());
+        if let Some(Listed { checkpoint, .. }) = last {
+            let (index, id) = (checkpoint.index, checkpoint.id());
+            return Err(ApiError::unprocessable(
+                "not_needed",
+                format!("this node goes on from seal {index} already, with the id {id}"),
+                "the others who stay must give the same command, and see the same id",
+            ));
+        }
+        let action = "if seals are missing all the same, `hypernode status` says who else is silent; to remove a member, see `hypernode members drop --help`";
+        let message = "the other voters have enough weight to seal without them, if they all run";
+        return Err(ApiError::unprocessable("not_needed", message, action));
+    }
+
+    let staying: Vec<_> = state
+        .heard
+        .iter()
+        .filter(|it| !gone.contains(&it.address) && state.may_send(&it.address, network))
+        .collect();
+    let (mut running_weight, mut staying_weight) = (0, 0);
+    let mut missing = Vec::new();
+    for heard in &staying {
+        let weight = state.member(&heard.address).map_or(0, |hn| u64::from(hn.weight));
+        staying_weight += weight;
+
+        // While this node is cut off, what it knows of the others' presence may be out of date.
+        let presence = node.presence();
+        let is_seen = presence.cut_off().is_none() && presence.is_there(&heard.public_key);
+        if is_seen || is_connected(node, &heard.address, now) {
+            running_weight += weight;
+        } else {
+            missing.push(title(state.name_of(&heard.address), &heard.address.to_string()));
+        }
+    }
+
+    if !is_two_thirds(running_weight, staying_weight) {
+        let message =
+            format!("too few of those who stay are running; missing: {}", missing.join(", "));
+        let action = "wait until they run, or name them too if they are gone for good";
+        return Err(ApiError::unprocessable("too_few", message, action));
+    }
+    Ok(staying.len())
+}
+
+/// Whether a member is this node, or one of its peers.
+fn is_connected(node: &Node, member: &Address, now: Now) -> bool {
+    let text = Some(member.to_string());
+    *member == node.address() || node.peers(now).iter().any(|peer| peer.address == text)
+}

@@ -1,0 +1,135 @@
+//! Keeps the settings that the API may change: on disk, in memory, and in force in the engine.
+
+use std::cell::{Ref, RefCell};
+use std::path::Path;
+use std::rc::Rc;
+
+use hypernode_core::contract::event::IntendedRegistration;
+use hypernode_core::node::Node;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::preferences::{AlertPreferences, OwnerWishes};
+use hypernode_core::types::network::Source;
+use hypernode_units::time_zone;
+use jiff::tz::TimeZone;
+
+use super::watched_owners::WatchedOwners;
+use crate::disk::settings::SettingsFile;
+use crate::http::api::{ApiContext, ApiError};
+use crate::settings::Settings;
+use crate::settings::saved::SavedSettings;
+
+/// The settings of a running node.
+pub struct OwnerSettings {
+    file: Option<SettingsFile>,
+    /// Invariant: the file has these too, unless it could not be read at the start.
+    saved: RefCell<SavedSettings>,
+    /// What the configuration says. The API cannot change what is set there.
+    pub configured: Settings,
+    in_force: RefCell<Rc<Settings>>,
+    pub watched: RefCell<WatchedOwners>,
+}
+
+impl OwnerSettings {
+    /// Reads the settings, and puts them in force. A damaged file must not keep a node from
+    /// starting, so it counts as empty.
+    pub(crate) fn load(
+        context: &ApiContext,
+        data_dir: Option<&Path>,
+        configured: Settings,
+    ) -> OwnerSettings {
+        let file = data_dir.map(SettingsFile::in_dir);
+        let saved = file.as_ref().map(SettingsFile::read).transpose().unwrap_or_else(|error| {
+            log::error!("settings.json cannot be read; set the contact on the page again: {error}");
+            None
+        });
+        let settings = OwnerSettings {
+            file,
+            saved: RefCell::new(saved.unwrap_or_default()),
+            in_force: RefCell::new(Rc::new(configured.clone())),
+            configured,
+            watched: RefCell::new(WatchedOwners::load(data_dir)),
+        };
+        settings.apply(context);
+        settings
+    }
+
+    pub(crate) fn saved(&self) -> Ref<'_, SavedSettings> {
+        self.saved.borrow()
+    }
+
+    /// The configuration, completed by what is saved.
+    pub(crate) fn in_force(&self) -> Rc<Settings> {
+        Rc::clone(&self.in_force.borrow())
+    }
+
+    /// What the node's registration on the PoW ledger should contain.
+    pub(crate) fn registration(&self) -> IntendedRegistration {
+        let (mut intended, settings) = (self.saved().registration.clone(), self.in_force());
+        (intended.owner, intended.reward) = (settings.owner.clone(), settings.reward.clone());
+        intended
+    }
+
+    /// The owner's time zone, and the contact that the core does not know.
+    pub(crate) fn own_preferences(&self) -> AlertPreferences {
+        let settings = self.in_force();
+        let [_, other] = settings.contacts_by_reach();
+        AlertPreferences::new(other, settings.time_zone.clone().or_else(time_zone::system_name))
+    }
+
+    /// The preferences of our own owner, or of the owner of a member that we watch.
+    pub(crate) fn preferences_of(&self, node: &Node, member: &PublicKey) -> AlertPreferences {
+        match *member == node.public_key() {
+            true => self.own_preferences(),
+            false => self.watched.borrow().get(member).cloned().unwrap_or_default(),
+        }
+    }
+
+    /// The zone in which the owner of a member reads times. It is UTC if we do not know better.
+    pub fn zone_of(&self, node: &Node, member: &PublicKey) -> TimeZone {
+        time_zone::find_or_utc(self.preferences_of(node, member).time_zone.as_deref())
+    }
+
+    /// What the owner calls our own board, or that of a member that we watch. Among friends, members
+    /// have names already.
+    pub(crate) fn board_name_of(&self, node: &Node, member: &PublicKey) -> Option<String> {
+        let name = match *member == node.public_key() {
+            true => self.in_force().board_name.clone(),
+            false => self.watched.borrow().board_name(member),
+        };
+        name.filter(|_| node.network().source == Source::Ledger)
+    }
+
+    /// Saves a change, and then puts it in force. The engine must not be borrowed.
+    pub(crate) fn change(
+        &self,
+        context: &ApiContext,
+        edit: impl FnOnce(&mut SavedSettings),
+    ) -> Result<(), ApiError> {
+        let mut changed = self.saved().clone();
+        edit(&mut changed);
+        if changed == *self.saved() {
+            return Ok(());
+        }
+        let file =
+            self.file.as_ref().ok_or_else(|| ApiError::not_found("this API has no files"))?;
+        file.write(&changed).map_err(|error| {
+            let message = format!("the node cannot write its file settings.json: {error}");
+            ApiError::storage_failed(message, "make room on its disk")
+        })?;
+        self.saved.replace(changed);
+        self.apply(context);
+        Ok(())
+    }
+
+    fn apply(&self, context: &ApiContext) {
+        self.in_force.replace(Rc::new(self.configured.with_saved(&self.saved())));
+        let mut engine = context.engine.borrow_mut();
+        engine.set_change(self.saved().change.clone());
+        engine.apply_settings(&self.in_force(), self.registration());
+        engine.set_owner_wishes(OwnerWishes {
+            preferences: self.own_preferences().for_watchers(),
+            board_name: self.in_force().board_name.clone(),
+        });
+        engine.board.has_asked_to_leave = self.saved().has_asked_to_leave;
+    }
+}

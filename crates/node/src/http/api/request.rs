@@ -1,0 +1,162 @@
+//! A request as the handler of a route gets it, with its query checked against the route's options.
+
+use std::borrow::Cow;
+use std::cell::Ref;
+use std::collections::BTreeMap;
+
+use hyper::body::Bytes;
+use hypernode_core::types::clock::Now;
+use hypernode_http::server::Connection;
+use hypernode_rewards::book::PayoutBook;
+use serde::de::DeserializeOwned;
+
+use super::access::AuthorizedClient;
+use super::service::ApiState;
+use super::{ApiContext, ApiError, NodeHandle};
+use crate::disk::restore_file::LastBackup;
+use crate::engine::Engine;
+
+/// The most characters of an unknown option's name that an error repeats.
+const QUOTED_OPTION_CHARS_MAX: usize = 40;
+
+/// A request that has passed the access checks, with what its handler needs to answer it.
+pub struct ApiRequest<'a> {
+    pub service: &'a ApiState,
+    pub handle: &'a NodeHandle,
+    pub connection: &'a Connection,
+    pub client: AuthorizedClient,
+    /// The last segment of the path, such as the height in `/v1/blocks/{height}`.
+    pub path_parameter: &'a str,
+    pub query: Query<'a>,
+    /// The body of a POST. Empty for other methods.
+    pub body: Bytes,
+}
+
+/// The options in the query of a URL, decoded as forms encode them.
+pub struct Query<'a> {
+    raw: &'a str,
+    numeric_options: BTreeMap<&'static str, u64>,
+}
+
+impl ApiRequest<'_> {
+    pub fn context(&self) -> &ApiContext {
+        &self.handle.context
+    }
+
+    pub fn engine(&self) -> Ref<'_, Engine> {
+        self.handle.engine()
+    }
+
+    pub fn now(&self) -> Now {
+        self.handle.now()
+    }
+
+    /// The last segment of the path, with its `%` escapes decoded.
+    pub fn decoded_parameter(&self) -> Cow<'_, str> {
+        percent_encoding::percent_decode_str(self.path_parameter).decode_utf8_lossy()
+    }
+
+    /// The state of an application, for its own handlers.
+    pub fn app<T: 'static>(&self) -> &T {
+        self.service.app()
+    }
+
+    /// Checks the page's password, for a request for which a token is not enough.
+    pub(crate) async fn check_password(&self, password: &str) -> Result<(), ApiError> {
+        self.service.login()?.check_password(self.client.visitor, password).await.map(drop)
+    }
+
+    /// The holder's payouts so far, for a backup. `None` on a network without a coin.
+    pub(crate) fn payout_book(&self) -> Option<PayoutBook> {
+        self.service.payouts.borrow().book().cloned().map(PayoutBook::into_backup)
+    }
+
+    /// Whether an earlier password than the page's locks this backup.
+    pub(crate) fn has_password_changed_since(&self, backup: &LastBackup) -> Result<bool, ApiError> {
+        self.service.login()?.has_changed_since(backup)
+    }
+
+    /// Lets this request wait for long. Fails if too many do so already.
+    pub fn mark_long_lived(&self) -> Result<(), ApiError> {
+        self.service.mark_long_lived(self.connection)
+    }
+
+    /// Parses the body as JSON, which may have a byte order mark, also that of UTF-16. `code` is the
+    /// error code for an invalid body.
+    pub fn parse_json_body<T: DeserializeOwned>(&self, code: &'static str) -> Result<T, ApiError> {
+        let bad = |why: &dyn std::fmt::Display| ApiError::bad_request(code, why.to_string());
+        let text = hypernode_http::text::decode(&self.body).map_err(|error| bad(&error))?;
+        serde_json::from_slice(text.as_bytes()).map_err(|error| bad(&error))
+    }
+}
+
+impl<'a> Query<'a> {
+    /// Parses a query that may have the options `numeric`, each once, and `texts`, but no others.
+    pub(crate) fn parse(
+        raw: &'a str,
+        numeric: &[&'static str],
+        texts: &[&str],
+    ) -> Result<Self, ApiError> {
+        let mut numeric_options = BTreeMap::new();
+        let pairs = form_urlencoded::parse(raw.as_bytes());
+        for (name, value) in pairs.filter(|(name, _)| !texts.contains(&&**name)) {
+            let Some(&name) = numeric.iter().find(|it| **it == name) else {
+                let known = match [numeric, texts].concat().join(", ") {
+                    none if none.is_empty() => "this path takes none".to_owned(),
+                    names => format!("the options are {names}"),
+                };
+                let name: String = name.chars().take(QUOTED_OPTION_CHARS_MAX).collect();
+                return Err(ApiError::bad_query(format!("unknown option {name:?}; {known}")));
+            };
+            let value = parse_number(&value)
+                .ok_or_else(|| ApiError::bad_query(format!("{name} is a whole number")))?;
+            if numeric_options.insert(name, value).is_some() {
+                return Err(duplicate_option(name));
+            }
+        }
+        Ok(Query { raw, numeric_options })
+    }
+
+    pub fn number(&self, name: &str) -> Option<u64> {
+        self.numeric_options.get(name).copied()
+    }
+
+    pub(crate) fn has_number(&self, name: &str) -> bool {
+        self.numeric_options.contains_key(name)
+    }
+
+    /// The value of a numeric option that must be from 1 to `max`.
+    pub(crate) fn bounded_number(
+        &self,
+        name: &str,
+        default: u64,
+        max: u64,
+    ) -> Result<u64, ApiError> {
+        match self.number(name).unwrap_or(default) {
+            count if (1..=max).contains(&count) => Ok(count),
+            _ => Err(ApiError::bad_query(format!("{name} is 1 to {max}"))),
+        }
+    }
+
+    pub fn text(&self, name: &str) -> Result<Option<String>, ApiError> {
+        text_option(self.raw, name)
+    }
+}
+
+/// The value of an option in a raw query. Fails if the option is given twice.
+pub fn text_option(query: &str, name: &str) -> Result<Option<String>, ApiError> {
+    let mut values = form_urlencoded::parse(query.as_bytes()).filter(|(it, _)| it == name);
+    match (values.next(), values.next()) {
+        (first, None) => Ok(first.map(|(_, value)| value.into_owned())),
+        (_, Some(_)) => Err(duplicate_option(name)),
+    }
+}
+
+/// Parses a number that consists of digits only. `str::parse` alone would accept a sign.
+pub(crate) fn parse_number(text: &str) -> Option<u64> {
+    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
+}
+
+fn duplicate_option(name: &str) -> ApiError {
+    ApiError::bad_query(format!("{name} is there twice"))
+}

@@ -1,0 +1,243 @@
+//! The routes with which the holders of the restart keys let a stalled network go on
+//! (`docs/operate/restart.md`).
+
+use hypernode_core::contract::event::{Input, Request};
+use hypernode_core::node::{Node, RestartRefusal, Sealing, Standstill};
+use hypernode_core::rules::names::Names;
+use hypernode_core::types::address::Address;
+use hypernode_core::types::checkpoint::Voter;
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::message::restart::Restart;
+use hypernode_core::types::network::Network;
+use hypernode_units::duration::words;
+use hypernode_units::number::format_count;
+
+use super::ApiError;
+use super::answer::{ApiResult, ask_core, ok};
+use super::request::ApiRequest;
+use crate::documents::keepers::{RestartDocument, RestartOrder, VoteChanges};
+use crate::documents::{VoterDocument, find_member};
+
+/// For so many seals after a restart, a keeper who tries another one is told that it is done.
+const SEALS_OF_RECENT_RESTART: u64 = 24;
+
+/// Drafts a restart, or takes a signed one and passes it to the core.
+pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
+    let order: RestartOrder = request.parse_json_body("bad_restart")?;
+    if let Some(restart) = &order.restart {
+        check_signatures(restart, request.engine().network())?;
+    }
+    let document = examine(request, &order).await?;
+    if let Some(restart) = order.restart {
+        hand_in(request, Input::Restart(Box::new(restart))).await?;
+    }
+    ok("hypernode.restart/1", document)
+}
+
+/// Says whether a keeper should sign a restart, and passes it on to nobody.
+pub(crate) async fn check(request: &ApiRequest<'_>) -> ApiResult {
+    let order = request.parse_json_body("bad_restart")?;
+    ok("hypernode.restart/1", examine(request, &order).await?)
+}
+
+/// Gives the core an input, and returns when its result is on disk.
+pub(super) async fn hand_in(request: &ApiRequest<'_>, input: Input) -> Result<(), ApiError> {
+    request.handle.engine_mut().tell(input);
+    // The core gets the input before this request.
+    ask_core(request.context(), Request::Heartbeat).await.map(drop)
+}
+
+/// Checks the restart of an order, or drafts one if it has none. If it lacks only a block, the node
+/// is asked to forge one, so that a later attempt succeeds.
+async fn examine(
+    request: &ApiRequest<'_>,
+    order: &RestartOrder,
+) -> Result<RestartDocument, ApiError> {
+    // The engine is borrowed only inside this block, since a borrow must not cross an `await`.
+    let outcome: Result<_, RestartRefusal> = {
+        let (engine, now) = (request.engine(), request.now());
+        let (node, network) = (engine.node()?, engine.network());
+        require_keys(network)?;
+
+        let document = |restart| RestartDocument {
+            restart,
+            network: network.to_toml(),
+            votes: None,
+            undone_seals: None,
+        };
+
+        if let Some(restart) = order.restart.clone().filter(|it| is_followed(it, network)) {
+            return Ok(document(restart));
+        }
+
+        let without = find_members(node, &order.without)?;
+        engine.read(|db| {
+            let standstill = Standstill::find(node, &without, order.force, now)?;
+            let restart = standstill.examine(order.restart.as_ref(), db)?;
+
+            let (old, new) = (&node.sealed_state().voters, &restart.voters);
+            let names = engine.names();
+            let votes =
+                VoteChanges { gained: only_in(new, old, names), lost: only_in(old, new, names) };
+            let undone_seals = standstill.seals_to_undo();
+            Ok(RestartDocument { votes: Some(votes), undone_seals, ..document(restart) })
+        })?
+    };
+
+    if let Err(RestartRefusal::NoBlock) = outcome {
+        // A restart needs a block after the last seal. Too few peers may be left for the jurors to
+        // forge one, so let this node forge without peers.
+        ask_core(request.context(), Request::ForgeAlone).await?;
+    }
+    if let Err(RestartRefusal::NotStalled) = outcome {
+        return Err(not_stalled_error(request.engine().node()?, request.now().wall));
+    }
+    outcome.map_err(refusal_error)
+}
+
+/// Tells a keeper who comes too early from one who comes too late.
+fn not_stalled_error(node: &Node, now: Timestamp) -> ApiError {
+    let Sealing { newest, stalls_at } = Sealing::of(node);
+    let mut message = format!(
+        "seals have not stalled: the newest is seal {}, of round {}",
+        newest.index, newest.round
+    );
+
+    let last = node.network().checkpoints.iter().rfind(|it| it.voters.is_some());
+    let last = last.map(|it| it.checkpoint);
+    if let Some(restart) = last.filter(|it| it.index + SEALS_OF_RECENT_RESTART >= newest.index) {
+        message +=
+            &format!(". Restart {} has taken effect at seal {}", restart.id(), restart.index);
+    }
+
+    let action = format!(
+        "do nothing for now. If no other seal comes, a restart is possible in {}",
+        words(stalls_at.since(now).max(1).next_multiple_of(1_000))
+    );
+    ApiError::unprocessable("not_stalled", message, &action)
+}
+
+/// Whether the node has applied this restart already.
+fn is_followed(restart: &Restart, network: &Network) -> bool {
+    network.checkpoints.contains(&restart.to_listed())
+}
+
+fn only_in(these: &[Voter], others: &[Voter], names: Names<'_>) -> Vec<VoterDocument> {
+    let is_absent = |voter: &&Voter| others.iter().all(|it| it.public_key != voter.public_key);
+    these.iter().filter(is_absent).map(|voter| VoterDocument::new(voter, None, names)).collect()
+}
+
+fn find_members(node: &Node, named: &[String]) -> Result<Vec<Address>, ApiError> {
+    let find = |who: &String| {
+        find_member(node.sealed_state().members(), who).map(|it| it.address).ok_or_else(|| {
+            let action = "give its address as `hypernode members` shows it";
+            ApiError::unprocessable("no_member", format!("{who:?} is no member"), action)
+        })
+    };
+    named.iter().map(find).collect()
+}
+
+fn require_keys(network: &Network) -> Result<(), ApiError> {
+    if network.restart_keys().is_empty() {
+        let message = "the network file names no restart keys";
+        let action = "each owner who stays has to act: see `hypernode members gone --help`";
+        return Err(ApiError::unprocessable("no_restart_keys", message, action));
+    }
+    Ok(())
+}
+
+fn check_signatures(restart: &Restart, network: &Network) -> Result<(), ApiError> {
+    require_keys(network)?;
+    let missing = restart.missing_signatures(network);
+    if missing > 0 {
+        let message = format!("{missing} more of the restart keys must sign");
+        let action = "sign it with `hypernode network restart --file FILE --key KEY`";
+        return Err(ApiError::unprocessable("unsigned", message, action));
+    }
+    Ok(())
+}
+
+/// The refusal when this node's chain would win against one with more seals.
+pub(super) fn undoes_seals_error(code: &'static str, seals: u64) -> ApiError {
+    let seals = format_count(seals, "seal");
+    ApiError::unprocessable(
+        code,
+        format!(
+            "other members have sealed on, and going on from this node would undo {seals} of theirs"
+        ),
+        "to keep those, run `hypernode network restart` beside one of those members. To give them up, run it here with --force",
+    )
+}
+
+#[allow(clippy::too_many_lines, reason = "one table with a row for each refusal")]
+fn refusal_error(refusal: RestartRefusal) -> ApiError {
+    let refuse = |code, message: &str, action| ApiError::unprocessable(code, message, action);
+    match refusal {
+        RestartRefusal::NotStalled => refuse(
+            "not_stalled",
+            "seals have not stalled",
+            "a restart is possible once two rounds have ended without a seal",
+        ),
+        RestartRefusal::VotersPresent => refuse(
+            "not_needed",
+            "enough of the voters are running to seal by themselves, and a node that has their seal would halt at a restart",
+            "wait a round, and ask a member's node, which sees who votes; if they still do not agree, add --force",
+        ),
+        RestartRefusal::MayBeCutOff => refuse(
+            "may_be_cut_off",
+            "this node hears less than a third of the voters, so the others may be sealing without it",
+            "make sure from another place that nothing is sealed, then add --force",
+        ),
+        RestartRefusal::TooFewFollow { ready, all } => refuse(
+            "too_few",
+            &format!(
+                "of the new voters' weight of {all}, only {ready} would follow this restart and vote"
+            ),
+            "more than two thirds must: ask the others to start or update their nodes, and to take the newest join line if you have changed keys by hand",
+        ),
+        RestartRefusal::Outdated => refuse(
+            "outdated",
+            "this restart does not fit the node's chain any more",
+            "delete all copies of its file, and begin again",
+        ),
+        RestartRefusal::NoBlock => ApiError::unavailable(
+            "not_ready",
+            "no finished round has a block after the last seal yet",
+            "ask again in a round; this node now forges also without peers. If that lasts, none of the \
+             members with turns runs: start one of the last voters, or use a member on another chain",
+        ),
+        RestartRefusal::NotUpToDate => refuse(
+            "not_up_to_date",
+            "this node is not up to date",
+            "`hypernode status` says why; fix that, or use another node",
+        ),
+        RestartRefusal::VotesPending => ApiError::unavailable(
+            "not_ready",
+            "this node cannot tell yet who votes",
+            "ask again in two slots",
+        ),
+        RestartRefusal::NeedsList => ApiError::unprocessable(
+            "needs_list",
+            "the nodes are divided, so a trust list must first say which restarts hold",
+            "run `hypernode network restart` of the node's version. If you have a file with a restart, delete all its copies first",
+        ),
+        RestartRefusal::CannotVote => ApiError::unprocessable(
+            "cannot_vote",
+            "the nodes are divided, and this one could not vote on its own chain",
+            "run this beside another member's node: one that signs, and has kept its database",
+        ),
+        RestartRefusal::UndoesSeals(seals) => undoes_seals_error("divided", seals),
+        RestartRefusal::TooMany(most) => ApiError::unprocessable(
+            "too_many_restarts",
+            format!("the network has had {most} restarts, and its nodes take no more"),
+            "list a checkpoint in the network file with `hypernode network checkpoint`, and give that file to each node",
+        ),
+        RestartRefusal::LeavesOut { kept, all } => ApiError::unprocessable(
+            "leaves_out",
+            format!(
+                "members with a weight of {all} would vote, and this restart keeps only {kept}"
+            ),
+            "ask its author why; if you agree, name those that it leaves out with --without",
+        ),
+    }
+}

@@ -1,0 +1,237 @@
+//! What all connections of the API share.
+
+use std::cell::{Cell, RefCell};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use hypernode_core::coin::registry::leavers::Departures;
+use hypernode_core::coin::registry::ledger::describe_excess_memory;
+use hypernode_core::contract::tables::Reader;
+use hypernode_core::node::Node;
+use hypernode_core::report::health::Reason;
+use hypernode_core::types::clock::{Height, Monotonic};
+use hypernode_core::types::point::SealRef;
+use hypernode_http::server::Connection;
+use hypernode_http::signal::Signal;
+use smol::lock::Semaphore;
+
+use super::app::MountedApp;
+use super::change_state::NodeChange;
+use super::error::ApiError;
+use super::history::StatusHistory;
+use super::login::Login;
+use super::{ApiContext, NodeHandle};
+use crate::disk::lmdb::StoreError;
+use crate::disk::tokens::TokenFile;
+use crate::disk::{ledger, update_status};
+use crate::documents::SharesDocument;
+use crate::documents::public_list::PublicList;
+use crate::engine::Engine;
+use crate::health;
+use crate::health::machine::MachineHealth;
+use crate::host::tasks::JobSupervisor;
+use crate::http::page::PageFiles;
+use crate::settings::value::HttpPortConfig;
+use block_cache::BlockCache;
+use payouts::Payouts;
+use sealed_answers::SealedAnswers;
+use traffic::RecentTraffic;
+
+pub(crate) mod block_cache;
+mod payouts;
+pub(super) mod sealed_answers;
+mod traffic;
+
+/// The most long-lived connections, such as streams and writers that wait for a seal.
+pub(crate) const LONG_LIVED_CONNECTIONS_MAX: usize = 256;
+/// The most long bodies with records that are read at the same time. Further writers wait.
+pub(crate) const CONCURRENT_LONG_BODIES_MAX: usize = 4;
+/// No client gets a health report whose problems were looked for longer ago than this.
+const HEALTH_AGE_MS_MAX: u64 = 2_000;
+
+/// What the HTTP server keeps beside the node. Applications see only the [`NodeHandle`].
+pub struct ApiState {
+    pub handle: Rc<NodeHandle>,
+    pub port: RefCell<Option<Rc<HttpPortConfig>>>,
+    pub history: RefCell<StatusHistory>,
+    pub traffic: RefCell<RecentTraffic>,
+    pub blocks: RefCell<BlockCache>,
+    pub sealed_answers: RefCell<SealedAnswers>,
+    /// Our shares, with the seal and the day for which they were read.
+    pub shares: RefCell<Option<((SealRef, u64), SharesDocument)>>,
+    pub public_list: RefCell<Option<PublicList>>,
+    pub payouts: RefCell<Payouts>,
+    departures: RefCell<Departures>,
+    pub change: NodeChange,
+    pub long_body_permits: Semaphore,
+    pub apps: Vec<MountedApp>,
+    pub(super) page: PageFiles,
+    /// Where the updater leaves its status.
+    pub updater_dir: PathBuf,
+    pub(super) damaged_files: RefCell<health::DamagedFiles>,
+    /// `None` if another program embeds the node, and looks after the machine.
+    pub machine: RefCell<Option<MachineHealth>>,
+    tokens: Option<TokenFile>,
+    login: Option<Login>,
+    /// Each long-lived connection holds a clone, so the reference count gives their number. It
+    /// never exceeds `LONG_LIVED_CONNECTIONS_MAX` + 1.
+    long_lived_connections: Rc<()>,
+    sealed_height: Cell<Height>,
+    last_round_seal_index: Cell<u64>,
+    seal_signal: Signal,
+    /// When the problems in the health reports were last looked for.
+    health_checked_at: Cell<Monotonic>,
+}
+
+impl ApiState {
+    /// The state for an engine that was opened without a configuration.
+    pub(crate) fn new(context: ApiContext, data_dir: Option<&Path>) -> ApiState {
+        let settings = context.engine.borrow().settings_without_configuration();
+        let handle = NodeHandle::new(context, data_dir, settings, &JobSupervisor::default());
+        ApiState::with_apps(handle, Vec::new())
+    }
+
+    pub(crate) fn with_apps(handle: NodeHandle, apps: Vec<MountedApp>) -> ApiState {
+        let (context, data_dir) = (&handle.context, handle.data_dir.as_deref());
+        ApiState {
+            port: RefCell::default(),
+            history: RefCell::new(StatusHistory::new(context, data_dir)),
+            traffic: RefCell::default(),
+            blocks: RefCell::default(),
+            sealed_answers: RefCell::default(),
+            shares: RefCell::default(),
+            public_list: RefCell::default(),
+            payouts: RefCell::default(),
+            departures: RefCell::default(),
+            change: NodeChange::new(),
+            long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),
+            page: PageFiles::with_screens(apps.iter().filter_map(|it| it.app.screen())),
+            apps,
+            updater_dir: update_status::DIRECTORY.into(),
+            damaged_files: RefCell::default(),
+            machine: RefCell::default(),
+            tokens: data_dir.map(TokenFile::in_dir),
+            login: data_dir.map(|dir| Login::new(dir, Rc::clone(&context.clock))),
+            long_lived_connections: Rc::new(()),
+            sealed_height: Cell::default(),
+            last_round_seal_index: Cell::default(),
+            seal_signal: Signal::default(),
+            health_checked_at: Cell::default(),
+            handle: Rc::new(handle),
+        }
+    }
+
+    /// Signals a new seal to waiting clients, and updates the history. Called after each input of
+    /// the node.
+    pub(crate) fn after_input(&self, now: Monotonic) {
+        let newest = |node: &Node| (node.sealed_height(), node.newest_seal().index);
+        let (sealed, round_seal) = self.handle.engine().node().ok().map(newest).unzip();
+        if sealed.is_some_and(|sealed| self.sealed_height.replace(sealed) != sealed) {
+            self.sealed_answers.take();
+            self.seal_signal.notify_all();
+        }
+        if round_seal.is_some_and(|index| self.last_round_seal_index.replace(index) != index) {
+            self.history.borrow_mut().record_seal_delay(&self.handle.context);
+        }
+        self.history.borrow_mut().tick(&self.handle.context, now);
+        self.login.iter().for_each(|login| login.tick(now));
+    }
+
+    /// Reads with the help of the leavers that earlier requests have found. If a read fails, they
+    /// are forgotten, since they may rest on it.
+    pub(super) fn read_with_departures<T>(
+        &self,
+        engine: &Engine,
+        read: impl FnOnce(&dyn Reader, &mut Departures) -> T,
+    ) -> Result<T, StoreError> {
+        let mut departures = self.departures.take();
+        let found = engine.read(|db| read(db, &mut departures))?;
+        self.departures.replace(departures);
+        Ok(found)
+    }
+
+    /// A future that completes at the first seal after this call.
+    pub(crate) fn next_seal(&self) -> impl Future<Output = ()> + use<> {
+        self.seal_signal.next()
+    }
+
+    /// Counts a connection as long-lived until it closes. Fails if there are too many of those.
+    pub(crate) fn mark_long_lived(&self, connection: &Connection) -> Result<(), ApiError> {
+        debug_assert!(self.long_lived_count() <= LONG_LIVED_CONNECTIONS_MAX);
+        if self.long_lived_count() < LONG_LIVED_CONNECTIONS_MAX {
+            connection.long_lived_permit.get_or_init(|| Rc::clone(&self.long_lived_connections));
+            return Ok(());
+        }
+        let message = format!("{LONG_LIVED_CONNECTIONS_MAX} clients wait for seals already");
+        let error = ApiError::unavailable("busy", message, "close a stream, or try again later");
+        Err(ApiError { retry_after: Some(5), ..error })
+    }
+
+    pub(crate) fn long_lived_count(&self) -> usize {
+        Rc::strong_count(&self.long_lived_connections) - 1
+    }
+
+    /// Updates the problems that health reports name beside those of the core.
+    pub fn refresh_health_problems(&self) {
+        let (mut engine, now) = (self.handle.engine_mut(), self.handle.now());
+        let of_apps = self.apps.iter().flat_map(|it| it.app.find_problems(&self.handle, &engine));
+        let mut problems = Vec::from_iter(of_apps);
+        problems.extend(health::find_storage_problems(
+            &engine,
+            self.handle.data_dir.as_deref(),
+            now,
+        ));
+        problems.extend(self.find_repairable_damage(&engine));
+        let doubt = self.change.doubt.borrow().clone();
+        problems.extend(doubt.map(|text| Reason::new("configuration_cut", text)));
+
+        let excess = |node: &Node| describe_excess_memory(node.ledger(), ledger::MEMORY_BYTES);
+        let excess = engine.node().ok().and_then(excess);
+        problems.extend(excess.map(|text| Reason::new("ledger_large", text)));
+        problems.extend(self.handle.address_warning.borrow().clone());
+        problems.extend(self.handle.absence_causes.borrow().blocked_port.clone());
+
+        if let Some(dir) = &self.handle.data_dir {
+            problems.extend(self.damaged_files.borrow_mut().find_problem(
+                dir,
+                &self.updater_dir,
+                now,
+            ));
+        }
+        if let Some(machine) = &mut *self.machine.borrow_mut() {
+            problems.extend_from_slice(machine.find_problems(&self.updater_dir, now));
+        }
+
+        problems.extend(health::find_missing_ledger(&engine));
+        problems.extend(self.find_overdue_payout(&engine, &problems));
+        engine.board.problems = problems;
+        self.health_checked_at.set(now.mono);
+    }
+
+    /// The reason about a damaged database, if a restart would offer its repair.
+    pub(super) fn find_repairable_damage(&self, engine: &Engine) -> Option<Reason> {
+        health::find_database_damage(engine, self.handle.data_dir.as_deref(), self.handle.now())
+            .filter(|_| self.change.offers_repair.get())
+    }
+
+    /// Like [`Self::refresh_health_problems`], unless that was done a moment ago.
+    pub(super) fn refresh_stale_health_problems(&self, now: Monotonic) {
+        if now.since(self.health_checked_at.get()) >= HEALTH_AGE_MS_MAX {
+            self.refresh_health_problems();
+        }
+    }
+
+    /// The state of an application, for its own handlers.
+    pub(crate) fn app<T: 'static>(&self) -> &T {
+        let state = self.apps.iter().find_map(|app| app.state.downcast_ref());
+        state.expect("an application's handlers are added together with its state")
+    }
+
+    pub(crate) fn login(&self) -> Result<&Login, ApiError> {
+        self.login.as_ref().ok_or_else(|| ApiError::not_found("this API has no password"))
+    }
+
+    pub(crate) fn tokens(&self) -> Result<&TokenFile, ApiError> {
+        self.tokens.as_ref().ok_or_else(|| ApiError::not_found("this API has no tokens"))
+    }
+}

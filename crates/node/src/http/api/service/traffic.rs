@@ -1,0 +1,49 @@
+//! The last blocks and votes that this node has sent and received, for the page's picture.
+
+use std::collections::VecDeque;
+
+use hypernode_core::contract::event::PeerId;
+use hypernode_core::types::message::Message;
+
+use crate::documents::{TrafficEvent, TrafficKind};
+use crate::host::clock::SystemClock;
+
+const TRAFFIC_EVENTS_MAX: usize = 256;
+
+/// The latest blocks, votes and seals that were sent or received, the oldest first. Their ids are
+/// consecutive.
+#[derive(Default)]
+pub struct RecentTraffic(VecDeque<TrafficEvent>);
+
+impl RecentTraffic {
+    /// Records a message to or from a peer, if it carries a block, a vote or a seal.
+    pub(crate) fn record(
+        &mut self,
+        clock: &SystemClock,
+        peer: PeerId,
+        is_sent: bool,
+        message: &Message,
+    ) {
+        let kind = match message {
+            Message::NewBlock { .. } => TrafficKind::Block,
+            Message::Proposal(_) | Message::Vote(_) | Message::Votes(_) => TrafficKind::Vote,
+            Message::Seals { .. } => TrafficKind::Seal,
+            _ => return,
+        };
+        let id = self.last_id() + 1;
+        if self.0.len() == TRAFFIC_EVENTS_MAX {
+            self.0.pop_front();
+        }
+        self.0.push_back(TrafficEvent { id, at: clock.now().wall, kind, peer: peer.0, is_sent });
+    }
+
+    /// The id of the newest recorded message, or 0.
+    pub(crate) fn last_id(&self) -> u64 {
+        self.0.back().map_or(0, |seen| seen.id)
+    }
+
+    /// The messages that were recorded after the one with this id. Empty if no id is given.
+    pub(crate) fn events_after(&self, id: Option<u64>) -> Vec<TrafficEvent> {
+        self.0.iter().filter(|seen| id.is_some_and(|id| seen.id > id)).copied().collect()
+    }
+}

@@ -1,0 +1,163 @@
+//! The files of the front end in `crates/node/page`, which are compiled into the program.
+
+use std::sync::LazyLock;
+
+use hyper::body::Bytes;
+
+macro_rules! include_files {
+    ($($name:literal,)*) => {
+        &[$(($name, include_str!(concat!("../../page/", $name)))),*]
+    };
+}
+
+pub(crate) const PUBLIC_LIST_PATH: &str = "/masternodes";
+
+/// The name and the content of each file that is served.
+static FILES: &[(&str, &str)] = include_files![
+    "advice.js",
+    "alerts.js",
+    "api.js",
+    "backup.js",
+    "base.css",
+    "before-node.js",
+    "blake2b.js",
+    "board-name.js",
+    "cards.css",
+    "chain.js",
+    "change.js",
+    "decisions.js",
+    "directory.js",
+    "format.js",
+    "guide.js",
+    "health.js",
+    "history.js",
+    "home.js",
+    "icon.svg",
+    "income.js",
+    "invite.js",
+    "leave.js",
+    "list.js",
+    "live.js",
+    "login.js",
+    "main.js",
+    "masternode.css",
+    "masternode.js",
+    "members.js",
+    "membership.js",
+    "needs.js",
+    "network-state.js",
+    "picture.js",
+    "plot.js",
+    "publishers.js",
+    "qr.js",
+    "reconnect.js",
+    "records.js",
+    "registration.js",
+    "rescue.js",
+    "round.js",
+    "screens.js",
+    "settings.js",
+    "setup-form.js",
+    "setup-restore.js",
+    "setup.css",
+    "setup.js",
+    "stamp.js",
+    "steps.js",
+    "tools.css",
+    "tools.js",
+    "ui.js",
+    "update.js",
+    "vendor/standalone.module.js",
+    "ways.js",
+];
+
+/// The pages, each with the name of its HTML file.
+static PAGES: LazyLock<[(&str, String); 4]> = LazyLock::new(|| {
+    let health = r#"Without it, <a href="health">health</a> says whether the node is well."#;
+    let list = link_to_json("overview/masternodes");
+    [
+        ("index.html", frame("main", "hypernode", "cards tools masternode", health)),
+        ("list.html", frame("list", "Masternodes", "cards masternode", &list)),
+        ("setup.html", frame("setup", "Set up hypernode", "setup", "")),
+        ("rescue.html", frame("rescue", "Repair hypernode", "setup", "")),
+    ]
+});
+
+/// The HTML that loads the script `name`. `fallback` is for browsers without JavaScript.
+pub fn frame(name: &str, title: &str, styles: &str, fallback: &str) -> String {
+    let link = |it| format!(r#"<link rel="stylesheet" href="page/{it}.css" />"#);
+    let links: String = ["base"].into_iter().chain(styles.split(' ')).map(link).collect();
+    let html = include_str!("../../page/frame.html").replace("<!-- styles -->", &links);
+    html.replace("$name", name).replace("$title", title).replace("$fallback", fallback)
+}
+
+/// What a page of figures says to a browser without JavaScript.
+pub fn link_to_json(path: &str) -> String {
+    format!(r#"The same figures are available <a href="{path}">as JSON</a>."#)
+}
+
+/// What an application adds to the page.
+pub struct Screen {
+    /// The name and the content of each file. The first is a script whose default export is a
+    /// `Screen` of `screens.js`. A file `NAME.html` is for the route `/NAME`.
+    pub files: Vec<(&'static str, Bytes)>,
+}
+
+/// The files of the page, with those of the applications.
+#[derive(Default)]
+pub struct PageFiles {
+    added: Vec<(&'static str, Bytes)>,
+}
+
+impl PageFiles {
+    /// Replaces `screens.js` by a script that loads these screens.
+    pub(crate) fn with_screens(screens: impl Iterator<Item = Screen>) -> PageFiles {
+        let (mut added, mut imports, mut names) = (Vec::new(), String::new(), Vec::new());
+        for (number, Screen { files }) in screens.enumerate() {
+            imports += &format!("import screen{number} from \"./{}\";\n", files[0].0);
+            names.push(format!("screen{number}"));
+            added.extend(files);
+        }
+
+        let script = format!("{imports}export const SCREENS = [{}];\n", names.join(", "));
+        added.push(("screens.js", script.into()));
+        PageFiles { added }
+    }
+
+    /// The media type and the content of the file at a path.
+    pub fn find(&self, path: &str) -> Option<(&'static str, Bytes)> {
+        let name = match path {
+            "/" => "index.html",
+            PUBLIC_LIST_PATH => "list.html",
+            _ => match path.strip_prefix("/page/") {
+                Some(name) => name,
+                None => &format!("{}.html", path.strip_prefix('/')?),
+            },
+        };
+
+        let added = self.added.iter().find(|(it, _)| *it == name).map(|(_, bytes)| bytes.clone());
+        let pages = PAGES.iter().map(|(name, html)| (*name, html.as_str()));
+        let own = FILES.iter().copied().chain(pages).find(|(it, _)| *it == name);
+        Some((media_type(name), added.or(own.map(|(_, text)| text.into()))?))
+    }
+
+    /// Where to send a browser that asks for a page with a slash at the end. The page cannot be
+    /// served there, because its links are relative. So is the result, since a proxy may have added
+    /// a prefix.
+    pub(crate) fn find_redirect(&self, path: &str) -> Option<String> {
+        let page = path.strip_suffix('/')?;
+        let name = page.strip_prefix('/')?;
+        let is_added = self.added.iter().any(|(it, _)| it.strip_suffix(".html") == Some(name));
+        (is_added || page == PUBLIC_LIST_PATH).then(|| format!("../{name}"))
+    }
+}
+
+fn media_type(name: &str) -> &'static str {
+    match name.rsplit_once('.').map(|(_, ending)| ending) {
+        Some("html") => "text/html; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("js" | "mjs") => "text/javascript; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        Some(_) | None => "text/plain; charset=utf-8",
+    }
+}

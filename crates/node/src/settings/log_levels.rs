@@ -1,0 +1,90 @@
+//! The parts of a node whose levels in the log can be set one by one.
+
+use std::fmt;
+use std::sync::{PoisonError, RwLock};
+
+use log::LevelFilter;
+
+/// The log target of the status report on SIGUSR1. No log level hides it.
+pub(crate) const STATUS_REPORT_TARGET: &str = "hypernode/asked";
+/// The log target of the notes about single messages, which all have the level `debug`.
+pub(crate) const MEMPOOL_TARGET: &str = "hypernode/mempool";
+
+/// The name of each part, and the prefixes of its log targets. The first match wins.
+const LOG_TARGETS_BY_PART: [(&str, &[&str]); 11] = [
+    ("mempool", &[MEMPOOL_TARGET]),
+    ("chain", &["hypernode/chain"]),
+    ("seals", &["hypernode/seals"]),
+    ("sync", &["hypernode/sync"]),
+    ("signing", &["hypernode/signing"]),
+    ("members", &["hypernode/members"]),
+    ("discovery", &["hypernode::shell::net::discovery"]),
+    ("peers", &["hypernode/peers", "hypernode::shell::net"]),
+    ("ledger", &["hypernode/ledger", "hypernode::shell::disk::ledger"]),
+    ("disk", &["hypernode/disk", "hypernode::shell::disk", "hypernode::shell::engine"]),
+    ("api", &["hypernode::shell::http", "hypernode::shell::apps"]),
+];
+
+/// The general log level, and the overrides for single parts of the node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LogLevels {
+    pub general: LevelFilter,
+    overrides_by_part: [Option<LevelFilter>; LOG_TARGETS_BY_PART.len()],
+}
+
+static LEVELS: RwLock<LogLevels> = RwLock::new(LogLevels::new(LevelFilter::Info));
+
+impl LogLevels {
+    /// Uses one log level for all parts.
+    pub(crate) const fn new(general: LevelFilter) -> LogLevels {
+        LogLevels { general, overrides_by_part: [None; LOG_TARGETS_BY_PART.len()] }
+    }
+
+    /// Gives a part its own level.
+    pub(crate) fn set(&mut self, part: &str, level: LevelFilter) -> Result<(), String> {
+        let names = LOG_TARGETS_BY_PART.map(|it| it.0);
+        let at = names.iter().position(|it| it.eq_ignore_ascii_case(part));
+        let at = at.ok_or_else(|| format!("{part:?} is none of the parts {}", names.join(", ")))?;
+        self.overrides_by_part[at] = Some(level);
+        Ok(())
+    }
+
+    /// The log levels now in effect.
+    pub(crate) fn current() -> LogLevels {
+        *LEVELS.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Puts these log levels into effect for the whole process.
+    pub fn apply(self) {
+        *LEVELS.write().unwrap_or_else(PoisonError::into_inner) = self;
+        log::set_max_level(
+            self.overrides_by_part
+                .into_iter()
+                .flatten()
+                .fold(self.level_for(STATUS_REPORT_TARGET), Ord::max),
+        );
+    }
+
+    /// The level for the lines of a target.
+    pub(crate) fn level_for(&self, target: &str) -> LevelFilter {
+        if target == STATUS_REPORT_TARGET {
+            return self.general.max(LevelFilter::Info);
+        }
+        let part = LOG_TARGETS_BY_PART
+            .iter()
+            .position(|it| it.1.iter().any(|start| target.starts_with(start)));
+        part.and_then(|at| self.overrides_by_part[at]).unwrap_or(self.general)
+    }
+}
+
+/// As in `INFO,mempool=DEBUG`.
+impl fmt::Display for LogLevels {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.general)?;
+        let mut own = LOG_TARGETS_BY_PART
+            .iter()
+            .zip(self.overrides_by_part)
+            .filter_map(|(part, it)| Some((part.0, it?)));
+        own.try_for_each(|(name, level)| write!(f, ",{name}={level}"))
+    }
+}

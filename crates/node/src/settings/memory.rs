@@ -1,0 +1,118 @@
+//! A node's resource limits, by the memory of its machine. `shell/memory.rs` adds them up.
+
+use hypernode_core::contract::limits::Limits;
+use rustix::system::sysinfo;
+
+pub(crate) const MIB: u64 = 1 << 20;
+/// The size limit of the memory map. A 32-bit process can map about 1 GiB in one piece.
+pub(crate) const MAP_MAX_BYTES: u64 =
+    if cfg!(target_pointer_width = "32") { 1 << 30 } else { 1 << 40 };
+
+/// The limits on a node's memory and connections, for one class of machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Bounds {
+    /// The limits that the core enforces.
+    pub limits: Limits,
+    /// The most outbound connections. The core needs fewer: this round's dial list, the previous
+    /// one, and the other jurors.
+    pub dialled: u32,
+    /// The most bytes in the send queues of all peers together.
+    pub sending_bytes: usize,
+    /// The initial size of the database's memory map. Growing the map reopens the database.
+    pub map_bytes: u64,
+}
+
+/// A class of machines by their memory. A 32-bit process is always `Small32`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MemoryClass {
+    /// A 32-bit process, which is treated as having 512 MB.
+    Small32,
+    /// A machine with 512 MB.
+    Small,
+    /// A machine with 1 to 2 GB.
+    Medium,
+    /// A machine with 4 GB or more.
+    Large,
+}
+
+impl MemoryClass {
+    /// All classes, the smallest first.
+    pub const ALL: [MemoryClass; 4] =
+        [MemoryClass::Small32, MemoryClass::Small, MemoryClass::Medium, MemoryClass::Large];
+
+    /// The class of this machine.
+    #[allow(
+        clippy::useless_conversion,
+        reason = "the kernel counts with 32 bits on a 32-bit machine"
+    )]
+    pub fn of_machine() -> MemoryClass {
+        let info = sysinfo();
+        let bytes = u64::from(info.totalram).saturating_mul(u64::from(info.mem_unit));
+        MemoryClass::of(bytes, cfg!(target_pointer_width = "32"))
+    }
+
+    /// The class of a machine with `bytes` of memory left after the kernel and graphics.
+    pub fn of(bytes: u64, is_32_bit: bool) -> MemoryClass {
+        match bytes / MIB {
+            _ if is_32_bit => MemoryClass::Small32,
+            ..700 => MemoryClass::Small,
+            700..3_000 => MemoryClass::Medium,
+            3_000.. => MemoryClass::Large,
+        }
+    }
+
+    /// The class's name in the configuration.
+    pub fn name(self) -> &'static str {
+        match self {
+            MemoryClass::Small32 => "512MB-32bit",
+            MemoryClass::Small => "512MB",
+            MemoryClass::Medium => "1GB",
+            MemoryClass::Large => "4GB",
+        }
+    }
+
+    /// The limit on the total encoded size of the key-value store's large responses.
+    pub fn kv_response_bytes_max(self) -> usize {
+        match self {
+            MemoryClass::Small32 | MemoryClass::Small => 24 << 20,
+            MemoryClass::Medium => 64 << 20,
+            MemoryClass::Large => 192 << 20,
+        }
+    }
+
+    /// How many connections the port of the key-value store takes. Kubernetes opens one for each
+    /// kind of resource.
+    pub fn kv_connections_max(self) -> usize {
+        match self {
+            MemoryClass::Small32 | MemoryClass::Small => 1_024,
+            MemoryClass::Medium => 2_048,
+            MemoryClass::Large => 4_096,
+        }
+    }
+
+    /// The limits on a node's connections, queues and caches in this class.
+    pub fn bounds(self) -> Bounds {
+        let usual = Limits::default();
+        let (limits, dialled, sending, map) = match self {
+            MemoryClass::Small32 => {
+                let (messages, message_bytes) = (8_192, 2 << 20);
+                let verified = 8_192;
+                let peers = Limits { accepted: 32, observers: 8, greeting: 32, asked: 4, ..usual };
+                (Limits { messages, message_bytes, verified, ..peers }, 48, 8, 64)
+            }
+            MemoryClass::Small => {
+                let peers = Limits { accepted: 48, observers: 12, greeting: 32, asked: 4, ..usual };
+                let (messages, message_bytes) = (8_192, 3 << 20);
+                (Limits { messages, message_bytes, verified: 8_192, ..peers }, 48, 8, 64)
+            }
+            MemoryClass::Medium => (usual, 128, 32, 256),
+            MemoryClass::Large => {
+                let (messages, message_bytes) = (32_768, 8 << 20);
+                let verified = 65_536;
+                let peers = Limits { accepted: 192, observers: 48, asked: 32, ..usual };
+                (Limits { messages, message_bytes, verified, ..peers }, 256, 64, 1024)
+            }
+        };
+        Bounds { limits, dialled, sending_bytes: sending << 20, map_bytes: map * MIB }
+    }
+}

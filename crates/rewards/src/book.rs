@@ -1,0 +1,521 @@
+//! What a holder has got of each payout, as the board keeps it for good.
+//!
+//! A report names only the whole sum. A board works out its own part from the members' figures, but
+//! those are pruned after a month, and a new database never gets them. So each part is worked out
+//! once, and kept here, outside the database.
+//!
+//! This file decides what the reports do to the book. `payout_tracker.rs` works out the parts.
+
+use std::collections::BTreeMap;
+
+use hypernode_core::types::clock::{Round, Timestamp};
+use hypernode_core::types::hash::{Hash, hash};
+use hypernode_core::types::network::Network;
+use serde::{Deserialize, Serialize};
+
+use super::payout::{PayoutReport, Statement};
+use super::unit::unit_of;
+use crate::records::KnownReaders;
+
+/// Ten years of daily payouts. Older ones are added up.
+pub(super) const ENTRIES_MAX: usize = 3_700;
+/// A backup has two digits for each byte, and the API takes a file of 512 KiB.
+const BACKUP_BYTES_MAX: usize = 200_000;
+/// A payout to thousands has several parts, each in a transaction.
+const TRANSACTIONS_MAX: usize = 5;
+/// The start and the end of a period that is not reported yet, and one to spare.
+const READINGS_MAX: usize = 3;
+/// The counters of a reward address with more boards would make the backup too large.
+const BOARDS_PER_READING_MAX: usize = 100;
+
+/// Orders the records of all readers: the time of the block, and the sender's number.
+pub(super) type RecordOrder = (Timestamp, u64);
+
+/// The contents of `payouts.json`. Addresses are as the registry holds them, and amounts are in the
+/// coin's smallest units.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PayoutBook {
+    pub network_id: Option<Hash>,
+    /// Invariant: sorted by their rounds, which do not overlap and are later than `older`.
+    pub(super) entries: Vec<BookEntry>,
+    pub(super) older: Option<OlderPayouts>,
+    /// Sorted by round.
+    pub(super) readings: Vec<ShareReading>,
+    /// How a wallet writes each address. A board learns that only while it is registered for it.
+    pub(super) address_texts: BTreeMap<String, String>,
+    pub(super) readers: KnownReaders,
+    /// The coin's symbol, as the maintainers have last named it.
+    pub(super) ticker: Option<String>,
+    /// The round after which this board first earned for its holder. `None` until it is registered.
+    pub(super) member_since: Option<Round>,
+}
+
+/// One reported payout.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct BookEntry {
+    pub from: Round,
+    pub to: Round,
+    pub reported_at: Timestamp,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mined_at: Option<Timestamp>,
+    /// The newest record that has reported it.
+    pub record: RecordOrder,
+    /// A digest of all in the report that the amounts depend on, apart from the sellers' paid shares.
+    pub terms: String,
+    /// A digest of those, if the report has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seller_terms: Option<String>,
+    pub transactions: Vec<String>,
+    pub part: OwnPart,
+}
+
+/// What the holder has got of one payout.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum OwnPart {
+    /// It is not worked out yet, or the board knows of no registration of its holder at that time.
+    Open,
+    /// The holder may have got something, but the board cannot tell how much.
+    Missing,
+    /// The amount for each reward address that has got any.
+    Known(BTreeMap<String, u64>),
+}
+
+/// The sum of the payouts that no longer have an entry.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct OlderPayouts {
+    pub until: Round,
+    pub first_reported_at: Option<Timestamp>,
+    pub payouts: u64,
+    pub units: u64,
+    pub missing: u64,
+    /// The last round of the time before the board knew its holder's payouts.
+    #[serde(default)]
+    pub unknown_until: Option<Round>,
+}
+
+/// The running counters of all boards of one reward address, at the end of a sealed round.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ShareReading {
+    pub round: Round,
+    pub reward: String,
+    pub boards: Vec<BoardShares>,
+}
+
+/// The shares that a board has earned since its counter began.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct BoardShares {
+    pub address: String,
+    pub since: Round,
+    pub shares: u64,
+}
+
+impl PayoutBook {
+    /// Applies one record of a reader. Records come the oldest first, and may come again.
+    pub(super) fn apply(&mut self, statement: &Statement, record: RecordOrder) {
+        let (from, to) = statement.rounds();
+        let is_folded = self.older.as_ref().is_some_and(|older| from <= older.until);
+        let is_outdated = self.entries.iter().any(|it| it.overlaps(from, to) && it.record > record);
+        if is_folded || is_outdated {
+            return;
+        }
+
+        let entry = match statement {
+            Statement::Report(report) => Some(self.make_entry(report, record)),
+            Statement::Withdrawal(_) => None,
+        };
+        self.entries.retain(|it| !it.overlaps(from, to));
+        if let Some(entry) = entry {
+            self.entries.insert(self.entries.partition_point(|it| it.from < from), entry);
+        }
+    }
+
+    /// A correction keeps the first date. If it changes no amount, it also keeps the holder's part,
+    /// since the figures may be gone by now.
+    fn make_entry(&self, report: &PayoutReport, record: RecordOrder) -> BookEntry {
+        let earlier = self.entries.iter().find(|it| (it.from, it.to) == (report.from, report.to));
+        let dates = [earlier.map(|it| it.reported_at), report.first_reported_at];
+        BookEntry {
+            from: report.from,
+            to: report.to,
+            reported_at: dates.into_iter().flatten().fold(record.0, Timestamp::min),
+            mined_at: report.mined_at.or(earlier.and_then(|it| it.mined_at)),
+            record,
+            terms: digest_terms(report),
+            seller_terms: digest_seller_terms(report),
+            transactions: report.transactions.iter().take(TRANSACTIONS_MAX).cloned().collect(),
+            part: self.find_entry(report).map_or(OwnPart::Open, |it| it.part.clone()),
+        }
+    }
+
+    /// The entry whose part holds for this report.
+    pub(super) fn find_entry(&self, report: &PayoutReport) -> Option<&BookEntry> {
+        let entry = self.entries.iter().find(|it| it.from == report.from)?;
+        // A part that was known without the sellers' shares does not depend on them.
+        let needs_no_sellers = entry.seller_terms.is_none() && entry.part != OwnPart::Missing;
+        let fits_sellers = needs_no_sellers || entry.seller_terms == digest_seller_terms(report);
+        (fits_sellers && entry.terms == digest_terms(report)).then_some(entry)
+    }
+
+    /// What amounts are counted in.
+    pub fn unit(&self, network: &Network) -> &str {
+        self.ticker.as_deref().unwrap_or(unit_of(network))
+    }
+
+    /// The reward address that was paid last before this round.
+    pub(super) fn find_last_paid_address(&self, round: Round) -> Option<&String> {
+        self.entries.iter().rev().filter(|it| it.to < round).find_map(|it| match &it.part {
+            OwnPart::Known(amounts) => amounts.keys().next_back(),
+            OwnPart::Open | OwnPart::Missing => None,
+        })
+    }
+
+    /// The last round of the time before the holder's first payout, if the board could not work out
+    /// all of that time. The address may have had another board then.
+    pub(super) fn unknown_until(&self) -> Option<Round> {
+        let older = self.older.clone().unwrap_or_default();
+        let is_early = |entry: &&BookEntry| {
+            older.payouts + older.missing == 0
+                && !entry.may_have_paid()
+                && self.member_since.is_none_or(|since| entry.to <= since)
+        };
+        let open = self.entries.iter().take_while(is_early).filter(|it| it.part == OwnPart::Open);
+        open.last().map(|it| it.to).or(older.unknown_until)
+    }
+
+    /// A book without `member_since` may have assumed that its holder got nothing of the first
+    /// payouts. So those are worked out again.
+    pub(super) fn reopen_assumed_zeros(&mut self) {
+        if self.member_since.is_none() {
+            let early = self.entries.iter_mut().take_while(|it| !it.may_have_paid());
+            early.for_each(|it| it.part = OwnPart::Open);
+        }
+    }
+
+    /// What the holder has got of this payout, if that is known.
+    pub fn find_received(&self, report: &PayoutReport) -> Option<u64> {
+        self.find_entry(report)?.part.units()
+    }
+
+    pub(super) fn set_part(&mut self, from: Round, part: OwnPart) {
+        if let Some(entry) = self.entries.iter_mut().find(|it| it.from == from) {
+            entry.part = part;
+        }
+    }
+
+    /// Whether the holder has got anything of the last payout before this round.
+    pub(super) fn was_paid_before(&self, round: Round) -> bool {
+        let previous = self.entries.iter().rfind(|it| it.to < round);
+        previous.is_some_and(|it| it.part.is_paid())
+    }
+
+    pub(super) fn find_reading(&self, round: Round) -> Option<&ShareReading> {
+        self.readings.iter().find(|it| it.round == round)
+    }
+
+    /// The first reading of a round stays, since later the boards may be others.
+    pub(super) fn keep_reading(&mut self, reading: ShareReading) {
+        let is_known = self.find_reading(reading.round).is_some();
+        if is_known || reading.boards.len() > BOARDS_PER_READING_MAX {
+            return;
+        }
+
+        self.readings.push(reading);
+        self.readings.sort_by_key(|it| it.round);
+        self.readings.drain(..self.readings.len().saturating_sub(READINGS_MAX));
+    }
+
+    /// Adds up the oldest entries while there are too many.
+    pub(super) fn fold_oldest(&mut self) {
+        self.fold(self.entries.len().saturating_sub(ENTRIES_MAX));
+    }
+
+    /// The book as it fits into a backup. The oldest entries first lose their transactions, which
+    /// the chain has too. If that is not enough, they are added up.
+    pub fn into_backup(mut self) -> PayoutBook {
+        let mut excess = count_json_bytes(&self).saturating_sub(BACKUP_BYTES_MAX);
+        for entry in &mut self.entries {
+            if excess > 0 {
+                let transactions = std::mem::take(&mut entry.transactions);
+                excess = excess.saturating_sub(transactions.iter().map(String::len).sum());
+            }
+        }
+
+        let mut count = 0;
+        while let Some(entry) = self.entries.get(count).filter(|_| excess > 0) {
+            excess = excess.saturating_sub(count_json_bytes(entry));
+            count += 1;
+        }
+        self.fold(count);
+        self
+    }
+
+    fn fold(&mut self, count: usize) {
+        let unknown_until = self.unknown_until();
+        for entry in self.entries.drain(..count) {
+            let older = self.older.get_or_insert_default();
+            older.until = entry.to;
+            if Some(entry.to) <= unknown_until {
+                older.unknown_until = Some(entry.to);
+            } else if entry.part.units().is_none() {
+                older.missing += 1;
+            }
+
+            if entry.part.is_paid() {
+                older.first_reported_at.get_or_insert(entry.date());
+                older.payouts += 1;
+                older.units = older.units.saturating_add(entry.part.units().unwrap_or(0));
+            }
+        }
+    }
+
+    /// Adds what a backup knows. It may be older or newer than this book, so it only fills gaps.
+    pub fn add_restored(&mut self, mut restored: PayoutBook) {
+        self.reopen_assumed_zeros();
+        restored.reopen_assumed_zeros();
+
+        let until = |book: &PayoutBook| book.older.as_ref().map(|it| it.until);
+        let knows_more = |older: &OlderPayouts| {
+            Some(older.until) > until(self) && older.units > self.sum_units_until(older.until)
+        };
+        if restored.older.as_ref().is_some_and(knows_more) {
+            self.older = restored.older;
+        }
+
+        for entry in restored.entries {
+            match self.entries.iter_mut().find(|it| it.overlaps(entry.from, entry.to)) {
+                None => self.entries.push(entry),
+                Some(own) if own.terms == entry.terms && !own.part.is_paid() => {
+                    if entry.part.is_paid() || own.part == OwnPart::Open {
+                        (own.part, own.seller_terms) = (entry.part, entry.seller_terms);
+                    }
+                }
+                Some(_) => {}
+            }
+        }
+        let folded_until = until(self);
+        self.entries.retain(|it| Some(it.from) > folded_until);
+        self.entries.sort_by_key(|it| it.from);
+
+        restored.readings.into_iter().for_each(|it| self.keep_reading(it));
+        self.address_texts.extend(restored.address_texts);
+        self.readers.merge(restored.readers);
+        self.ticker = self.ticker.take().or(restored.ticker);
+        self.member_since = self.member_since.into_iter().chain(restored.member_since).min();
+    }
+
+    fn sum_units_until(&self, round: Round) -> u64 {
+        let parts =
+            self.entries.iter().filter(|it| it.to <= round).filter_map(|it| it.part.units());
+        parts.fold(self.older.as_ref().map_or(0, |it| it.units), u64::saturating_add)
+    }
+}
+
+impl BookEntry {
+    /// When the payout was mined, or else when it was first reported.
+    pub(super) fn date(&self) -> Timestamp {
+        self.mined_at.unwrap_or(self.reported_at)
+    }
+
+    /// Whether the holder has got something, or had a board that may have earned something.
+    pub(super) fn may_have_paid(&self) -> bool {
+        self.part.is_paid() || self.part == OwnPart::Missing
+    }
+
+    fn overlaps(&self, from: Round, to: Round) -> bool {
+        self.from <= to && from <= self.to
+    }
+}
+
+impl OwnPart {
+    pub(super) fn units(&self) -> Option<u64> {
+        match self {
+            OwnPart::Known(amounts) => Some(amounts.values().fold(0, |a, b| a.saturating_add(*b))),
+            OwnPart::Open | OwnPart::Missing => None,
+        }
+    }
+
+    pub(super) fn is_paid(&self) -> bool {
+        self.units().is_some_and(|units| units > 0)
+    }
+}
+
+fn digest_terms(report: &PayoutReport) -> String {
+    let PayoutReport { from, to, amount, at_least, all_shares, except, .. } = report;
+    digest(&serde_json::json!([from, to, amount, at_least, all_shares, except]))
+}
+
+fn digest_seller_terms(report: &PayoutReport) -> Option<String> {
+    (!report.paid_shares.is_empty()).then(|| digest(&serde_json::json!(report.paid_shares)))
+}
+
+fn digest(terms: &serde_json::Value) -> String {
+    let mut digest = hash("payout terms", &[terms.to_string().as_bytes()]).to_string();
+    digest.truncate(16);
+    digest
+}
+
+fn count_json_bytes(value: &impl Serialize) -> usize {
+    serde_json::to_vec(value).expect("it is plain data").len()
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::payout::{PaidShares, Withdrawal};
+
+    pub(crate) fn report(from: u64, to: u64, amount: &str) -> PayoutReport {
+        PayoutReport {
+            from: Round(from),
+            to: Round(to),
+            amount: amount.to_owned(),
+            at_least: "0".to_owned(),
+            all_shares: 100,
+            transactions: vec![format!("{from:064x}")],
+            except: Vec::new(),
+            last_rounded_up: None,
+            paid_shares: Vec::new(),
+            mined_at: None,
+            first_reported_at: None,
+        }
+    }
+
+    pub(crate) fn paid(units: u64) -> OwnPart {
+        OwnPart::Known(BTreeMap::from([("ab".repeat(28), units)]))
+    }
+
+    /// A book in which each period is reported an hour after the one before.
+    pub(crate) fn book(periods: impl IntoIterator<Item = (u64, u64, OwnPart)>) -> PayoutBook {
+        let mut book = PayoutBook::default();
+        for (number, (from, to, part)) in (1..).zip(periods) {
+            book.apply(&Statement::Report(report(from, to, "10")), at(number));
+            book.set_part(Round(from), part);
+        }
+        book
+    }
+
+    fn at(number: u64) -> RecordOrder {
+        (Timestamp(number * 3_600_000), number)
+    }
+
+    fn parts(book: &PayoutBook) -> Vec<OwnPart> {
+        book.entries.iter().map(|it| it.part.clone()).collect()
+    }
+
+    #[test]
+    fn corrected_transaction_keeps_the_part_and_corrected_amount_does_not() {
+        let mut book = book([(0, 9, paid(7))]);
+
+        let other_id = PayoutReport { transactions: vec!["ff".to_owned()], ..report(0, 9, "10") };
+        book.apply(&Statement::Report(other_id), at(5));
+        assert_eq!(parts(&book), [paid(7)]);
+        assert_eq!(book.entries[0].transactions, ["ff"]);
+        assert_eq!(book.entries[0].reported_at, at(1).0);
+
+        book.apply(&Statement::Report(report(0, 9, "11")), at(6));
+        assert_eq!(parts(&book), [OwnPart::Open]);
+        assert_eq!(book.entries[0].reported_at, at(1).0);
+    }
+
+    #[test]
+    fn repeated_report_has_its_first_date_on_a_new_board() {
+        let repeated = PayoutReport { first_reported_at: Some(at(1).0), ..report(0, 9, "10") };
+        let mut book = PayoutBook::default();
+
+        book.apply(&Statement::Report(repeated), at(9));
+        assert_eq!(book.entries[0].date(), at(1).0);
+    }
+
+    #[test]
+    fn part_is_worked_out_again_if_the_paid_shares_of_a_seller_may_change_it() {
+        let with_seller = |shares| {
+            let seller = PaidShares { member: "a".to_owned(), reward: "b".to_owned(), shares };
+            Statement::Report(PayoutReport { paid_shares: vec![seller], ..report(0, 9, "10") })
+        };
+
+        let mut unknown = book([(0, 9, OwnPart::Missing)]);
+        unknown.apply(&with_seller(1), at(2));
+        assert_eq!(parts(&unknown), [OwnPart::Open]);
+
+        let mut known = book([(0, 9, paid(7))]);
+        known.apply(&with_seller(1), at(2));
+        assert_eq!(parts(&known), [paid(7)]);
+        known.apply(&with_seller(2), at(3));
+        assert_eq!(parts(&known), [OwnPart::Open]);
+    }
+
+    #[test]
+    fn zeros_before_the_first_payout_are_doubted_only_in_a_book_that_may_have_assumed_them() {
+        let zero = || OwnPart::Known(BTreeMap::new());
+        let mut assumed = book([(0, 9, zero()), (10, 19, paid(1)), (20, 29, zero())]);
+        let mut checked = PayoutBook { member_since: Some(Round(12)), ..assumed.clone() };
+
+        assumed.reopen_assumed_zeros();
+        checked.reopen_assumed_zeros();
+        assert_eq!(parts(&assumed), [OwnPart::Open, paid(1), zero()]);
+        assert_eq!(parts(&checked), [zero(), paid(1), zero()]);
+    }
+
+    #[test]
+    fn withdrawal_removes_only_what_was_reported_before_it() {
+        let withdrawal = Withdrawal { withdrawn_from: Round(5), withdrawn_to: Round(9) };
+        let mut book = book([(0, 9, paid(7)), (10, 19, paid(8))]);
+
+        book.apply(&Statement::Withdrawal(withdrawal.clone()), at(0));
+        assert_eq!(parts(&book), [paid(7), paid(8)]);
+        book.apply(&Statement::Withdrawal(withdrawal), at(3));
+        assert_eq!(parts(&book), [paid(8)]);
+    }
+
+    #[test]
+    fn old_records_that_a_new_database_fetches_change_nothing() {
+        let mut book = book([(0, 9, paid(7))]);
+        let before = book.clone();
+
+        book.apply(&Statement::Report(report(0, 5, "3")), at(0));
+        book.apply(&Statement::Report(report(0, 9, "10")), at(1));
+        assert_eq!(book, before);
+    }
+
+    #[test]
+    fn backup_fills_the_gaps_and_takes_nothing_away() {
+        let mut own = book([(0, 9, OwnPart::Missing), (10, 19, paid(2)), (30, 39, paid(4))]);
+        own.add_restored(book([(0, 9, paid(1)), (10, 19, OwnPart::Missing), (20, 29, paid(3))]));
+        assert_eq!(parts(&own), [1, 2, 3, 4].map(paid));
+    }
+
+    fn daily_payouts(days: u64) -> PayoutBook {
+        let entry = book([(0, 23, paid(1_000_000_000))]).entries.remove(0);
+        let entries = (0..days).map(|day| BookEntry {
+            from: Round(day * 24),
+            to: Round(day * 24 + 23),
+            reported_at: Timestamp(1_800_000_000_000),
+            ..entry.clone()
+        });
+        PayoutBook { entries: entries.collect(), ..PayoutBook::default() }
+    }
+
+    #[test]
+    fn full_book_has_ten_years_of_daily_payouts_and_keeps_its_sum() {
+        let mut book = daily_payouts(3_800);
+        book.fold_oldest();
+        book.apply(&Statement::Report(report(0, 23, "10")), at(1));
+
+        let older = book.older.clone().unwrap();
+        assert_eq!((book.entries.len(), older.payouts), (ENTRIES_MAX, 100));
+        assert_eq!(older.units, 100_000_000_000);
+    }
+
+    #[test]
+    fn backup_of_a_full_book_has_its_sum_and_takes_no_row_from_it() {
+        let mut book = daily_payouts(3_700);
+        let backup = book.clone().into_backup();
+
+        assert!(count_json_bytes(&backup) <= BACKUP_BYTES_MAX);
+        assert!(backup.entries.len() > 2 * 365);
+        assert_eq!(backup.sum_units_until(Round(u64::MAX)), 3_700_000_000_000);
+        book.add_restored(backup);
+        assert_eq!(book, daily_payouts(3_700));
+    }
+}

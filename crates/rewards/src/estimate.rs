@@ -1,0 +1,149 @@
+//! Estimates what a holder will get of the next payout.
+//!
+//! The shares of the sealed rounds are known. For the rest of the period, the estimate assumes that
+//! those who run now go on, and that the holder's own board does.
+
+use hypernode_core::coin::registry::leavers::Departures;
+use hypernode_core::node::Node;
+use hypernode_core::types::address::Address;
+
+use super::payout::parse_payee;
+use crate::figures::FiguresDocument;
+use crate::plan::ExpectedPeriod;
+use crate::tracker::HolderView;
+
+/// More digits would promise too much.
+const DIGITS: u32 = 3;
+
+/// An amount of shares or of weight: that of the holder's reward address, and that of all members.
+#[derive(Debug, Clone, Copy, Default)]
+struct Portion {
+    own: u64,
+    all: u64,
+}
+
+/// In the coin's smallest units. `None` if the holder earns nothing, or the plan names no amount.
+pub fn estimate_part(
+    view: &HolderView<'_>,
+    period: &ExpectedPeriod,
+    departures: &mut Departures,
+) -> Option<u64> {
+    let sealed_until = view.node.sealed_state().round.min(period.to);
+    let rounds_left = period.to.0 - sealed_until.max(period.from.previous()).0.min(period.to.0);
+    let rounds_done = sealed_until.next().0.saturating_sub(period.from.0);
+
+    let weight = find_running_weight(view);
+    let earned = match rounds_done {
+        0 => Portion::default(),
+        _ => read_shares(view, period, departures)
+            .unwrap_or_else(|| guess_shares(view, weight, rounds_done, period)),
+    };
+    project(period.units?, earned, weight, rounds_left)
+}
+
+fn find_running_weight(view: &HolderView<'_>) -> Portion {
+    let mut weight = Portion::default();
+    for entry in &view.node.sealed_state().registry {
+        let is_this_board = entry.address == view.node.address();
+        if is_this_board || was_heard_lately(view.node, &entry.address) {
+            weight.all += u64::from(entry.weight);
+            weight.own += u64::from(entry.weight) * u64::from(Some(entry.reward) == view.reward);
+        }
+    }
+    weight
+}
+
+/// The shares of the period's sealed rounds. `None` if the database began after its start.
+fn read_shares(
+    view: &HolderView<'_>,
+    period: &ExpectedPeriod,
+    departures: &mut Departures,
+) -> Option<Portion> {
+    let ledger = view.node.ledger().registry();
+    let to = view.node.sealed_state().round.min(period.to);
+    let figures = FiguresDocument::read_with_leavers(
+        view.db,
+        view.network,
+        ledger,
+        period.from,
+        to,
+        departures,
+    )?;
+    if figures.from > period.from.max(view.network.first_round) {
+        return None;
+    }
+
+    let node = view.node.address().to_string();
+    let mut shares = Portion::default();
+    for payee in figures.into_payees() {
+        let reward = payee.reward.as_deref().and_then(parse_payee);
+        let is_own = payee.address == node || reward.is_some() && reward == view.reward;
+        shares.all += payee.shares;
+        shares.own += payee.shares * u64::from(is_own);
+    }
+    Some(shares)
+}
+
+/// Assumes that the others have run all the time, and each own board since it became a member.
+fn guess_shares(
+    view: &HolderView<'_>,
+    weight: Portion,
+    rounds_done: u64,
+    period: &ExpectedPeriod,
+) -> Portion {
+    let state = view.node.sealed_state();
+    let rounds_after = state.round.0.saturating_sub(period.to.0);
+
+    let mut own = 0;
+    for entry in state.registry.iter().filter(|it| Some(it.reward) == view.reward) {
+        let rounds = state.figures.of(&entry.address).map_or(0, |it| it.rounds);
+        own += u64::from(entry.weight) * rounds.saturating_sub(rounds_after).min(rounds_done);
+    }
+    Portion { own, all: own + (weight.all - weight.own) * rounds_done }
+}
+
+fn project(units: u64, earned: Portion, weight: Portion, rounds_left: u64) -> Option<u64> {
+    let at_end =
+        |earned: u64, weight: u64| earned.saturating_add(weight.saturating_mul(rounds_left));
+    let own = u128::from(at_end(earned.own, weight.own));
+    let all = u128::from(at_end(earned.all, weight.all));
+
+    let part = u64::try_from((u128::from(units) * own).checked_div(all)?).ok()?;
+    (part > 0).then(|| round_roughly(part))
+}
+
+/// Rounds to three significant digits.
+pub(super) fn round_roughly(units: u64) -> u64 {
+    let digits = units.checked_ilog10().map_or(0, |it| it + 1);
+    let step = 10_u64.pow(digits.saturating_sub(DIGITS));
+    units.saturating_add(step / 2) / step * step
+}
+
+/// A heartbeat may slip into the next round, so two rounds count.
+pub fn was_heard_lately(node: &Node, address: &Address) -> bool {
+    let state = node.sealed_state();
+    // Founders count as heard at genesis, whether or not they have ever run.
+    let has_run = state.figures.of(address).is_some_and(|it| it.rounds > 0);
+    has_run && state.active_at(address).is_some_and(|it| it.last_round >= state.round.previous())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn newcomer_is_promised_only_the_rounds_that_are_left() {
+        let weight = Portion { own: 1, all: 10 };
+        let half_a_week_of_others = Portion { own: 0, all: 9 * 84 };
+
+        assert_eq!(project(1_900, half_a_week_of_others, weight, 84), Some(100));
+        assert_eq!(project(1_900, Portion::default(), weight, 168), Some(190));
+        assert_eq!(project(1_900, half_a_week_of_others, weight, 0), None);
+        assert_eq!(project(u64::MAX, Portion::default(), Portion::default(), u64::MAX), None);
+    }
+
+    #[test]
+    fn estimate_has_three_digits() {
+        assert_eq!([0, 7, 1_234, 99_960].map(round_roughly), [0, 7, 1_230, 100_000]);
+    }
+}

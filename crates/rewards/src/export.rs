@@ -1,0 +1,179 @@
+//! The list of payouts as a file for spreadsheets, and in the layouts that tax tools import.
+//!
+//! A payout whose amount the board cannot tell has a row without an amount. A tax tool stops at that
+//! row, so that its user fills it in and does not file too little.
+
+use std::str::FromStr;
+
+use hypernode_core::types::clock::Timestamp;
+use hypernode_units::csv;
+use hypernode_units::date::{format_day, format_to_second};
+
+use super::unit::UNNAMED_UNIT;
+use crate::list::{PayoutsDocument, ReceivedPayout};
+
+const HEAD: &str =
+    "date,amount,unit,reward_address,transaction,first_day,last_day,from_round,to_round,source";
+/// Koinly's "simple template".
+const KOINLY_HEAD: &str = "Koinly Date,Amount,Currency,Label,Description,TxHash";
+/// BittyTax's "transaction records".
+const BITTYTAX_HEAD: &str = "Type,Buy Quantity,Buy Asset,Buy Value,Sell Quantity,Sell Asset,\
+    Sell Value,Fee Quantity,Fee Asset,Fee Value,Wallet,Timestamp,Note";
+
+/// The tax tool for which a file is made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TaxLayout {
+    Koinly,
+    BittyTax,
+}
+
+impl FromStr for TaxLayout {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<TaxLayout, String> {
+        match text.to_ascii_lowercase().as_str() {
+            "koinly" => Ok(TaxLayout::Koinly),
+            "bittytax" => Ok(TaxLayout::BittyTax),
+            _ => Err("the layouts are koinly and bittytax".to_owned()),
+        }
+    }
+}
+
+impl PayoutsDocument {
+    /// Ends with a newline. Days are in UTC.
+    pub fn to_csv(&self) -> String {
+        let row = |payout: &ReceivedPayout| {
+            [
+                format_day(payout.date()),
+                payout.amount.clone().unwrap_or_default(),
+                self.income.unit.clone(),
+                payout.address.clone().unwrap_or_default(),
+                payout.reference(),
+                format_day(payout.begins_at),
+                format_day(payout.ends_at),
+                payout.from.to_string(),
+                payout.to.to_string(),
+                describe_source(payout).to_owned(),
+            ]
+        };
+
+        let unknown_past = self.income.known_since.map(|it| self.make_row_of_unknown_past(it));
+        csv::render(HEAD, unknown_past.into_iter().chain(self.payouts.iter().rev().map(row))) + "\n"
+    }
+
+    fn make_row_of_unknown_past(&self, known_since: Timestamp) -> [String; 10] {
+        let (day, unit) = (format_day(known_since), self.income.unit.as_str());
+        let source = "earlier payouts unknown: see your wallet";
+        [&day, "", unit, "", "", "", &day, "", "", source].map(str::to_owned)
+    }
+
+    /// The file for a tax tool, which ends with a newline. `None` if the coin has no ticker, since
+    /// the tool finds its prices by that.
+    pub fn to_tax_csv(&self, layout: TaxLayout) -> Option<String> {
+        let unit = Some(self.income.unit.as_str()).filter(|it| *it != UNNAMED_UNIT)?;
+        let mut notes = Vec::from_iter(self.payouts.iter().rev().map(describe_payout));
+        if let Some((first, doubt)) = notes.first_mut().zip(self.income.describe_known_time()) {
+            *first = format!("{first}. {doubt}");
+        }
+        let payouts = self.payouts.iter().rev().zip(&notes);
+
+        let text = match layout {
+            TaxLayout::Koinly => {
+                csv::render(KOINLY_HEAD, payouts.map(|(it, note)| make_koinly_row(it, unit, note)))
+            }
+            TaxLayout::BittyTax => csv::render(
+                BITTYTAX_HEAD,
+                payouts.map(|(it, note)| make_bittytax_row(it, unit, note)),
+            ),
+        };
+        Some(text + "\n")
+    }
+}
+
+fn make_koinly_row(payout: &ReceivedPayout, unit: &str, note: &str) -> [String; 6] {
+    let time = format_to_second(payout.date());
+    let minute = format!("{} UTC", time.rsplit_once(':').unwrap_or_default().0);
+    let amount = payout.amount.as_deref().unwrap_or_default();
+    // Of a payout in several parts, the board does not know which one has its holder's coins.
+    let transaction = if let [only] = &payout.transactions[..] { only } else { "" };
+    [&minute, amount, unit, "reward", note, transaction].map(str::to_owned)
+}
+
+fn make_bittytax_row(payout: &ReceivedPayout, unit: &str, note: &str) -> [String; 13] {
+    let time = format_to_second(payout.date()).replace('Z', " UTC");
+    let amount = payout.amount.as_deref().unwrap_or_default();
+    ["Staking", amount, unit, "", "", "", "", "", "", "", "Masternode", &time, note]
+        .map(str::to_owned)
+}
+
+fn describe_payout(payout: &ReceivedPayout) -> String {
+    let (first, last) = (format_day(payout.begins_at), format_day(payout.ends_at));
+    let mut text = format!("Masternode reward for {first} to {last}");
+    text.extend(payout.address.iter().map(|it| format!(" to {it}")));
+    text.extend(Some(payout.reference()).filter(|it| !it.is_empty()).map(|it| format!(" in {it}")));
+    format!("{text} ({})", describe_source(payout))
+}
+
+fn describe_source(payout: &ReceivedPayout) -> &'static str {
+    match (&payout.amount, payout.reported_at) {
+        (Some(_), _) => "reported by the maintainers",
+        (None, Some(_)) => "amount unknown: see your wallet",
+        (None, None) => "not reported: see your wallet",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hypernode_core::types::network::Network;
+
+    use super::*;
+    use crate::book::tests::{book, paid};
+    use crate::book::{OwnPart, PayoutBook};
+
+    fn list(book: &PayoutBook) -> PayoutsDocument {
+        PayoutsDocument::new(book, &Network::main(), None, false)
+    }
+
+    #[test]
+    fn csv_has_dates_and_numbers_and_no_formula() {
+        let mut book = book([(0, 9, paid(150_000_000)), (10, 19, OwnPart::Missing)]);
+        book.entries[0].transactions = vec![format!("=1+{}", "1".repeat(61))];
+        book.address_texts.insert("ab".repeat(28), "@address".to_owned());
+
+        let csv = list(&book).to_csv();
+        let lines = Vec::from_iter(csv.lines());
+        assert!(lines[1].starts_with("1970-01-01,1.5,coins,'@address,'=1+1"), "{csv}");
+        assert!(lines[2].starts_with("1970-01-01,,coins,,"), "{csv}");
+        assert!(lines.iter().all(|it| it.split(',').count() == 10), "{csv}");
+    }
+
+    #[test]
+    fn each_file_names_the_day_from_which_the_board_knows() {
+        let mut book = book([(0, 9, OwnPart::Open), (10, 19, paid(1))]);
+        book.ticker = Some("BIS".to_owned());
+        let list = list(&book);
+        let day = format_day(list.income.known_since.unwrap());
+
+        let row = format!("{day},,BIS,,,,{day},,,earlier payouts unknown: see your wallet");
+        assert_eq!(list.to_csv().lines().nth(1), Some(row.as_str()));
+        for layout in [TaxLayout::Koinly, TaxLayout::BittyTax] {
+            assert!(list.to_tax_csv(layout).unwrap().contains(&format!("from {day} on")));
+        }
+    }
+
+    #[test]
+    fn tax_tools_get_the_ticker_and_the_time_of_the_block_and_no_zero_for_an_unknown_amount() {
+        let mut book = book([(0, 9, paid(150_000_000)), (10, 19, OwnPart::Missing)]);
+        book.entries[0].mined_at = Some(Timestamp::from_secs(1_799_159_711));
+        assert_eq!(list(&book).to_tax_csv(TaxLayout::Koinly), None);
+
+        book.ticker = Some("BIS".to_owned());
+        let koinly = list(&book).to_tax_csv(TaxLayout::Koinly).unwrap();
+        assert!(koinly.contains("\n2027-01-05 14:35 UTC,1.5,BIS,reward,Masternode"), "{koinly}");
+        assert!(koinly.contains("\n1970-01-01 02:00 UTC,,BIS,"), "{koinly}");
+
+        let bittytax = list(&book).to_tax_csv(TaxLayout::BittyTax).unwrap();
+        let row = "\nStaking,1.5,BIS,,,,,,,,Masternode,2027-01-05 14:35:11 UTC,Masternode";
+        assert!(bittytax.contains(row) && bittytax.contains("\nStaking,,BIS,"), "{bittytax}");
+    }
+}

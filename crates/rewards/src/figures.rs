@@ -1,0 +1,500 @@
+//! Statistics of each member over a period of rounds: presence, blocks and test results.
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+
+use hypernode_core::coin::registry::leavers::{self, Departures, Leaver, Period};
+use hypernode_core::contract::pruned;
+use hypernode_core::contract::tables::{self, Reader, Table};
+use hypernode_core::rules::figures::{Figures, MemberFigures};
+use hypernode_core::rules::registry::Registry;
+use hypernode_core::rules::sealed::SealedState;
+use hypernode_core::types::address::Address;
+use hypernode_core::types::checkpoint::Registered;
+use hypernode_core::types::clock::Round;
+use hypernode_core::types::codec;
+use hypernode_core::types::hash::Hash;
+use hypernode_core::types::name::Name;
+use hypernode_core::types::network::{Network, Source};
+use hypernode_core::types::pow::{AddressForms, PowAddress};
+use serde::{Deserialize, Serialize};
+
+/// The members' statistics over a period of rounds (`hypernode.figures/1`).
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct FiguresDocument {
+    /// The first round that is counted. `from` and `to` can differ from the request, because some
+    /// rounds are sealed together with the next. Adjacent periods never count a round twice.
+    pub from: Round,
+    pub to: Round,
+    /// How many rounds of the period have a block.
+    pub rounds: u64,
+    /// Those who are members at the end of the period, ordered by address.
+    pub members: Vec<FigureDocument>,
+    /// With `left`: members that left or changed their reward address in the period, with their
+    /// figures until then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub left: Option<Vec<FigureDocument>>,
+    /// With `left`: whether the period is pruned, and so counted in whole days.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub by_days: Option<bool>,
+    /// With `left`: the id of the network.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub network_id: Option<Hash>,
+    /// With `left`: whether every `reward` is an address, since the network has no `Bis1` ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_only_hex_addresses: Option<bool>,
+    /// With `left`, if the network names its coin: the address for each `reward` that is known here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coin_addresses: Option<BTreeMap<String, String>>,
+    /// With `left`: the first and the last round in which a node can have earned, unless those are
+    /// the ends of the period.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub earning_rounds: BTreeMap<String, (Round, Round)>,
+    /// For each node: the rounds in which it was a member, in all its registrations together.
+    #[serde(skip)]
+    pub rounds_as_member: BTreeMap<String, u64>,
+}
+
+/// The statistics of one member over a period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FigureDocument {
+    pub name: Option<Name>,
+    pub address: String,
+    /// The member's reward address on the PoW ledger; null without a ledger, and for founders.
+    pub reward: Option<String>,
+    /// In how many rounds the member was heard, out of the `of_rounds` in which it was a member.
+    pub rounds: u64,
+    pub of_rounds: u64,
+    /// In how many slots the member was entitled to forge a block.
+    pub slots: u64,
+    pub blocks: u64,
+    /// The member's weight, summed over the rounds in which it was heard.
+    pub shares: u64,
+    /// How many tests by other members this member has passed.
+    pub tests_passed: u64,
+    pub tests_failed: u64,
+    pub tests_disputed: u64,
+    /// The tests that this member ran, and whose result the tested member contradicts.
+    pub tests_disputed_as_tester: u64,
+    /// At least half of its pings were answered within this time: 5, 10, 20, 50, 100, 200, 500
+    /// or 65535. Null without a ping.
+    pub median_latency_ms: Option<u16>,
+}
+
+impl FiguresDocument {
+    /// Reads the figures of a period. Returns `None` if its end is not sealed yet, or it is pruned.
+    pub fn read(
+        db: &dyn Reader,
+        (network, state): (&Network, &SealedState),
+        (from, to): (Round, Round),
+    ) -> Option<FiguresDocument> {
+        let (from, last, before, after) = read_counters(db, network, from, to)?;
+        let Figures { rounds, members } = after.since(&before);
+        let counted = CountedRounds::new(db, network, (from, last), rounds);
+        let members = members.iter().map(|member| {
+            let entry = state.registered(&member.address);
+            let reward =
+                entry.and_then(|entry| reward_address(network, entry)).map(|it| it.to_string());
+            FigureDocument {
+                name: state.name_of(&member.address),
+                reward,
+                ..FigureDocument::new(member, counted.of_member(member, last))
+            }
+        });
+        Some(FiguresDocument {
+            from,
+            to: last,
+            rounds,
+            members: members.collect(),
+            ..FiguresDocument::default()
+        })
+    }
+
+    /// The figures of these rounds for a payout: with those who have left, and with the names and the
+    /// reward addresses of that time. Whoever registers a member's address later gets nothing of its
+    /// rewards. `ledger` knows the texts of addresses.
+    pub fn read_with_leavers(
+        db: &dyn Reader,
+        network: &Network,
+        ledger: &Registry,
+        asked_from: Round,
+        asked_to: Round,
+        departures: &mut Departures,
+    ) -> Option<FiguresDocument> {
+        // Counters are stored only at seals, so `from` and `to` may be later than the rounds asked for.
+        // If a seal in between may have been pruned, the period is not exact.
+        let (from, to, before, _) = read_counters(db, network, asked_from, asked_to)?;
+        let has_exact_ends = leavers::is_sealed_with(db, asked_to, to)
+            && (asked_from <= network.first_round
+                || leavers::is_sealed_with(db, asked_from.previous(), from.previous()));
+
+        let exact = departures.read_period(db, network, from, to, &before);
+        let by_days = exact.is_none() || !has_exact_ends || pruned::is_round_below(db, from);
+        let period = match exact {
+            Some(period) => period,
+            None => leavers::of_pruned_period(db, network, (from, to), &before)?,
+        };
+
+        let rounds = period.figures.rounds;
+        let counted = CountedRounds::new(db, network, (from, to), rounds);
+        let rewards = RewardAddresses { db, network, ledger, first_registry: OnceCell::new() };
+
+        let mut memberships = Vec::new();
+        let mut members = Vec::new();
+        for figures in &period.figures.members {
+            let of_rounds = counted.of_member(figures, to);
+            memberships.push((figures, of_rounds));
+
+            let mut member = FigureDocument::new(figures, of_rounds);
+            if let Some(entry) = period.entries.get(&figures.address) {
+                member.name = entry.name;
+                member.reward = rewards.find(entry);
+            }
+            members.push(member);
+        }
+
+        let mut left = Vec::new();
+        for Leaver { entry, figures, until } in &period.leavers {
+            let of_rounds = counted.of_member(figures, *until);
+            memberships.push((figures, of_rounds));
+            left.push(FigureDocument {
+                name: entry.name,
+                reward: rewards.find(entry),
+                ..FigureDocument::new(figures, of_rounds)
+            });
+        }
+
+        Some(FiguresDocument {
+            from,
+            to,
+            rounds,
+            members,
+            left: Some(left),
+            by_days: Some(by_days),
+            network_id: Some(network.id()),
+            has_only_hex_addresses: Some(network.address_forms() == AddressForms::Hex),
+            coin_addresses: None,
+            earning_rounds: find_earning_rounds(&period, network, from, to),
+            rounds_as_member: add_up_memberships(memberships.into_iter()),
+        })
+    }
+
+    /// Whether the node has counted the period round by round, and has looked for leavers.
+    pub fn is_exact(&self) -> bool {
+        self.by_days == Some(false)
+    }
+
+    pub fn members_and_leavers(&self) -> impl Iterator<Item = &FigureDocument> {
+        self.members.iter().chain(self.left.iter().flatten())
+    }
+
+    /// Adds the coin's addresses that `find` knows by their hash. `reward` stays a hash, since all
+    /// nodes must write equal payouts.
+    pub fn add_coin_addresses(&mut self, find: impl Fn(&str) -> Option<String>) {
+        let hashes = self.members_and_leavers().flat_map(|it| &it.reward);
+        let known = hashes.filter_map(|hash| Some((hash.clone(), find(hash)?)));
+        self.coin_addresses = Some(known.collect());
+    }
+
+    /// Those among whom a reward is shared: one entry for each member and reward address. Former
+    /// members that were never present are left out. Where rewards have addresses, rounds without
+    /// one earn no shares, since nobody could be paid for them.
+    pub fn into_payees(self) -> Vec<FigureDocument> {
+        let mut payees: BTreeMap<_, FigureDocument> = BTreeMap::new();
+        let left = self.left.into_iter().flatten().filter(|it| it.rounds > 0);
+        for part in self.members.into_iter().chain(left) {
+            let bytes = bs58::decode(&part.address).into_vec().unwrap_or_default();
+            let add = |sum: &mut FigureDocument| {
+                sum.rounds += part.rounds;
+                sum.of_rounds = sum.of_rounds.max(sum.rounds);
+                sum.shares += part.shares;
+                sum.slots += part.slots;
+                sum.blocks += part.blocks;
+            };
+            payees.entry((bytes, part.reward.clone())).and_modify(add).or_insert(part);
+        }
+        if payees.values().any(|it| it.reward.is_some() && it.shares > 0) {
+            payees.values_mut().filter(|it| it.reward.is_none()).for_each(|it| it.shares = 0);
+        }
+        payees.into_values().collect()
+    }
+}
+
+/// Finds the address that gets the rewards of a member.
+struct RewardAddresses<'a> {
+    db: &'a dyn Reader,
+    network: &'a Network,
+    ledger: &'a Registry,
+    /// It is read only if the period has a founder without a registration.
+    first_registry: OnceCell<Vec<Registered>>,
+}
+
+impl RewardAddresses<'_> {
+    fn find(&self, entry: &Registered) -> Option<String> {
+        // Founders have no reward address until the first registry is sealed, however early they
+        // have registered. Those rounds go to their address in that registry, and no later one.
+        let is_founder = self.network.source == Source::Ledger && entry.since == 0;
+        let entry = if is_founder {
+            leavers::find_entry(self.first_registry(), &entry.address)?
+        } else {
+            entry
+        };
+
+        let address = reward_address(self.network, entry)?;
+        Some(self.ledger.text_of(&address))
+    }
+
+    fn first_registry(&self) -> &[Registered] {
+        self.first_registry
+            .get_or_init(|| leavers::first_sealed_registry(self.db).unwrap_or_default())
+    }
+}
+
+/// The value of [`FiguresDocument::earning_rounds`].
+fn find_earning_rounds(
+    period: &Period,
+    network: &Network,
+    from: Round,
+    to: Round,
+) -> BTreeMap<String, (Round, Round)> {
+    let members = period.figures.members.iter().map(|it| (it, to));
+    let leavers = period.leavers.iter().map(|it| (&it.figures, it.until));
+
+    let mut ranges: BTreeMap<Address, (Round, Round)> = BTreeMap::new();
+    for (member, last) in members.chain(leavers) {
+        // A newcomer earns after the round of its admission, and a founder from the first round on.
+        let first = if member.since > network.first_round { member.since.next() } else { from };
+        let range = ranges.entry(member.address).or_insert((first, last));
+        *range = (range.0.min(first), range.1.max(last));
+    }
+
+    ranges.retain(|_, (first, last)| *first > from || *last < to);
+    ranges.into_iter().map(|(address, range)| (address.to_string(), range)).collect()
+}
+
+/// Adds up the rounds in which each node was a member. A node that has left and come back has new
+/// counters. The entries of one that has only changed its reward address share theirs, and overlap.
+fn add_up_memberships<'a>(
+    entries: impl Iterator<Item = (&'a MemberFigures, u64)>,
+) -> BTreeMap<String, u64> {
+    let mut memberships: BTreeMap<(Address, Round), u64> = BTreeMap::new();
+    for (figures, rounds) in entries {
+        let longest = memberships.entry((figures.address, figures.since)).or_default();
+        *longest = rounds.max(figures.rounds).max(*longest);
+    }
+
+    let mut sums = BTreeMap::new();
+    for ((address, _), rounds) in memberships {
+        *sums.entry(address.to_string()).or_default() += rounds;
+    }
+    sums
+}
+
+/// Finds how many rounds of a period count for each member. Only rounds with a block do, and on a
+/// quiet network only the beats.
+struct CountedRounds<'a> {
+    db: &'a dyn Reader,
+    network: &'a Network,
+    period: (Round, Round),
+    /// How many rounds of the whole period count.
+    rounds: u64,
+    founders: OnceCell<BTreeSet<Address>>,
+    /// The answers of [`tables::counted_rounds_from`]. Each takes a row that has all members.
+    readings: RefCell<BTreeMap<Round, Option<(Round, u64)>>>,
+}
+
+impl<'a> CountedRounds<'a> {
+    fn new(db: &'a dyn Reader, network: &'a Network, period: (Round, Round), rounds: u64) -> Self {
+        let (founders, readings) = Default::default();
+        CountedRounds { db, network, period, rounds, founders, readings }
+    }
+
+    /// The rounds of the period in which this was a member, up to `until`.
+    fn of_member(&self, member: &MemberFigures, until: Round) -> u64 {
+        let (from, last) = self.period;
+        let up_to_end =
+            if until == last { self.rounds } else { self.between(from.previous(), from, until) };
+        // An admission takes effect after its round, and the next round is already planned by then.
+        let admitted = member.since.next().next();
+        let is_founder =
+            || self.founders.get_or_init(|| founders(self.network)).contains(&member.address);
+        let first = if admitted > from && is_founder() { member.since } else { admitted };
+        let since_start =
+            if first <= from { self.rounds } else { self.between(member.since, first, until) };
+        self.rounds.min(up_to_end).min(since_start)
+    }
+
+    /// How many rounds from the first to the last count. `sealed` is a sealed round before them.
+    fn between(&self, sealed: Round, first: Round, last: Round) -> u64 {
+        let length = |(first, last): (Round, Round)| last.next().0.saturating_sub(first.0);
+        let all = length((first, last));
+        if self.rounds == length(self.period) {
+            return all;
+        }
+        let mut readings = self.readings.borrow_mut();
+        let mut read = |round| {
+            *readings.entry(round).or_insert_with(|| tables::counted_rounds_from(self.db, round))
+        };
+        let ends = read(sealed).filter(|(round, _)| *round < first).zip(read(last));
+        ends.map_or(all, |((_, before), (_, after))| after.saturating_sub(before)).min(all)
+    }
+}
+
+impl FigureDocument {
+    /// A member's figures, without name and reward address, for `of_rounds` rounds of a period.
+    fn new(member: &MemberFigures, of_rounds: u64) -> FigureDocument {
+        FigureDocument {
+            name: None,
+            address: member.address.to_string(),
+            reward: None,
+            rounds: member.rounds,
+            of_rounds: of_rounds.max(member.rounds),
+            slots: member.slots,
+            blocks: member.blocks,
+            shares: member.shares,
+            tests_passed: member.tests.passed,
+            tests_failed: member.tests.failed,
+            tests_disputed: member.tests.disputed,
+            tests_disputed_as_tester: member.tests.disputed_as_tester,
+            median_latency_ms: member.tests.median_latency_ms(),
+        }
+    }
+}
+
+/// The first and last round that are counted, and the cumulative counters before and after them.
+fn read_counters(
+    db: &dyn Reader,
+    network: &Network,
+    from: Round,
+    to: Round,
+) -> Option<(Round, Round, Figures, Figures)> {
+    if to < network.first_round {
+        return None;
+    }
+    let (last, after) = tables::figures_from(db, to)?;
+    let (first, before) = match from <= network.first_round {
+        true => (network.first_round, Figures::default()),
+        false => {
+            tables::figures_from(db, Round(from.0 - 1)).map(|(sealed, it)| (sealed.next(), it))?
+        }
+    };
+    let is_in_gap = |asked: Round, found: Round| {
+        pruned::are_days_apart(network, asked, found) && pruned::may_lack_readings(db, asked)
+    };
+    (!is_in_gap(to, last) && !is_in_gap(from.max(network.first_round), first))
+        .then_some((first, last, before, after))
+}
+
+fn founders(network: &Network) -> BTreeSet<Address> {
+    network.founders.iter().map(|it| network.address_of(&it.public_key)).collect()
+}
+
+/// Where a member's rewards go. A founder's address is all zeros, and coins sent there would be
+/// lost.
+fn reward_address(network: &Network, entry: &Registered) -> Option<PowAddress> {
+    Some(entry.reward).filter(|it| network.source == Source::Ledger && *it != PowAddress([0; 28]))
+}
+
+/// A database whose figures have only some of the members. Each row is read and decoded once, so
+/// many questions about a few members cost little more in a large network than in a small one.
+pub struct FiguresOfFew<'a> {
+    db: &'a dyn Reader,
+    members: BTreeSet<Address>,
+    /// The rows of figures, by the key from which they were looked for.
+    rows: RefCell<BTreeMap<Vec<u8>, Option<Row>>>,
+}
+
+/// The key and the value of a row.
+type Row = (Vec<u8>, Vec<u8>);
+
+impl<'a> FiguresOfFew<'a> {
+    pub fn new(db: &'a dyn Reader, members: BTreeSet<Address>) -> Self {
+        FiguresOfFew { db, members, rows: RefCell::default() }
+    }
+}
+
+impl Reader for FiguresOfFew<'_> {
+    fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
+        self.db.get(table, key)
+    }
+
+    fn next(&self, table: Table, from: &[u8]) -> Option<Row> {
+        if table != Table::Figures {
+            return self.db.next(table, from);
+        }
+        let read = || {
+            let (key, value) = self.db.next(table, from)?;
+            let mut figures: Figures = codec::decode_start(&value).ok()?;
+            figures.members.retain(|it| self.members.contains(&it.address));
+            Some((key, codec::encode(&figures)))
+        };
+        self.rows.borrow_mut().entry(from.to_vec()).or_insert_with(read).clone()
+    }
+
+    fn last(&self, table: Table) -> Option<Row> {
+        self.db.last(table)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    /// A reading in each round, with a block in every second one. It counts how often it is read.
+    #[derive(Default)]
+    struct Readings(Cell<u32>);
+
+    impl Reader for Readings {
+        fn get(&self, _: Table, _: &[u8]) -> Option<Vec<u8>> {
+            None
+        }
+
+        fn next(&self, _: Table, from: &[u8]) -> Option<Row> {
+            self.0.set(self.0.get() + 1);
+            let rounds = u64::from_be_bytes(from.try_into().ok()?) / 2;
+            Some((from.to_vec(), codec::encode(&Figures { rounds, members: members() })))
+        }
+
+        fn last(&self, _: Table) -> Option<Row> {
+            None
+        }
+    }
+
+    fn members() -> Vec<MemberFigures> {
+        (0..50).map(|it| MemberFigures::new(Address([it; 25]), Round(20))).collect()
+    }
+
+    #[test]
+    fn members_that_joined_together_share_their_reads() {
+        let (network, period) = (Network::main(), (Round(11), Round(30)));
+        for (rounds, of_member, reads) in [(10, 5, 2), (20, 9, 0)] {
+            let db = Readings::default();
+            let counted = CountedRounds::new(&db, &network, period, rounds);
+            assert!(members().iter().all(|it| counted.of_member(it, Round(30)) == of_member));
+            assert_eq!(db.0.get(), reads);
+        }
+    }
+
+    #[test]
+    fn rounds_of_two_registrations_add_up_and_those_of_one_do_not() {
+        let [first, second] = [0, 50].map(|it| MemberFigures::new(Address([1; 25]), Round(it)));
+        let rounds = |entries: [(&MemberFigures, u64); 2]| {
+            Vec::from_iter(add_up_memberships(entries.into_iter()).into_values())
+        };
+
+        assert_eq!(rounds([(&first, 40), (&second, 30)]), [70]);
+        assert_eq!(rounds([(&first, 40), (&first, 80)]), [80]);
+    }
+
+    #[test]
+    fn figures_of_few_members_are_read_once() {
+        let (db, member) = (Readings::default(), members()[7]);
+        let few = FiguresOfFew::new(&db, BTreeSet::from([member.address]));
+        for _ in 0..3 {
+            assert_eq!(tables::figures_from(&few, Round(8)).unwrap().1.members, [member]);
+        }
+        assert_eq!(db.0.get(), 1);
+    }
+}

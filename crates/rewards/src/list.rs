@@ -1,0 +1,366 @@
+//! What a holder is shown of the book of payouts: the sum and the list.
+
+use std::ops::Range;
+
+use hypernode_core::types::clock::{Round, Slot, Timestamp};
+use hypernode_core::types::network::Network;
+use hypernode_core::types::pow::coins;
+use hypernode_units::date::{format_day, format_in_words};
+use hypernode_units::number::format_count;
+use serde::{Deserialize, Serialize};
+
+use super::payout::{find_shared_transactions, format_mark};
+use crate::book::{BookEntry, OwnPart, PayoutBook};
+use crate::plan::ExpectedPayout;
+
+/// The payouts to this board's reward addresses, as the maintainers have reported them
+/// (`hypernode.payouts/1`).
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PayoutsDocument {
+    #[serde(flatten)]
+    pub income: IncomeDocument,
+    /// The latest first. A payout to two of the holder's addresses has two rows.
+    pub payouts: Vec<ReceivedPayout>,
+    /// How many payouts are so old that only their sum is kept. It is part of `total`.
+    pub unlisted: u64,
+    /// With `csv=1`: the list as a file for spreadsheets, the oldest first.
+    pub csv: Option<String>,
+}
+
+/// What this board's reward addresses have received, also for other boards. Amounts are coins.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct IncomeDocument {
+    /// What amounts are counted in, such as `LTC`.
+    pub unit: String,
+    pub total: String,
+    /// False if payouts are missing, so that the holder has got at least `total`.
+    pub is_complete: bool,
+    /// How many payouts `total` is made of, and the time of the first.
+    pub count: u64,
+    pub since: Option<Timestamp>,
+    /// When the time begins for which this board knows the payouts. `total` has none for earlier
+    /// times, in which the address may have had another board. Null if it knows them all.
+    #[serde(default)]
+    pub known_since: Option<Timestamp>,
+    /// For how many periods this board cannot tell what the holder has got.
+    pub missing: u64,
+    /// The latest payout, with the sum of its rows.
+    pub last: Option<ReceivedPayout>,
+    /// Null if the maintainers have announced no plan, and have reported no payout.
+    pub next: Option<ExpectedPayout>,
+    /// About what the holder will get of `next`. Null if that is nothing, or not known.
+    pub estimate: Option<String>,
+    pub message: String,
+}
+
+/// What one reward address has got for one period.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ReceivedPayout {
+    /// Null if the maintainers have reported nothing about these rounds.
+    pub reported_at: Option<Timestamp>,
+    /// The time of the coin's block that has the payout. Null if the report does not say.
+    #[serde(default)]
+    pub mined_at: Option<Timestamp>,
+    pub from: Round,
+    pub to: Round,
+    /// When the period began and ended.
+    pub begins_at: Timestamp,
+    pub ends_at: Timestamp,
+    /// Null if this board cannot tell.
+    pub amount: Option<String>,
+    /// Null if this board does not know how a wallet writes it.
+    pub address: Option<String>,
+    /// The payment is in one of these. Empty where each payee has a transaction of its own.
+    pub transactions: Vec<String>,
+    /// The data of the payment, where each payee has a transaction of its own.
+    pub data: Option<String>,
+}
+
+impl PayoutsDocument {
+    /// Lists the payouts that were made in `times`. `is_catching_up` says that some parts are
+    /// not worked out yet.
+    pub fn new(
+        book: &PayoutBook,
+        network: &Network,
+        times: Option<Range<Timestamp>>,
+        is_catching_up: bool,
+    ) -> PayoutsDocument {
+        let mut older = book.older.clone().unwrap_or_default();
+        let mut missing = older.missing;
+        if let Some(times) = &times {
+            // Of the oldest payouts the book keeps only a sum, which cannot be split by time. So they
+            // are left out, and count as one missing period if `times` may include some of them.
+            let first_listed = book.entries.first().map(BookEntry::date);
+            let reaches_back = older.payouts > 0 && first_listed.is_none_or(|it| times.start < it);
+            missing = u64::from(reaches_back);
+            older = Default::default();
+        }
+
+        let mut units = i128::from(older.units);
+        let mut count = older.payouts;
+        let mut since = older.first_reported_at;
+        let mut payouts = Vec::new();
+        let mut last = None;
+        for period in list_periods(book, network) {
+            if times.as_ref().is_some_and(|it| !it.contains(&period.whole.date())) {
+                continue;
+            }
+            match period.units {
+                Some(part) => {
+                    units += i128::from(part);
+                    count += 1;
+                    since = since.or(Some(period.whole.date()));
+                }
+                None => missing += 1,
+            }
+            payouts.extend(period.rows);
+            last = Some(period.whole);
+        }
+        payouts.reverse();
+
+        let mut income = IncomeDocument {
+            unit: book.unit(network).to_owned(),
+            total: coins(units),
+            is_complete: missing == 0 && !is_catching_up,
+            count,
+            since,
+            known_since: find_known_since(book, network, times),
+            missing,
+            last,
+            next: None,
+            estimate: None,
+            message: String::new(),
+        };
+        income.message = income.describe();
+        PayoutsDocument { income, payouts, unlisted: older.payouts, csv: None }
+    }
+}
+
+/// The value of [`IncomeDocument::known_since`]. It is null too if no payout in `times` can be one
+/// of those that the board does not know.
+fn find_known_since(
+    book: &PayoutBook,
+    network: &Network,
+    times: Option<Range<Timestamp>>,
+) -> Option<Timestamp> {
+    let until = book.unknown_until()?;
+    let last_unknown = book.entries.iter().filter(|it| it.to <= until).map(BookEntry::date).max();
+    let is_later = times.zip(last_unknown).is_some_and(|(times, last)| last < times.start);
+    (!is_later).then(|| network.clock.start_of(until.next(), Slot(0)))
+}
+
+/// One period in which the holder has got something, or may have.
+struct Period {
+    /// `None` if the board cannot tell.
+    units: Option<u64>,
+    whole: ReceivedPayout,
+    rows: Vec<ReceivedPayout>,
+}
+
+/// The periods for which the holder was paid, or may have been, the oldest first.
+fn list_periods(book: &PayoutBook, network: &Network) -> Vec<Period> {
+    let unknown = |whole: ReceivedPayout| Period { units: None, rows: vec![whole.clone()], whole };
+
+    let mut periods = Vec::new();
+    let mut previous: Option<&BookEntry> = None;
+    let unknown_until = book.unknown_until();
+    for entry in book.entries.iter().filter(|it| Some(it.to) > unknown_until) {
+        // No report covers the rounds between the previous payout and this one. If the holder earned
+        // on either side of the gap, the maintainers may have paid for it too, and not said so.
+        let before_gap = previous.filter(|it| it.to.next() < entry.from);
+        if let Some(before) = before_gap.filter(|it| it.may_have_paid() || entry.may_have_paid()) {
+            let gap = ReceivedPayout::unreported(before.to.next(), entry.from.previous(), network);
+            periods.push(unknown(gap));
+        }
+        previous = Some(entry);
+
+        let reported = ReceivedPayout::reported(entry, network);
+        match &entry.part {
+            OwnPart::Open | OwnPart::Missing => periods.push(unknown(reported)),
+            OwnPart::Known(amounts) if entry.part.is_paid() => {
+                let rows = amounts.iter().map(|(address, units)| ReceivedPayout {
+                    amount: Some(coins((*units).into())),
+                    address: book.address_texts.get(address).cloned(),
+                    ..reported.clone()
+                });
+                let rows: Vec<ReceivedPayout> = rows.collect();
+
+                let units = entry.part.units();
+                let amount = units.map(|it| coins(it.into()));
+                let address = rows[0].address.clone().filter(|_| rows.len() == 1);
+                periods.push(Period {
+                    units,
+                    whole: ReceivedPayout { amount, address, ..reported },
+                    rows,
+                });
+            }
+            OwnPart::Known(_) => {}
+        }
+    }
+    periods
+}
+
+impl IncomeDocument {
+    fn describe(&self) -> String {
+        let sentences = [Some(self.describe_sum()), self.describe_known_time()];
+        Vec::from_iter(sentences.into_iter().flatten()).join(" ")
+    }
+
+    /// A sentence about the time that the total leaves out, if there is any.
+    pub fn describe_known_time(&self) -> Option<String> {
+        let day = format_day(self.known_since?);
+        Some(format!("This board knows only the payouts for the time from {day} on."))
+    }
+
+    fn describe_sum(&self) -> String {
+        let IncomeDocument { unit, total, .. } = self;
+        let Some(last) = &self.last else {
+            return match self.is_complete && self.known_since.is_none() {
+                true => "The maintainers have reported no payout to your reward address.",
+                false => "No payout to your reward address is known here.",
+            }
+            .to_owned();
+        };
+
+        let at_least = if self.is_complete { "" } else { "at least " };
+        let payouts = format_count(self.count, "payout");
+        let sum = format!("The maintainers report {at_least}{total} {unit} for you, in {payouts}.");
+
+        let day = format_day(last.date());
+        match &last.amount {
+            Some(amount) => format!("{sum} The last was {amount} {unit}, on {day}."),
+            None => format!("{sum} Only your wallet can tell what the last one paid, on {day}."),
+        }
+    }
+
+    /// A sentence about the next payout, if one is expected.
+    pub fn describe_next(&self) -> Option<String> {
+        let next = self.next.as_ref()?;
+        let due = format_in_words(next.due_at);
+        let amount = match &self.estimate {
+            Some(estimate) => format!("About {estimate} {}", self.unit),
+            None => "A payout".to_owned(),
+        };
+
+        Some(match (next.is_overdue, next.is_planned) {
+            (true, true) => format!("{amount}, overdue since {due}. Shares do not expire."),
+            (true, false) => format!("{amount}. The maintainers have not said when."),
+            (false, true) => format!("{amount}, expected after {due}."),
+            (false, false) => format!("{amount} after {due}, if the maintainers pay as last time."),
+        })
+    }
+}
+
+impl ReceivedPayout {
+    fn unreported(from: Round, to: Round, network: &Network) -> ReceivedPayout {
+        ReceivedPayout {
+            reported_at: None,
+            mined_at: None,
+            from,
+            to,
+            begins_at: network.clock.start_of(from, Slot(0)),
+            ends_at: network.clock.end_of_forging(to),
+            amount: None,
+            address: None,
+            transactions: Vec::new(),
+            data: None,
+        }
+    }
+
+    fn reported(entry: &BookEntry, network: &Network) -> ReceivedPayout {
+        let transactions = find_shared_transactions(&entry.transactions).to_vec();
+        let has_own_transaction = transactions.len() < entry.transactions.len();
+        ReceivedPayout {
+            reported_at: Some(entry.reported_at),
+            mined_at: entry.mined_at,
+            data: has_own_transaction.then(|| format_mark(network, entry.from, entry.to)),
+            transactions,
+            ..ReceivedPayout::unreported(entry.from, entry.to, network)
+        }
+    }
+
+    /// When it was mined, or else when it was first reported, or else when its period ended.
+    pub fn date(&self) -> Timestamp {
+        self.mined_at.or(self.reported_at).unwrap_or(self.ends_at)
+    }
+
+    /// What to look for in a wallet.
+    pub fn reference(&self) -> String {
+        self.data.clone().unwrap_or_else(|| self.transactions.join(" "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::book::tests::{book, paid};
+
+    fn list(book: &PayoutBook) -> PayoutsDocument {
+        PayoutsDocument::new(book, &Network::main(), None, false)
+    }
+
+    #[test]
+    fn total_is_the_sum_of_all_addresses_and_leaves_out_the_payouts_of_others() {
+        let both = OwnPart::Known(BTreeMap::from([("a".to_owned(), 1), ("b".to_owned(), 2)]));
+        let nothing = OwnPart::Known(BTreeMap::new());
+        let list = list(&book([(0, 9, nothing), (10, 19, paid(150_000_000)), (20, 29, both)]));
+
+        assert_eq!((list.income.total.as_str(), list.income.count), ("1.50000003", 2));
+        assert!(list.income.is_complete && !list.income.message.contains("at least"));
+        assert_eq!(list.income.last.unwrap().amount.unwrap(), "0.00000003");
+        assert_eq!(list.payouts.len(), 3);
+    }
+
+    #[test]
+    fn total_says_at_least_if_a_part_or_a_report_is_missing() {
+        let without_part = book([(0, 9, paid(1)), (10, 19, OwnPart::Missing)]);
+        let without_report = book([(0, 9, paid(1)), (20, 29, paid(1))]);
+
+        for income in [without_part, without_report].map(|it| list(&it).income) {
+            assert_eq!((income.is_complete, income.missing), (false, 1));
+            assert!(income.message.contains("at least"));
+        }
+    }
+
+    #[test]
+    fn list_of_some_time_has_its_own_total() {
+        let book = book([(0, 9, OwnPart::Missing), (10, 19, paid(2)), (20, 29, paid(4))]);
+        let second_hour = Timestamp(7_200_000)..Timestamp(10_800_000);
+
+        let income = PayoutsDocument::new(&book, &Network::main(), Some(second_hour), false).income;
+        assert_eq!((income.total.as_str(), income.is_complete), ("0.00000002", true));
+    }
+
+    #[test]
+    fn payout_counts_at_the_time_of_its_block() {
+        let mut book = book([(0, 9, paid(2))]);
+        book.entries[0].mined_at = Some(Timestamp(5));
+        let first_second = Timestamp(0)..Timestamp(1_000);
+
+        let income =
+            PayoutsDocument::new(&book, &Network::main(), Some(first_second), false).income;
+        assert_eq!((income.count, income.since), (1, Some(Timestamp(5))));
+    }
+
+    #[test]
+    fn new_board_names_the_day_from_which_it_knows_and_has_a_row_for_each_later_doubt() {
+        let list =
+            list(&book([(0, 47, OwnPart::Open), (48, 95, paid(1)), (96, 99, OwnPart::Open)]));
+        let known_since = Network::main().clock.start_of(Round(48), Slot(0));
+
+        assert_eq!(list.income.known_since, Some(known_since));
+        assert!(list.income.message.contains(&format_day(known_since)));
+        assert_eq!((list.payouts.len(), list.income.missing), (2, 1));
+    }
+
+    #[test]
+    fn first_payout_of_a_board_that_has_left_since_is_unknown_and_not_zero() {
+        let mut book = book([(0, 9, OwnPart::Open), (10, 19, OwnPart::Open)]);
+        book.member_since = Some(Round(12));
+
+        let list = list(&book);
+        assert_eq!((list.payouts[0].from, list.income.is_complete), (Round(10), false));
+    }
+}

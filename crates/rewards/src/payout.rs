@@ -1,0 +1,509 @@
+//! How a sum is shared among the members, and the record by which holders learn that it was paid.
+//!
+//! A board cannot see the coin's chain, so the record is only the maintainers' report. No guard for
+//! money rests on it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use hypernode_core::coin::registry::leavers::Departures;
+use hypernode_core::contract::tables::Reader;
+use hypernode_core::node::Node;
+use hypernode_core::rules::registry::Registry;
+use hypernode_core::search::record::NewRecord;
+use hypernode_core::types::clock::{Round, Timestamp};
+use hypernode_core::types::network::Network;
+use hypernode_core::types::pow::{AddressForms, PowAddress, coins, units_of_decimal};
+use hypernode_units::number::format_count;
+use serde::{Deserialize, Serialize};
+
+use crate::figures::{FigureDocument, FiguresDocument};
+
+pub const TOPIC: &str = "payout";
+/// How many hex digits of the network's id are in a payout's name.
+pub const ID_DIGITS: usize = 8;
+/// Bitcoin's ids have 64 characters, and Bismuth's 56.
+const TRANSACTION_ID_CHARS_MAX: usize = 64;
+
+/// The content of a record that says that a payout is mined. Amounts are coins.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PayoutReport {
+    pub from: Round,
+    pub to: Round,
+    pub amount: String,
+    /// Smaller amounts for a reward address were rounded up to this.
+    pub at_least: String,
+    /// The shares of all members, by which a board checks its own figures.
+    pub all_shares: u64,
+    /// A payout on Bismuth has one for each payee, and only some are named.
+    pub transactions: Vec<String>,
+    /// The reward addresses that have got nothing, or another amount than their shares give.
+    #[serde(default)]
+    pub except: Vec<String>,
+    /// Of the members whose part was rounded up to the next unit, the one with the weakest claim.
+    /// With it, a board needs only its own shares to know its part. Null if no part was rounded up.
+    #[serde(default)]
+    pub last_rounded_up: Option<MemberShares>,
+    /// The members that were paid for only some of their shares, since they had lost their
+    /// registration. Their reward addresses are in `except` too, and this explains the exception.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub paid_shares: Vec<PaidShares>,
+    /// The time of the coin's block that has the payout, if the maintainers have given it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mined_at: Option<Timestamp>,
+    /// When these rounds were first reported. A record has it if it corrects or repeats a report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_reported_at: Option<Timestamp>,
+}
+
+/// The shares for which a member was paid at one reward address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PaidShares {
+    pub member: String,
+    pub reward: String,
+    pub shares: u64,
+}
+
+/// The shares of a member in one payout.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberShares {
+    pub member: String,
+    pub shares: u64,
+}
+
+/// What a reader's record of this topic says.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Statement {
+    Report(PayoutReport),
+    Withdrawal(Withdrawal),
+}
+
+/// The content of a record that takes back the reports about any of these rounds.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Withdrawal {
+    pub withdrawn_from: Round,
+    pub withdrawn_to: Round,
+}
+
+/// The last payout, and this node's part of it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct PayoutDocument {
+    #[serde(flatten)]
+    pub report: PayoutReport,
+    pub reported_at: Option<Timestamp>,
+    /// What our reward address has got, also for other nodes. Null without exact figures.
+    pub received: Option<String>,
+    /// Our shares in the rounds after the payout. Null if this node has no figures of them.
+    pub shares_since: Option<u64>,
+    pub message: String,
+}
+
+impl PayoutReport {
+    pub fn to_record(&self) -> NewRecord {
+        let content = serde_json::to_string(self).expect("it is plain data");
+        NewRecord { topic: TOPIC.to_owned(), content, number: None }
+    }
+
+    pub fn is_transaction_id(text: &str) -> bool {
+        (1..=TRANSACTION_ID_CHARS_MAX).contains(&text.len())
+            && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"+/=-".contains(&it))
+    }
+
+    fn parse(text: &str) -> Option<PayoutReport> {
+        serde_json::from_str::<PayoutReport>(text).ok().filter(|it| {
+            it.from <= it.to
+                && [&it.amount, &it.at_least].into_iter().all(|it| parse_units(it).is_some())
+                && it.transactions.iter().all(|it| PayoutReport::is_transaction_id(it))
+        })
+    }
+
+    pub(crate) fn overlaps(&self, from: Round, to: Round) -> bool {
+        self.from <= to && from <= self.to
+    }
+
+    /// Those among whom this payout was shared. `None` without exact figures of its rounds.
+    pub(super) fn read_payees(
+        &self,
+        db: &dyn Reader,
+        network: &Network,
+        ledger: &Registry,
+        departures: &mut Departures,
+    ) -> Option<Vec<FigureDocument>> {
+        let period = FiguresDocument::read_with_leavers(
+            db, network, ledger, self.from, self.to, departures,
+        )?;
+        let is_exact = period.is_exact() && period.from == self.from && period.to == self.to;
+        is_exact.then(|| period.into_payees())
+    }
+
+    /// What each reward address has got, unless the report makes an exception of it. `None` if these
+    /// are not the report's figures.
+    pub(super) fn amounts(&self, payees: &[FigureDocument]) -> Option<BTreeMap<PowAddress, u64>> {
+        if payees.iter().map(|it| it.shares).sum::<u64>() != self.all_shares {
+            return None;
+        }
+
+        let total = parse_units(&self.amount)?;
+        let shares = Vec::from_iter(payees.iter().map(|it| it.shares));
+        let mut amounts: BTreeMap<PowAddress, u64> = BTreeMap::new();
+        for (payee, part) in payees.iter().zip(split_proportionally(total, &shares)) {
+            let Some(address) = payee.reward.as_deref().and_then(parse_payee) else { continue };
+            let part = match self.find_paid_shares(&payee.address, &address) {
+                Some(paid) => part_of_seller(total, paid.min(payee.shares), self.all_shares),
+                None => part,
+            };
+            if part > 0 {
+                *amounts.entry(address).or_default() += part;
+            }
+        }
+
+        for address in self.list_unexplained_exceptions() {
+            amounts.remove(&address);
+        }
+        amounts.values_mut().for_each(|units| *units = self.round_up(*units));
+        Some(amounts)
+    }
+
+    fn find_paid_shares(&self, member: &str, reward: &PowAddress) -> Option<u64> {
+        let mut own = self.paid_shares.iter().filter(|it| it.member == member);
+        own.find(|it| parse_payee(&it.reward) == Some(*reward)).map(|it| it.shares)
+    }
+
+    /// The reward addresses whose amount does not follow from the figures and this report.
+    pub(super) fn list_unexplained_exceptions(&self) -> BTreeSet<PowAddress> {
+        let mut addresses =
+            BTreeSet::from_iter(self.except.iter().filter_map(|it| parse_payee(it)));
+        for address in self.paid_shares.iter().filter_map(|it| parse_payee(&it.reward)) {
+            addresses.remove(&address);
+        }
+        addresses
+    }
+
+    /// What is sent to a reward address whose members have earned this much.
+    pub(super) fn round_up(&self, units: u64) -> u64 {
+        units.max(parse_units(&self.at_least).unwrap_or(0))
+    }
+
+    pub(super) fn excepts(&self, address: &PowAddress) -> bool {
+        self.except.iter().any(|it| parse_payee(it) == Some(*address))
+    }
+
+    /// What [`split_proportionally`] gives a member with these shares. `None` if the report does not
+    /// say how that was rounded.
+    pub(super) fn part_of_member(&self, member: &str, shares: u64) -> Option<u64> {
+        if self.all_shares == 0 || shares > self.all_shares {
+            return None;
+        }
+        let total = u128::from(parse_units(&self.amount)?);
+        let all = u128::from(self.all_shares);
+        let remainder = |shares: u64| total * u128::from(shares) % all;
+
+        let rounded_down = u64::try_from(total * u128::from(shares) / all).ok()?;
+        if remainder(shares) == 0 {
+            return Some(rounded_down);
+        }
+
+        // Payees are in the order of their addresses' bytes, which decides between equal claims.
+        let rank = |member: &str, shares: u64| {
+            (Reverse(remainder(shares)), bs58::decode(member).into_vec().unwrap_or_default())
+        };
+        let last = self.last_rounded_up.as_ref()?;
+        Some(rounded_down + u64::from(rank(member, shares) <= rank(&last.member, last.shares)))
+    }
+
+    /// What the reward addresses of a node have got. `None` if that cannot be told.
+    fn received_by(&self, node: &str, payees: &[FigureDocument]) -> Option<u64> {
+        let own = payees.iter().filter(|it| it.address == node);
+        let own = BTreeSet::from_iter(own.filter_map(|it| parse_payee(it.reward.as_deref()?)));
+        if !own.is_disjoint(&self.list_unexplained_exceptions()) {
+            return None;
+        }
+
+        let amounts = self.amounts(payees)?;
+        Some(own.iter().filter_map(|it| amounts.get(it)).sum())
+    }
+}
+
+impl Statement {
+    pub(super) fn parse(text: &str) -> Option<Statement> {
+        match serde_json::from_str(text) {
+            Ok(withdrawal) => Some(Statement::Withdrawal(withdrawal)),
+            Err(_) => PayoutReport::parse(text).map(Statement::Report),
+        }
+    }
+
+    pub(super) fn to_record(&self) -> NewRecord {
+        match self {
+            Statement::Report(report) => report.to_record(),
+            Statement::Withdrawal(withdrawal) => withdrawal.to_record(),
+        }
+    }
+
+    /// The first and the last round that it is about.
+    pub(super) fn rounds(&self) -> (Round, Round) {
+        match self {
+            Statement::Report(report) => (report.from, report.to),
+            Statement::Withdrawal(it) => (it.withdrawn_from, it.withdrawn_to),
+        }
+    }
+}
+
+impl Withdrawal {
+    pub fn to_record(&self) -> NewRecord {
+        let content = serde_json::to_string(self).expect("it is plain data");
+        NewRecord { topic: TOPIC.to_owned(), content, number: None }
+    }
+}
+
+impl PayoutDocument {
+    /// Works out this node's part of a report. `unit` is what amounts are counted in.
+    pub fn read(
+        db: &dyn Reader,
+        node: &Node,
+        report: PayoutReport,
+        unit: &str,
+        departures: &mut Departures,
+    ) -> PayoutDocument {
+        let network = node.network();
+        let payees = report.read_payees(db, network, node.ledger().registry(), departures);
+        let units = payees.and_then(|it| report.received_by(&node.address().to_string(), &it));
+        let received = units.map(|it| coins(it.into()));
+
+        let shares_since = read_shares_after(db, node, network, report.to, departures);
+        let message = describe(&report, received.as_deref(), shares_since, network, unit);
+        let reported_at = report.first_reported_at;
+        PayoutDocument { report, reported_at, received, shares_since, message }
+    }
+
+    /// Takes our part from the book of payouts, which needs no figures.
+    pub fn set_received(&mut self, units: u64, network: &Network, unit: &str) {
+        let received = self.received.insert(coins(units.into()));
+        self.message = describe(&self.report, Some(received), self.shares_since, network, unit);
+    }
+}
+
+/// This node's shares in the sealed rounds after `paid_until`. `None` without exact figures of them.
+fn read_shares_after(
+    db: &dyn Reader,
+    node: &Node,
+    network: &Network,
+    paid_until: Round,
+    departures: &mut Departures,
+) -> Option<u64> {
+    let newest = node.sealed_state().round;
+    if paid_until >= newest {
+        return Some(0);
+    }
+
+    let ledger = node.ledger().registry();
+    let period = FiguresDocument::read_with_leavers(
+        db,
+        network,
+        ledger,
+        paid_until.next(),
+        newest,
+        departures,
+    )?;
+    if !period.is_exact() {
+        return None;
+    }
+
+    let address = node.address().to_string();
+    Some(period.into_payees().iter().filter(|it| it.address == address).map(|it| it.shares).sum())
+}
+
+/// The transactions of a report, if they pay all payees together. On Bismuth each payee has a
+/// transaction of its own, so those in the report are those of others.
+pub(super) fn find_shared_transactions(transactions: &[String]) -> &[String] {
+    let is_shared = transactions.first().is_some_and(|it| it.len() == TRANSACTION_ID_CHARS_MAX);
+    if is_shared { transactions } else { &[] }
+}
+
+/// The data of a payment on Bismuth.
+pub(super) fn format_mark(network: &Network, from: Round, to: Round) -> String {
+    format!("payout-{}-{from}-{to}", &network.id().to_string()[..ID_DIGITS])
+}
+
+/// Reads a reward address of the figures or of a report. A reader has the text of a `Bis1` address,
+/// where a board has only its digest.
+pub fn parse_payee(text: &str) -> Option<PowAddress> {
+    PowAddress::from_shown(text).or_else(|| AddressForms::All.read(text))
+}
+
+fn describe(
+    report: &PayoutReport,
+    received: Option<&str>,
+    since: Option<u64>,
+    network: &Network,
+    unit: &str,
+) -> String {
+    let PayoutReport { from, to, amount, transactions, .. } = report;
+
+    let mut text = format!("The maintainers report {amount} {unit} paid for rounds {from} to {to}");
+    text += &match find_shared_transactions(transactions) {
+        [] if transactions.is_empty() => ".".to_owned(),
+        [] => format!(", in transactions with the data {}.", format_mark(network, *from, *to)),
+        [only] => format!(", in transaction {only}."),
+        [first, ..] => format!(", in transaction {first} and others."),
+    };
+    text += &match received {
+        Some("0") => " This node had no shares in them.".to_owned(),
+        Some(part) => format!(" Of that, your reward address got {part} {unit}."),
+        None => " This node cannot tell your part, so look into your wallet.".to_owned(),
+    };
+    let since = since.filter(|it| *it > 0 || received != Some("0"));
+    let since = since.map(|it| format_count(it, "share"));
+    text.extend(since.map(|it| format!(" Since then, this node has earned {it}.")));
+    text
+}
+
+pub(super) fn parse_units(text: &str) -> Option<u64> {
+    units_of_decimal(text)?.try_into().ok()
+}
+
+/// What each reward address gets of a total, in the smallest units. None gets zero.
+pub fn sum_by_address(total: u64, payees: &[FigureDocument]) -> BTreeMap<&str, u64> {
+    let (shares, mut sums) = (Vec::from_iter(payees.iter().map(|it| it.shares)), BTreeMap::new());
+    for (payee, part) in payees.iter().zip(split_proportionally(total, &shares)) {
+        if let Some(address) = payee.reward.as_deref().filter(|_| part > 0) {
+            *sums.entry(address).or_default() += part;
+        }
+    }
+    sums
+}
+
+/// What a member gets of a total if only `paid_shares` of its shares are paid. It is rounded down, so
+/// that it is never more than its whole part.
+pub fn part_of_seller(total: u64, paid_shares: u64, all_shares: u64) -> u64 {
+    let part = (u128::from(total) * u128::from(paid_shares)).checked_div(all_shares.into());
+    part.and_then(|it| it.try_into().ok()).unwrap_or(0)
+}
+
+/// The value of [`PayoutReport::last_rounded_up`] for a total.
+pub fn find_last_rounded_up(total: u64, payees: &[FigureDocument]) -> Option<MemberShares> {
+    let shares = Vec::from_iter(payees.iter().map(|it| it.shares));
+    let all: u128 = shares.iter().map(|it| u128::from(*it)).sum();
+    let product = |at: usize| u128::from(total) * u128::from(shares[at]);
+
+    let parts = split_proportionally(total, &shares);
+    let rounded_up = (0..parts.len()).filter(|at| u128::from(parts[*at]) * all > product(*at));
+    let last = &payees[rounded_up.max_by_key(|at| (Reverse(product(*at) % all), *at))?];
+    Some(MemberShares { member: last.address.clone(), shares: last.shares })
+}
+
+/// Splits a sum in these proportions so that the parts add up to it exactly. What is left over
+/// after rounding down goes, one unit each, to those who lost most by it.
+pub fn split_proportionally(total: u64, shares: &[u64]) -> Vec<u64> {
+    let all: u128 = shares.iter().map(|share| u128::from(*share)).sum();
+    if all == 0 {
+        return vec![0; shares.len()];
+    }
+    let product = |share: &u64| u128::from(total) * u128::from(*share);
+    let small = |number: u128| u64::try_from(number).expect("a part of a u64");
+    let mut parts: Vec<u64> = shares.iter().map(|share| small(product(share) / all)).collect();
+    let left = total - parts.iter().sum::<u64>();
+    let mut order: Vec<usize> = (0..shares.len()).collect();
+    order.sort_by_key(|at| (Reverse(product(&shares[*at]) % all), *at));
+    for at in order.into_iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
+        parts[at] += 1;
+    }
+    parts
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    pub(crate) fn payee(node: &str, reward: &str, shares: u64) -> FigureDocument {
+        serde_json::from_value(serde_json::json!({
+            "name": null, "address": node, "reward": reward, "shares": shares, "rounds": 1,
+            "of_rounds": 1, "slots": 0, "blocks": 0, "tests_passed": 0, "tests_failed": 0,
+            "tests_disputed": 0, "tests_disputed_as_tester": 0, "median_latency_ms": null,
+        }))
+        .unwrap()
+    }
+
+    #[test]
+    fn member_knows_its_part_to_the_last_unit_from_its_own_shares() {
+        let text =
+            r#"{"from":0,"to":9,"amount":"1","at_least":"0","all_shares":1,"transactions":[]}"#;
+        let shares = Vec::from_iter((0..40).map(|it| [168, 504, 168, 167, 0, 336][it % 6]));
+        let member = |number: u8| bs58::encode([number + 1; 25]).into_string();
+        let payees = Vec::from_iter((0..).zip(&shares).map(|(at, it)| payee(&member(at), "", *it)));
+
+        for total in [1, 39, 70_000_000_000, 12_345_678_901] {
+            let report = PayoutReport {
+                amount: coins(total.into()),
+                all_shares: shares.iter().sum(),
+                last_rounded_up: find_last_rounded_up(total, &payees),
+                ..PayoutReport::parse(text).unwrap()
+            };
+            let parts =
+                payees.iter().map(|it| report.part_of_member(&it.address, it.shares).unwrap());
+            assert_eq!(Vec::from_iter(parts), split_proportionally(total, &shares), "{total}");
+        }
+    }
+
+    #[test]
+    fn board_knows_a_bis1_address_that_a_reader_has_excepted() {
+        let text = "Bis1X9VbC9cPGy4i3kyUHCLyg27aZRmbdpKiA";
+        let digest = AddressForms::All.read(text).unwrap().to_string();
+        let report = format!(
+            r#"{{"from":0,"to":9,"amount":"1","at_least":"0","all_shares":1,"transactions":[],"except":["{text}"]}}"#
+        );
+
+        let report = PayoutReport::parse(&report).unwrap();
+        assert_eq!(report.received_by("a", &[payee("a", &digest, 1)]), None);
+    }
+
+    #[test]
+    fn parts_add_up_to_the_sum() {
+        assert_eq!(split_proportionally(100, &[1, 1, 1]), [34, 33, 33]);
+        assert_eq!(split_proportionally(10, &[0, 3, 1]), [0, 8, 2]);
+        for total in [1, 7, 10_000_000_000, u64::MAX] {
+            for shares in
+                [vec![1], vec![1, 2, 3, 5, 7, 11], vec![u64::MAX, 1, u64::MAX / 3], vec![5; 499]]
+            {
+                let parts = split_proportionally(total, &shares);
+                assert_eq!(parts.iter().sum::<u64>(), total, "{shares:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn address_of_a_seller_gets_its_paid_shares_and_those_of_its_other_boards() {
+        let [shared, alone, other] = ["1", "2", "3"].map(|digit| digit.repeat(56));
+        let payees = [("a", &shared, 4), ("b", &shared, 2), ("c", &alone, 3), ("d", &other, 1)]
+            .map(|(node, reward, shares)| payee(node, reward, shares));
+        let paid = |member: &str, reward: &str, shares| PaidShares {
+            member: member.to_owned(),
+            reward: reward.to_owned(),
+            shares,
+        };
+        let text =
+            r#"{"from":0,"to":9,"amount":"10","at_least":"0","all_shares":10,"transactions":[]}"#;
+        let report = PayoutReport {
+            except: vec![shared.clone(), alone.clone()],
+            paid_shares: vec![paid("a", &shared, 1), paid("c", &alone, 0)],
+            ..PayoutReport::parse(text).unwrap()
+        };
+
+        let got = ["a", "b", "c", "d"].map(|it| report.received_by(it, &payees));
+        assert_eq!(got, [3, 3, 0, 1].map(|coins| Some(coins * 100_000_000)));
+    }
+
+    #[test]
+    fn holder_is_shown_what_the_wallet_got_and_nothing_if_the_figures_differ() {
+        let payees = [("a", "1", 4), ("b", "1", 5), ("c", "2", 1), ("d", "3", 0)]
+            .map(|(node, digit, shares)| payee(node, &digit.repeat(56), shares));
+        let text = r#"{"from":0,"to":9,"amount":"10","at_least":"2","all_shares":10,"transactions":["ab"]}"#;
+        let report = PayoutReport::parse(text).unwrap();
+        let got =
+            ["a", "c", "d"].map(|it| report.received_by(it, &payees).map(|it| it / 100_000_000));
+        assert_eq!(got, [Some(9), Some(2), Some(0)]);
+        assert_eq!(report.received_by("a", &payees[..2]), None);
+        let except = vec!["1".repeat(56)];
+        assert_eq!(PayoutReport { except, ..report }.received_by("a", &payees), None);
+        assert!(PayoutReport::parse(&text.replace("ab", "\\u001b[2J")).is_none());
+    }
+}

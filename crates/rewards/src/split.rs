@@ -1,0 +1,76 @@
+//! What each member gets of a sum, as a payout file lists it.
+
+use std::collections::BTreeMap;
+
+use hypernode_core::types::name::Name;
+use hypernode_core::types::pow::PowAddress;
+use serde::{Serialize, Serializer};
+
+use crate::amount::format_amount;
+use crate::figures::{FigureDocument, FiguresDocument};
+use crate::payout::{part_of_seller, split_proportionally};
+
+/// The shares that are not paid, by member and reward address.
+pub type LostShares = BTreeMap<(String, Option<String>), u64>;
+
+/// What one member gets at one reward address.
+#[derive(Serialize)]
+pub struct Reward {
+    pub name: Option<Name>,
+    pub address: String,
+    /// Null where there is no PoW ledger, and for founders that were not registered.
+    pub reward_address: Option<String>,
+    /// How a wallet writes `reward_address`, where that is a hash.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coin_address: Option<String>,
+    /// The digest of a `Bis1` reward address whose text this node does not know.
+    #[serde(skip)]
+    pub digest: Option<PowAddress>,
+    /// The number of rounds in which the member was present.
+    pub rounds: u64,
+    /// In the smallest units.
+    #[serde(serialize_with = "serialize_amount")]
+    pub amount: u64,
+    /// The shares that are paid, if the member has lost any of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paid_shares: Option<u64>,
+}
+
+/// Splits an amount among the payees of a period, sorted by name and address. The `lost` shares are
+/// not shared again, so that all others get what any node computes. `None` if nobody has shares.
+pub fn split_among_payees(
+    amount: u64,
+    mut period: FiguresDocument,
+    lost: &LostShares,
+) -> Option<Vec<Reward>> {
+    let coin_addresses = period.coin_addresses.take().unwrap_or_default();
+    let payees = period.into_payees();
+    let shares: Vec<u64> = payees.iter().map(|member| member.shares).collect();
+    let all_shares = Some(shares.iter().sum()).filter(|it| *it > 0)?;
+
+    let describe = |(member, part): (FigureDocument, u64)| {
+        let lost = lost.get(&(member.address.clone(), member.reward.clone()));
+        let paid_shares =
+            lost.filter(|_| member.shares > 0).map(|it| member.shares.saturating_sub(*it));
+        Reward {
+            name: member.name,
+            address: member.address,
+            coin_address: member.reward.as_ref().and_then(|it| coin_addresses.get(it)).cloned(),
+            reward_address: member.reward,
+            digest: None,
+            rounds: member.rounds,
+            amount: paid_shares.map_or(part, |it| part_of_seller(amount, it, all_shares)),
+            paid_shares,
+        }
+    };
+    let parts = split_proportionally(amount, &shares);
+    let mut rewards = Vec::from_iter(payees.into_iter().zip(parts).map(describe));
+
+    rewards.sort_by_key(|reward| (reward.name, reward.address.clone()));
+    Some(rewards)
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn serialize_amount<S: Serializer>(units: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&format_amount(*units))
+}

@@ -1,0 +1,420 @@
+//! Keeps the book of payouts up to date with the sealed chain.
+//!
+//! A holder's part is usually worked out as the maintainers did it, from the figures of all members.
+//! But a board has none from before its database began, so every newcomer would miss its first
+//! payout, and every new database one more. For those, the running counters of the holder's own
+//! boards are enough. The book keeps them as they were at the ends of the last periods.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use hypernode_core::coin::registry::leavers::Departures;
+use hypernode_core::contract::pruned;
+use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::node::Node;
+use hypernode_core::types::clock::{Height, Round};
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::network::Network;
+use hypernode_core::types::point::SealRef;
+use hypernode_core::types::pow::PowAddress;
+
+use super::payout::{PayoutReport, Statement, TOPIC, parse_payee};
+use crate::book::{BoardShares, ENTRIES_MAX, OwnPart, PayoutBook, ShareReading};
+use crate::figures::FigureDocument;
+use crate::plan::{self, PayoutSchedule, PlanRecord};
+use crate::records::{StandingReports, list_readers, parse_statement};
+
+/// Each takes a pass over the seals of its period, and the node has only one thread.
+const PARTS_PER_STEP_MAX: usize = 8;
+/// How many of each reader's newest plans are read, since some may be malformed or lack the ticker.
+const PLANS_PER_READER: usize = 6;
+
+/// The book, what else the readers have announced, and the work that is left to do.
+#[derive(Clone, Default)]
+pub struct PayoutTracker {
+    pub book: PayoutBook,
+    pub schedule: PayoutSchedule,
+    /// The reports about the last few periods.
+    pub latest: StandingReports,
+    pub(super) plan: Option<PlanRecord>,
+    /// `None` before the first step.
+    last_look: Option<Look>,
+    /// The reports whose part is still to be worked out, the earliest period first.
+    queue: VecDeque<PayoutReport>,
+}
+
+/// How things stood when the records were read.
+#[derive(Clone)]
+struct Look {
+    seal: SealRef,
+    height: Height,
+    reward: Option<PowAddress>,
+    readers: Vec<PublicKey>,
+    /// Whether old records were still being fetched.
+    lacks_records: bool,
+}
+
+/// The sealed chain, as one holder's board sees it.
+pub struct HolderView<'a> {
+    pub db: &'a dyn Reader,
+    pub node: &'a Node,
+    pub network: &'a Network,
+    /// Where this board's rewards go at present. `None` if it is not registered for its owner.
+    pub reward: Option<PowAddress>,
+}
+
+impl PayoutTracker {
+    pub fn new(mut book: PayoutBook) -> PayoutTracker {
+        book.reopen_assumed_zeros();
+        PayoutTracker { book, ..PayoutTracker::default() }
+    }
+
+    pub fn has_work(&self, node: &Node) -> bool {
+        self.must_read_records(node) || self.is_catching_up()
+    }
+
+    /// Whether the book may still gain payouts of the past.
+    pub fn is_catching_up(&self) -> bool {
+        !self.queue.is_empty() || self.lacks_records()
+    }
+
+    /// Whether the node still fetches old records, which may have reports.
+    pub fn lacks_records(&self) -> bool {
+        self.last_look.as_ref().is_some_and(|it| it.lacks_records)
+    }
+
+    fn must_read_records(&self, node: &Node) -> bool {
+        let is_current =
+            |it: &Look| it.seal == node.newest_seal() && it.readers == list_readers(node);
+        !self.last_look.as_ref().is_some_and(is_current)
+    }
+
+    /// Notes how a wallet writes a reward address.
+    pub fn learn_address(&mut self, address: PowAddress, text: &str) {
+        self.book.address_texts.insert(address.to_string(), text.to_owned());
+    }
+
+    /// Reads the reports of a new seal, and works out a few parts.
+    pub fn step(&mut self, view: &HolderView<'_>, departures: &mut Departures) {
+        if self.must_read_records(view.node) || self.has_fetched_records(view.db) {
+            self.note_membership(view);
+            self.read_reports(view);
+            self.read_plan(view);
+            self.keep_readings(view);
+        }
+
+        for _ in 0..PARTS_PER_STEP_MAX {
+            let Some(report) = self.queue.pop_front() else { break };
+            let part = view.work_out_part(&report, &self.book, departures);
+            self.book.set_part(report.from, part);
+        }
+        if !self.is_catching_up() {
+            self.book.fold_oldest();
+        }
+    }
+
+    fn has_fetched_records(&self, db: &dyn Reader) -> bool {
+        self.lacks_records() && pruned::missing_records(db).is_none()
+    }
+
+    fn note_membership(&mut self, view: &HolderView<'_>) {
+        if view.reward.is_some() && self.book.member_since.is_none() {
+            let state = view.node.sealed_state();
+            let counters = state.figures.of(&view.node.address());
+            self.book.member_since = Some(counters.map_or(state.round, |it| it.since));
+        }
+    }
+
+    /// Reads the reports that are new. It reads all of them if older ones may count differently now.
+    fn read_reports(&mut self, view: &HolderView<'_>) {
+        let look = Look::at(view);
+        let earlier = self.last_look.replace(look.clone()).filter(|it| it.is_continued_by(&look));
+        let lowest = earlier.map_or(Height(1), |it| it.height.next());
+
+        let has_withdrawal = self.apply_records(view, lowest);
+        // A withdrawal makes an older report one of the latest.
+        if has_withdrawal && lowest > Height(1) {
+            self.apply_records(view, Height(1));
+        }
+    }
+
+    /// Applies the records from a block on, and queues the reports whose part is not known. Returns
+    /// whether there was a withdrawal among them.
+    fn apply_records(&mut self, view: &HolderView<'_>, lowest: Height) -> bool {
+        let records =
+            self.book.readers.read_records(view.db, view.node, TOPIC, lowest, ENTRIES_MAX);
+        self.book.readers.accept(&records);
+        if lowest == Height(1) {
+            self.latest = StandingReports::default();
+        }
+
+        let mut has_withdrawal = false;
+        let mut reports: BTreeMap<Round, PayoutReport> =
+            self.queue.drain(..).map(|it| (it.from, it)).collect();
+        for record in records {
+            let at = record.timestamp.unwrap_or_default();
+            let statement = parse_statement(&record.content, at, &view.network.clock);
+            let Some(mut statement) = statement else { continue };
+
+            self.latest.apply(&mut statement, at);
+            self.book.apply(&statement, (at, record.number));
+            match statement {
+                Statement::Report(report) => drop(reports.insert(report.from, report)),
+                Statement::Withdrawal(_) => has_withdrawal = true,
+            }
+        }
+        self.latest.keep_latest();
+
+        // A part that was missing may be found now, if the board has fetched old blocks.
+        let is_unknown = |report: &PayoutReport| {
+            self.book.find_entry(report).is_some_and(|it| it.part.units().is_none())
+        };
+        self.queue = reports.into_values().filter(is_unknown).collect();
+        has_withdrawal
+    }
+
+    fn read_plan(&mut self, view: &HolderView<'_>) {
+        let (readers, topic) = (&mut self.book.readers, plan::TOPIC);
+        let records = readers.read_records(view.db, view.node, topic, Height(1), PLANS_PER_READER);
+        readers.accept(&records);
+
+        let mut plans = Vec::from_iter(records.iter().filter_map(PlanRecord::parse));
+        let ticker = plans.iter().rev().find_map(|it| it.plan.ticker.clone());
+        self.book.ticker = ticker.or(self.book.ticker.take());
+        self.plan = plans.pop();
+
+        let plan = self.plan.as_ref().map(|it| &it.plan);
+        let paid_until = self.book.entries.last().map(|it| it.to);
+        self.schedule = PayoutSchedule::new(plan, self.latest.all().last(), paid_until);
+    }
+
+    /// Saves the counters at both ends of the period that is paid next.
+    fn keep_readings(&mut self, view: &HolderView<'_>) {
+        let Some(next) = self.schedule.expect_period(&view.network.clock) else { return };
+
+        for round in [next.from.previous(), next.to] {
+            if let Some(reading) = view.read_counters(round) {
+                self.book.keep_reading(reading);
+            }
+        }
+    }
+}
+
+impl Look {
+    fn at(view: &HolderView<'_>) -> Look {
+        Look {
+            seal: view.node.newest_seal(),
+            height: view.node.sealed_height(),
+            reward: view.reward,
+            readers: list_readers(view.node),
+            lacks_records: pruned::missing_records(view.db).is_some(),
+        }
+    }
+
+    /// Whether a later look needs only the records above this one's height.
+    fn is_continued_by(&self, later: &Look) -> bool {
+        self.height <= later.height
+            && self.reward == later.reward
+            && self.readers == later.readers
+            && !self.lacks_records
+    }
+}
+
+impl HolderView<'_> {
+    fn work_out_part(
+        &self,
+        report: &PayoutReport,
+        book: &PayoutBook,
+        departures: &mut Departures,
+    ) -> OwnPart {
+        let ledger = self.node.ledger().registry();
+        let Some(payees) = report.read_payees(self.db, self.network, ledger, departures) else {
+            return self.part_without_figures(report, book);
+        };
+
+        // The address of a board that has left may go on earning with other boards.
+        let last_paid = || parse_payee(book.find_last_paid_address(report.from)?);
+        let node = self.node.address().to_string();
+        part_by_figures(report, &payees, &node, self.reward.or_else(last_paid))
+    }
+
+    fn part_without_figures(&self, report: &PayoutReport, book: &PayoutBook) -> OwnPart {
+        let reading = |round: Round| {
+            let saved = book.find_reading(round).cloned();
+            saved.or_else(|| self.read_counters(round).filter(|it| it.round == round))
+        };
+        let start = reading(report.from.previous()).filter(|it| it.round < report.from);
+        let was_paid = book.was_paid_before(report.from);
+        let was_earning = was_paid || start.as_ref().is_some_and(|it| !it.boards.is_empty());
+
+        // The address may have had a board that has left, so this does not prove that it got nothing.
+        if !was_earning && !self.had_board_before(report.to) {
+            return OwnPart::Open;
+        }
+        if was_paid && start.is_none() {
+            return OwnPart::Missing;
+        }
+
+        let end = reading(report.to);
+        let part = end.and_then(|end| part_by_counters(report, start.as_ref(), &end));
+        part.unwrap_or(OwnPart::Missing)
+    }
+
+    /// Whether a present board of our reward address was counted before this round.
+    fn had_board_before(&self, round: Round) -> bool {
+        let state = self.node.sealed_state();
+        let own = state.all_registered().filter(|it| Some(it.reward) == self.reward);
+        own.filter_map(|it| state.figures.of(&it.address)).any(|it| it.since < round)
+    }
+
+    /// The counters of our reward address at the first seal from this round on.
+    fn read_counters(&self, round: Round) -> Option<ShareReading> {
+        let reward = self.reward?;
+        let (round, figures) = tables::figures_from(self.db, round)?;
+
+        let own = self.node.sealed_state().all_registered().filter(|it| it.reward == reward);
+        let boards = own.filter_map(|it| figures.of(&it.address)).map(|it| BoardShares {
+            address: it.address.to_string(),
+            since: it.since,
+            shares: it.shares,
+        });
+        Some(ShareReading { round, reward: reward.to_string(), boards: boards.collect() })
+    }
+}
+
+/// What the addresses have got for which `node` has earned. If it has earned nothing, its `present`
+/// address counts, which other boards of the holder may share.
+fn part_by_figures(
+    report: &PayoutReport,
+    payees: &[FigureDocument],
+    node: &str,
+    present: Option<PowAddress>,
+) -> OwnPart {
+    let reward_of = |payee: &FigureDocument| parse_payee(payee.reward.as_deref()?);
+    let earners = || payees.iter().filter(|it| it.shares > 0);
+
+    let mut own: BTreeSet<PowAddress> =
+        earners().filter(|it| it.address == node).filter_map(reward_of).collect();
+    if own.is_empty() {
+        let Some(present) = present else { return OwnPart::Open };
+        own.extend(earners().filter_map(reward_of).find(|it| *it == present));
+    }
+
+    if own.is_empty() {
+        return OwnPart::Known(BTreeMap::new());
+    }
+
+    let is_explained = own.is_disjoint(&report.list_unexplained_exceptions());
+    let Some(amounts) = report.amounts(payees).filter(|_| is_explained) else {
+        return OwnPart::Missing;
+    };
+    OwnPart::Known(own.iter().filter_map(|it| Some((it.to_string(), *amounts.get(it)?))).collect())
+}
+
+/// What a reward address has got, by its boards' counters at both ends of the period. `None` if its
+/// boards have changed in a way that the counters do not show.
+fn part_by_counters(
+    report: &PayoutReport,
+    start: Option<&ShareReading>,
+    end: &ShareReading,
+) -> Option<OwnPart> {
+    let is_same = |a: &BoardShares, b: &BoardShares| a.address == b.address && a.since == b.since;
+    let before = start.map_or(&[][..], |it| &it.boards);
+    let has_lost_board = before.iter().any(|old| !end.boards.iter().any(|it| is_same(old, it)));
+    let has_other_address = start.is_some_and(|it| it.reward != end.reward);
+    if has_lost_board || has_other_address || report.excepts(&parse_payee(&end.reward)?) {
+        return None;
+    }
+
+    let mut units: u64 = 0;
+    for board in &end.boards {
+        let earlier = match before.iter().find(|old| is_same(old, board)) {
+            Some(old) => old.shares,
+            None if board.since.next() >= report.from => 0,
+            None => return None,
+        };
+        let part = report.part_of_member(&board.address, board.shares.checked_sub(earlier)?)?;
+        units = units.checked_add(part)?;
+    }
+
+    let amount = (units > 0).then(|| (end.reward.clone(), report.round_up(units)));
+    Some(OwnPart::Known(amount.into_iter().collect()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::book::tests::report;
+    use crate::payout::tests::payee;
+
+    fn address(letter: char) -> String {
+        letter.to_string().repeat(56)
+    }
+
+    fn known(amounts: &[(char, u64)]) -> OwnPart {
+        OwnPart::Known(
+            amounts.iter().map(|(to, coins)| (address(*to), coins * 100_000_000)).collect(),
+        )
+    }
+
+    fn reading(round: u64, reward: char, boards: &[(&str, u64, u64)]) -> ShareReading {
+        let boards = boards.iter().map(|(address, since, shares)| BoardShares {
+            address: (*address).to_owned(),
+            since: Round(*since),
+            shares: *shares,
+        });
+        ShareReading { round: Round(round), reward: address(reward), boards: boards.collect() }
+    }
+
+    #[test]
+    fn part_is_that_of_each_address_for_which_the_board_has_earned() {
+        let payees = [
+            payee("moved", &address('a'), 10),
+            payee("moved", &address('b'), 20),
+            payee("second", &address('b'), 30),
+            payee("stranger", &address('c'), 40),
+        ];
+        let mut report = report(10, 19, "100");
+        let part = |report: &PayoutReport, node: &str, present: Option<char>| {
+            part_by_figures(report, &payees, node, present.and_then(|it| parse_payee(&address(it))))
+        };
+
+        assert_eq!(part(&report, "moved", None), known(&[('a', 10), ('b', 50)]));
+        assert_eq!(part(&report, "new", Some('b')), known(&[('b', 50)]));
+        assert_eq!(part(&report, "new", Some('d')), known(&[]));
+        assert_eq!(part(&report, "new", None), OwnPart::Open);
+
+        report.except = vec![address('a')];
+        assert_eq!(part(&report, "moved", None), OwnPart::Missing);
+        assert_eq!(part(&report, "second", None), known(&[('b', 50)]));
+        report.all_shares = 99;
+        assert_eq!(part(&report, "second", None), OwnPart::Missing);
+    }
+
+    #[test]
+    fn counters_give_the_part_of_a_newcomer_and_of_a_new_database() {
+        let report = report(10, 19, "100");
+
+        let newcomer = reading(19, 'a', &[("one", 14, 5)]);
+        assert_eq!(part_by_counters(&report, None, &newcomer), Some(known(&[('a', 5)])));
+
+        let start = reading(9, 'a', &[("one", 0, 9)]);
+        let end = reading(19, 'a', &[("one", 0, 19), ("two", 15, 4)]);
+        assert_eq!(part_by_counters(&report, Some(&start), &end), Some(known(&[('a', 14)])));
+    }
+
+    #[test]
+    fn counters_give_nothing_if_the_boards_or_the_address_have_changed() {
+        let report = report(10, 19, "100");
+        let start = reading(9, 'a', &[("one", 0, 9)]);
+
+        let without_start = part_by_counters(&report, None, &reading(19, 'a', &[("one", 0, 19)]));
+        assert_eq!(without_start, None);
+        for end in [
+            reading(19, 'b', &[("one", 0, 19)]),
+            reading(19, 'a', &[("one", 15, 4)]),
+            reading(19, 'a', &[("two", 15, 4)]),
+        ] {
+            assert_eq!(part_by_counters(&report, Some(&start), &end), None, "{end:?}");
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! Sends messages to owners. Each takes the same way: `copies` makes one for each contact, `queue`
+//! and `quota` decide when, `sender` checks the address, and `delivery` or the owner's own program
+//! hands it to a server.
+//!
+//! May import: `prober`.
+
+pub(super) mod copies;
+pub(crate) mod delivery;
+pub mod message;
+pub(super) mod outbox;
+pub mod queue;
+pub(super) mod quota;
+pub mod sender;
+pub(super) mod uplink;
+pub(super) mod wording;

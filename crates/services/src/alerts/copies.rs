@@ -1,0 +1,131 @@
+//! Sends each message to all contacts of its owner.
+//!
+//! A source offers a message until it is sent. If that meant "to both contacts", a broken contact
+//! would block the other, or have it get the message again and again. So a message counts as sent
+//! when one contact has it. The copy for the other is then *owed*: it is kept here, and retried.
+
+use hypernode_core::types::clock::{DAY_MS, Timestamp};
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::watch::Delivery;
+use hypernode_node::documents::OwnerDocument;
+use serde::{Deserialize, Serialize};
+
+use super::message::{Envelope, Source};
+use super::queue::{AlertQueue, Attempt};
+use super::wording::Wording;
+
+/// The most copies that are owed to one contact. The oldest are dropped, so the last word stays.
+const OWED_PER_CONTACT_MAX: usize = 20;
+/// A copy that is this late says so. Another board may have sent newer news meanwhile.
+const LATE_AFTER_MS: u64 = 5 * 60_000;
+/// We give up on a contact of another owner after this time.
+const FOREIGN_EXPIRY_MS: u64 = 7 * DAY_MS;
+
+/// The copies that have not arrived yet. The times called `now` are those of [`AlertQueue`].
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct Copies {
+    /// With the time at which the other contact got the message, the oldest first.
+    owed: Vec<(Timestamp, Envelope)>,
+    /// The copies of messages that no contact has yet. One copy of each is in the queue.
+    #[serde(skip)]
+    undecided: Vec<Envelope>,
+}
+
+impl Copies {
+    /// Queues a message for each of `contacts`, or without any for the envelope's own. Returns
+    /// whether some copy was accepted.
+    pub(crate) fn offer(
+        &mut self,
+        now: u64,
+        queue: &mut AlertQueue,
+        envelope: Envelope,
+        contacts: &[Contact],
+    ) -> bool {
+        if queue.has_source(envelope.source) {
+            return false;
+        }
+        let copy = |to: &Contact| Envelope { contact: Some(to.clone()), ..envelope.clone() };
+        let mut copies: Vec<Envelope> = contacts.iter().map(copy).collect();
+        copies.extend(contacts.is_empty().then_some(envelope));
+        let mut is_accepted = false;
+        for copy in &copies {
+            let is_next = !self.owed.iter().any(|(_, it)| it.has_same_destination(copy));
+            is_accepted |= is_next && queue.offer(now, copy.clone());
+        }
+        if is_accepted {
+            self.undecided.extend(copies);
+        }
+        is_accepted
+    }
+
+    /// Notes how an attempt has ended. Returns the messages whose fate that has decided.
+    pub(crate) fn finish(
+        &mut self,
+        now: u64,
+        time: Timestamp,
+        queue: &mut AlertQueue,
+        attempt: Attempt,
+    ) -> (Vec<Source>, Delivery) {
+        let (ended, delivery) = queue.finish(now, attempt);
+        let mut decided = Vec::new();
+        for envelope in ended {
+            let (source, is_sent) = (envelope.source, delivery == Delivery::Sent);
+            if let Source::Owed(_) = source {
+                self.owed.retain(|(_, it)| !(is_sent && it.source == source));
+            } else if is_sent || !queue.has_source(source) {
+                for copy in std::mem::take(&mut self.undecided) {
+                    if copy.source != source {
+                        self.undecided.push(copy);
+                    } else if is_sent && copy.contact != envelope.contact {
+                        self.owe(time, Envelope { source: queue.mark_as_owed(&copy), ..copy });
+                    }
+                }
+                decided.push(source);
+            }
+        }
+        (decided, delivery)
+    }
+
+    /// Offers the oldest copy for each contact, and drops those for contacts that were given up.
+    pub(crate) fn retry(
+        &mut self,
+        now: u64,
+        time: Timestamp,
+        queue: &mut AlertQueue,
+        owners: &[OwnerDocument],
+    ) {
+        let mut offered: Vec<Envelope> = Vec::new();
+        self.owed.retain_mut(|(since, copy)| {
+            let has_contact = |it: &&OwnerDocument| {
+                it.contacts.iter().any(|to| Some(to) == copy.contact.as_ref())
+            };
+            let Some(owner) = copy.find_owner(owners).filter(has_contact) else { return false };
+            if !offered.iter().any(|it| it.has_same_destination(copy)) {
+                if !matches!(copy.source, Source::Owed(_)) {
+                    // The copy was read from the file, which keeps no sources.
+                    copy.source = queue.mark_as_owed(copy);
+                }
+                let mut copy = copy.clone();
+                if time.since(*since) >= LATE_AFTER_MS {
+                    let since = Wording::for_owner(owner).time(*since);
+                    copy.message.text += &format!(" (This message is late. It is from {since}.)");
+                }
+                offered.push(copy);
+            }
+            owner.own || time.since(*since) < FOREIGN_EXPIRY_MS
+        });
+        for copy in offered {
+            queue.offer(now, copy);
+        }
+    }
+
+    fn owe(&mut self, time: Timestamp, copy: Envelope) {
+        let same = |at: &usize| self.owed[*at].1.has_same_destination(&copy);
+        if let Some(oldest) = (0..self.owed.len()).rev().filter(same).nth(OWED_PER_CONTACT_MAX - 1)
+        {
+            self.owed.remove(oldest);
+        }
+        self.owed.push((time, copy));
+    }
+}

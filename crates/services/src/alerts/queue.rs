@@ -1,0 +1,267 @@
+//! The one queue for all messages. It keeps each contact's messages in order, so that "up again"
+//! cannot overtake "down", and sends to different contacts at the same time. It also remembers what
+//! has failed, to space out retries and for `status`.
+//!
+//! A message leaves the queue after one attempt, and its [`Source`] offers it again if that has
+//! failed. Only the source knows whether it is still true, or whether another board has sent it.
+
+use hypernode_base::text::output::print_stderr;
+use hypernode_core::homes::alert_limits::{MONITOR_RETRY_MS, RETRY_MS, SEND_MS_MAX};
+use hypernode_core::types::clock::DAY_MS;
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::text::plain;
+use hypernode_core::types::watch::{Delivery, SendingReport};
+use hypernode_node::documents::OwnerDocument;
+use smol::channel::{self, Receiver};
+
+use super::delivery::SendResult;
+use super::message::{Envelope, Source};
+use super::quota::Quota;
+use super::sender::{Sender, summarise_error};
+
+/// The most messages that wait or are being sent: to our own owner, and again to all others.
+pub const QUEUED_MAX: usize = 32;
+/// The most members with undelivered messages that are reported to the node.
+const FAILURES_REPORTED_MAX: usize = 64;
+
+/// An attempt to send that has ended.
+pub(crate) type Attempt = (Envelope, SendResult);
+
+/// The messages that are on their way. Times are seconds since the service has started.
+pub(crate) struct AlertQueue {
+    pub sender: Sender,
+    pub quota: Quota,
+    /// Messages in their order of arrival. The first for each contact is being sent.
+    queued: Vec<Envelope>,
+    ended: (channel::Sender<Attempt>, Receiver<Attempt>),
+    /// At most one for each contact and source, the newest last. They are not saved, so whoever
+    /// has repaired something can restart the command to retry at once.
+    failures: Vec<FailedAttempt>,
+    /// How many copies have been marked as owed.
+    owed_count: u64,
+}
+
+struct FailedAttempt {
+    envelope: Envelope,
+    why: String,
+    at: u64,
+    retry_delay_ms: u64,
+}
+
+impl AlertQueue {
+    pub(crate) fn new(sender: Sender) -> AlertQueue {
+        let (quota, queued, failures) = Default::default();
+        let ended = channel::bounded(QUEUED_MAX);
+        AlertQueue { sender, quota, queued, ended, failures, owed_count: 0 }
+    }
+
+    /// Whether the message may be sent now. Monitors offer theirs only once, and time their own
+    /// retries. Other sources ask at each poll, and so need not wait here while their news ages.
+    fn accepts(&self, now: u64, new: &Envelope) -> bool {
+        let peers =
+            self.queued.iter().filter(|it| it.recipient.is_some() == new.recipient.is_some());
+        let must_wait = self.first_for(new).is_some()
+            || self.failures.iter().any(|it| it.concerns(new) && it.is_pausing(now, 0));
+        peers.count() < QUEUED_MAX && (matches!(new.source, Source::Monitors(_)) || !must_wait)
+    }
+
+    /// Queues a message if it is accepted, and returns whether it was.
+    pub(crate) fn offer(&mut self, now: u64, envelope: Envelope) -> bool {
+        if !self.accepts(now, &envelope) || !self.quota.take(now, &envelope) {
+            return false;
+        }
+        if self.first_for(&envelope).is_none() {
+            self.start(envelope.clone());
+        }
+        self.queued.push(envelope);
+        true
+    }
+
+    /// Waits until an attempt has ended. The caller must pass it to [`Self::finish`].
+    pub(crate) async fn next_attempt(&self) -> Attempt {
+        self.ended.1.recv().await.expect("the queue holds its own sender")
+    }
+
+    /// Notes how an attempt has ended. Returns the messages that leave the queue, and their fate.
+    pub(crate) fn finish(&mut self, now: u64, attempt: Attempt) -> (Vec<Envelope>, Delivery) {
+        let (envelope, result) = attempt;
+        // The source may have changed meanwhile.
+        let envelope = self.first_for(&envelope).cloned().unwrap_or(envelope);
+        let Envelope { recipient, subject, source, .. } = &envelope;
+
+        let delivery = match result {
+            Ok(()) => {
+                let (member, subject) =
+                    (recipient.as_deref().unwrap_or("this node"), plain(subject));
+                print_stderr(format_args!("told the owner of {}: {subject}", plain(member)));
+                self.failures.retain(|it| !it.envelope.has_same_destination(&envelope));
+                Delivery::Sent
+            }
+            Err(error) if error.needs_contact && envelope.contact.is_none() => Delivery::NoContact,
+            Err(error) => {
+                self.record_failure(now, &envelope, error.why);
+                Delivery::Failed
+            }
+        };
+
+        // The messages behind a failed one fail too. If our line is dead they may be false, and
+        // must not slip out when it returns.
+        let leaves = |it: &Envelope| {
+            it.has_same_destination(&envelope)
+                && (it.source == *source || delivery != Delivery::Sent)
+        };
+        let ended: Vec<Envelope> = self.queued.iter().filter(|it| leaves(it)).cloned().collect();
+        self.queued.retain(|it| !leaves(it));
+        if delivery != Delivery::Sent {
+            ended.iter().for_each(|it| self.quota.refund(it));
+        }
+
+        if let Some(next) = self.first_for(&envelope) {
+            self.start(next.clone());
+        }
+        (ended, delivery)
+    }
+
+    /// Whether a message of this source waits or is being sent.
+    pub(super) fn has_source(&self, source: Source) -> bool {
+        self.queued.iter().any(|it| it.source == source)
+    }
+
+    /// Takes a copy away from its source, for which it no longer matters, and returns its new one.
+    pub(super) fn mark_as_owed(&mut self, copy: &Envelope) -> Source {
+        self.owed_count += 1;
+        let source = Source::Owed(self.owed_count);
+        let all = self.queued.iter_mut().chain(self.failures.iter_mut().map(|it| &mut it.envelope));
+        all.filter(|it| it.has_same_destination(copy) && it.source == copy.source)
+            .for_each(|it| it.source = source);
+        source
+    }
+
+    /// Lets every message be tried again at once, since a cause of failures has ended.
+    pub(crate) fn forget_failures(&mut self) {
+        self.failures.clear();
+    }
+
+    /// Forgets the failures at contacts that their owners have replaced. The node would otherwise go
+    /// on saying that we cannot reach those owners.
+    pub(crate) fn forget_former_contacts(&mut self, owners: &[OwnerDocument]) {
+        self.failures.retain(|FailedAttempt { envelope, .. }| {
+            let present = envelope.find_owner(owners).map(|owner| &owner.contacts);
+            present.zip(envelope.contact.as_ref()).is_none_or(|(all, it)| all.contains(it))
+        });
+    }
+
+    /// Tells the node what has failed. The caller knows which kinds of message we can send.
+    pub(crate) fn report(
+        &mut self,
+        now: u64,
+        is_outbox_empty: bool,
+        own_contacts: &[Contact],
+    ) -> SendingReport {
+        self.failures.retain(|it| match it.envelope.source {
+            Source::Outbox => !is_outbox_empty,
+            // The member needs to know for a while, so that it chooses another watcher.
+            Source::Notice(..) => it.is_pausing(now, DAY_MS),
+            // If no retry has ended by then, the message is no longer needed.
+            Source::Monitors(_) | Source::Owed(_) => it.is_pausing(now, 2 * SEND_MS_MAX),
+        });
+        let failure = self.failures.iter().max_by_key(|it| it.envelope.recipient.is_none());
+        let failed = self.failures.iter().filter_map(|it| match it.envelope.source {
+            Source::Notice(member, _) => Some(member),
+            Source::Outbox | Source::Monitors(_) | Source::Owed(_) => None,
+        });
+        SendingReport {
+            mail: true,
+            pages: true,
+            failed: failed.take(FAILURES_REPORTED_MAX).collect(),
+            error: failure.map(|it| {
+                let to = it.envelope.contact.as_ref().filter(|_| it.envelope.recipient.is_none());
+                describe_failure(&it.why, to, own_contacts)
+            }),
+        }
+    }
+
+    fn first_for(&self, like: &Envelope) -> Option<&Envelope> {
+        self.queued.iter().find(|it| it.has_same_destination(like))
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "a slow server must not delay other work")]
+    fn start(&self, envelope: Envelope) {
+        let (sender, ended) = (self.sender.clone(), self.ended.0.clone());
+        let send = move || {
+            let result = sender.send(&envelope);
+            ended.send_blocking((envelope, result)).is_ok()
+        };
+        smol::unblock(send).detach();
+    }
+
+    fn record_failure(&mut self, at: u64, envelope: &Envelope, mut why: String) {
+        let Envelope { recipient, source, subject, .. } = envelope;
+        if let Some(member) = recipient {
+            why = format!("to the owner of {member}: {why}");
+        }
+        print_stderr(format_args!("{subject:?} could not be sent: {}", plain(&why)));
+        let before = self.failures.iter().position(|it| it.concerns(envelope));
+        let last_delay_ms = before.map_or(0, |it| self.failures.remove(it).retry_delay_ms);
+        let (min, max) = if matches!(source, Source::Monitors(_) | Source::Owed(_)) {
+            MONITOR_RETRY_MS
+        } else {
+            RETRY_MS
+        };
+        let retry_delay_ms = (2 * last_delay_ms).clamp(min, max);
+        self.failures.push(FailedAttempt { envelope: envelope.clone(), why, at, retry_delay_ms });
+    }
+}
+
+/// The error for the node. If our owner has two contacts, it says which of them has failed.
+pub(crate) fn describe_failure(
+    why: &str,
+    to: Option<&Contact>,
+    own_contacts: &[Contact],
+) -> String {
+    let prefix = match own_contacts {
+        [first, _] if to == Some(first) => "to your first contact: ",
+        [_, second] if to == Some(second) => "to your second contact: ",
+        _ => "",
+    };
+    summarise_error(&format!("{prefix}{why}"))
+}
+
+impl FailedAttempt {
+    fn concerns(&self, new: &Envelope) -> bool {
+        // Monitors give each retry a new ticket.
+        let is_retry = matches!(
+            [self.envelope.source, new.source],
+            [Source::Monitors(_), Source::Monitors(_)]
+        );
+        self.envelope.has_same_destination(new) && (self.envelope.source == new.source || is_retry)
+    }
+
+    /// Whether the pause after the failure still lasts, if it is made longer by `extra_ms`.
+    fn is_pausing(&self, now: u64, extra_ms: u64) -> bool {
+        (self.at..self.at + (self.retry_delay_ms + extra_ms) / 1000).contains(&now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::message::{Event, Message};
+    use super::*;
+
+    #[test]
+    fn failed_message_is_reported_and_tried_ever_more_seldom() {
+        let mut queue =
+            AlertQueue::new(Sender::with_program("/bin/false".as_ref(), false).unwrap());
+        let message = Message { event: Event::CutOff, member: None, at: 7, text: String::new() };
+        let mut tries = Vec::new();
+        for now in 0..1_000 {
+            if queue.offer(now, Envelope::new(message.clone(), None)) {
+                queue.finish(now, smol::block_on(queue.next_attempt()));
+                tries.push(now);
+            }
+        }
+        assert_eq!(tries, [0, 60, 180, 420, 900]);
+        assert!(queue.report(1_000, false, &[]).error.is_some());
+        assert_eq!(queue.report(1_000, true, &[]).error, None);
+    }
+}

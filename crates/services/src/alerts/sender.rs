@@ -1,0 +1,171 @@
+//! Checks where a contact leads, and then sends there: by ourselves, or through the program of
+//! `--on-change`. This file has both sides of that program's variables, since `tell` calls us back.
+//!
+//! The program may run for several contacts at once. It exits with 0 when the message has arrived,
+//! and with 78 if it needs `HN_TO` and that is empty. It gets these variables:
+//!
+//! - `HN_EVENT`: `member_away`, `member_back`, `outage` (our power or internet was off), `cut_off`
+//!   (this node has reached hardly any other for eight minutes), `seal_late`, `slot_missed`,
+//!   `decision_open`, `disk`, `clock`, `update`, `trouble` (anything else), `over` (one of these
+//!   has ended), `monitor_down`, `monitor_up`, `certificate` or `test`.
+//! - `HN_MEMBER`: the member that the message is about, if any.
+//! - `HN_TIME`: when it happened, in Unix seconds.
+//! - `HN_SUBJECT` and `HN_TEXT`: the message, in UTF-8.
+//! - `HN_TO`: the contact, or nothing if our owner has set none. In an address of Telegram, `%3A`
+//!   and `%40` stand for `:` and `@`.
+//! - `HN_ADDRESS`: the IP address to use, if the contact is a web address.
+//! - `HN_PROGRAM`: the path of the running `hypernode`, which `tell` starts.
+//!
+//! With `--check-program`, it is also started as `PROGRAM --check`, and exits with 0 for yes. Once
+//! a minute, `HN_TO` is `mailto:` or `https://`, and asks whether it can send there. With
+//! `HN_CONNECT=1` and a whole contact, it must try to connect to that server. Without this check, a
+//! node that is cut off and cannot test its own line writes to no other owner.
+
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::process;
+use std::time::{Duration, Instant};
+
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::input::api::non_empty_env_var;
+use hypernode_core::homes::alert_limits::SEND_MS_MAX;
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::text::plain;
+use hypernode_node::outbound::guard::{self, Allowed, HostError};
+use hypernode_node::outbound::instant;
+use hypernode_node::outbound::race::first_reachable;
+use hypernode_node::settings::providers::{Webhook, shorten};
+use rustix::fs::{Access, access};
+
+use super::delivery::{Action, SendResult, run_program};
+use super::message::{Envelope, Message, default_subject};
+
+/// So much of an error is reported to the node.
+const ERROR_BYTES_MAX: usize = 200;
+/// How long we look for the address of a server that works.
+const CHOOSE_ADDRESS_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Sends messages. All methods block.
+#[derive(Clone)]
+pub struct Sender {
+    /// The owner's own program, if there is one.
+    program: Option<PathBuf>,
+    /// False for a program that does not understand `--check`.
+    pub can_check: bool,
+    /// The public addresses of this home, as the node last reported them.
+    pub home_ips: Vec<IpAddr>,
+}
+
+impl Sender {
+    pub fn built_in() -> Sender {
+        Sender { program: None, can_check: true, home_ips: Vec::new() }
+    }
+
+    /// Sends through the program at `path`, which must be executable.
+    pub fn with_program(path: &Path, can_check: bool) -> Result<Sender, Failure> {
+        // Without its directory, `timeout` would look for it on the PATH.
+        let whole = std::path::absolute(path).ok();
+        let Some(path) = whole.filter(|it| it.is_file() && access(it, Access::EXEC_OK).is_ok())
+        else {
+            let message =
+                format!("--on-change: {} is no program that can be started", path.display());
+            return Err(Failure::new(Exit::Usage, "no_program", message).action(
+                "name its whole path, such as /usr/lib/hypernode/tell, and `chmod +x` it",
+            ));
+        };
+        Ok(Sender { program: Some(path), can_check, home_ips: Vec::new() })
+    }
+
+    /// Why nothing can be sent to contacts that begin with `scheme`, if that is known.
+    pub(crate) fn why_unable(&self, scheme: &str) -> Option<String> {
+        let check = || self.run(Action::Check, scheme, None, None, Action::Check.deadline());
+        self.can_check.then(check)?.err().map(|error| summarise_error(&error.why))
+    }
+
+    /// Whether the server of a contact answers.
+    pub(crate) fn can_reach(&self, to: &Contact, is_own: bool) -> bool {
+        let deadline = Action::Connect.deadline();
+        smol::block_on(self.choose_address(Some(to), is_own, deadline))
+            .is_ok_and(|ip| self.run(Action::Connect, to.as_str(), ip, None, deadline).is_ok())
+    }
+
+    pub(super) fn send(&self, envelope: &Envelope) -> SendResult {
+        let Envelope { message, subject, recipient, contact, .. } = envelope;
+        let action = Action::Send { subject: &plain(subject), text: &plain(&message.text) };
+        let (to, deadline) = (contact.as_ref(), action.deadline());
+        let ip = smol::block_on(self.choose_address(to, recipient.is_none(), deadline))?;
+        self.run(action, to.map_or("", Contact::as_str), ip, Some(message), deadline)
+    }
+
+    /// The one address at which a web contact is called. Only our own owner's may be at home.
+    async fn choose_address(
+        &self,
+        to: Option<&Contact>,
+        is_own: bool,
+        deadline: Instant,
+    ) -> Result<Option<IpAddr>, String> {
+        let Some((to, host)) = to.zip(to.and_then(Contact::web_host)) else { return Ok(None) };
+        let allowed = if is_own { Allowed::All } else { Allowed::OutsideHome(&self.home_ips) };
+        let found = guard::resolve(host, Webhook::new(to.as_str()).port(), allowed, deadline).await;
+        let found = found.map_err(|error| match error {
+            HostError::UnknownName => format!("the name {host} cannot be resolved"),
+            HostError::Private => format!("{host} leads into a private network"),
+            HostError::InOwnHome => format!("{host} leads into this home"),
+            HostError::UnknownHome => "this board cannot read its routing table".to_owned(),
+        })?;
+        let reachable = match found.len() {
+            1 => None,
+            _ => first_reachable(&found, instant() + CHOOSE_ADDRESS_TIMEOUT).await,
+        };
+        // If no address answers us, a proxy may still reach the first.
+        Ok(Some(reachable.unwrap_or(found[0]).ip()))
+    }
+
+    fn run(
+        &self,
+        action: Action,
+        to: &str,
+        ip: Option<IpAddr>,
+        message: Option<&Message>,
+        deadline: Instant,
+    ) -> SendResult {
+        let Some(program) = &self.program else { return action.run(to, ip, deadline) };
+        run_program(program, instant() + Duration::from_millis(SEND_MS_MAX), &|command| {
+            // This is our own program also after an update has replaced its file.
+            command.env("HN_PROGRAM", format!("/proc/{}/exe", process::id()));
+            command.env("HN_TO", to).envs(ip.map(|ip| ("HN_ADDRESS", ip.to_string())));
+            match action {
+                Action::Check => command.arg("--check"),
+                Action::Connect => command.arg("--check").env("HN_CONNECT", "1"),
+                Action::Send { subject, text } => {
+                    command.env("HN_SUBJECT", subject).env("HN_TEXT", text)
+                }
+            };
+            if let Some(Message { event, member, at, .. }) = message {
+                command.env("HN_EVENT", event.to_string()).env("HN_TIME", at.to_string());
+                command.env("HN_MEMBER", member.as_deref().unwrap_or_default());
+            }
+            Ok(())
+        })
+    }
+}
+
+/// An error in the form in which it is reported to the node.
+pub(super) fn summarise_error(why: &str) -> String {
+    shorten(&plain(why), ERROR_BYTES_MAX)
+}
+
+/// Does the work of `tell`: sends the message in our environment, or only checks its contact.
+pub fn tell(is_check: bool) -> SendResult {
+    let variable = |name| non_empty_env_var(name).unwrap_or_default();
+    let subject = non_empty_env_var("HN_SUBJECT")
+        .unwrap_or_else(|| default_subject(&variable("HN_EVENT"), &variable("HN_MEMBER")));
+    let text = variable("HN_TEXT");
+    let action = match is_check {
+        true if variable("HN_CONNECT").is_empty() => Action::Check,
+        true => Action::Connect,
+        false => Action::Send { subject: &subject, text: &text },
+    };
+    action.run(&variable("HN_TO"), variable("HN_ADDRESS").parse().ok(), action.deadline())
+}

@@ -1,0 +1,186 @@
+//! Changes that a node cannot make while it runs: becoming a new node, listing a checkpoint,
+//! correcting its sign state, fetching its chain again, and replacing a damaged file (`repair`).
+//!
+//! Each has two halves. The running node prepares files in the folder `next` (`prepare`), and
+//! writes a [`Plan`] there last. Until then nothing has changed, so a bad invitation costs nothing.
+//! Then it restarts, and carries the plan out before it opens anything (`install`). Every step of
+//! that can be repeated, and the plan is deleted last, so a power cut only delays it.
+//!
+//! The machine has a configuration and its password all the time, so nobody can claim it.
+//!
+//! `next` is beside the sign state: other services cannot read a key there, and the new sign state
+//! can be renamed into its place. A copy of it would not be trusted.
+//!
+//! May import: `first_boot`, `new_node`, `setup`.
+
+use std::io::ErrorKind::{NotADirectory, NotFound};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::input::config::Layers;
+use hypernode_base::input::file;
+use hypernode_node::disk::directory::{self, Lock, LockError};
+use hypernode_node::disk::file_io::{if_found, read_small};
+use hypernode_node::disk::file_permissions;
+
+pub mod install;
+pub mod last_good;
+pub mod prepare;
+pub(crate) mod repair;
+
+/// `hypernode-change.service` names this folder and this file too.
+const NEXT_DIR: &str = "next";
+const PLAN_FILE: &str = "plan";
+const PLAN_BYTES_MAX: u64 = 64;
+const NETWORK_FILE: &str = "network.toml";
+const KEY_FILE: &str = "key.pem";
+
+/// What the next start has to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Plan {
+    /// Replace the node, and move its files into the folders for old files that have this number.
+    StartOver(u32),
+    ReplaceNetworkFile,
+    /// Treat the key like one from a backup file, which signs once all members have answered.
+    SignAgain,
+    /// Set the database aside, so that the node fetches the chain again.
+    FetchChain,
+    /// Put back the node's own key, in place of a damaged file.
+    ReplaceKey,
+    /// Put back the last good copy of each damaged configuration file.
+    RestoreConfiguration,
+    /// The same for each file that differs from its copy, whatever the reason.
+    RevertConfiguration,
+    /// Take the configuration and the network file as they are, and renew their copy.
+    KeepConfiguration,
+}
+
+/// The folder in which a change is prepared. It has the layout of a node's own directory.
+struct NextFolder(PathBuf);
+
+impl Plan {
+    fn parse(text: &str) -> Option<Plan> {
+        match text {
+            "list checkpoint" => Some(Plan::ReplaceNetworkFile),
+            "replace key" => Some(Plan::ReplaceKey),
+            "restore configuration" => Some(Plan::RestoreConfiguration),
+            "revert configuration" => Some(Plan::RevertConfiguration),
+            "keep configuration" => Some(Plan::KeepConfiguration),
+            "sign again" => Some(Plan::SignAgain),
+            "fetch chain" => Some(Plan::FetchChain),
+            text => text.strip_prefix("start over ")?.parse().ok().map(Plan::StartOver),
+        }
+    }
+}
+
+impl NextFolder {
+    fn in_dir(sign_dir: &Path) -> NextFolder {
+        NextFolder(sign_dir.join(NEXT_DIR))
+    }
+
+    fn join(&self, name: &str) -> PathBuf {
+        self.0.join(name)
+    }
+
+    /// Fails if there is a plan, but it is damaged or unreadable.
+    fn read_plan(&self) -> Result<Option<Plan>, Failure> {
+        let path = self.join(PLAN_FILE);
+        // A folder that this user may not enter is no damage, and the start reports it.
+        let is_absent = |error: io::Error| {
+            matches!(error.kind(), NotFound | NotADirectory) || file_permissions::is_denied(&error)
+        };
+        if fs::symlink_metadata(&path).is_err_and(is_absent) {
+            return Ok(None);
+        }
+
+        let plan = Plan::parse(&file::read(&path, PLAN_BYTES_MAX, "plan")?);
+        let message = format!("{} is damaged", path.display());
+        plan.map(Some).ok_or_else(|| Failure::new(Exit::Damaged, "file", message))
+    }
+
+    fn write_plan(&self, plan: Plan) -> Result<(), Failure> {
+        let text = match plan {
+            Plan::StartOver(number) => &format!("start over {number}"),
+            Plan::ReplaceNetworkFile => "list checkpoint",
+            Plan::ReplaceKey => "replace key",
+            Plan::RestoreConfiguration => "restore configuration",
+            Plan::RevertConfiguration => "revert configuration",
+            Plan::KeepConfiguration => "keep configuration",
+            Plan::SignAgain => "sign again",
+            Plan::FetchChain => "fetch chain",
+        };
+        write_private(&self.join(PLAN_FILE), text.as_bytes())
+    }
+
+    /// Deletes the folder. It is renamed first, since a part of it could pass for a prepared node.
+    fn clear(&self) -> Result<(), Failure> {
+        let waste = self.0.with_extension("done");
+        let delete = || if_found(fs::remove_dir_all(&waste)).map(drop);
+        let cleared = delete().and_then(|()| move_if_found(&self.0, &waste));
+        cleared.and_then(|()| delete()).map_err(|error| file::write_failure(&self.0, &error))
+    }
+}
+
+/// The folder in `dir` for the files that a change has replaced.
+fn old_folder(dir: &Path, number: u32) -> PathBuf {
+    dir.join(format!("old/{number}"))
+}
+
+/// The first number that no folder for old files has.
+fn free_number(layers: &Layers) -> u32 {
+    let dirs = [layers.sign_state_dir(), layers.data_dir()];
+    let is_free = |number: &u32| dirs.iter().all(|dir| !old_folder(dir, *number).exists());
+    (1..).find(is_free).expect("there are more numbers than folders")
+}
+
+/// Copies those of these files that can be read into a new folder for old files, and returns its
+/// number. A file that the card cannot deliver is lost already, and must not block its own repair.
+fn keep(layers: &Layers, files: &[(&Path, &str)]) -> Result<u32, Failure> {
+    let number = free_number(layers);
+    let folder = old_folder(&layers.sign_state_dir(), number);
+
+    let kept = files.iter().try_for_each(|(path, name)| match read_small(path) {
+        Ok(bytes) => write_private(&folder.join(name), &bytes),
+        Err(error) if file_permissions::is_denied(&error) => Err(read_failure(path, &error)),
+        Err(_) => Ok(()),
+    });
+    if kept.is_err() {
+        // On a full disk, each attempt would leave another folder.
+        let _ = fs::remove_dir_all(&folder);
+    }
+    kept.map(|()| number)
+}
+
+/// Takes a lock. `if_held` is the error if another process has it, and any other error is the disk's.
+fn lock(path: &Path, if_held: &str) -> Result<Lock, Failure> {
+    Lock::acquire(path).map_err(|error| match error {
+        LockError::Held { .. } => Failure::new(Exit::Later, "in_use", if_held).with_cause(&error),
+        LockError::Io(error) => file::write_failure(path, &error),
+    })
+}
+
+/// Writes a file that only its owner may read, and makes its folder if needed.
+fn write_private(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    directory::make(directory::folder_of(path)).map_err(|it| file::write_failure(path, &it))?;
+    file::replace(path, bytes, 0o600)
+}
+
+fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
+    write_private(to, &fs::read(from).map_err(|error| read_failure(from, &error))?)
+}
+
+fn read_failure(path: &Path, error: &io::Error) -> Failure {
+    file::io_failure("file", format!("{} cannot be read", path.display()), error)
+}
+
+/// Renames a file or a folder, and flushes both names.
+fn move_if_found(from: &Path, to: &Path) -> io::Result<()> {
+    if if_found(fs::symlink_metadata(from))?.is_none() {
+        return Ok(());
+    }
+    directory::make(directory::folder_of(to))?;
+    fs::rename(from, to)?;
+    [to, from].into_iter().try_for_each(|it| directory::sync(directory::folder_of(it)))
+}

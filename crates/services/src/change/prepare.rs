@@ -1,0 +1,216 @@
+//! The first half of a change, which the running node does.
+
+use std::path::{Path, PathBuf};
+
+use hypernode_base::input::config::fault::Source;
+use hypernode_base::input::config::{CONFIG_FILE_NAME, Layers};
+use hypernode_base::input::join_target::JoinTarget;
+use hypernode_base::input::{file, network_file, secret};
+use hypernode_base::text::network_summary::NetworkSummary;
+use hypernode_core::types::network::{ClockSource, Profile};
+use hypernode_node::disk::directory;
+use hypernode_node::documents::{Invitation, ListingDocument};
+use hypernode_node::http::api::ApiError;
+use hypernode_node::http::api::change_state::{
+    BackupOpener, ChangeFiles, ChangeProgress, ChangeState,
+};
+use hypernode_node::settings::{SettingKey, Settings};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::{KEY_FILE, NETWORK_FILE, NextFolder, Plan, keep, write_private};
+use crate::first_boot::join::{Attempt, CommandArguments, NodeMaker};
+use crate::first_boot::wish::Wish;
+use crate::first_boot::wish_files::{Progress, WishFiles};
+use crate::new_node::DATA_DIR_NAME;
+use crate::setup::restore::RestoreOrder;
+
+/// Prepares changes for the node of one configuration.
+pub struct Preparer {
+    layers: Layers,
+    next: NextFolder,
+    maker: NodeMaker,
+    /// Whether the present network does without a time server. A new one then does too.
+    is_clock_local: bool,
+    attempt: Option<Attempt>,
+}
+
+impl Preparer {
+    pub fn new(layers: Layers, config: &Settings) -> Preparer {
+        let (next, network) = (NextFolder::in_dir(&config.sign_dir), &config.network);
+        let (dir, listen) = (next.0.to_string_lossy(), config.listen.to_string());
+        let slot = format!("{}s", network.clock.slot_ms / 1000);
+        let rounds =
+            ["--slot", &slot, "--slots", &network.clock.slots.to_string()].map(String::from);
+        let is_for_friends = network.profile == Some(Profile::Friends);
+        let maker = NodeMaker {
+            config: next.join(CONFIG_FILE_NAME),
+            data_dir: next.join(DATA_DIR_NAME),
+            wish_files: WishFiles::in_dir(&next.0),
+            pending: next.join("pending.toml"),
+            arguments: CommandArguments {
+                both: ["--no-start", "--dir", &dir, "--listen", &listen].map(String::from).into(),
+                network_new: if is_for_friends { rounds.into() } else { Vec::new() },
+            },
+        };
+        let is_clock_local = network.constants.clock == ClockSource::Local;
+        Preparer { layers, next, maker, is_clock_local, attempt: None }
+    }
+
+    /// Fails if a new node would go on with the old network's settings, because they are not in the
+    /// one file that starting over rewrites.
+    fn check_configuration(&self) -> Result<(), ApiError> {
+        let sources = [
+            SettingKey::Network,
+            SettingKey::Peers,
+            SettingKey::LivesWith,
+            SettingKey::Owner,
+            SettingKey::Reward,
+        ]
+        .into_iter()
+        .filter_map(|key| self.layers.raw.get(key).map(|it| (key, &it.source)));
+        for (key, source) in sources {
+            let (message, action) = match source {
+                _ if key == SettingKey::LivesWith => {
+                    ("this node is part of a devnet".to_owned(), "start a new devnet instead")
+                }
+                Source::Line(file, _) if Some(file) == self.layers.file.as_ref() => continue,
+                _ => (
+                    format!("{source} sets `{}`, and the node cannot change it there", key.name()),
+                    "move that setting into the main configuration file, and restart the node",
+                ),
+            };
+            return Err(ApiError::unprocessable("configured", message, action));
+        }
+        Ok(())
+    }
+
+    fn network_file(&self) -> Result<PathBuf, ApiError> {
+        self.layers.network_file().ok_or_else(|| ApiError::not_found("this network has no file"))
+    }
+
+    fn plan_network_file(&self, text: &str) -> Result<(), ApiError> {
+        write_private(&self.next.join(NETWORK_FILE), text.as_bytes())?;
+        // Older proofs pass only with the old file.
+        keep(&self.layers, &[(&self.network_file()?, NETWORK_FILE)])?;
+        Ok(self.next.write_plan(Plan::ReplaceNetworkFile)?)
+    }
+
+    fn stop_attempt(&mut self) {
+        if let Some(Attempt::Running(_, mut child)) = self.attempt.take() {
+            // It may have ended already.
+            let _ = child.kill().and_then(|()| child.wait());
+        }
+    }
+}
+
+impl ChangeFiles for Preparer {
+    fn preview(&self, text: &str) -> Result<(Option<Invitation>, Value), ApiError> {
+        match JoinTarget::parse(text) {
+            Ok(JoinTarget::Invited(invitation)) => Ok((Some(*invitation), Value::Null)),
+            Ok(JoinTarget::Public(network)) => {
+                let summary = serde_json::to_value(NetworkSummary::new(&network));
+                Ok((None, summary.expect("it is plain data")))
+            }
+            Err(it) => Err(ApiError::bad_request("bad_invitation", it.message_and_advice())),
+        }
+    }
+
+    fn backup_opener(&self) -> BackupOpener {
+        |order| {
+            let (summary, wish) = parse::<RestoreOrder>(order)?.open()?;
+            Ok((serde_json::json!(summary), serde_json::json!(wish)))
+        }
+    }
+
+    fn save_wish(&mut self, wish: &Value) -> Result<(), ApiError> {
+        self.check_configuration()?;
+        let mut wish: Wish = parse(wish)?;
+        wish.local_clock |= self.is_clock_local && wish.network.is_some();
+        let wish = wish.validated().map_err(|it| ApiError::bad_request(it.code(), it.why))?;
+        self.cancel()?;
+        directory::make(&self.next.0).map_err(|it| file::write_failure(&self.next.0, &it))?;
+        Ok(self.maker.wish_files.leave(&wish)?)
+    }
+
+    fn make_node(&mut self) -> Result<Option<ChangeProgress>, ApiError> {
+        if self.attempt.is_none() && !file::exists(&self.maker.config)? {
+            self.attempt = self.maker.begin()?;
+        }
+        if let Some(attempt) = self.attempt.take_if(Attempt::has_ended) {
+            self.maker.conclude(&attempt.wait())?;
+        }
+        if self.attempt.is_some() {
+            return Ok(None);
+        }
+        let with_reason = ChangeProgress::with_reason;
+        Ok(Some(match self.maker.wish_files.progress() {
+            _ if file::exists(&self.maker.config)? => ChangeState::Restarting.into(),
+            Progress::New | Progress::Working => ChangeState::Idle.into(),
+            Progress::Waiting { code, message } => with_reason(ChangeState::Waiting, code, message),
+            Progress::Failed { code, message } => with_reason(ChangeState::Failed, code, message),
+        }))
+    }
+
+    fn next_data_dir(&self) -> &Path {
+        &self.maker.data_dir
+    }
+
+    fn plan_start_over(&mut self) -> Result<(), ApiError> {
+        let (key, network) = (self.layers.key(), self.network_file()?);
+        let new_key = secret::read(&self.next.join(KEY_FILE))?.public();
+        if secret::read(&key).is_ok_and(|old| old.public() == new_key) {
+            let message = "this board has the key of that backup already";
+            return Err(ApiError::unprocessable(
+                "own_key",
+                message,
+                "keep the file for a new card",
+            ));
+        }
+        let mut files = vec![(key.as_path(), KEY_FILE), (&network, NETWORK_FILE)];
+        files.extend(self.layers.file.as_deref().map(|it| (it, CONFIG_FILE_NAME)));
+        Ok(self.next.write_plan(Plan::StartOver(keep(&self.layers, &files)?))?)
+    }
+
+    fn plan_checkpoint(&mut self, listing: &ListingDocument) -> Result<(), ApiError> {
+        self.plan_network_file(&network_file::with_checkpoint(&self.network_file()?, listing)?)
+    }
+
+    fn plan_newer_line(&mut self, text: &str) -> Result<(), ApiError> {
+        let JoinTarget::Public(given) = JoinTarget::parse(text)? else {
+            return Err(ApiError::bad_request("bad_invitation", "this is no join line"));
+        };
+        let updated = network_file::updated(&self.network_file()?, &given)
+            .map_err(|it| ApiError::bad_request("bad_invitation", it.message_and_advice()))?;
+        let text = updated.ok_or_else(|| {
+            let message = "this board has that join line already";
+            ApiError::unprocessable("own_network", message, "leave it running")
+        })?;
+        self.cancel()?;
+        self.plan_network_file(&text)
+    }
+
+    fn plan_signing_again(&mut self) -> Result<(), ApiError> {
+        Ok(self.next.write_plan(Plan::SignAgain)?)
+    }
+
+    fn plan_fetching_chain(&mut self) -> Result<(), ApiError> {
+        Ok(self.next.write_plan(Plan::FetchChain)?)
+    }
+
+    fn cancel(&mut self) -> Result<(), ApiError> {
+        self.stop_attempt();
+        Ok(self.next.clear()?)
+    }
+}
+
+fn parse<T: DeserializeOwned>(value: &Value) -> Result<T, ApiError> {
+    serde_json::from_slice(value.to_string().as_bytes())
+        .map_err(|error| ApiError::bad_request("bad_wish", error.to_string()))
+}
+
+impl Drop for Preparer {
+    fn drop(&mut self) {
+        self.stop_attempt();
+    }
+}

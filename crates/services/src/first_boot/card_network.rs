@@ -1,0 +1,40 @@
+//! The file of a public network on the card's boot partition. The section `[hypernode]` can name
+//! it, and a board without a node also takes one that was only copied there.
+
+use std::path::Path;
+
+use hypernode_base::input::join_target::{JoinTarget, is_like_path};
+use toml::Value;
+
+use super::join;
+use super::wish::Wish;
+
+/// The names under which a copied file is found. Browsers and Notepad add `.txt`.
+const COPIED_FILE_NAMES: [&str; 2] = ["network.toml", "network.toml.txt"];
+
+/// The name of the network file that was copied into this folder.
+pub(super) fn find_copied_file(folder: &Path) -> Option<&'static str> {
+    COPIED_FILE_NAMES.into_iter().find(|name| folder.join(name).exists())
+}
+
+/// Saves the wish to join the network of this file.
+pub(super) fn save_wish(path: &Path) -> Result<(), String> {
+    join::save(&Wish { join: Some(read(path)?), ..Wish::default() }).apply()
+}
+
+/// If `join` in this section names a file in `folder`, replaces the name by the file's text.
+pub(super) fn inline_named_file(mut section: Value, folder: &Path) -> Result<Value, String> {
+    if let Some(Value::String(join)) = section.get_mut("join") {
+        let path = folder.join(join.trim());
+        if path.is_file() || is_like_path(join.trim()) {
+            *join = read(&path).map_err(|why| format!("join: {why}"))?;
+        }
+    }
+    Ok(section)
+}
+
+fn read(path: &Path) -> Result<String, String> {
+    JoinTarget::read(path)
+        .map(|target| target.to_text())
+        .map_err(|failure| failure.message_and_advice())
+}

@@ -1,0 +1,89 @@
+//! Changes to the system. Each is safe to repeat after a power cut.
+
+use std::ffi::OsStr;
+use std::io::{self, Seek, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use hypernode_base::input::file;
+use hypernode_node::disk::directory;
+use hypernode_node::http::login::LoginFile;
+use hypernode_node::settings;
+
+/// A file to write or a command to run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum SystemChange {
+    /// A file with this text and these rights. One that is there is replaced.
+    File { path: PathBuf, text: String, mode: u32 },
+    /// A command and its standard input. Secrets belong in the input, since all users can see
+    /// arguments.
+    Command { words: Vec<String>, input: String },
+    /// Lets the next visitor of the page set its password, for an hour.
+    OpenClaim,
+}
+
+impl SystemChange {
+    /// A file that all may read.
+    pub(crate) fn file(path: &str, text: String) -> SystemChange {
+        SystemChange::File { path: path.into(), text, mode: 0o644 }
+    }
+
+    /// A command with empty standard input.
+    pub(crate) fn command(words: &[&str]) -> SystemChange {
+        SystemChange::command_with_stdin(words, String::new())
+    }
+
+    /// A command that gets `input` on standard input.
+    pub(crate) fn command_with_stdin(words: &[&str], input: String) -> SystemChange {
+        SystemChange::Command {
+            words: words.iter().map(|word| (*word).to_owned()).collect(),
+            input,
+        }
+    }
+
+    /// Writes the file or runs the command.
+    pub(crate) fn apply(&self) -> Result<(), String> {
+        match self {
+            SystemChange::File { path, text, mode } => {
+                let folder = directory::folder_of(path);
+                directory::make(folder)
+                    .map_err(|error| format!("{} cannot be made: {error}", folder.display()))?;
+                let written = file::replace(path, text.as_bytes(), *mode);
+                written.map_err(|failure| failure.message().to_owned())
+            }
+            SystemChange::Command { words, input } => run(words, input),
+            SystemChange::OpenClaim => LoginFile::in_dir(Path::new(settings::DATA_DIR))
+                .open_claim()
+                .map_err(|error| format!("the page's password cannot be reset: {error}")),
+        }
+    }
+}
+
+fn run(words: &[String], input: &str) -> Result<(), String> {
+    let (program, arguments) = words.split_first().expect("a command has a name");
+    let output = spawn_with_input(program, arguments, input)
+        .and_then(Child::wait_with_output)
+        .map_err(|error| format!("{program} cannot be run: {error}"))?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let said = String::from_utf8_lossy(&output.stderr);
+    Err(format!("{program} failed: {}", said.lines().next().unwrap_or("it does not say why")))
+}
+
+/// Starts a program that reads `input`, and whose output goes into pipes.
+pub(crate) fn spawn_with_input(
+    program: impl AsRef<OsStr>,
+    arguments: &[String],
+    input: &str,
+) -> io::Result<Child> {
+    let mut file = tempfile::tempfile()?;
+    file.write_all(input.as_bytes())?;
+    file.rewind()?;
+    Command::new(program)
+        .args(arguments)
+        .stdin(file)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+}

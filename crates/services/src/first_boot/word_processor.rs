@@ -1,0 +1,50 @@
+//! Puts right what a word processor or a mail does to the file on a card. Its owner sees no error
+//! message, only a board that does not come online.
+
+use hypernode_base::input::stored_toml::has_open_quote;
+use hypernode_node::disk::toml_error::CURLY_QUOTES;
+use toml::de::DeTable;
+
+/// Repairs curly quotes around a value, and line breaks in an invitation or a join line. Lines keep
+/// their numbers.
+pub(super) fn repair(text: &str) -> String {
+    if DeTable::parse(text).is_ok() {
+        return text.to_owned();
+    }
+    let (mut lines, mut rest) = (Vec::new(), text.lines().map(with_straight_quotes).peekable());
+    while let Some(mut line) = rest.next() {
+        let mut joined = 0;
+        let is_invitation =
+            ["hn1", "hnet1"].iter().any(|it| line.to_ascii_lowercase().contains(it))
+                && line.trim_start().starts_with("join");
+        while is_invitation && (has_open_quote(&line) || line.matches(CURLY_QUOTES).count() == 1) {
+            let Some(next) = rest.next_if(|next| !next.contains(['=', '[', '#'])) else { break };
+            (line, joined) = (with_straight_quotes(&(line + next.trim())), joined + 1);
+        }
+        lines.push(line + &"\n".repeat(joined + 1));
+    }
+    lines.concat()
+}
+
+/// Replaces curly quotes around a value with straight ones. A value with quotes inside is left
+/// alone, since those may have been altered too.
+fn with_straight_quotes(line: &str) -> String {
+    let Some((key, value)) = line.split_once('=') else { return line.to_owned() };
+    let straight = value.replace(CURLY_QUOTES, "\"");
+    let parts: Vec<&str> = straight.split('"').collect();
+    let is_between = |part: &&str| part.chars().all(|it| it.is_whitespace() || "[,]".contains(it));
+    let is_sure = parts.len() % 2 == 1 && parts.iter().step_by(2).all(is_between);
+    if is_sure { format!("{key}={straight}") } else { line.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_has_one_meaning_is_repaired_and_lines_keep_their_numbers() {
+        assert_eq!(repair("a = [“b”, “c”]"), "a = [\"b\", \"c\"]\n");
+        assert_eq!(repair("join = “hn1a\n b\nc”\nd = 1"), "join = \"hn1abc\"\n\n\nd = 1\n");
+        assert_eq!(repair("a = “Bob’s wifi”"), "a = “Bob’s wifi”\n");
+    }
+}

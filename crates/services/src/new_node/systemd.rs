@@ -1,0 +1,34 @@
+//! Tells the node that systemd runs from one in a directory of its own.
+
+use std::path::Path;
+use std::process::Command;
+
+use hypernode_base::input::config;
+use hypernode_base::text::output::shell_quote;
+
+/// Where packages and administrators put the unit of the service.
+const SYSTEMD_UNIT_PATHS: [&str; 3] = [
+    "/etc/systemd/system/hypernode.service",
+    "/usr/lib/systemd/system/hypernode.service",
+    "/lib/systemd/system/hypernode.service",
+];
+
+/// The command that starts this node, for people.
+pub fn start_command_text(config: &Path) -> String {
+    match is_service_config(config) {
+        true => "sudo systemctl start hypernode".to_owned(),
+        false => format!("hypernode run --config {}", shell_quote(config)),
+    }
+}
+
+/// Restarts the node if it runs as the installed service. False if it is no service, or that fails.
+pub fn restart_service(config: &Path) -> bool {
+    let restart = || Command::new("systemctl").args(["try-restart", "hypernode"]).status();
+    is_service_config(config) && restart().is_ok_and(|status| status.success())
+}
+
+/// Whether this is the configuration of the installed service.
+pub fn is_service_config(config: &Path) -> bool {
+    config == Path::new(config::FILE)
+        && SYSTEMD_UNIT_PATHS.iter().any(|unit| Path::new(unit).exists())
+}

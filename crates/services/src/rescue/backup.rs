@@ -1,0 +1,77 @@
+//! Makes a backup of a node that cannot start, and takes a damaged file from one.
+
+use hypernode_base::failure::Failure;
+use hypernode_base::input::secret;
+use hypernode_core::types::network::Network;
+use hypernode_node::disk::backup_file::{Backup, BackupError};
+use hypernode_node::disk::payout_file;
+use hypernode_node::disk::restore_file::PendingRestore;
+use hypernode_node::disk::settings::SettingsFile;
+use hypernode_node::disk::way_back::WayBack;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::http::api::ApiError;
+use hypernode_rewards::book::PayoutBook;
+
+use super::board::Board;
+use super::trouble::Damage;
+use crate::change::repair;
+use crate::setup::restore::{BackupSummary, refuse};
+
+/// A backup of what is known without the chain. It lacks the chain's monitors, and a cold key. It
+/// needs no write, and no file but one with the key and one with the network.
+pub(super) fn gather(board: &Board<'_>) -> Result<Backup, Failure> {
+    let (key, network) = (board.own_key()?, board.own_network()?);
+    let data_dir = board.layers().data_dir();
+    let way_back = WayBack::read(&data_dir, &network).unwrap_or_default();
+    let pending = PendingRestore::read(&data_dir).unwrap_or_default();
+    let configured = board.layers().valid_settings(network.clone())?;
+    let saved = SettingsFile::in_dir(&data_dir).read().unwrap_or_default();
+
+    Ok(Backup {
+        made_at: SystemClock::start().now().wall,
+        network: way_back.network_in_force(network).to_toml(),
+        peers: [configured.peers.clone(), way_back.hosts].concat(),
+        port: configured.listen.port,
+        key: key.to_pem(),
+        settings: saved.for_backup(&configured),
+        payouts: payout_file::read(&data_dir).unwrap_or_default().map(PayoutBook::into_backup),
+        // A board that is still being restored passes on what its own backup has brought.
+        seal: pending.wait.map_or(0, |it| it.seal),
+        monitors: pending.monitors,
+        name: None,
+        others: Vec::new(),
+        cold_key: None,
+        registered_reward: None,
+    })
+}
+
+/// Says whose backup this is. Fails unless it matches the parts of the node that are intact.
+pub(super) fn check_origin(
+    board: &Board<'_>,
+    part: Damage,
+    backup: &Backup,
+) -> Result<BackupSummary, ApiError> {
+    let key = secret::parse(&backup.key, "the backup")?.public();
+    let network = Network::parse(&backup.network).map_err(|_| refuse(BackupError::Newer))?;
+    let (summary, network) = (BackupSummary::new(backup, &network), network.id());
+
+    let facts = board.facts();
+    let fits_other_file = match part {
+        Damage::Key => board.own_network().is_ok_and(|own| own.id() == network),
+        _ => facts.key_origin().is_none() || board.own_key()?.public() == key,
+    };
+    let fits_key = facts.own_key().is_none_or(|own| own == key);
+    if fits_other_file && fits_key && facts.sign_state.allows(network) {
+        return Ok(summary);
+    }
+    let message = format!("this is the backup of {summary}: another board, or an earlier network");
+    Err(ApiError::unprocessable("other_backup", message, "choose another file"))
+}
+
+/// Plans to replace the key or the network file.
+pub(super) fn restore(board: &Board<'_>, part: Damage, backup: &Backup) -> Result<(), Failure> {
+    match part {
+        Damage::Key => repair::plan_key(board.layers(), &secret::parse(&backup.key, "the backup")?),
+        _ => repair::plan_network_file(board.layers(), &backup.network),
+    }
+}

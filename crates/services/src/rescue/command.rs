@@ -1,0 +1,117 @@
+//! The buttons of the page, for `hypernode repair`.
+//!
+//! The command works on the files, so it needs neither a page nor a login. If a process serves the
+//! page, the command offers what that one offers, and has it start again after the repair.
+
+use std::path::Path;
+
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::input::secret;
+use hypernode_node::disk::backup_file::Backup;
+use hypernode_node::disk::json_file;
+use hypernode_node::http::api::ApiError;
+
+use super::board::Board;
+use super::next::Next;
+use super::question::{Question, RescueDocument};
+use super::steps::steps_of_way;
+use super::trouble::{Trouble, Way};
+use super::{backup, is_running, new_key};
+use crate::change::last_good::review::Review;
+use crate::setup::restore::{BackupSummary, refuse};
+
+/// A node that does not run, and what is wrong with it.
+pub struct StoppedNode<'a> {
+    board: Board<'a>,
+    question: Option<Question>,
+}
+
+/// One of the ways that are offered for a [`StoppedNode`].
+pub struct ChosenWay<'a> {
+    board: &'a Board<'a>,
+    trouble: &'a Trouble,
+    way: Way,
+}
+
+impl<'a> StoppedNode<'a> {
+    /// Without a page this reads the whole database, which can take minutes.
+    pub fn examine(config: &'a Path) -> Result<Self, Failure> {
+        let review = Review::of(config)?;
+        if is_running(&review.layers) {
+            return Err(Failure::new(Exit::Later, "in_use", "this node is running")
+                .action("see `hypernode status`, or stop the node to have its files examined"));
+        }
+
+        let board = Board::for_command(config, review)?;
+        let on_page = board.mark.read().question;
+        let question = match on_page.and_then(|it| json_file::parse(it.to_string().as_bytes())) {
+            Some(question) => Some(question),
+            None => find_trouble(&board)?.map(|it| board.question(it)),
+        };
+        Ok(StoppedNode { board, question })
+    }
+
+    pub fn to_document(&self) -> RescueDocument {
+        RescueDocument { trouble: self.question.as_ref().map(Question::to_document) }
+    }
+
+    /// The text of a backup file. It needs no trouble, only the key and the network file.
+    pub fn make_backup(&self, password: &str) -> Result<String, Failure> {
+        Ok(backup::gather(&self.board)?.encrypt(password, secret::random()?))
+    }
+
+    /// Fails unless the page would have this button.
+    pub fn choose(&self, way: Way) -> Result<ChosenWay<'_>, Failure> {
+        let offering = self.question.iter().map(|it| &it.trouble).find(|it| it.ways.contains(&way));
+        let trouble = offering.ok_or_else(|| {
+            Failure::new(Exit::Failed, "not_offered", "this repair does not fit the node's trouble")
+                .action("`hypernode repair` lists those that do")
+        })?;
+        Ok(ChosenWay { board: &self.board, trouble, way })
+    }
+}
+
+impl ChosenWay<'_> {
+    /// Fails unless the file is a backup of this node.
+    pub fn open_backup(
+        &self,
+        text: &str,
+        password: &str,
+    ) -> Result<(Backup, BackupSummary), Failure> {
+        let opened = Backup::decrypt(text, password).map_err(refuse).map_err(to_failure)?;
+        let summary = backup::check_origin(self.board, self.trouble.part, &opened);
+        Ok((opened, summary.map_err(to_failure)?))
+    }
+
+    /// Makes the repair. The way `backup` needs the `opened` file.
+    pub fn carry_out(&self, opened: Option<&Backup>) -> Result<(), Failure> {
+        let ChosenWay { board, trouble, way } = *self;
+        match (way, opened) {
+            (_, Some(opened)) => backup::restore(board, trouble.part, opened)?,
+            (Way::NewNetwork | Way::NewKey, None) => {
+                smol::block_on(new_key::plan(board, way)).map_err(to_failure)?;
+            }
+            (_, None) => board.take_steps(steps_of_way(way, trouble))?,
+        }
+
+        board.mark.update(|it| (it.question, it.commands) = (None, it.commands.wrapping_add(1)));
+        Ok(())
+    }
+}
+
+/// The first trouble, also if a start would repair it without asking.
+fn find_trouble(board: &Board<'_>) -> Result<Option<Trouble>, Failure> {
+    loop {
+        match board.next_step() {
+            Next::CheckDatabase => board.check_database(),
+            Next::Repair(_, trouble) | Next::Ask(trouble) => return Ok(Some(trouble)),
+            Next::Start | Next::Restart => return Ok(None),
+            Next::Exit(cause) => return Err(board.failure_of(cause)),
+        }
+    }
+}
+
+fn to_failure(error: ApiError) -> Failure {
+    Failure::new(Exit::Failed, error.code, error.message).action(error.action)
+}

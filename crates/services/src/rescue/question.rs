@@ -1,0 +1,52 @@
+//! What the page and the command show of a trouble.
+
+use serde::{Deserialize, Serialize};
+
+use super::trouble::{self, Damage, Way};
+
+/// A trouble on which the owner has to decide.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Question {
+    pub trouble: trouble::Trouble,
+    /// The error as the log has it.
+    pub details: String,
+}
+
+/// The answer to `GET /rescue` and `POST /rescue`, and the output of `repair`
+/// (`hypernode.rescue/1`).
+#[derive(Serialize)]
+pub struct RescueDocument {
+    /// Null without a token that may write, or if the command finds nothing to repair.
+    pub trouble: Option<Trouble>,
+}
+
+#[derive(Serialize)]
+pub struct Trouble {
+    damage: Damage,
+    pub text: &'static str,
+    pub details: String,
+    pub ways: Vec<Offer>,
+}
+
+/// One button.
+#[derive(Serialize)]
+pub struct Offer {
+    pub way: Way,
+    pub title: &'static str,
+    pub text: &'static str,
+}
+
+impl Question {
+    pub(super) fn to_document(&self) -> Trouble {
+        let offer = |&way: &Way| {
+            let (title, text) = way.describe();
+            Offer { way, title, text }
+        };
+        Trouble {
+            damage: self.trouble.damage(),
+            text: self.trouble.describe(),
+            details: self.details.clone(),
+            ways: self.trouble.ways.iter().map(offer).collect(),
+        }
+    }
+}

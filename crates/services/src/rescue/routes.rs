@@ -1,0 +1,214 @@
+//! Answers the requests of the rescue page, and carries out the repair that the owner chooses.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use hyper::{Method, StatusCode};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_http::server::FullResponse;
+use hypernode_node::disk::backup_file::Backup;
+use hypernode_node::disk::file_io::DiskState;
+use hypernode_node::host::random;
+use hypernode_node::host::worker::run_in_turn;
+use hypernode_node::http::api::ApiError;
+use serde::Deserialize;
+use smol::lock::Mutex;
+
+use super::board::Board;
+use super::next::Next;
+use super::question::{Question, RescueDocument};
+use super::steps::steps_of_way;
+use super::trouble::{Damage, Trouble, Way};
+use super::{backup, new_key};
+use crate::setup::restore::refuse;
+use crate::setup::server::{Routes, Server, json};
+
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The route `/rescue`.
+pub(super) struct RescueRoutes<'a> {
+    board: &'a Board<'a>,
+    /// What the page shows, and the error for its details.
+    shown: RefCell<(Trouble, Failure)>,
+    disk_at_first: DiskState,
+    /// Held during a repair, so that two browsers cannot mix their repairs.
+    repairing: Mutex<()>,
+    /// Held while a backup file is encrypted or decrypted.
+    cipher_turn: Arc<Mutex<()>>,
+    is_done: Cell<bool>,
+    /// Whether the owner has looked at the page since the last try.
+    was_visited: Cell<bool>,
+}
+
+/// The body of `POST /rescue`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RescueOrder {
+    way: Way,
+    /// The text of a backup file.
+    #[serde(default)]
+    file: String,
+    /// The password of that file. Without a file, the password of the page.
+    #[serde(default)]
+    password: String,
+    /// For `backup`: only say whose backup the file is.
+    #[serde(default)]
+    preview: bool,
+}
+
+impl Routes for RescueRoutes<'_> {
+    const FRONT_PAGE: &'static str = "/page/rescue.html";
+    const GUARDS_NODE: bool = true;
+
+    async fn answer(
+        &self,
+        server: &Server<'_, Self>,
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<FullResponse, ApiError> {
+        match (head.uri.path(), &head.method) {
+            ("/rescue", &Method::GET | &Method::HEAD) => Ok(self.state(server.is_owner(head)?)),
+            ("/rescue", &Method::POST) => {
+                let order: RescueOrder = server.read_order(head, body).await?;
+                // As on the node, a token alone can neither take the key nor give it up.
+                if order.way == Way::Download
+                    || order.way.is_irreversible() && server.requires_password()?
+                {
+                    server.check_password(&order.password).await?;
+                }
+                self.carry_out(order).await
+            }
+            _ => {
+                let (status, message) = (StatusCode::SERVICE_UNAVAILABLE, "the node cannot start");
+                Err(ApiError::new(status, "cannot_start", message, "reload its page to repair it"))
+            }
+        }
+    }
+}
+
+impl<'a> RescueRoutes<'a> {
+    pub(super) fn new(board: &'a Board<'a>, trouble: Trouble) -> Self {
+        board.begin_asking(&trouble);
+        let failure = board.explain(&trouble);
+        RescueRoutes {
+            board,
+            shown: RefCell::new((trouble, failure)),
+            disk_at_first: board.facts().disk,
+            repairing: Mutex::default(),
+            cipher_turn: Arc::default(),
+            is_done: Cell::default(),
+            was_visited: Cell::default(),
+        }
+    }
+
+    /// Whether the node should start again.
+    pub(super) fn is_done(&self) -> bool {
+        self.is_done.get()
+    }
+
+    pub(super) fn failure(&self) -> Failure {
+        self.shown.borrow().1.clone()
+    }
+
+    fn trouble(&self) -> Trouble {
+        self.shown.borrow().0.clone()
+    }
+
+    /// Looks whether the trouble has passed, unless the owner is busy with it at this moment.
+    pub(super) fn try_again(&self) {
+        let Some(_turn) = self.repairing.try_lock() else { return };
+        let (trouble, was_visited) = (self.trouble(), self.was_visited.take());
+        self.board.forget_repairs();
+        if trouble.part != Damage::Unknown {
+            return self.decide_again();
+        }
+
+        // Only another start can tell. That closes the page, and ends a login that the disk could
+        // not save. So it waits for the owner to leave, unless the disk works again.
+        let has_recovered = self.board.facts().disk < self.disk_at_first;
+        self.is_done.set(has_recovered || !was_visited);
+    }
+
+    fn decide_again(&self) {
+        let mut next = self.board.next_step();
+        if let Next::Repair(repair, trouble) = &next {
+            if self.board.repair_by_itself(*repair, trouble) {
+                return self.is_done.set(true);
+            }
+            next = self.board.next_step();
+        }
+
+        let Next::Ask(trouble) = next else { return self.is_done.set(true) };
+        if trouble != self.trouble() {
+            self.board.begin_asking(&trouble);
+        }
+        let failure = self.board.explain(&trouble);
+        self.shown.replace((trouble, failure));
+    }
+
+    fn state(&self, is_owner: bool) -> FullResponse {
+        self.was_visited.set(self.was_visited.get() || is_owner);
+        let (trouble, failure) = &*self.shown.borrow();
+        let question = Question { trouble: trouble.clone(), details: failure.message_and_advice() };
+        let trouble = is_owner.then(|| question.to_document());
+        json("hypernode.rescue/1", &RescueDocument { trouble })
+    }
+
+    async fn carry_out(&self, order: RescueOrder) -> Result<FullResponse, ApiError> {
+        let RescueOrder { way, file, password, preview } = order;
+        let _turn = self.repairing.lock().await;
+        let trouble = self.trouble();
+        if self.is_done() || !trouble.ways.contains(&way) {
+            let message = "the board does not offer this at present";
+            return Err(ApiError::conflict("not_offered", message, "reload the page"));
+        }
+
+        if preview && way != Way::Backup {
+            return Err(ApiError::bad_request("bad_body", "only a backup has a preview"));
+        }
+
+        let repaired = match way {
+            Way::Download => return self.download(password).await,
+            Way::Backup => {
+                let decrypt = move || Backup::decrypt(&file, &password);
+                let opened = run_in_turn(&self.cipher_turn, decrypt).await.map_err(refuse)?;
+                let summary = backup::check_origin(self.board, trouble.part, &opened)?;
+                if preview {
+                    return Ok(json("hypernode.setup_backup/1", &summary));
+                }
+                backup::restore(self.board, trouble.part, &opened).map_err(|it| self.on_failure(it))
+            }
+            // If the disk is the cause of a failure, the page says so from now on.
+            Way::NewNetwork | Way::NewKey => {
+                new_key::plan(self.board, way).await.inspect_err(|_| self.decide_again())
+            }
+            _ => {
+                self.board.take_steps(steps_of_way(way, &trouble)).map_err(|it| self.on_failure(it))
+            }
+        };
+        repaired?;
+
+        self.is_done.set(true);
+        Ok(self.state(true))
+    }
+
+    /// Lets the page offer the backup after a repair has failed. A file that is in use is no fault
+    /// of the disk.
+    fn on_failure(&self, failure: Failure) -> ApiError {
+        if failure.exit() != Exit::Later {
+            self.board.note_failed_repair(failure.clone());
+            self.decide_again();
+        }
+        failure.into()
+    }
+
+    async fn download(&self, password: String) -> Result<FullResponse, ApiError> {
+        let (backup, salt) = (backup::gather(self.board)?, random::bytes()?);
+        let file = run_in_turn(&self.cipher_turn, move || backup.encrypt(&password, salt)).await;
+        Ok(json("hypernode.backup_file/1", &serde_json::json!({ "file": file })))
+    }
+}

@@ -1,0 +1,81 @@
+//! The writes of each repair, in their order.
+//!
+//! The power may fail after any of them. The next start then decides anew from what it finds, so
+//! each order leaves only states that are safe, and from which the repair can be made again.
+
+use hypernode_node::disk::repair_note::Repair;
+
+use super::trouble::{Damage, Trouble, Way};
+
+/// One change on the disk, which is made whole or not at all.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    /// Counts an automatic repair towards their limit.
+    CountRepair,
+    /// Plans to put back the copies of the configuration files that are damaged for certain.
+    RestoreConfiguration,
+    /// The same for each file that differs from its copy.
+    RevertConfiguration,
+    /// Plans to renew the copy from the configuration and the network file as they are.
+    KeepConfiguration,
+    RestoreNetworkFile,
+    RestoreKey,
+    /// Writes the journal anew, without the pages that cannot be read.
+    SalvageJournal,
+    SetChainAside {
+        is_automatic: bool,
+    },
+    /// Lets the next start use the database as it is.
+    SkipCheck,
+    /// Makes the key wait for the other members, as one from a backup file does. An owner who has
+    /// chosen that can choose again after a restart.
+    BeginWait {
+        is_chosen: bool,
+    },
+    /// Makes the sign state say that it lacks signatures. A damaged one is put aside.
+    MarkIncomplete,
+    /// Lets the next start wait, although it knows of no other member.
+    AllowWait,
+    EndWait,
+    /// Empties the database's mirror, which would hand lost votes back to a new sign state.
+    ForgetVotes,
+    PutSignStateAside,
+    /// Makes an empty sign state, from which the key signs after the usual listening.
+    BeginSignState,
+}
+
+/// What the board does by itself. The count comes first, since without it a repair that does not
+/// last would be repeated for ever.
+pub(super) fn steps_of_repair(repair: Repair) -> Vec<Step> {
+    let steps: &[Step] = match repair {
+        Repair::Configuration => &[Step::RestoreConfiguration],
+        Repair::NetworkFile => &[Step::RestoreNetworkFile],
+        Repair::Key | Repair::KeyPermissions => &[Step::RestoreKey],
+        Repair::Journal => &[Step::SalvageJournal],
+        Repair::Database => &[Step::SetChainAside { is_automatic: true }],
+        Repair::SignState => &[Step::BeginWait { is_chosen: false }, Step::MarkIncomplete],
+    };
+    [&[Step::CountRepair], steps].concat()
+}
+
+/// What a button does. Those that take more from the owner have no steps here: `backup` and
+/// `new_key` do them.
+pub(super) fn steps_of_way(way: Way, trouble: &Trouble) -> &'static [Step] {
+    match way {
+        Way::LastGood if trouble.part == Damage::Key => &[Step::RestoreKey],
+        Way::LastGood if trouble.part == Damage::NetworkFile => &[Step::RestoreNetworkFile],
+        Way::LastGood => &[Step::RevertConfiguration],
+        Way::Keep => &[Step::KeepConfiguration],
+        Way::FetchChain => &[Step::SetChainAside { is_automatic: false }],
+        Way::Listen => {
+            &[Step::BeginWait { is_chosen: true }, Step::MarkIncomplete, Step::AllowWait]
+        }
+        Way::SignAgain => &[Step::BeginWait { is_chosen: true }, Step::MarkIncomplete],
+        // Until the votes are forgotten, a start that was cut short leads to this question again.
+        Way::SignAlone => {
+            &[Step::PutSignStateAside, Step::EndWait, Step::BeginSignState, Step::ForgetVotes]
+        }
+        Way::Retry if trouble.damage() == Damage::Database => &[Step::SkipCheck],
+        Way::Retry | Way::Backup | Way::Download | Way::NewNetwork | Way::NewKey => &[],
+    }
+}

@@ -1,0 +1,126 @@
+//! Answers the requests of the setup page.
+
+use std::sync::Arc;
+
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use hyper::{Method, StatusCode};
+use hypernode_base::input::host_name;
+use hypernode_base::input::join_target::JoinTarget;
+use hypernode_base::text::network_summary::NetworkSummary;
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::name::Name;
+use hypernode_http::server::FullResponse;
+use hypernode_node::disk::publishers::Publishers;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::host::worker::run_in_turn;
+use hypernode_node::http::api::ApiError;
+use serde::Serialize;
+use smol::lock::Mutex;
+
+use super::SetupPage;
+use super::restore::RestoreOrder;
+use super::server::{Routes, Server, json};
+use crate::first_boot::wish::Wish;
+use crate::first_boot::wish_files::{Progress, WishFiles};
+
+/// The routes below `/setup`.
+pub(super) struct SetupRoutes<'a> {
+    page: &'a SetupPage,
+    clock: SystemClock,
+    wish_files: WishFiles,
+    /// Held while a backup file is decrypted.
+    decrypting: Arc<Mutex<()>>,
+}
+
+/// The answer to `GET /setup` and `POST /setup` (`hypernode.setup/1`).
+#[derive(Serialize)]
+struct SetupDocument {
+    /// The name of this machine, which the page suggests for the member.
+    host: Option<Name>,
+    /// The board's clock, which the page compares with the visitor's.
+    now: Timestamp,
+    /// Null without a token that may write.
+    progress: Option<Progress>,
+    /// Whose updates the board installs. Null without such a token, too.
+    publishers: Option<Publishers>,
+}
+
+/// The answer to `POST /setup/preview` (`hypernode.setup_preview/1`).
+#[derive(Serialize)]
+struct PreviewDocument {
+    /// Null for an invitation, which does not describe its network.
+    public: Option<NetworkSummary>,
+}
+
+impl Routes for SetupRoutes<'_> {
+    const FRONT_PAGE: &'static str = "/page/setup.html";
+    const GUARDS_NODE: bool = false;
+
+    async fn answer(
+        &self,
+        server: &Server<'_, Self>,
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<FullResponse, ApiError> {
+        match (head.uri.path(), &head.method) {
+            ("/setup", &Method::GET | &Method::HEAD) => Ok(self.state(server.is_owner(head)?)),
+            ("/setup", &Method::POST) => {
+                self.leave(server.read_order(head, body).await?).map(|()| self.state(true))
+            }
+            ("/setup/preview", &Method::POST) => preview(&server.read_order(head, body).await?),
+            ("/setup/restore", &Method::POST) => {
+                let order: RestoreOrder = server.read_order(head, body).await?;
+                let password = order.password.clone();
+                let (summary, wish) = run_in_turn(&self.decrypting, move || order.open()).await?;
+                match wish {
+                    Some(mut wish) => {
+                        wish.has_other_password = server.check_password(&password).await.is_err();
+                        self.leave(wish).map(|()| self.state(true))
+                    }
+                    None => Ok(json("hypernode.setup_backup/1", &summary)),
+                }
+            }
+            _ => {
+                let (status, message) = (StatusCode::SERVICE_UNAVAILABLE, "there is no node yet");
+                Err(ApiError::new(status, "not_set_up", message, "open / in a browser"))
+            }
+        }
+    }
+}
+
+impl<'a> SetupRoutes<'a> {
+    pub(super) fn new(page: &'a SetupPage) -> Self {
+        let wish_files = WishFiles::in_dir(&page.data_dir);
+        SetupRoutes { page, clock: SystemClock::start(), wish_files, decrypting: Arc::default() }
+    }
+
+    fn state(&self, is_owner: bool) -> FullResponse {
+        let document = SetupDocument {
+            host: host_name::from_hostname("").ok(),
+            now: self.clock.now().wall,
+            progress: is_owner.then(|| self.wish_files.progress()),
+            publishers: is_owner.then(Publishers::of_this_machine),
+        };
+        json("hypernode.setup/1", &document)
+    }
+
+    fn leave(&self, mut wish: Wish) -> Result<(), ApiError> {
+        wish.local_clock |= self.page.is_clock_local && wish.network.is_some();
+        let wish = wish.validated().map_err(|it| ApiError::bad_request(it.code(), it.why))?;
+        let left = self.wish_files.leave(&wish);
+        left.map_err(|it| ApiError::storage_failed(it.message(), it.advice().unwrap_or_default()))
+    }
+}
+
+/// Describes the network that a wish would join, and changes nothing.
+fn preview(wish: &Wish) -> Result<FullResponse, ApiError> {
+    let public = match JoinTarget::parse(wish.join.as_deref().unwrap_or_default()) {
+        Ok(JoinTarget::Public(network)) => Some(NetworkSummary::new(&network)),
+        Ok(JoinTarget::Invited(_)) => None,
+        Err(failure) => {
+            return Err(ApiError::bad_request("bad_invitation", failure.message_and_advice()));
+        }
+    };
+    Ok(json("hypernode.setup_preview/1", &PreviewDocument { public }))
+}

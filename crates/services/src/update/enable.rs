@@ -1,0 +1,99 @@
+//! Makes this machine trust the publishers that its package names.
+
+use std::path::Path;
+
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::input::{file, stored_toml};
+use hypernode_node::disk::publishers::{FILE_BYTES_MAX, PACKAGED_FILE, Publishers};
+
+use super::settings::{self, Settings};
+use super::{source, status};
+
+const HEADER: &str =
+    "# Whose releases this machine installs. The manual explains this file, below \"Updates\".\n";
+
+/// Copies the package's publishers into the settings, where only a bridge changes them.
+/// Settings that exist are kept. Returns the result in words.
+pub fn run() -> Result<String, Failure> {
+    let path = Path::new(settings::FILE);
+    let mut lines = Vec::new();
+    if file::exists(path)? {
+        lines.push(format!("{} exists already, and stays as it is", settings::FILE));
+    } else {
+        let text = packaged_settings(Path::new(PACKAGED_FILE))?;
+        file::replace(path, text.as_bytes(), 0o644).map_err(|failure| match failure.exit() {
+            Exit::Permission => failure.action("run it with sudo"),
+            _ => failure,
+        })?;
+    }
+    let Settings { source, keys, .. } = Settings::read(None)?;
+    let due = keys.len() / 2 + 1;
+    lines.push(format!("releases come from {source}, and {due} of these publishers must sign:"));
+    for it in Publishers::of_this_machine().signers {
+        let name = it.name.unwrap_or_default();
+        lines.push(format!("  {}  {name}", it.key.trim()).trim_end().to_owned());
+    }
+    lines.push(status::outlook().to_owned());
+    Ok(lines.join("\n"))
+}
+
+/// The validated settings in the package, without their comments, which are for publishers.
+fn packaged_settings(path: &Path) -> Result<String, Failure> {
+    let none = |message: &str| Failure::new(Exit::Missing, "no_publishers", message);
+    if !file::exists(path)? {
+        return Err(none("only the Debian package updates itself, and it is not installed here")
+            .action("update this program in the way that you installed it"));
+    }
+    let text = stored_toml::read(path, FILE_BYTES_MAX, "publishers")?;
+    let is_setting = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with('#');
+    // The replaced publishers follow in tables, which are no settings of this machine.
+    let own = text.lines().take_while(|line| !line.trim().starts_with("[["));
+    let lines: Vec<&str> = own.filter(is_setting).collect();
+    if lines.is_empty() {
+        return Err(none("whoever made this package has named no publishers")
+            .action(settings::SEE_MANUAL_ADVICE));
+    }
+    Settings::read(Some(path))?;
+
+    let written: toml::Table = toml::from_str(&text).unwrap_or_default();
+    let address = written.get("source").and_then(toml::Value::as_str).unwrap_or_default();
+    if let Err(why) = source::check_absolute(address) {
+        let message = format!("{}: {why}", path.display());
+        return Err(Failure::new(Exit::Configuration, "configuration", message));
+    }
+    Ok(format!("{HEADER}{}\n", lines.join("\n")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NAMED: &str = "# A comment\nsource = '/stick'\n\
+        keys = ['RWQf6LRCGA9i53mlYecO4IzT51TGPpvWucNSCh1CBM0QTaLn73Y7GFO3']\n";
+
+    fn copied(text: &str) -> Result<String, Exit> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), text).unwrap();
+        packaged_settings(file.path()).map_err(|it| it.exit())
+    }
+
+    #[test]
+    fn only_valid_publishers_are_copied() {
+        let text = copied(&format!("{NAMED}names = ['Anna']")).unwrap();
+        assert!(Settings::parse(&text).is_ok() && text.contains("Anna"), "{text}");
+        let bridge = copied(&format!("{NAMED}[[replaces]]\n{}", NAMED.replace("stick", "old")));
+        assert_eq!(bridge, copied(NAMED));
+        assert_eq!(copied("# nobody\n\n"), Err(Exit::Missing));
+        assert_eq!(copied(&NAMED.replace("/stick", "example.org")), Err(Exit::Configuration));
+        for names in ["['Anna', 'Berta']", "[' ']", r#"["\u001b[2J"]"#] {
+            assert_eq!(copied(&format!("{NAMED}names = {names}")), Err(Exit::Configuration));
+        }
+    }
+
+    #[test]
+    fn publishers_of_this_repository_have_no_mistake() {
+        let text = include_str!("../../../../config/publishers.toml");
+        assert_ne!(copied(text), Err(Exit::Configuration));
+    }
+}

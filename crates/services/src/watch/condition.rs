@@ -1,0 +1,705 @@
+//! Collects the conditions that an owner should know about, from the node and its machine.
+//!
+//! Among friends, that includes every member and every vote. On a public network it is only the
+//! owner's node, the members that the owner follows, and what `coin.rs` lets through.
+
+use std::net::IpAddr;
+use std::path::Path;
+
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::input::api::{self, ApiClient};
+use hypernode_base::input::config::Layers;
+use hypernode_core::contract::status::{Duty, Status};
+use hypernode_core::homes::line::{LineState, VerdictKind};
+use hypernode_core::report::health::{Health, Reason, Verdict};
+use hypernode_core::report::holder::{HolderStatus, Stage};
+use hypernode_core::report::reasons::{AlertKind, ReasonKind, is_unsteady};
+use hypernode_core::report::turns::PastTurn;
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::name::title;
+use hypernode_core::types::peer_record::PortState;
+use hypernode_core::types::text::plain;
+use hypernode_node::disk::run_mark::RunMarkFile;
+use hypernode_node::documents::{
+    AwayDocument, DecisionDocument, KnownCauses, LineDocument, MasternodeDocument, MemberDocument,
+    MembersDocument, NoticeDocument, OwnerDocument, StatusDocument, WatchDocument,
+};
+use hypernode_node::health::machine::find_hardware_problems;
+use hypernode_node::host::clock::SystemClock;
+use serde::{Deserialize, Serialize};
+
+use super::{coin, switch_off};
+use crate::alerts::message::{Event, Message};
+use crate::alerts::wording::{AbsenceCause, Board, PastOutage, Wording, cut_technical_details};
+use crate::update;
+
+/// A member is reported when it has not been heard for this long. A new address heals within two
+/// minutes, and the member was last heard up to 20 s before those began.
+pub(super) const ALARM_AFTER_MS: u64 = 145_000;
+/// Reasons that only say that we are cut off. The messages about outages say that better.
+const OUTAGE_REASONS: [&str; 4] = ["no_peers", "no_ipv4", "line_down", "members_unreachable"];
+/// After a start, a node needs up to this long to hear from its readers and to miss absent voters.
+const SETTLED_AFTER_MS: u64 = 120_000;
+/// On a public network any stranger can open a decision. It is news once this much of the weight
+/// is for it.
+const NOTABLE_DECISION_PERCENT: u64 = 34;
+const SEE_PAGE: &str = "Your board's page says more.";
+
+/// An ongoing situation that the owner should know about.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Condition {
+    pub event: Event,
+    /// The member or thing concerned, which distinguishes conditions with the same event.
+    pub subject: Option<String>,
+    /// When the condition began, in Unix seconds, if that is known.
+    pub since: Option<u64>,
+    pub text: String,
+    /// Whether to report the condition at once. Otherwise it is reported only if it persists.
+    pub is_certain: bool,
+    /// The contacts that hear the same from a watcher.
+    #[serde(default)]
+    pub except: Vec<Contact>,
+}
+
+/// How badly the node is cut off. The higher the value, the likelier it is that members seem
+/// offline only because our own uplink is down.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum IsolationLevel {
+    #[default]
+    None,
+    /// No member is connected, and only one is missing, as in a network of two.
+    Alone,
+    CutOff,
+}
+
+/// The results of one poll of the node and its machine.
+#[derive(Debug, Default)]
+pub(crate) struct PollFindings {
+    pub conditions: Vec<Condition>,
+    /// This node's last finished slots, the oldest first. Earlier polls may have had them too.
+    pub slots: Vec<Duty>,
+    /// What the sealed chain says about them. Empty if the node cannot read it.
+    pub turns: Vec<PastTurn>,
+    /// The members that are known to be online.
+    pub there: Vec<String>,
+    /// The members about which the owner gets alerts.
+    pub members: Vec<String>,
+    /// Whether the members are strangers to each other.
+    pub is_public: bool,
+    /// The length of a round on a coin's network, and 0 among friends.
+    pub coin_round_seconds: u64,
+    /// Whether the node has run long enough, with connections, to know what is wrong elsewhere.
+    pub is_settled: bool,
+    /// All reasons for which the node is not healthy, also those that are not reported: event and
+    /// code.
+    pub reasons: Vec<(Event, String)>,
+    /// Whether the node starts or fetches blocks. Then it does not know yet how the network is.
+    pub is_starting_or_syncing: bool,
+    /// Whether the node is degraded, or worse.
+    pub is_unwell: bool,
+    pub isolation: IsolationLevel,
+    /// The addresses at which the other members see this home.
+    pub home_ips: Vec<IpAddr>,
+    /// Whether the node answered. Without an answer, no condition can be declared over.
+    pub node_answered: bool,
+    /// Whether the node does not even take connections.
+    pub is_node_stopped: bool,
+    /// Whether the node has started so lately that members may still be looking for it.
+    pub has_just_started: bool,
+    /// Whether so many friends are missing that the rest cannot seal.
+    pub lacks_friends: bool,
+    /// Whether our own line may be why members seem to be away.
+    pub doubts_own_line: bool,
+    pub causes: KnownCauses,
+    pub has_watchers: bool,
+    /// Whether one of our watchers is known to be online.
+    pub is_watched: bool,
+    /// The node's verdicts on lines and power.
+    pub line: Option<LineDocument>,
+    /// The messages that the node wants sent as a watcher.
+    pub notices: Vec<NoticeDocument>,
+    /// Our own owner, and then those that we watch. Empty if the node did not answer.
+    pub owners: Vec<OwnerDocument>,
+    pub muted_until: Option<Timestamp>,
+    /// When another member has last sent a test to our owner.
+    pub tested_at: Option<Timestamp>,
+    pub time: Timestamp,
+}
+
+impl Condition {
+    /// The code of the reason, if the condition is made from one.
+    pub(super) fn code(&self) -> &str {
+        self.subject.as_deref().unwrap_or_default()
+    }
+
+    /// The message that the condition began at `at`.
+    pub(crate) fn message(&self, at: u64) -> Message {
+        let member = self.subject.clone().filter(|_| self.event == Event::MemberAway);
+        Message { event: self.event, member, at, text: self.text.clone() }
+    }
+
+    /// Whether the condition is a reason that often comes and goes by itself.
+    pub(super) fn is_unsteady(&self) -> bool {
+        self.event == Event::Trouble && self.subject.as_deref().is_some_and(is_unsteady)
+    }
+
+    /// Whether the condition can come from members being out of reach.
+    pub(super) fn needs_members(&self) -> bool {
+        let kind = ReasonKind::of(self.subject.as_deref().unwrap_or_default());
+        let is_reason =
+            matches!(self.event, Event::Trouble | Event::SealLate) && !kind.code.is_empty();
+        is_reason && !kind.is_local && !kind.code.starts_with("join_")
+    }
+
+    /// Whether the condition can come from this home having had no power or internet.
+    pub(super) fn needs_internet(&self) -> bool {
+        matches!(self.event, Event::Clock | Event::Update)
+            || self.subject.as_deref() == Some("archive_failing")
+    }
+
+    pub(super) fn new(event: Event, subject: Option<String>, text: String) -> Condition {
+        Condition { event, subject, since: None, text, is_certain: false, except: Vec::new() }
+    }
+}
+
+impl PollFindings {
+    /// Asks the node and looks at the machine. `answer` is what the node said a moment ago.
+    pub(crate) fn gather(
+        api: &ApiClient,
+        config: Option<&Path>,
+        answer: Result<WatchDocument, Failure>,
+    ) -> PollFindings {
+        let is_node_stopped = answer.as_ref().is_err_and(|it| it.exit() == Exit::Unreachable);
+        let time = SystemClock::start().now().wall;
+        let mut facts = PollFindings { is_node_stopped, time, ..PollFindings::default() };
+
+        let news = update::news().into_iter();
+        facts.conditions.extend(news.map(|text| {
+            Condition::new(Event::Update, Some(text.clone()), word_for_phone(&text, SEE_PAGE))
+        }));
+
+        let status = api.fetch_json("/v1/status");
+        let members = api.fetch_json::<MembersDocument>("/v1/members?followed=1&figures=0");
+        if let Some(failure) = status.as_ref().ok().and_then(storage_condition) {
+            facts.conditions.push(failure);
+            return facts;
+        }
+
+        if let (Ok(answer), Ok(mut status), Ok(members)) = (answer, status, members) {
+            facts.is_public = members.public;
+            let holder = status.holder.take();
+            facts.line = fetch_line(api);
+            let own = status.status.as_ref().map(|it| (it.public_key, it.round_ms));
+            facts.add_node_conditions(&answer, status, &members);
+            facts.add_absences(answer);
+
+            // Only a node on a coin's network reports on its holder.
+            if let Some((MasternodeDocument { status: holder, change, .. }, (key, round_ms))) =
+                holder.zip(own)
+            {
+                facts.coin_round_seconds = round_ms / 1000;
+                facts.conditions.retain(|it| {
+                    it.event != Event::Trouble || coin::concerns_owner(it.code(), &holder, &key)
+                });
+                facts.adjust_for_holder(&holder);
+                facts
+                    .conditions
+                    .extend(switch_off::find(&holder, change.as_ref()).map(notice_condition));
+            }
+
+            // A node that is still catching up may not have seen a followed member's registration yet.
+            facts.members.extend_from_slice(&members.follow_missing);
+            if !facts.is_starting_or_syncing {
+                facts
+                    .conditions
+                    .extend(members.follow_missing.into_iter().map(unregistered_condition));
+            }
+        } else {
+            let text = "The program on your board does not answer. Open its page, or else switch the board off and on again.";
+            let (subject, text) = match RunMarkFile::beside(api.socket()).read().trouble {
+                Some(it) => (
+                    "start",
+                    format!("Your board has stopped. {} Open its page to repair it.", plain(&it)),
+                ),
+                None => ("node", text.to_owned()),
+            };
+            facts.conditions.push(Condition::new(Event::Trouble, Some(subject.to_owned()), text));
+        }
+
+        facts.add_hardware_conditions(config);
+        facts
+    }
+
+    /// Looks at the hardware, since a node that is down does not report on it.
+    fn add_hardware_conditions(&mut self, config: Option<&Path>) {
+        let data_dir = Layers::read(config).ok().map(|layers| layers.data_dir());
+        for reason in find_hardware_problems(data_dir.as_deref()) {
+            if self.conditions.iter().all(|it| it.subject.as_ref() != Some(&reason.code)) {
+                self.conditions.push(health_condition(&reason, self.is_public));
+            }
+        }
+    }
+
+    pub(super) fn find_owner(&self, member: &str) -> Option<&OwnerDocument> {
+        self.owners.iter().find(|it| it.member == member)
+    }
+
+    /// The cause that the alarm about a missing member gives. `None` if the member is known to run:
+    /// it is about to connect, or else the reason `port_blocked` tells both owners.
+    pub(super) fn cause_of_absence(
+        &self,
+        member: &str,
+        has_said_goodbye: bool,
+    ) -> Option<AbsenceCause> {
+        let is_among = |members: &[String]| members.iter().any(|it| it == member);
+        Some(match (has_said_goodbye, self.is_public) {
+            _ if is_among(&self.causes.outdated) => AbsenceCause::Outdated,
+            _ if is_among(&self.causes.running) => return None,
+            _ if is_among(&self.causes.started_over) => AbsenceCause::StartedOver,
+            (true, true) => AbsenceCause::SwitchedOffOrStartedOver,
+            (true, false) => AbsenceCause::SwitchedOff,
+            (false, false) if self.isolation != IsolationLevel::None => AbsenceCause::OutageOrPort,
+            (false, _) => AbsenceCause::Outage,
+        })
+    }
+
+    pub(super) fn is_clock_wrong(&self) -> bool {
+        self.reasons.iter().any(|(event, _)| *event == Event::Clock)
+    }
+
+    pub(super) fn is_line_down(&self) -> bool {
+        self.line.as_ref().is_some_and(|it| it.state == LineState::Down)
+    }
+
+    /// This home's past power cuts and dead lines, the oldest first.
+    pub(super) fn own_outages(&self) -> impl Iterator<Item = PastOutage> {
+        self.past_outages(None)
+            .filter(|it| matches!(it.kind, VerdictKind::PowerOff | VerdictKind::LineDown))
+    }
+
+    pub(super) fn was_home_out_within(&self, ms: u64) -> bool {
+        self.is_line_down() || self.own_outages().any(|it| self.time.0.abs_diff(it.to.0) < ms)
+    }
+
+    /// Whether a member that we miss has had the means and the time to find us.
+    pub(super) fn can_judge_others(&self) -> bool {
+        !self.doubts_own_line && !self.has_just_started && !self.was_home_out_within(ALARM_AFTER_MS)
+    }
+
+    /// The longest outage with a known cause that a member has had since a time.
+    pub(super) fn explain_absence(&self, member: &str, since: Timestamp) -> Option<PastOutage> {
+        let has_cause = |kind| {
+            matches!(kind, VerdictKind::PowerOff | VerdictKind::LineDown | VerdictKind::Stopped)
+        };
+        let outages =
+            self.past_outages(Some(member)).filter(|it| has_cause(it.kind) && it.to > since);
+        outages.max_by_key(|it| it.to.since(it.from.max(since)))
+    }
+
+    /// A board knows only roughly when its power failed. The time since which we have missed it is
+    /// better, unless we were out ourselves until then, or it was cut off before its power failed.
+    pub(super) fn correct_start(
+        &self,
+        member: &str,
+        outage: PastOutage,
+        missed_since: Timestamp,
+    ) -> PastOutage {
+        let was_out = |it: PastOutage| it.from < missed_since && it.to > outage.from;
+        let was_cut_off = |it: PastOutage| {
+            matches!(it.kind, VerdictKind::LineDown | VerdictKind::Moved)
+                && it.from < outage.from
+                && it.to > missed_since
+        };
+        let is_better = outage.kind == VerdictKind::PowerOff
+            && missed_since < outage.to
+            && !self.past_outages(Some(member)).any(was_cut_off)
+            && !self.past_outages(None).any(was_out);
+        if is_better { PastOutage { from: missed_since, ..outage } } else { outage }
+    }
+
+    /// The ended outages of another member, or else our own.
+    fn past_outages(&self, member: Option<&str>) -> impl Iterator<Item = PastOutage> {
+        let verdicts = self.line.iter().flat_map(|line| &line.verdicts);
+        let verdicts = verdicts.filter(move |it| member.map_or(it.own, |name| it.member == name));
+        verdicts.filter_map(|it| Some(PastOutage { kind: it.kind, from: it.from, to: it.to? }))
+    }
+
+    /// Whether a condition that this poll did not find may still hold. A restarted node may not
+    /// know yet who is back, and seals may now be missing for another reason.
+    pub(crate) fn may_still_apply(&self, condition: &Condition) -> bool {
+        let subject = condition.subject.as_ref();
+        let is_listed = |list: &[String]| subject.is_some_and(|subject| list.contains(subject));
+        let mut reasons = self.reasons.iter().filter(|(event, _)| *event == condition.event);
+
+        // A notice must not be sent again just because the node has restarted.
+        if condition.event == Event::Over {
+            return !self.is_settled;
+        }
+        if condition.event == Event::SealLate {
+            return self.is_starting_or_syncing || reasons.next().is_some();
+        }
+
+        // The node can find these only after it has been connected for a while.
+        let kind = ReasonKind::of(subject.map_or("", String::as_str));
+        if matches!(kind.code, "unwatched" | "clock_differs") && !self.is_settled {
+            return true;
+        }
+        // After a restart, the node needs minutes to find out again that the port is to blame.
+        if kind.code == "port_blocked" {
+            return !self.is_settled || !self.causes.running.is_empty();
+        }
+
+        // A warning about the network or the registration also vanishes while the node knows too
+        // little, or when a standstill has taken its place.
+        let is_stalled = self.reasons.iter().any(|(event, _)| *event == Event::SealLate);
+        let is_hidden = !self.is_settled || (kind.is_about_network && is_stalled);
+        let is_health_warning = condition.event == Event::Trouble && !kind.code.is_empty();
+        if self.is_public && is_health_warning && is_hidden {
+            return true;
+        }
+
+        if condition.event == Event::CutOff {
+            return self.isolation != IsolationLevel::None;
+        }
+        let may_be_away = is_listed(&self.members) && !is_listed(&self.there);
+        (condition.event == Event::MemberAway && may_be_away)
+            || reasons.any(|(_, code)| Some(code) == subject)
+    }
+
+    /// Whether the condition is the absence of a member that has since left the network, or that
+    /// the owner no longer follows.
+    pub(crate) fn is_about_former_member(&self, condition: &Condition) -> bool {
+        let subject = condition.subject.as_ref();
+        condition.event == Event::MemberAway && !subject.is_some_and(|it| self.members.contains(it))
+    }
+
+    /// Reports the end of a registration once, not at each of its steps. And a trouble that was read
+    /// from the ledger is not over just because nobody can be asked.
+    fn adjust_for_holder(&mut self, holder: &HolderStatus) {
+        let stage = holder.registration.stage;
+        if matches!(stage, Stage::Ending | Stage::Ended | Stage::Refused) {
+            self.conditions
+                .retain(|it| !matches!(it.subject.as_deref(), Some("still_needed" | "dropped")));
+        }
+        let is_unknown = holder.ledger.height.is_none() || holder.ledger.fresh.is_none();
+        let lasting = [
+            ("ledger_stale", is_unknown),
+            ("row_refused", is_unknown),
+            ("registry_full", stage == Stage::Unknown),
+            (
+                "registration_refused",
+                stage == Stage::Unknown || stage == Stage::Ended && is_unknown,
+            ),
+            (
+                "registration_differs",
+                !matches!(stage, Stage::Seen | Stage::Counted | Stage::Active),
+            ),
+            ("registration_ended", stage == Stage::Refused || is_unknown),
+        ];
+        let codes = lasting.into_iter().filter(|(_, lasts)| *lasts);
+        self.reasons.extend(codes.map(|(code, _)| (Event::Trouble, code.to_owned())));
+    }
+
+    /// Adds who is away, and who is to be told.
+    pub(super) fn add_absences(&mut self, watch: WatchDocument) {
+        self.causes = watch.causes;
+        self.owners = watch.owners;
+        self.notices = watch.notices;
+        self.muted_until = watch.muted_until;
+
+        self.has_watchers = !watch.watchers.is_empty();
+        self.is_watched = watch.watchers.iter().any(|it| watch.there.contains(it));
+        let Some(own) = self.owners.first().cloned() else { return };
+        self.tested_at = watch.last_test.filter(|it| it.by != own.member).map(|it| it.at);
+
+        // The `suspected` members are away unless our own line is down. On a public network they are
+        // left out: if all strangers fall silent at once, the trouble is ours.
+        let absent = watch.away.iter().chain(watch.suspected.iter().filter(|_| !self.is_public));
+        let followed = absent.filter(|it| !self.is_public || self.members.contains(&it.member));
+        for AwayDocument { member, since, switched_off } in followed {
+            let Some(cause) = self.cause_of_absence(member, *switched_off) else { continue };
+            let text = Wording::for_owner(&own).alarm(Board::Other(member), *since, cause);
+            self.conditions.push(Condition {
+                since: Some(since.0 / 1000),
+                is_certain: self.time.since(*since) >= ALARM_AFTER_MS,
+                // Whoever looks after their parents' board is a contact of both.
+                except: self.find_owner(member).map(|it| it.contacts.clone()).unwrap_or_default(),
+                ..Condition::new(Event::MemberAway, Some(member.clone()), text)
+            });
+        }
+
+        if self.isolation != IsolationLevel::None {
+            let text = "Your board cannot reach the other boards. Its page says more.";
+            self.conditions.push(Condition::new(Event::CutOff, None, text.to_owned()));
+        }
+    }
+
+    /// Adds the conditions found in the node's answers.
+    fn add_node_conditions(
+        &mut self,
+        watch: &WatchDocument,
+        status: StatusDocument,
+        members: &MembersDocument,
+    ) {
+        self.node_answered = true;
+        self.there.clone_from(&watch.there);
+        let title = |member: &MemberDocument| title(member.name, &member.address);
+        self.members = members.members.iter().map(title).collect();
+
+        // A seal needs more than two thirds of the voters' weight, so a missing third prevents it.
+        let others = || members.members.iter().filter(|it| it.address != members.own);
+        let weight = |it: &MemberDocument| if it.votes { u64::from(it.weight) } else { 0 };
+        let missing: u64 =
+            others().filter(|it| !watch.there.contains(&title(it))).map(weight).sum();
+        self.lacks_friends = !self.is_public
+            && 3 * missing >= members.members.iter().map(weight).sum::<u64>().max(1);
+
+        let has_others = self.is_public || others().next().is_some();
+        if watch.cut_off.is_some() {
+            self.isolation = IsolationLevel::CutOff;
+        } else if has_others && status.status.as_ref().is_some_and(|it| it.peers.masternodes == 0) {
+            self.isolation = IsolationLevel::Alone;
+        }
+
+        let Verdict { health, reasons } = &status.verdict;
+        self.is_starting_or_syncing = matches!(health, Health::Starting | Health::Syncing);
+        self.is_unwell = *health >= Health::Degraded;
+        let unwell = reasons.iter().filter(|reason| reason.health > Health::Healthy);
+        self.reasons = unwell.map(|reason| (event_of(reason), reason.code.clone())).collect();
+
+        // Health shows a missing quorum at once. The owner is alerted only if a voter is away or a
+        // seal is late, since the others may just be restarting.
+        let open_seal = status.status.as_ref().and_then(|it| it.seal.open.as_ref());
+        let may_be_restart = !is_voter_away(&watch.away, members.members.iter())
+            && !open_seal.is_some_and(|it| it.late);
+        let told = reasons.iter().filter(|it| it.raises_alert(self.is_public));
+        let told = told.filter(|it| !(may_be_restart && it.code == "votes_missing"));
+        let told = told.filter(|it| !OUTAGE_REASONS.contains(&it.code.as_str()));
+        // Few homes open their port for both IPv4 and IPv6, and one of them lets members in.
+        let mut ports = status.status.iter().flat_map(|it| &it.ports);
+        let is_reachable = ports.any(|it| it.state == Some(PortState::Open));
+        let told = told.filter(|it| !(is_reachable && it.code == "port_closed"));
+        self.conditions.extend(told.map(|reason| health_condition(reason, self.is_public)));
+
+        if let Some(Status { duties, disk, uptime_ms, ports, .. }) = status.status {
+            let own = members.members.iter().find(|it| it.address == members.own);
+            self.home_ips = own.map(|it| it.ips.clone()).unwrap_or_default();
+            self.home_ips.extend(ports.iter().map(|it| it.endpoint.ip));
+            self.has_just_started = uptime_ms < SETTLED_AFTER_MS;
+            self.is_settled = !self.has_just_started
+                && !self.is_starting_or_syncing
+                && self.isolation == IsolationLevel::None;
+
+            // For a while after a start, the node does not know how fast its database grows. Listing
+            // the reason keeps an earlier alarm about that from being declared over.
+            let is_unknown = disk.is_none_or(|disk| disk.growth_bytes_per_day.is_none());
+            if is_unknown {
+                self.reasons.push((Event::Disk, "disk_fills".to_owned()));
+            }
+
+            // What the sealed chain says about our turns replaces the node's own record of them.
+            self.slots = duties.recent;
+            if let Some(turns) = status.turns {
+                self.turns = turns.recent;
+                self.slots =
+                    self.turns.iter().filter(|it| it.sealed).map(PastTurn::to_duty).collect();
+            }
+        }
+
+        self.conditions.extend(open_decisions(members, self.is_public));
+    }
+}
+
+/// Whether one of those who are away may have a vote. `members` may lack some members.
+fn is_voter_away<'a>(
+    away: &[AwayDocument],
+    members: impl Iterator<Item = &'a MemberDocument> + Clone,
+) -> bool {
+    let without_vote = || members.clone().filter(|it| !it.votes);
+    away.iter().any(|away| without_vote().all(|it| title(it.name, &it.address) != away.member))
+}
+
+/// The node tests its line without a proxy. Where one is needed, a dead line means nothing.
+fn fetch_line(api: &ApiClient) -> Option<LineDocument> {
+    let mut line: LineDocument = api.fetch_json("/v1/line").ok()?;
+    let proxies = ["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
+    if proxies.into_iter().any(|name| api::non_empty_env_var(name).is_some()) {
+        line.state = LineState::Unknown;
+        line.verdicts.retain(|it| !it.own || it.kind != VerdictKind::LineDown);
+    }
+    Some(line)
+}
+
+/// A node whose storage has failed can tell only its health. Its first reason is the most exact.
+fn storage_condition(answer: &StatusDocument) -> Option<Condition> {
+    let reason = answer.verdict.reasons.first()?;
+    (reason.health == Health::StorageFailed).then(|| health_condition(reason, false))
+}
+
+fn notice_condition(notice: switch_off::Notice) -> Condition {
+    let condition = Condition::new(Event::Over, Some(notice.subject), notice.text);
+    Condition { is_certain: true, ..condition }
+}
+
+/// A followed member that has sold its coins, or a mistake in its address.
+fn unregistered_condition(who: String) -> Condition {
+    let text = format!("{who}, which you follow, is not registered.");
+    Condition::new(Event::MemberAway, Some(who), text)
+}
+
+/// The event under which a health reason is reported.
+pub fn event_of(reason: &Reason) -> Event {
+    match reason.kind().alert {
+        AlertKind::SealLate => Event::SealLate,
+        AlertKind::Disk => Event::Disk,
+        AlertKind::Clock => Event::Clock,
+        AlertKind::Update => Event::Update,
+        AlertKind::DecisionOpen => Event::DecisionOpen,
+        _ => Event::Trouble,
+    }
+}
+
+/// Friends get the words of the page. A holder needs the figures in the reason's own text.
+fn health_condition(reason: &Reason, is_public: bool) -> Condition {
+    let words = reason.explain(is_public);
+    let details = word_for_phone(&reason.text, words.advice.unwrap_or(SEE_PAGE));
+    let needs_title = !is_public && !reason.kind().code.is_empty()
+        || cut_technical_details(&reason.text) == Some("");
+    let text = match needs_title {
+        true => format!("{}. {}", words.title, words.advice.unwrap_or(&details)),
+        false => details,
+    };
+    let condition = Condition::new(event_of(reason), Some(reason.code.clone()), text);
+    Condition { is_certain: reason.kind().is_urgent, ..condition }
+}
+
+/// Makes sentences of a text, with `advice` in place of what only helps at a terminal.
+fn word_for_phone(text: &str, advice: &str) -> String {
+    match cut_technical_details(text) {
+        None => format_as_sentence(text),
+        Some("") => advice.to_owned(),
+        Some(rest) => format!("{} {advice}", format_as_sentence(rest)),
+    }
+}
+
+fn format_as_sentence(text: &str) -> String {
+    let mut text = format!("{}.", text.trim_end_matches('.'));
+    if let Some(first) = text.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    text
+}
+
+/// A condition for each request to join and each decision on which this node has not voted.
+fn open_decisions(document: &MembersDocument, is_public: bool) -> Vec<Condition> {
+    let own = document.members.iter().find(|member| member.address == document.own);
+    let Some(own) = own.filter(|own| own.votes) else { return Vec::new() };
+    let own = title(own.name, &own.address);
+
+    let requests = document.requests.iter().filter(|request| !request.voted).map(|request| {
+        let (name, by) = (request.name, &request.invited_by);
+        let text = format!(
+            "{name} wants to join, and was invited by {by}. Admit {name} on your board's page."
+        );
+        (name.to_string(), text)
+    });
+
+    let has_asked_to_join =
+        |name: &String| document.requests.iter().any(|it| it.name.as_str() == name);
+    let others = document.decisions.iter().filter(|decision| {
+        // An admission that somebody has asked for is reported above, as a request.
+        let is_request = decision.kind == "admit"
+            && decision.name.is_some_and(|it| has_asked_to_join(&it.to_string()));
+
+        // Under rules 2 the nodes vote on an upgrade by themselves.
+        let has_rules_2 = document.rules.as_ref().is_some_and(|it| it.upgrade.is_none());
+        let needs_nobody = decision.kind == "upgrade" && has_rules_2;
+
+        // On a public network, the list has only this node and the members that its owner follows.
+        let is_about_followed =
+            document.members.iter().any(|it| title(it.name, &it.address) == decision.subject);
+        let is_notable = decision.percent >= NOTABLE_DECISION_PERCENT
+            && !matches!(decision.kind.as_str(), "void" | "unvoid");
+        let concerns_owner = !is_public || is_about_followed || is_notable;
+
+        concerns_owner && !decision.yes.contains(&own) && !is_request && !needs_nobody
+    });
+
+    let others = others.map(|decision| {
+        let (kind, subject) = (&decision.kind, &decision.subject);
+        let value = decision.value.map(|value| format!(" = {value}")).unwrap_or_default();
+        let warning = decision
+            .warning
+            .as_ref()
+            .map(|it| format!(" Warning: {}.", cut_technical_details(it).unwrap_or(it)))
+            .unwrap_or_default();
+        let text = format!(
+            "{}.{warning} Your board's page shows all votes.",
+            describe_decision(decision, is_public)
+        );
+        (format!("{kind} {subject}{value}"), text)
+    });
+
+    let condition = |(subject, text)| Condition {
+        is_certain: true,
+        ..Condition::new(Event::DecisionOpen, Some(subject), text)
+    };
+    requests.chain(others).map(condition).collect()
+}
+
+/// Who is for a decision, and what it would do.
+fn describe_decision(decision: &DecisionDocument, is_public: bool) -> String {
+    let DecisionDocument { kind, subject, yes, .. } = decision;
+    let name = decision.name.map(|name| name.to_string()).unwrap_or_default();
+    let what = match (kind.as_str(), decision.value, decision.weight) {
+        _ if decision.is_leave() => return format!("{subject} would like to leave"),
+        ("change", _, _) if name != *subject => format!("rename {subject} to {name}"),
+        ("change", _, Some(weight)) => format!("give {subject} the weight {weight}"),
+        ("admit", _, _) if decision.replaces.is_some() => format!("give {name} a new key"),
+        ("admit", _, _) => format!("admit {name}"),
+        ("upgrade", _, _) => "switch to rules 2".to_owned(),
+        (_, Some(value), _) => format!("set {subject} to {value}"),
+        _ => format!("{kind} {subject}"),
+    };
+    match is_public {
+        true => format!("Members with {} % of the weight would like to {what}", decision.percent),
+        false => format!("{} would like to {what}", yes.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn member_without_a_vote_does_not_explain_a_missing_quorum() {
+        let members = [("anna", true), ("ben", false)].map(|(name, votes)| {
+            let member = json!({
+                "name": name, "address": "a", "weight": 1, "votes": votes, "state": "away", "ips": [],
+            });
+            from_value(member).unwrap()
+        });
+        let away =
+            |name| from_value(json!({"member": name, "since": 0, "switched_off": false})).unwrap();
+        assert!(!is_voter_away(&[], members.iter()));
+        assert!(!is_voter_away(&[away("ben")], members.iter()));
+        assert!(is_voter_away(&[away("ben"), away("anna")], members.iter()));
+        assert!(is_voter_away(&[away("unlisted")], members.iter()));
+    }
+
+    #[test]
+    fn no_reason_brings_a_command_a_path_or_a_slot_to_the_phone() {
+        let texts = ["it failed; run `x`", "/var/x: gone", "cannot read /var/x", "late: by a slot"];
+        for (kind, text) in ReasonKind::all().iter().flat_map(|it| texts.map(|text| (it, text))) {
+            for is_public in [false, true] {
+                let said = health_condition(&Reason::new(kind.code, text), is_public).text;
+                assert!(!said.contains(['`', '/']) && !said.contains("slot"), "{said}");
+            }
+        }
+        assert_eq!(word_for_phone("3 are away; see `x`", "Wait."), "3 are away. Wait.");
+    }
+}

@@ -1,0 +1,648 @@
+//! Remembers what has been reported, so that nothing is reported twice, even after a restart.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::input::file;
+use hypernode_base::text::output::print_stderr;
+use hypernode_core::contract::note::MissReason;
+use hypernode_core::contract::status::Duty;
+use hypernode_core::homes::line::VerdictKind;
+use hypernode_core::report::reasons::ReasonKind;
+use hypernode_core::report::turns::{PastTurn, TurnOutcome};
+use hypernode_core::types::clock::{Round, Slot, Timestamp};
+use hypernode_core::types::contact::Contact;
+use hypernode_node::disk::json_file;
+use hypernode_node::disk::small_file::{Contents, SmallFile, set_aside};
+use hypernode_node::documents::OwnerDocument;
+use serde::{Deserialize, Serialize};
+
+use super::condition::{Condition, PollFindings};
+use super::outages::{Aftermath, CAUSE_WAIT_SECONDS, NoticeTimer, OwnOutages};
+use super::{coin, switch_off};
+use crate::alerts::copies::Copies;
+use crate::alerts::message::{Event, Message};
+use crate::alerts::outbox::Outbox;
+use crate::alerts::quota::Quota;
+use crate::alerts::wording::{Board, PastOutage, Wording, test_text};
+
+/// Problems that may end by themselves are reported only after this many seconds.
+const ALERT_GRACE_SECONDS: u64 = 120;
+/// Being cut off is reported only if no member's absence has explained it by then. One that was
+/// switched off is away after six minutes.
+const CUT_OFF_GRACE_SECONDS: u64 = 480;
+/// A hint that often comes and goes, such as one about ports, is reported after this time.
+const UNSTEADY_GRACE_SECONDS: u64 = 3_600;
+/// Such a hint is reported again only if it has been gone for this long.
+const UNSTEADY_MEMORY_SECONDS: u64 = 24 * 3_600;
+/// A test that was sent longer ago than this is not passed on.
+const TEST_AGE_MS_MAX: u64 = 60_000;
+/// The largest state file in bytes, which is enough for thousands of offline members.
+const FILE_BYTES_MAX: u64 = 8 << 20;
+/// Every state file starts with this text. A file that does not is never overwritten.
+const FILE_CONTENT_PREFIX: &str = "{\"said\":";
+
+/// The state of the watch service, which is saved if `--remember` names a file.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Memory {
+    #[serde(skip)]
+    file: Option<PathBuf>,
+    /// The text of the file, so that it is written only when it changes.
+    #[serde(skip)]
+    written: String,
+    #[serde(skip)]
+    is_unwritable: bool,
+    /// Whether the file was damaged beyond repair when this process started.
+    #[serde(skip)]
+    pub(super) was_lost: bool,
+    /// The conditions that have been reported and still hold, by event and subject.
+    said: BTreeMap<String, Condition>,
+    /// When each current condition was first seen, in seconds since the service has started.
+    #[serde(skip)]
+    lasting: BTreeMap<String, u64>,
+    /// Since when each reported condition has been over, while its all-clear waits.
+    #[serde(skip)]
+    ending: BTreeMap<String, u64>,
+    #[serde(skip)]
+    aftermath: Aftermath,
+    /// The reported conditions whose alarms must wait, if they have not been sent yet.
+    #[serde(skip)]
+    pub doubted: Vec<String>,
+    /// Whether a watcher was online when the node last answered.
+    #[serde(skip)]
+    is_watched: bool,
+    own_outages: OwnOutages,
+    pub(super) notice_timer: NoticeTimer,
+    /// When another member has last sent a test to our owner.
+    tested_at: Option<Timestamp>,
+    pub copies: Copies,
+    /// A copy of the queue's, so that a restart does not begin the day anew.
+    pub quota: Quota,
+    /// The newest slot of this node that was looked at.
+    slot: Option<(Round, Slot)>,
+    /// The last poll during a start or an outage. Turns before it are sealed later, and are no news.
+    #[serde(skip)]
+    excused_until: Timestamp,
+    /// Our owner as the node last described them, for alerts while the node is down.
+    pub owner: OwnerDocument,
+    /// The first of the owner's contacts. A file without `owner` has only this one.
+    contact: Option<Contact>,
+    pub muted_until: Option<Timestamp>,
+    #[serde(flatten)]
+    pub outbox: Outbox,
+}
+
+impl Memory {
+    /// Loads the state from `path`. Without a path, the state starts empty and is never saved.
+    pub(crate) fn read(path: Option<&Path>) -> Result<Memory, Failure> {
+        let Some(path) = path else { return Ok(Memory::default()) };
+        let saved = SmallFile::at(path);
+        if !saved.has_valid_copy() && is_foreign(path)? {
+            let message =
+                format!("{} is no memory of `watch`, and would be overwritten", path.display());
+            return Err(Failure::new(Exit::Failed, "exists", message)
+                .action("give --remember another name"));
+        }
+        // With a lost file we start anew, and report again what is still the case.
+        let contents = saved.read(json_file::parse).map_err(|error| {
+            file::io_failure("file", format!("{} cannot be read", path.display()), &error)
+        })?;
+        let mut memory = match contents {
+            Contents::Valid(memory) => memory,
+            Contents::Missing => Memory::default(),
+            Contents::Lost => {
+                set_aside(path);
+                Memory { was_lost: true, ..Memory::default() }
+            }
+        };
+        if memory.owner.contacts.is_empty() {
+            memory.owner.contacts.extend(memory.contact.clone());
+        }
+        Ok(Memory { file: Some(path.to_owned()), ..memory })
+    }
+
+    /// Saves the state if it has changed. An error is only logged, since alerts matter most when
+    /// the disk is full.
+    pub(crate) fn write(&mut self) {
+        let Some(path) = &self.file else { return };
+        let text = serde_json::to_string(&self).expect("plain data");
+        if text == self.written {
+            return;
+        }
+        match SmallFile::at(path).write(text.as_bytes()) {
+            Ok(()) => (self.written, self.is_unwritable) = (text, false),
+            Err(error) if !self.is_unwritable => {
+                self.is_unwritable = true;
+                print_stderr(file::write_failure(path, &error).line());
+            }
+            // The error has been logged already.
+            Err(_) => {}
+        }
+    }
+
+    /// Keeps what the node has said about our owner. Returns whether the contacts have changed.
+    pub(super) fn update_owner(&mut self, facts: &PollFindings) -> bool {
+        let Some(owner) = facts.owners.first() else { return false };
+        (self.muted_until, self.is_watched) = (facts.muted_until, facts.is_watched);
+        self.contact = owner.contacts.first().cloned();
+        std::mem::replace(&mut self.owner, owner.clone()).contacts != owner.contacts
+    }
+
+    /// Whether our owner has yet to be told that a member is away.
+    pub(super) fn has_untold_absence(&self) -> bool {
+        let prefix = Event::MemberAway.to_string();
+        self.lasting.keys().any(|key| key.starts_with(&prefix) && !self.said.contains_key(key))
+            || self.outbox.has_condition(&[Event::MemberAway])
+    }
+
+    /// Compares a poll with what has been reported. Queues a message for each change, and returns
+    /// those messages. `now` is in seconds since the service has started.
+    pub(crate) fn queue_alerts_for_changes(
+        &mut self,
+        now: u64,
+        facts: &PollFindings,
+    ) -> Vec<Message> {
+        self.aftermath.update(now, facts);
+        let mut messages = self.queue_alarms(now, facts);
+        let doubted = self.said.iter().filter(|(_, it)| self.is_doubted(now, it, facts));
+        self.doubted = doubted.map(|(key, _)| key.clone()).collect();
+
+        // Reports of what is over, each with whether a watcher has told the owner already.
+        let mut past = self.own_outages.review(now, facts, &self.owner);
+        if facts.node_answered {
+            // Turns that are missed because of a known trouble need no alert of their own. On a public
+            // network that holds only after an alarm about the trouble, or the owner would hear nothing.
+            let is_explained = self.has_said(Event::Clock)
+                || (facts.is_unwell && (!facts.is_public || self.has_said_reason(facts)));
+            messages.extend(self.queue_all_clears(now, facts));
+
+            // A private network sends a former member no more seals, so it still expects slots.
+            let is_dropped = facts.reasons.iter().any(|(_, code)| code == "dropped");
+            let is_excused =
+                self.aftermath.is_on(now) || facts.has_just_started || is_dropped || is_explained;
+            if is_excused {
+                self.excused_until = facts.time;
+            }
+            // Excused slots are looked at too, so that a later poll does not take them for new.
+            let missed = self.missed_slots_message(facts);
+            if let Some(message) = missed.filter(|_| !is_excused) {
+                let is_told_by_watcher = false;
+                past.push((message, is_told_by_watcher));
+            }
+            self.pass_on_test(facts);
+        }
+
+        for (message, is_told_by_watcher) in past {
+            let except = if is_told_by_watcher { self.public_contacts() } else { Vec::new() };
+            self.outbox.push(None, message.clone(), &except);
+            messages.push(message);
+        }
+        messages
+    }
+
+    /// Queues an alarm for each condition that has lasted long enough and is news to the owner.
+    fn queue_alarms(&mut self, now: u64, facts: &PollFindings) -> Vec<Message> {
+        let before = std::mem::take(&mut self.lasting);
+        let mut messages = Vec::new();
+        // The alarm about a voided restart names the repair. A second one, about the halt that comes
+        // with it, would tell the owner to wait.
+        let is_left_behind = facts.conditions.iter().any(|it| it.code() == "restart_voided");
+
+        for condition in &facts.conditions {
+            let (event, subject) = (condition.event, condition.subject.as_deref());
+            let key = format!("{event} {}", subject.unwrap_or_default());
+            let begun = before.get(&key).copied().unwrap_or(now);
+            self.lasting.insert(key.clone(), begun);
+
+            let grace = if event == Event::CutOff {
+                CUT_OFF_GRACE_SECONDS
+            } else if condition.is_unsteady() {
+                UNSTEADY_GRACE_SECONDS
+            } else {
+                ALERT_GRACE_SECONDS
+            };
+            let patience =
+                coin::patience_seconds(event, condition.code(), facts.coin_round_seconds);
+            let grace = grace.max(patience);
+            let is_due = condition.is_certain || now >= begun + grace;
+
+            // A condition gets no alarm if another alarm covers it.
+            let is_symptom = (event == Event::SealLate && self.has_said(Event::SealLate))
+                || (event == Event::CutOff && !facts.is_public && self.has_explained_isolation())
+                || (condition.code() == "halted" && is_left_behind)
+                || self.has_said_notice(condition);
+            if !is_due
+                || is_symptom
+                || self.said.contains_key(&key)
+                || self.is_doubted(now, condition, facts)
+            {
+                continue;
+            }
+
+            let mut condition = condition.clone();
+            // A watcher sees that our node has stopped, and writes to the public contacts itself.
+            if subject == Some("node") && facts.is_node_stopped && self.is_watched {
+                condition.except = self.public_contacts();
+            }
+            let since =
+                *condition.since.get_or_insert((facts.time.0 / 1000).saturating_sub(now - begun));
+            let message = condition.message(since);
+            self.outbox.push(Some(&key), message.clone(), &condition.except);
+            self.said.insert(key, condition);
+            messages.push(message);
+        }
+        messages
+    }
+
+    /// Queues an all-clear for each reported condition that is over, and forgets the condition.
+    fn queue_all_clears(&mut self, now: u64, facts: &PollFindings) -> Vec<Message> {
+        let before = std::mem::take(&mut self.ending);
+        let mut messages = Vec::new();
+
+        for (key, condition) in self.said.clone() {
+            // While an outage hides a trouble, nobody knows whether it is over.
+            let is_hidden = condition.needs_members() && facts.doubts_own_line;
+            if self.lasting.contains_key(&key) || facts.may_still_apply(&condition) || is_hidden {
+                continue;
+            }
+
+            // If seals were late for several reasons, only the last one to end gives an all-clear.
+            let similar = self.said.values().filter(|it| it.event == condition.event);
+            let is_silent = facts.is_about_former_member(&condition)
+                || condition.is_unsteady()
+                || (condition.event == Event::SealLate && similar.count() > 1);
+
+            let ended_at = before.get(&key).copied().unwrap_or(now);
+            let to = Timestamp(facts.time.0.saturating_sub(1000 * (now - ended_at)));
+            let from = condition.since.map_or(to, Timestamp::from_secs).min(to);
+            let member =
+                condition.subject.as_ref().filter(|_| condition.event == Event::MemberAway);
+            let outage = member.and_then(|member| facts.explain_absence(member, from));
+            let outage =
+                member.zip(outage).map(|(member, it)| facts.correct_start(member, it, from));
+
+            // The condition is kept for now if a member has yet to say why it was away, if it is of a
+            // kind that often comes back, or if we do not know yet whether its alarm has arrived.
+            let awaits_cause =
+                member.is_some() && outage.is_none() && now < ended_at + CAUSE_WAIT_SECONDS;
+            let may_return = condition.is_unsteady() && now < ended_at + UNSTEADY_MEMORY_SECONDS;
+            if (awaits_cause && !is_silent) || may_return || self.outbox.is_sending(&key) {
+                self.doubted.push(key.clone());
+                self.ending.insert(key, ended_at);
+                continue;
+            }
+
+            let outage = outage.unwrap_or(PastOutage { kind: VerdictKind::Unknown, from, to });
+            let (all_clear, report) =
+                closing_messages(&condition, outage, &self.owner).filter(|_| !is_silent).unzip();
+            let report = report.filter(|_| !self.aftermath.explains(now, &condition));
+            self.outbox.end_condition(&key, all_clear.clone(), report, &condition.except);
+            self.said.remove(&key);
+            messages.extend(all_clear);
+        }
+        messages
+    }
+
+    /// Whether an outage or our own clock may be the only cause of a condition.
+    fn is_doubted(&self, now: u64, condition: &Condition, facts: &PollFindings) -> bool {
+        condition.event == Event::MemberAway && !facts.can_judge_others()
+            || condition.event == Event::CutOff
+                && facts.was_home_out_within(CUT_OFF_GRACE_SECONDS * 1000)
+            || condition.needs_members() && facts.is_clock_wrong()
+            || self.aftermath.explains(now, condition)
+    }
+
+    /// Whether the owner knows one of the reasons for which the node is not healthy.
+    fn has_said_reason(&self, facts: &PollFindings) -> bool {
+        facts.reasons.iter().any(|(event, code)| self.said.contains_key(&format!("{event} {code}")))
+    }
+
+    fn has_said_notice(&self, notice: &Condition) -> bool {
+        let alarm = self.said.values().find(|it| it.code() == "registration_ended");
+        alarm.is_some_and(|alarm| switch_off::is_repetition(notice.code(), &alarm.text))
+    }
+
+    fn has_explained_isolation(&self) -> bool {
+        self.has_said(Event::MemberAway)
+            || self.said.values().any(|it| it.subject.as_deref() == Some("port_blocked"))
+    }
+
+    fn has_said(&self, event: Event) -> bool {
+        self.said.values().any(|it| it.event == event)
+    }
+
+    /// The contacts to which watchers write.
+    fn public_contacts(&self) -> Vec<Contact> {
+        self.owner.contacts.iter().filter(|it| it.is_public()).cloned().collect()
+    }
+
+    /// Repeats a watcher's test for a contact to which only we may write.
+    fn pass_on_test(&mut self, facts: &PollFindings) {
+        let is_new = std::mem::replace(&mut self.tested_at, facts.tested_at) != facts.tested_at;
+        if let Some(at) =
+            facts.tested_at.filter(|at| is_new && facts.time.since(*at) < TEST_AGE_MS_MAX)
+        {
+            let (member, text) =
+                (Some(self.owner.member.clone()), test_text(self.owner.title(&self.owner.member)));
+            let message = Message { event: Event::Test, member, at: at.0 / 1000, text };
+            self.outbox.push(None, message, &self.public_contacts());
+        }
+    }
+
+    /// One message about all slots that this node has missed since the last poll.
+    fn missed_slots_message(&mut self, facts: &PollFindings) -> Option<Message> {
+        let newest = facts.slots.last().map(|duty| (duty.round, duty.slot));
+        let newest = newest.max(self.slot);
+        let before = std::mem::replace(&mut self.slot, newest);
+        // Slots that were missed before the first poll are not reported.
+        let before = before?;
+
+        let new = facts.slots.iter().filter(|duty| (duty.round, duty.slot) > before);
+        // A node that may not sign yet, as after a restore, says so in its health.
+        let new = new.filter(|duty| duty.missed != Some(MissReason::SignState));
+        let turn_of = |duty: &Duty| {
+            facts.turns.iter().find(|it| (it.round, it.slot) == (duty.round, duty.slot))
+        };
+        // Among friends, a block that loses against another costs nothing.
+        let is_news = |turn: &PastTurn| {
+            turn.starts_at > self.excused_until
+                && (facts.is_public || turn.outcome != TurnOutcome::Lost)
+        };
+        let new = new.filter(|duty| turn_of(duty).is_none_or(is_news));
+        let missed: Vec<_> = new.filter_map(|duty| Some((duty, duty.missed?))).collect();
+        let (last, why) = missed.last()?;
+
+        // In a standstill turns fail for lack of peers, and the standstill has its own alert.
+        let is_standstill =
+            facts.reasons.iter().any(|(_, code)| ReasonKind::of(code).is_about_network);
+        if facts.is_public && (is_standstill || !coin::keeps_missing_turns(&facts.slots)) {
+            return None;
+        }
+
+        let count = match missed.len() {
+            1 => "its turn".to_owned(),
+            count => format!("{count} turns, the last one"),
+        };
+        let detail = match turn_of(last) {
+            Some(turn) => {
+                let lost =
+                    if turn.outcome == TurnOutcome::Lost { "its block was lost, as " } else { "" };
+                let time = Wording::for_owner(&self.owner).time(turn.starts_at);
+                format!("at {time}: {lost}{}", turn.cause()?)
+            }
+            None => format!("just now: {why}"),
+        };
+        // The causes are worded for operators, who call a turn a slot.
+        let text = format!("Your board has missed {count} {}.", detail.replace("slot", "turn"));
+        Some(Message { event: Event::SlotMissed, member: None, at: facts.time.0 / 1000, text })
+    }
+}
+
+/// Whether a file holds something other than a state, which must not be overwritten.
+fn is_foreign(path: &Path) -> Result<bool, Failure> {
+    let text = match file::read_stored(path, FILE_BYTES_MAX, "the memory of `watch`") {
+        Err(failure) if failure.exit() == Exit::Missing => return Ok(false),
+        text => text?,
+    };
+    Ok(!text.trim_matches(['\0', '\n']).is_empty() && !text.starts_with(FILE_CONTENT_PREFIX))
+}
+
+/// The all-clear for a condition that has ended, and the report for an owner who has had no alarm.
+/// Decisions and updates have neither.
+fn closing_messages(
+    condition: &Condition,
+    outage: PastOutage,
+    owner: &OwnerDocument,
+) -> Option<(Message, Message)> {
+    let (wording, at) = (Wording::for_owner(owner), outage.to.0 / 1000);
+    // Only the alarm's first sentence is repeated. The rest is advice, and a holder who followed that
+    // again would pay a second fee.
+    let fact = condition.text.split(". ").next().unwrap_or_default().trim_end_matches('.');
+    let all_clear = match condition.event {
+        Event::MemberAway => {
+            let member = condition.subject.clone();
+            let text = wording.all_clear(Board::Other(member.as_ref()?), Some(outage));
+            let message = Message { event: Event::MemberBack, member, at, text };
+            return Some((message.clone(), message));
+        }
+        Event::CutOff => "Your board reaches the other boards again.".to_owned(),
+        Event::SealLate => "Rounds are sealed again.".to_owned(),
+        Event::Clock => "The clock is right again.".to_owned(),
+        // The warning about a damaged file only expires, which is no news.
+        Event::Disk if condition.subject.as_deref() == Some("file_damaged") => return None,
+        Event::Disk | Event::Trouble => format!("This is over: {fact}."),
+        Event::MemberBack
+        | Event::Outage
+        | Event::Over
+        | Event::SlotMissed
+        | Event::DecisionOpen
+        | Event::Update
+        | Event::MonitorDown
+        | Event::MonitorUp
+        | Event::Certificate
+        | Event::Test => return None,
+    };
+
+    let report =
+        format!("This lasted {}, and is over: {fact}.", wording.span(outage.from, outage.to));
+    let message = |text| Message { event: Event::Over, member: None, at, text };
+    Some((message(all_clear), message(report)))
+}
+
+#[cfg(test)]
+mod outage_tests;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A poll in which the member ben is reported away, known to be online, or neither.
+    fn poll(is_away: bool, is_there: bool) -> PollFindings {
+        let condition = Condition {
+            event: Event::MemberAway,
+            subject: Some("ben".to_owned()),
+            since: Some(7),
+            text: "ben has vanished.".to_owned(),
+            is_certain: true,
+            except: Vec::new(),
+        };
+        PollFindings {
+            conditions: if is_away { vec![condition] } else { Vec::new() },
+            there: if is_there { vec!["ben".to_owned()] } else { Vec::new() },
+            members: vec!["ben".to_owned()],
+            node_answered: true,
+            ..PollFindings::default()
+        }
+    }
+
+    fn events(messages: &[Message]) -> Vec<Event> {
+        messages.iter().map(|message| message.event).collect()
+    }
+
+    #[test]
+    fn everything_is_said_once_also_after_a_restart() {
+        let folder = tempfile::tempdir().expect("a directory");
+        let file = folder.path().join("memory");
+        let mut memory = Memory::read(Some(&file)).expect("there is none yet");
+        assert_eq!(
+            events(&memory.queue_alerts_for_changes(100, &poll(true, false))),
+            [Event::MemberAway]
+        );
+        assert_eq!(memory.queue_alerts_for_changes(105, &poll(true, false)), []);
+        memory.write();
+        let mut memory = Memory::read(Some(&file)).expect("it was written");
+        assert_eq!(memory.queue_alerts_for_changes(110, &poll(true, false)), []);
+        assert_eq!(
+            memory.queue_alerts_for_changes(115, &poll(false, false)),
+            [],
+            "the node has just started"
+        );
+        assert_eq!(memory.queue_alerts_for_changes(120, &poll(false, true)), [], "ben may say why");
+        assert_eq!(
+            events(&memory.queue_alerts_for_changes(150, &poll(false, true))),
+            [Event::MemberBack]
+        );
+        assert_eq!(memory.queue_alerts_for_changes(155, &poll(false, true)), []);
+    }
+
+    #[test]
+    fn member_that_was_dropped_is_not_called_back() {
+        let mut memory = Memory::default();
+        memory.queue_alerts_for_changes(100, &poll(true, false));
+        let dropped = PollFindings { members: Vec::new(), ..poll(false, false) };
+        assert_eq!(memory.queue_alerts_for_changes(105, &dropped), []);
+        assert_eq!(memory.queue_alerts_for_changes(110, &poll(false, true)), [], "it is forgotten");
+    }
+
+    #[test]
+    fn what_may_pass_is_said_when_it_lasts() {
+        let mut facts = poll(false, true);
+        let trouble = Condition { event: Event::SealLate, is_certain: false, ..away_condition() };
+        facts.conditions.push(trouble);
+        let mut memory = Memory::default();
+        assert_eq!(memory.queue_alerts_for_changes(100, &facts), []);
+        assert_eq!(memory.queue_alerts_for_changes(105, &poll(false, true)), []);
+        assert_eq!(memory.queue_alerts_for_changes(110, &facts), []);
+        assert_eq!(
+            memory.queue_alerts_for_changes(110 + ALERT_GRACE_SECONDS - 1, &facts),
+            [],
+            "it counts from the last time on"
+        );
+        assert_eq!(
+            events(&memory.queue_alerts_for_changes(110 + ALERT_GRACE_SECONDS, &facts)),
+            [Event::SealLate]
+        );
+        assert_eq!(
+            events(&memory.queue_alerts_for_changes(500, &poll(false, true))),
+            [Event::Over]
+        );
+    }
+
+    #[test]
+    fn holder_hears_of_a_standstill_once_and_gets_no_all_clear_for_the_warning_before_it() {
+        let facts = |event, code: &str| PollFindings {
+            conditions: vec![Condition {
+                event,
+                subject: Some(code.to_owned()),
+                ..away_condition()
+            }],
+            reasons: vec![(event, code.to_owned())],
+            is_public: true,
+            is_settled: true,
+            ..poll(false, true)
+        };
+        let mut memory = Memory::default();
+        let mut said = |facts| events(&memory.queue_alerts_for_changes(100, &facts));
+        assert_eq!(said(facts(Event::Trouble, "quorum_thin")), [Event::Trouble]);
+        let restarted = PollFindings { is_public: true, ..poll(false, true) };
+        assert_eq!(said(restarted), []);
+        assert_eq!(said(facts(Event::SealLate, "votes_missing")), [Event::SealLate]);
+        assert_eq!(said(facts(Event::SealLate, "no_seal")), []);
+        assert_eq!(said(facts(Event::Trouble, "quorum_thin")), [Event::Over]);
+    }
+
+    #[test]
+    fn closed_port_is_told_once_although_its_hint_comes_and_goes() {
+        let mut memory = Memory::default();
+        let told_at = (0..3 * UNSTEADY_MEMORY_SECONDS).step_by(600).filter(|now| {
+            let mut facts = poll(false, true);
+            let hint = Condition::new(Event::Trouble, Some("port_closed".into()), String::new());
+            facts.conditions.extend((*now < 50_000 && now % 9_000 < 6_000).then_some(hint));
+            !memory.queue_alerts_for_changes(*now, &facts).is_empty()
+        });
+        assert_eq!(Vec::from_iter(told_at), [UNSTEADY_GRACE_SECONDS]);
+    }
+
+    fn away_condition() -> Condition {
+        poll(true, false).conditions.remove(0)
+    }
+
+    #[test]
+    fn seals_are_not_called_back_while_they_are_missing_for_another_reason() {
+        let late = Condition { event: Event::SealLate, ..away_condition() };
+        let mut memory = Memory::default();
+        memory.queue_alerts_for_changes(
+            100,
+            &PollFindings { conditions: vec![late], ..poll(false, true) },
+        );
+        let reasons = vec![(Event::SealLate, "no_blocks".to_owned())];
+        assert_eq!(
+            memory.queue_alerts_for_changes(105, &PollFindings { reasons, ..poll(false, true) }),
+            []
+        );
+        assert_eq!(
+            memory.queue_alerts_for_changes(
+                110,
+                &PollFindings { is_starting_or_syncing: true, ..poll(false, true) }
+            ),
+            []
+        );
+        assert_eq!(
+            events(&memory.queue_alerts_for_changes(115, &poll(false, true))),
+            [Event::Over]
+        );
+    }
+
+    #[test]
+    fn memory_of_the_release_is_read_and_another_file_is_left_alone() {
+        let folder = tempfile::tempdir().expect("a directory");
+        let file = folder.path().join("memory");
+        let waiting = r#"[{"event":"disk","member":null,"at":7,"text":"full"}]"#;
+        std::fs::write(
+            &file,
+            format!(
+                r#"{{"said":{{}},"slot":[3,1],"waiting":{waiting},"counts":{{"disk ":[7,1]}}}}"#
+            ),
+        )
+        .unwrap();
+        let mut sent = Vec::new();
+        Memory::read(Some(&file)).unwrap().outbox.offer_next(8, false, &[], |message, _| {
+            sent.push(message.text);
+            true
+        });
+        assert_eq!(sent, ["full"]);
+        let file = folder.path().join("notes");
+        std::fs::write(&file, "my notes").unwrap();
+        assert!(Memory::read(Some(&file)).unwrap_err().has_code("exists"));
+    }
+
+    #[test]
+    fn wrong_clock_is_told_without_what_follows_from_it() {
+        let mut facts = poll(false, true);
+        for (event, code) in [(Event::SealLate, "sealed_ahead"), (Event::Clock, "clock")] {
+            facts.conditions.push(Condition {
+                event,
+                subject: Some(code.to_owned()),
+                ..away_condition()
+            });
+            facts.reasons.push((event, code.to_owned()));
+        }
+        assert_eq!(
+            events(&Memory::default().queue_alerts_for_changes(100, &facts)),
+            [Event::Clock]
+        );
+    }
+}

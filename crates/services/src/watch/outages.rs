@@ -1,0 +1,234 @@
+//! Decides when an outage is told, and by whom, so that each owner hears of it once.
+//!
+//! | the outage is | and | so the owner hears of it from |
+//! |---|---|---|
+//! | another member's | | our board, as a condition (`memory`) |
+//! | the owner's own | a watcher has seen it last | that watcher ([`NoticeTimer`]) |
+//! | the owner's own | nobody has written | the own board, afterwards ([`OwnOutages`]) |
+//!
+//! What only follows from an outage is not told at all ([`Aftermath`]). Nothing here reads a clock:
+//! `now` is in seconds since the service has started, so a step of the clock delays nothing.
+
+use std::collections::BTreeMap;
+
+use hypernode_core::homes::line::VerdictKind;
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::watch::Occasion;
+use hypernode_node::documents::{NoticeDocument, OwnerDocument};
+use serde::{Deserialize, Serialize};
+
+use super::condition::{ALARM_AFTER_MS, Condition, IsolationLevel, PollFindings};
+use crate::alerts::message::{Envelope, Event, Message, Source};
+use crate::alerts::wording::{Board, PastOutage, Wording, test_text};
+
+/// How long an all-clear waits for the member to say why it was away.
+pub(super) const CAUSE_WAIT_SECONDS: u64 = 30;
+/// The least time for which a watcher holds an alarm. The node asks each watcher a minute after the
+/// one before. If they only waited for [`ALARM_AFTER_MS`], two would write at once.
+const NOTICE_HOLD_SECONDS_MIN: u64 = 55;
+/// The longest such time. It matters only if the absence is dated in the future.
+const NOTICE_HOLD_SECONDS_MAX: u64 = 100;
+/// After reconnecting, our node has learned within this time what its watchers have written.
+const WATCHERS_NEWS_SECONDS: u64 = 60;
+/// How long the report of an outage waits for a connection.
+const RECONNECT_WAIT_SECONDS: u64 = 240;
+/// If no watcher has ended its alarm after this time, we do.
+const ALL_CLEAR_WAIT_SECONDS: u64 = 600;
+/// A service without a memory reports no outage that is older than this.
+const FIRST_REPORT_AGE_MS_MAX: u64 = 10 * 60_000;
+/// The longest that seals, slots and the clock need to recover from an outage.
+const RECOVERY_SECONDS_MAX: u64 = 300;
+
+/// Holds back the messages that the node wants sent as a watcher, until they are due.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(super) struct NoticeTimer {
+    /// Since when the node has asked for each message without a break.
+    #[serde(skip)]
+    asked_since: Vec<(Source, u64)>,
+    /// When the latest absence of each watched member began. A stranger does not tell us later.
+    away_since: BTreeMap<String, u64>,
+}
+
+impl NoticeTimer {
+    /// The messages to send now. The node asks for each until it is reported as sent.
+    pub(super) fn due(&mut self, now: u64, facts: &PollFindings) -> Vec<Envelope> {
+        let before = std::mem::take(&mut self.asked_since);
+        self.away_since
+            .retain(|member, _| !facts.node_answered || facts.find_owner(member).is_some());
+        let due = facts.notices.iter().filter_map(|notice| {
+            if notice.event == Occasion::Away && facts.is_line_down() {
+                return None;
+            }
+            let source = Source::Notice(notice.public_key, notice.event);
+            let since = before.iter().find(|it| it.0 == source).map_or(now, |it| it.1);
+            self.asked_since.push((source, since));
+            if notice.event == Occasion::Away {
+                self.away_since.insert(notice.member.clone(), notice.at.0);
+            }
+            let away_since = self.away_since.get(&notice.member).copied().map(Timestamp);
+            Some(Envelope::from_notice(
+                notice,
+                text_if_due(notice, now - since, away_since, facts)?,
+            ))
+        });
+        due.collect()
+    }
+}
+
+fn text_if_due(
+    notice: &NoticeDocument,
+    waited: u64,
+    away_since: Option<Timestamp>,
+    facts: &PollFindings,
+) -> Option<String> {
+    let owner = facts.find_owner(&notice.member).cloned().unwrap_or_default();
+    let (wording, board) = (Wording::for_owner(&owner), Board::Own(owner.title(&notice.member)));
+    match notice.event {
+        Occasion::Test => Some(test_text(owner.title(&notice.member))),
+        Occasion::Away => {
+            let has_lasted = facts.time.since(notice.at) >= ALARM_AFTER_MS;
+            let hold = if has_lasted { NOTICE_HOLD_SECONDS_MIN } else { NOTICE_HOLD_SECONDS_MAX };
+            let is_due = facts.can_judge_others() && (notice.switched_off || waited >= hold);
+            let cause = facts.cause_of_absence(&notice.member, notice.switched_off)?;
+            is_due.then(|| wording.alarm(board, notice.at, cause))
+        }
+        Occasion::Back => {
+            let began_before =
+                owner.alarmed_at.unwrap_or(notice.at).0.saturating_sub(ALARM_AFTER_MS);
+            let outage = facts.explain_absence(&notice.member, Timestamp(began_before));
+            let to = Timestamp(facts.time.0.saturating_sub(1000 * waited)).min(notice.at);
+            let from = away_since.filter(|from| *from < to && Some(*from) > owner.cleared_at);
+            let outage = outage
+                .map(|it| from.map_or(it, |from| facts.correct_start(&notice.member, it, from)));
+            let observed = from.map(|from| PastOutage { kind: VerdictKind::Unknown, from, to });
+            (outage.is_some() || waited >= CAUSE_WAIT_SECONDS)
+                .then(|| wording.all_clear(board, outage.or(observed)))
+        }
+    }
+}
+
+/// Reports this home's own power cuts and dead lines, once they are over.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(super) struct OwnOutages {
+    /// The beginnings of the outages that need no report any more, and the time of a watcher's
+    /// alarm that we have ended. `None` before the node has first been asked.
+    settled: Option<Vec<Timestamp>>,
+    #[serde(skip)]
+    waiting_since: Option<u64>,
+    #[serde(skip)]
+    last_isolated_at: u64,
+}
+
+impl OwnOutages {
+    /// Returns the reports that are due, each with whether watchers have told the same already.
+    pub(super) fn review(
+        &mut self,
+        now: u64,
+        facts: &PollFindings,
+        owner: &OwnerDocument,
+    ) -> Vec<(Message, bool)> {
+        if facts.isolation != IsolationLevel::None || !facts.node_answered {
+            self.last_isolated_at = now;
+        }
+        if facts.line.is_none() {
+            return Vec::new();
+        }
+
+        let is_notable = |it: &PastOutage| {
+            it.kind == VerdictKind::PowerOff || it.to.since(it.from) >= ALARM_AFTER_MS
+        };
+        let mut outages: Vec<PastOutage> = facts.own_outages().filter(is_notable).collect();
+        // Without a memory, we assume that the owner knows of all but the latest outages.
+        let settled = self.settled.get_or_insert_with(|| {
+            let is_old = |at: &Timestamp| facts.time.since(*at) > FIRST_REPORT_AGE_MS_MAX;
+            let old = outages.iter().filter(|it| is_old(&it.to)).map(|it| it.from);
+            old.chain(owner.alarmed_at.filter(is_old)).collect()
+        });
+
+        let listed: Vec<Timestamp> =
+            outages.iter().map(|it| it.from).chain(owner.alarmed_at).collect();
+        outages.retain(|it| !settled.contains(&it.from));
+
+        // An alarm is open if a watcher has written that we are away, and nobody that we are back.
+        let has_open_alarm = owner.alarmed_at > owner.cleared_at
+            && owner.alarmed_at.is_some_and(|at| !settled.contains(&at));
+        let has_news = (has_open_alarm || !outages.is_empty()) && !facts.is_line_down();
+        if !has_news {
+            self.waiting_since = None;
+            return Vec::new();
+        }
+
+        // Wait for the watchers, so that the owner does not hear the same from them and from us.
+        let waited = now - *self.waiting_since.get_or_insert(now);
+        let has_heard_watchers = waited.min(now - self.last_isolated_at) >= WATCHERS_NEWS_SECONDS;
+        let is_due = if has_open_alarm {
+            waited >= ALL_CLEAR_WAIT_SECONDS
+        } else {
+            !facts.has_watchers || has_heard_watchers || waited >= RECONNECT_WAIT_SECONDS
+        };
+        if !is_due {
+            return Vec::new();
+        }
+
+        *settled = listed;
+        let wording = Wording::for_owner(owner);
+        let board = Board::Own(owner.title(&owner.member));
+        let message = |event, at: Timestamp, text| Message {
+            event,
+            member: Some(owner.member.clone()),
+            at: at.0 / 1000,
+            text,
+        };
+        if outages.is_empty() {
+            // We know of no outage that explains the open alarm, so the all-clear names no cause.
+            let all_clear = message(Event::MemberBack, facts.time, wording.all_clear(board, None));
+            let is_told = false;
+            return vec![(all_clear, is_told)];
+        }
+
+        // A report that ends an alarm goes as an all-clear, which the daily limit does not hold back.
+        let event = if has_open_alarm { Event::MemberBack } else { Event::Outage };
+        let report = |it: PastOutage| {
+            // A watcher's all-clear from after the middle of an outage is taken to cover that outage.
+            let middle = Timestamp(it.from.0.midpoint(it.to.0));
+            let is_told = !has_open_alarm && owner.cleared_at > Some(middle);
+            (message(event, it.from, wording.report(board, it)), is_told)
+        };
+        outages.into_iter().map(report).collect()
+    }
+}
+
+/// Knows whether an outage explains a trouble: while it lasts, and for a while after it.
+#[derive(Debug, Default)]
+pub(super) struct Aftermath {
+    /// Since when too many members have been out of reach.
+    split_since: Option<u64>,
+    recovered_at: u64,
+    /// Whether this home has lately been without power or internet.
+    is_home_recovering: bool,
+}
+
+impl Aftermath {
+    pub(super) fn update(&mut self, now: u64, facts: &PollFindings) {
+        let is_split =
+            facts.isolation != IsolationLevel::None || facts.lacks_friends || !facts.node_answered;
+        self.split_since = self.split_since.or(Some(now)).filter(|_| is_split);
+        if let Some(since) = self.split_since {
+            // A short split is soon made up for, and must not hide other troubles for long.
+            let recovery = (60 + 2 * (now - since)).min(RECOVERY_SECONDS_MAX);
+            self.recovered_at = self.recovered_at.max(now + recovery);
+        }
+        self.is_home_recovering = facts.was_home_out_within(RECOVERY_SECONDS_MAX * 1000);
+    }
+
+    pub(super) fn is_on(&self, now: u64) -> bool {
+        self.is_home_recovering || now < self.recovered_at
+    }
+
+    pub(super) fn explains(&self, now: u64, condition: &Condition) -> bool {
+        condition.needs_members() && self.is_on(now)
+            || condition.needs_internet() && self.is_home_recovering
+    }
+}

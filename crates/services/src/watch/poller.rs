@@ -1,0 +1,211 @@
+//! The part of a poll that blocks: requests to the node, and checks of what we can send. It runs on
+//! another thread, so that no alert about a monitor waits for it.
+
+use std::path::PathBuf;
+
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+use hypernode_base::input::api::{self, ApiClient};
+use hypernode_base::text::output::print_stderr;
+use hypernode_core::homes::line::LineState;
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::watch::Occasion;
+use hypernode_node::documents::{WatchDocument, WatchOrder};
+
+use super::condition::{IsolationLevel, PollFindings};
+use super::side_alerts::ChangePoll;
+use crate::alerts::message::Message;
+use crate::alerts::queue::describe_failure;
+use crate::alerts::sender::Sender;
+use crate::alerts::uplink::Uplink;
+
+/// Seconds between two checks of what this machine can send.
+const SELF_CHECK_INTERVAL_SECONDS: u64 = 60;
+/// Seconds between two requests for the status during a [`Lull`].
+const LULL_SECONDS: u64 = 30;
+/// With shorter rounds, a coin's network has no lulls.
+const LULL_ROUND_SECONDS_MIN: u64 = 600;
+
+/// What is kept from one poll to the next.
+pub(super) struct Poller {
+    api: ApiClient,
+    config: Option<PathBuf>,
+    pub poll_changes: Option<ChangePoll>,
+    /// Whether the node has yet to learn that our memory was damaged.
+    pub has_unreported_loss: bool,
+    uplink: Uplink,
+    /// Whether the node answered the last poll. `None` before the first.
+    has_answered: Option<bool>,
+    /// The isolation found by the last poll.
+    isolation: IsolationLevel,
+    /// Why this machine cannot send mail, and why it cannot call webhooks.
+    obstacles: [Option<String>; 2],
+    next_self_check_at: u64,
+    lull: Option<Lull>,
+}
+
+/// A time in which all is well on a coin's network, and polls only ask who is away. Among thousands of
+/// members, a status every few seconds would take more CPU time than all other work of the node.
+struct Lull {
+    /// What the node has said about absences. The lull ends as soon as it says anything else.
+    answer: String,
+    until: u64,
+}
+
+/// What the service knows when it begins a poll.
+pub(super) struct PollRequest {
+    /// Seconds since the service has started.
+    pub now: u64,
+    pub order: WatchOrder,
+    pub sender: Option<Sender>,
+    pub own_contacts: Vec<Contact>,
+    /// Whether our own owner has yet to be told of an absence.
+    pub has_untold_absence: bool,
+    /// Whether any message waits to be sent, or to be reported to the node.
+    pub has_messages: bool,
+}
+
+/// The findings of a poll, and the messages of side products that are only printed. `None` during a
+/// lull.
+pub(super) type PollResult = Result<Option<(PollFindings, Vec<Message>)>, Failure>;
+
+impl Lull {
+    fn after(now: u64, answer: String, facts: &PollFindings) -> Option<Lull> {
+        let is_all_well =
+            facts.is_settled && facts.conditions.is_empty() && facts.notices.is_empty();
+        let has_long_rounds = facts.coin_round_seconds >= LULL_ROUND_SECONDS_MIN;
+        (is_all_well && has_long_rounds).then_some(Lull { answer, until: now + LULL_SECONDS })
+    }
+
+    fn lasts(&self, now: u64, answer: &str) -> bool {
+        now < self.until && answer == self.answer
+    }
+}
+
+impl Poller {
+    pub(super) fn new(api: ApiClient, config: Option<PathBuf>) -> Poller {
+        Poller {
+            api,
+            config,
+            poll_changes: None,
+            has_unreported_loss: false,
+            uplink: Uplink::default(),
+            has_answered: None,
+            isolation: IsolationLevel::None,
+            obstacles: Default::default(),
+            next_self_check_at: 0,
+            lull: None,
+        }
+    }
+
+    /// Only the first poll can fail. Later, the node may just be restarting.
+    pub(super) fn poll(&mut self, mut request: PollRequest) -> PollResult {
+        self.report_obstacles(&mut request);
+        let text = self.api.post("/v1/watch", &request.order);
+        if let (Some(lull), Ok(text)) = (&self.lull, &text) {
+            if lull.lasts(request.now, text) && !request.has_messages {
+                return Ok(None);
+            }
+        }
+
+        let answer_text = text.as_ref().ok().cloned();
+        let answer = text.and_then(|text| api::parse::<WatchDocument>(&text));
+        let answer = match (self.has_answered.replace(answer.is_ok()), answer) {
+            // At the first poll, only a node that is down or whose storage has failed is waited for.
+            (None, Err(it)) if !matches!(it.exit(), Exit::Unreachable | Exit::Storage) => {
+                return Err(it);
+            }
+            // A failure is logged when it begins, and not at each poll.
+            (None | Some(true), Err(failure)) => {
+                print_stderr(format_args!("{}; waiting for it", failure.line()));
+                Err(failure)
+            }
+            (_, answer) => answer,
+        };
+
+        if self.has_unreported_loss && answer.is_ok() {
+            let report = self.api.post("/v1/watch?memory_lost=1", &WatchOrder::default());
+            self.has_unreported_loss = report.is_err();
+        }
+
+        let mut facts = PollFindings::gather(&self.api, self.config.as_deref(), answer);
+        // The node may have reconnected between two requests of this poll, so the previous poll
+        // counts too.
+        let isolation = facts.isolation.max(self.isolation);
+        self.isolation = facts.isolation;
+        facts.doubts_own_line = !facts.node_answered
+            || (isolation != IsolationLevel::None && !self.does_line_work(&request, &facts));
+        self.lull = answer_text.and_then(|text| Lull::after(request.now, text, &facts));
+
+        let poll_changes = self.poll_changes.as_mut().filter(|_| facts.node_answered);
+        let messages = poll_changes.map(|poll| poll(&self.api, facts.time.0 / 1000));
+        Ok(Some((facts, messages.unwrap_or_default())))
+    }
+
+    fn report_obstacles(&mut self, request: &mut PollRequest) {
+        let (Some(sender), Some(report)) = (&request.sender, &mut request.order.sending) else {
+            return;
+        };
+        if request.now >= self.next_self_check_at {
+            self.obstacles = ["mailto:", "https://"].map(|it| sender.why_unable(it));
+            self.next_self_check_at = request.now + SELF_CHECK_INTERVAL_SECONDS;
+        }
+        let [mail, pages] = &self.obstacles;
+        (report.mail, report.pages) = (mail.is_none(), pages.is_none());
+        let own_contacts = &request.own_contacts;
+        let obstacle = |to: &Contact| {
+            let why = if to.web_host().is_some() { pages } else { mail };
+            why.as_deref().map(|why| describe_failure(why, Some(to), own_contacts))
+        };
+        report.error = own_contacts.iter().find_map(obstacle).or(report.error.take());
+    }
+
+    /// The node's verdict counts. Where it has none, as with mail alone, we try the server that
+    /// would get a waiting alarm.
+    fn does_line_work(&mut self, request: &PollRequest, facts: &PollFindings) -> bool {
+        if let Some(line) = facts.line.as_ref().filter(|it| it.state != LineState::Unknown) {
+            return line.state == LineState::Works && line.is_settled;
+        }
+        let notice = facts.notices.iter().find(|it| it.event == Occasion::Away);
+        let server = notice.map(|it| &it.contact).or(request.own_contacts.first());
+        match (&request.sender, server) {
+            (Some(sender), Some(to)) if sender.can_check => {
+                let connect = || sender.can_reach(to, notice.is_none());
+                (notice.is_some() || request.has_untold_absence)
+                    && self.uplink.is_steady(request.now, to, connect)
+            }
+            _ => facts.isolation != IsolationLevel::CutOff,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::condition::Condition;
+    use super::*;
+    use crate::alerts::message::Event;
+
+    fn all_is_well() -> PollFindings {
+        PollFindings { is_settled: true, coin_round_seconds: 3_600, ..PollFindings::default() }
+    }
+
+    #[test]
+    fn lull_ends_after_half_a_minute_or_with_news_of_an_absence() {
+        let lull = Lull::after(100, "nobody".to_owned(), &all_is_well()).unwrap();
+        assert!(lull.lasts(129, "nobody"));
+        assert!(!lull.lasts(130, "nobody"));
+        assert!(!lull.lasts(105, "anna"));
+    }
+
+    #[test]
+    fn no_lull_begins_among_friends_after_a_start_or_with_trouble() {
+        let trouble = Condition::new(Event::Trouble, None, String::new());
+        for facts in [
+            PollFindings { coin_round_seconds: 0, ..all_is_well() },
+            PollFindings { is_settled: false, ..all_is_well() },
+            PollFindings { conditions: vec![trouble], ..all_is_well() },
+        ] {
+            assert!(Lull::after(0, String::new(), &facts).is_none(), "{facts:?}");
+        }
+    }
+}

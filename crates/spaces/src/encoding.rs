@@ -1,0 +1,88 @@
+//! How the runner encodes and hashes values. All members must get the same bytes.
+
+use blake2::digest::consts::U32;
+use blake2::{Blake2b, Digest};
+use ct_codecs::{Base64, Decoder, Encoder, Hex};
+use serde::{Deserialize, Serialize};
+
+use crate::error::Fault;
+
+/// The BLAKE2b-256 hash of a serialised state.
+pub type StateRoot = [u8; 32];
+pub type Hasher = Blake2b<U32>;
+
+/// Encodes a value with postcard, for the disk or the wire.
+pub fn encode(value: &impl Serialize) -> Vec<u8> {
+    postcard::to_stdvec(value).expect("it is plain data")
+}
+
+/// Decodes what [`encode`] has made.
+pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Fault> {
+    postcard::from_bytes(bytes)
+        .map_err(|error| Fault::Broken(format!("some bytes are damaged: {error}")))
+}
+
+/// The first `BYTES` bytes of the BLAKE2b-256 hash. `BYTES` must be at most 32.
+pub fn digest<const BYTES: usize>(bytes: &[u8]) -> [u8; BYTES] {
+    *Hasher::digest(bytes).first_chunk().expect("it is at most as long as the hash")
+}
+
+pub fn hex(root: &StateRoot) -> String {
+    Hex::encode_to_string(root).expect("it is short")
+}
+
+/// The value of each base64 digit, and `NO_DIGIT` for all other bytes.
+const BASE64_VALUES: [u8; 256] = {
+    let digits = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    let (mut values, mut value) = ([NO_DIGIT; 256], 0);
+    while value < 64 {
+        values[digits[value as usize] as usize] = value;
+        value += 1;
+    }
+    values
+};
+const NO_DIGIT: u8 = 0xff;
+
+/// Decodes base64 exactly as ct-codecs does, whose verdict says which records are batches.
+///
+/// That library takes constant time, which makes it slow, and calls are no secrets from this
+/// machine. So we look up the groups of four plain digits, and give it the rest with the padding.
+pub(crate) fn decode_base64(text: &str) -> Option<Vec<u8>> {
+    let (mut bytes, mut rest) = (Vec::with_capacity(text.len() / 4 * 3), text.as_bytes());
+    while let Some((&[a, b, c, d], after)) = rest.split_first_chunk() {
+        let value = |digit: u8| u32::from(BASE64_VALUES[usize::from(digit)]);
+        let (a, b, c, d) = (value(a), value(b), value(c), value(d));
+        if a | b | c | d == u32::from(NO_DIGIT) {
+            break;
+        }
+        let [_, group @ ..] = ((a << 18) | (b << 12) | (c << 6) | d).to_be_bytes();
+        bytes.extend(group);
+        rest = after;
+    }
+    bytes.extend(Base64::decode_to_vec(rest, None).ok()?);
+    Some(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn base64_is_decoded_and_refused_as_by_the_library() {
+        let agrees = |text: &str| decode_base64(text) == Base64::decode_to_vec(text, None).ok();
+        for length in [0, 1, 2, 3, 4, 5, 6, 7, 8, 256] {
+            let bytes: Vec<u8> = (0..=255).rev().take(length).collect();
+            let text = Base64::encode_to_string(&bytes).unwrap();
+            assert_eq!(decode_base64(&text), Some(bytes));
+            for at in 0..=text.len() {
+                let (head, tail) = text.split_at(at);
+                assert!(agrees(head) && agrees(&format!("{text}{tail}")), "{head}");
+                for other in (0..=128).map(char::from) {
+                    let replaced = format!("{head}{other}{}", tail.get(1..).unwrap_or_default());
+                    assert!(agrees(&replaced), "{replaced}");
+                    assert!(agrees(&format!("{head}{other}{tail}")), "{head}{other}{tail}");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! The routes that export this member's monitors as a file, and import such a file.
+
+use hypernode_monitors::definition::MonitorId;
+use hypernode_monitors::document::{ImportOutcome, MonitorFileDocument, MonitorImportDocument};
+use hypernode_monitors::file::{
+    Change, ImportPlan, OwnMonitor, export_monitors, plan_import, read_sections,
+};
+use hypernode_monitors::request::MonitorImportRequest;
+use hypernode_node::disk::toml_error;
+use hypernode_node::http::api::{ApiError, ApiRequest, ApiResult, ok};
+use toml::de::DeTable;
+
+use super::changes::{commit, own_monitor, request_context};
+use super::{MonitorsApp, placement};
+
+pub(super) fn export(request: &ApiRequest<'_>) -> ApiResult {
+    let with_secrets = request.query.number("secrets").is_some_and(|it| it > 0);
+    if with_secrets && !request.client.access.sees_secrets() {
+        let message = "this token may not see the secrets of jobs";
+        let action = "leave them out, or make a token with `hypernode token new NAME --write`";
+        return Err(ApiError::forbidden("read_only", message, action));
+    }
+    let text = export_monitors(&own_monitors(request)?, with_secrets);
+    ok("hypernode.monitor-file/1", MonitorFileDocument { text })
+}
+
+/// Checks the whole file, and only then writes its changes.
+pub(super) async fn import(request: &ApiRequest<'_>) -> ApiResult {
+    let (app, own_key) = (request.app::<MonitorsApp>(), request.engine().public_key());
+    let _turn = app.change_lock.lock().await;
+    let ImportPlan { mut changes, mut outcomes, unplaced, placed } = plan(request)?;
+    let answers = placement::are_at_home(&unplaced).await;
+    let answer_for =
+        |name: &str| unplaced.iter().position(|it| it.name == name).map(|at| answers[at]);
+    for change in &mut changes {
+        if let Change::Set(monitor) = change {
+            monitor.0.home |= answer_for(&monitor.0.name) == Some(Some(true));
+        }
+    }
+    let (written, postponed) = changes.split_at(commit_within_quota(request, &changes).await?);
+    for it in &mut outcomes {
+        let is_in = |changes: &[Change]| changes.iter().any(|change| change.name() == it.name);
+        let answer = answer_for(&it.name).filter(|_| is_in(written));
+        if is_in(postponed) {
+            (it.outcome, it.note) = (ImportOutcome::Postponed, None);
+        } else if answer.is_some() || placed.contains(&it.name) {
+            placement::set_unplaced(app, MonitorId::new(&own_key, &it.name), answer == Some(None));
+        }
+    }
+    ok("hypernode.monitor-import/1", MonitorImportDocument { monitors: outcomes })
+}
+
+fn plan(request: &ApiRequest<'_>) -> Result<ImportPlan, ApiError> {
+    let refuse = |message: String, action: &str| {
+        let advice = format!("{action}; nothing was imported");
+        ApiError::bad_request("bad_monitor", message).with_advice(&advice)
+    };
+    let order: MonitorImportRequest = request.parse_json_body("bad_monitor")?;
+    let file = DeTable::parse(&order.text).map_err(|error| {
+        refuse(
+            toml_error::describe(&order.text, &error),
+            "correct the file, which must be TOML as from an export, with straight quotes and plain spaces",
+        )
+    })?;
+    let (present, context) = (own_monitors(request)?, request_context(request.handle)?);
+    read_sections(&order.text, file.get_ref())
+        .and_then(|sections| plan_import(&sections, &present, order.remove_others, &context))
+        .map_err(|error| refuse(error.to_string(), &error.1.action))
+}
+
+/// Writes all changes, or else the first few, and returns how many. On a public network fifty
+/// records can exceed a member's whole quota, so that waiting alone would never help.
+async fn commit_within_quota(
+    request: &ApiRequest<'_>,
+    changes: &[Change],
+) -> Result<usize, ApiError> {
+    let mut count = changes.len();
+    loop {
+        match commit(request.app(), request.handle, &changes[..count]).await {
+            Err(error) if error.code == "quota" && count > 1 => count /= 2,
+            result => return result.map(|()| count),
+        }
+    }
+}
+
+/// This member's monitors in the order of their names.
+fn own_monitors(request: &ApiRequest<'_>) -> Result<Vec<OwnMonitor>, ApiError> {
+    let (host, own_key) = (request.app::<MonitorsApp>().host()?, request.engine().public_key());
+    let all = host.machine.view(request.now().wall, &|_| None).ids();
+    Ok(all.iter().filter(|it| it.1 == own_key).filter_map(|it| own_monitor(&host, &it.0)).collect())
+}

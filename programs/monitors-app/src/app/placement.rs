@@ -1,0 +1,78 @@
+//! Finds out whether a name that looks public leads into the owner's home.
+//!
+//! That is decided once, by the first addresses that the name has. If a public site gets a private
+//! address later, its visitors cannot reach it, and the monitor must raise an alarm. People often
+//! add a monitor before its DNS entry, so a name without an address is looked up again until it has
+//! one, or until the node restarts.
+
+use std::time::Duration;
+
+use hypernode_core::types::endpoint::is_public;
+use hypernode_http::timeout;
+use hypernode_monitors::definition::{Definition, MonitorId};
+use hypernode_monitors::file::Change;
+use hypernode_node::http::api::{ApiError, NodeHandle};
+use smol::{LocalExecutor, Timer};
+
+use super::MonitorsApp;
+use super::changes::{commit, own_monitor};
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Whether a monitor's host has only private addresses here. `None` if it has no address.
+pub(super) async fn is_at_home(definition: &Definition) -> Option<bool> {
+    let Some(host) = definition.check.host().filter(|_| !definition.home) else {
+        return Some(definition.home);
+    };
+    let found = timeout(LOOKUP_TIMEOUT, async_net::resolve((host.as_str(), 0))).await?.ok()?;
+    found.iter().map(|it| !is_public(it.ip().to_canonical())).min()
+}
+
+/// Like [`is_at_home`], for several monitors in the time of one.
+pub(super) async fn are_at_home(definitions: &[Definition]) -> Vec<Option<bool>> {
+    let executor = LocalExecutor::new();
+    let lookups: Vec<_> = definitions.iter().map(|it| executor.spawn(is_at_home(it))).collect();
+    let mut answers = Vec::new();
+    for lookup in lookups {
+        answers.push(executor.run(lookup).await);
+    }
+    answers
+}
+
+/// Notes whether one of our monitors still waits for the first address of its host.
+pub(super) fn set_unplaced(app: &MonitorsApp, id: MonitorId, is_unplaced: bool) {
+    let mut unplaced = app.unplaced.borrow_mut();
+    unplaced.retain(|it| *it != id);
+    unplaced.extend(is_unplaced.then_some(id));
+}
+
+/// Keeps looking up the names that had no address. It never returns.
+pub(super) async fn place_late_names(app: &MonitorsApp, handle: &NodeHandle) {
+    loop {
+        while app.unplaced.borrow().is_empty() {
+            handle.ticker.next().await;
+        }
+        Timer::after(LOOKUP_INTERVAL).await;
+        let unplaced = app.unplaced.borrow().clone();
+        for id in unplaced {
+            if let Err(error) = place(app, handle, id).await {
+                log::debug!("a monitor cannot be moved into the home yet: {}", error.message);
+            }
+        }
+    }
+}
+
+async fn place(app: &MonitorsApp, handle: &NodeHandle, id: MonitorId) -> Result<(), ApiError> {
+    let _turn = app.change_lock.lock().await;
+    let monitor = own_monitor(&*app.host()?, &id).filter(|_| app.unplaced.borrow().contains(&id));
+    if let Some((old, secrets)) = monitor {
+        let Some(home) = is_at_home(&old).await else { return Ok(()) };
+        if home != old.home {
+            let new = Definition { home, since: handle.now().wall, ..old };
+            commit(app, handle, &[Change::Set(Box::new((new, secrets)))]).await?;
+        }
+    }
+    set_unplaced(app, id, false);
+    Ok(())
+}

@@ -1,0 +1,298 @@
+//! The routes that manage monitors, take the reports of jobs, and hand out probes.
+
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use hyper::{StatusCode, Uri};
+use hypernode_core::node::Node;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::name::is_called;
+use hypernode_http::timeout;
+use hypernode_monitors::definition::{
+    Definition, MONITORS_PER_MEMBER_MAX, MonitorId, Secrets, fold_name,
+};
+use hypernode_monitors::document::{
+    MonitorDocument, MonitorState, MonitorsDocument, PublicMonitorsDocument,
+};
+use hypernode_monitors::file::Change;
+use hypernode_monitors::notation::clean_name;
+use hypernode_monitors::probe::{Work, WorkRequest};
+use hypernode_monitors::request::{MonitorAction, MonitorRequest, RequestError};
+use hypernode_monitors::{HistoryDepth, JobSignal};
+use hypernode_node::documents::find_member;
+use hypernode_node::http::api::Access::{self, Owner, Read, Write};
+use hypernode_node::http::api::metrics::{MetricsWriter, label, seconds};
+use hypernode_node::http::api::route::Handler::{Async, LongBody, PageFile, Raw, Sync};
+use hypernode_node::http::api::route::{Route, get, post};
+use hypernode_node::http::api::{
+    ApiContext, ApiError, ApiRequest, ApiResult, HttpExchange, RawResult, exchange, lookup, ok,
+    writing,
+};
+
+use super::changes::{commit, request_context, write_order};
+use super::host::member_name;
+use super::worker_link::POLL_MS;
+use super::{MonitorsApp, file_routes, placement};
+
+/// How the path begins at which a job reports.
+const PING_PREFIX: &str = "/ping/";
+const TEXT: &str = "text/plain";
+const MONITOR_SCHEMA: &str = "hypernode.monitor/1";
+
+pub(super) fn routes() -> Vec<Route> {
+    let ping = Raw(|http, head, body| Box::pin(answer_ping(http, head, body)));
+    vec![
+        get("/v1/monitors", Read, Sync(list))
+            .summary("The monitors of all members")
+            .numeric_options(&["history"])
+            .text_options(&["member"]),
+        post("/v1/monitors", Write, Async(|it| Box::pin(change(it))))
+            .summary("Add, change, pause, resume or remove a monitor"),
+        get("/v1/monitors/{name}", Read, Sync(show))
+            .summary("A monitor with its incidents")
+            .text_options(&["member"]),
+        get("/v1/monitor-file", Read, Sync(file_routes::export))
+            .summary("This member's monitors as a file")
+            .numeric_options(&["secrets"]),
+        post("/v1/monitor-file", Write, LongBody(|it| Box::pin(file_routes::import(it))))
+            .summary("Import a file of monitors"),
+        get("/status", Access::None, PageFile).summary("The status page of the public monitors"),
+        get("/overview/monitors", Access::None, Sync(list_public)).summary("The public monitors"),
+        get("/ping/{secret}", Access::None, ping).summary("A job's report").media_type(TEXT),
+        post("/ping/{secret}", Access::None, ping).summary("A job's report").media_type(TEXT),
+        post("/v1/probes", Owner, Async(|it| Box::pin(exchange_work(it))))
+            .summary("Report probes and alerts, and fetch new ones"),
+    ]
+}
+
+/// Lists the monitors of all members, or of one.
+fn list(request: &ApiRequest<'_>) -> ApiResult {
+    let depth = match request.query.number("history") {
+        Some(0) => HistoryDepth::None,
+        _ => HistoryDepth::ForList,
+    };
+    let monitors = describe(request, depth, owner_filter(request)?)?;
+    let is_probing = request.app::<MonitorsApp>().host()?.worker.is_present(request.now().mono);
+    let has_contact = request.engine().node()?.watchers().contact().is_some();
+    ok("hypernode.monitors/1", MonitorsDocument { monitors, is_probing, has_contact })
+}
+
+/// Lists the monitors that their owners have made public, without their targets.
+fn list_public(request: &ApiRequest<'_>) -> ApiResult {
+    let public = describe(request, HistoryDepth::ForList, |_, it| it.public)?;
+    let monitors = public.into_iter().map(|it| it.summary).collect();
+    let network = request.engine().network().name.to_string();
+    ok("hypernode.public-monitors/1", PublicMonitorsDocument { network, monitors })
+}
+
+/// Answers with the monitor whose name is in the path: ours, or else the only one of that name.
+fn show(request: &ApiRequest<'_>) -> ApiResult {
+    let name = request.decoded_parameter();
+    let (name, is_of_owner) = (fold_name(&clean_name(&name)), owner_filter(request)?);
+    let is_wanted =
+        |owner: &PublicKey, it: &Definition| is_of_owner(owner, it) && fold_name(&it.name) == name;
+    match &describe(request, HistoryDepth::Full, is_wanted)?[..] {
+        [] => Err(no_such_monitor()),
+        [only] => ok(MONITOR_SCHEMA, only),
+        [first, ..] if first.own => ok(MONITOR_SCHEMA, first),
+        several => {
+            let owners: Vec<&str> = several.iter().map(|it| &*it.summary.member).collect();
+            let message = format!("{} each have a monitor of this name", owners.join(" and "));
+            Err(ApiError::bad_query(message).with_advice("name the member, too"))
+        }
+    }
+}
+
+/// Adds, changes, pauses, resumes or removes one of our monitors.
+async fn change(request: &ApiRequest<'_>) -> ApiResult {
+    let app = request.app::<MonitorsApp>();
+    let mut order: MonitorRequest = request.parse_json_body("bad_monitor")?;
+    let id = MonitorId::new(&request.engine().public_key(), &clean_name(&order.name));
+    let (draft, _) = apply(request, &id, &order)?;
+    let decides_place = order.home.is_some() || order.target.is_some();
+    if decides_place && order.home.is_none() {
+        order.home = placement::is_at_home(&draft).await;
+    }
+    // Each change builds on the one before, so they must not overlap.
+    let _turn = app.change_lock.lock().await;
+    let monitor = apply(request, &id, &order)?;
+    let describe_it = || {
+        let is_it = |owner: &PublicKey, it: &Definition| MonitorId::new(owner, &it.name) == id;
+        describe(request, HistoryDepth::Full, is_it)?.pop().ok_or_else(no_such_monitor)
+    };
+    let (removed, change) = match order.action {
+        MonitorAction::Remove => (Some(describe_it()?), Change::Remove(monitor.0.name)),
+        _ => (None, Change::Set(Box::new(monitor))),
+    };
+    commit(app, request.handle, &[change]).await?;
+    if decides_place {
+        placement::set_unplaced(app, id, order.home.is_none());
+    }
+    ok(MONITOR_SCHEMA, removed.map_or_else(describe_it, Ok)?)
+}
+
+/// Ignores the body of a job's report, in which clients of Healthchecks send a log.
+async fn answer_ping(http: &HttpExchange<'_>, head: &Parts, body: Incoming) -> RawResult {
+    let taken = http.throttle(|| take_ping(http, &head.uri)).await;
+    exchange::discard_body(body).await;
+    taken.map(|()| (StatusCode::OK, TEXT, "OK\n".into()))
+}
+
+/// Takes a job's report. The path is `/ping/SECRET`, with what the job says behind it.
+fn take_ping(http: &HttpExchange<'_>, uri: &Uri) -> Result<(), ApiError> {
+    let rest = uri.path().trim_start_matches(PING_PREFIX).trim_end_matches('/');
+    let (secret, word) = rest.split_once('/').unwrap_or((rest, ""));
+    let signal = JobSignal::parse(word).ok_or_else(|| {
+        ApiError::not_found("a job cannot report this")
+            .with_advice("let start, fail, log or an exit code from 0 to 255 follow the secret")
+    })?;
+    let (app, now) = (http.app::<MonitorsApp>(), http.handle.now().wall);
+    if !app.host()?.machine.on_ping(now, secret, signal.with_query(uri.query().unwrap_or(""))) {
+        let advice = "`hypernode monitor show` on its owner's board prints the right address";
+        return Err(ApiError::not_found("no job has this secret").with_advice(advice));
+    }
+    app.wake();
+    Ok(())
+}
+
+/// Takes a worker's results, and gives it new work if it waits for some.
+async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
+    let (app, now) = (request.app::<MonitorsApp>(), request.now());
+    let order: WorkRequest = request.parse_json_body("bad_order")?;
+    let signal = {
+        let mut host = app.host()?;
+        for (ticket, outcome) in order.outcomes {
+            host.machine.on_outcome(now.wall, ticket, outcome);
+        }
+        for (ticket, delivery) in order.deliveries {
+            host.machine.on_delivery(now.wall, ticket, delivery);
+        }
+        if !order.wait || !host.worker.is_present(now.mono) {
+            app.wake();
+        }
+        (order.wait && host.worker.admit(now.mono, order.is_fallback)).then(|| host.worker.signal())
+    };
+    let next_work = async {
+        let Some(signal) = signal else { return Ok::<_, ApiError>(Work::default()) };
+        request.mark_long_lived()?;
+        loop {
+            let work = app.host()?.worker.take();
+            match work {
+                Some(work) => return Ok(work),
+                None if signal.recv().await.is_err() => return Ok(Work::default()),
+                None => {}
+            }
+        }
+    };
+    let work = timeout(Duration::from_millis(POLL_MS), next_work).await;
+    ok("hypernode.work/1", work.transpose()?.unwrap_or_default())
+}
+
+/// Counts all our monitors, and names those of all members that the client may know of.
+pub(super) fn write_metrics(request: &ApiRequest<'_>, metrics: &mut MetricsWriter) {
+    use MonitorState::{Down, Paused, Unknown, Up};
+    let Ok(all) = describe(request, HistoryDepth::None, |_, _| true) else { return };
+    let counts = [Up, Down, Unknown, Paused].map(|state| {
+        let own = all.iter().filter(|it| it.own && it.summary.state == state);
+        (label("state", state.name()), own.count())
+    });
+    metrics.write_family("monitors", "This member's monitors by their state.", counts);
+    let named = || all.iter().filter(|it| it.definition.public || request.client.access >= Read);
+    let labels = |it: &MonitorDocument, more: &str| {
+        let name = it.summary.name.replace('\\', r"\\").replace('"', "\\\"");
+        format!("{{monitor=\"{name}\",member=\"{}\"{more}}}", it.summary.member)
+    };
+    let known = named().filter(|it| matches!(it.summary.state, Up | Down));
+    let up = known.map(|it| (labels(it, ""), u8::from(it.summary.state == Up)));
+    metrics.write_family("monitor_up", "Whether a monitor is up, as long as that is known.", up);
+    let times = named().flat_map(|it| {
+        it.homes.iter().filter_map(move |home| {
+            Some((labels(it, &format!(",home=\"{}\"", home.member)), seconds(home.time_ms?)))
+        })
+    });
+    let help = "How long the last probe from a home took.";
+    metrics.write_family("monitor_response_seconds", help, times);
+    let ends = named().filter_map(|it| Some((labels(it, ""), it.certificate_ends?.0 / 1000)));
+    let help = "When the certificate of a monitor's target ends.";
+    metrics.write_family("monitor_certificate_end_timestamp_seconds", help, ends);
+}
+
+/// Has the core write a record of the monitors' topic, and returns its number.
+pub(super) async fn write_record(context: &ApiContext, content: String) -> Result<u64, ApiError> {
+    Ok(writing::submit(context, vec![write_order(content)], false).await?.first_number())
+}
+
+/// The documents of the monitors that `is_wanted` accepts, ours first.
+fn describe(
+    request: &ApiRequest<'_>,
+    depth: HistoryDepth,
+    is_wanted: impl Fn(&PublicKey, &Definition) -> bool,
+) -> Result<Vec<MonitorDocument>, ApiError> {
+    let (engine, host) = (request.engine(), request.app::<MonitorsApp>().host()?);
+    let node = engine.node()?;
+    let name_of = |key: &PublicKey| member_name(node, key);
+    let view = host.machine.view(request.now().wall, &name_of);
+    let describe_one = |(id, owner): (MonitorId, PublicKey)| {
+        host.machine.definition(&id).filter(|it| is_wanted(&owner, it))?;
+        let secrets = host.secrets_of(&id).filter(|_| request.client.access.sees_secrets());
+        let ping_path = secrets.and_then(|it| Some(format!("{PING_PREFIX}{}", it.ping.as_ref()?)));
+        Some(MonitorDocument { ping_path, ..view.describe(&id, depth)? })
+    };
+    Ok(view.ids().into_iter().filter_map(describe_one).collect())
+}
+
+/// Accepts the monitors of the member that the option `member` names, or all without that option.
+fn owner_filter(
+    request: &ApiRequest<'_>,
+) -> Result<impl Fn(&PublicKey, &Definition) -> bool, ApiError> {
+    let who = lookup::member_option(request)?;
+    let is_member =
+        |who: &String, node: &Node| find_member(node.sealed_state().registry.iter(), who).is_some();
+    if who.as_ref().is_some_and(|who| request.engine().node().is_ok_and(|it| !is_member(who, it))) {
+        let advice = "see who there is with `hypernode members`";
+        return Err(ApiError::not_found("there is no such member").with_advice(advice));
+    }
+    Ok(move |owner: &PublicKey, _: &Definition| {
+        who.as_ref().is_none_or(|who| {
+            let (address, name) = request.engine().names().of(owner);
+            is_called(name, &address, who)
+        })
+    })
+}
+
+/// The definition and the secrets of our monitor `id` after this order.
+fn apply(
+    request: &ApiRequest<'_>,
+    id: &MonitorId,
+    order: &MonitorRequest,
+) -> Result<(Definition, Secrets), ApiError> {
+    let host = request.app::<MonitorsApp>().host()?;
+    let old = host.machine.definition(id);
+    match (order.action, old) {
+        (MonitorAction::Add, Some(_)) => {
+            let (message, action) =
+                ("you have a monitor of this name", "change it, or choose another name");
+            return Err(ApiError::conflict("exists", message, action));
+        }
+        (MonitorAction::Add, None) if !host.machine.has_room() => {
+            let message = format!("a member can have {MONITORS_PER_MEMBER_MAX} monitors");
+            return Err(ApiError::unprocessable("too_many", message, "remove one first"));
+        }
+        (MonitorAction::Add, None) | (_, Some(_)) => {}
+        (_, None) => {
+            let advice = "check the name in the list; only its owner can change a monitor";
+            return Err(ApiError::not_found("you have no monitor of this name").with_advice(advice));
+        }
+    }
+    let old_secrets = host.secrets_of(id).cloned().unwrap_or_default();
+    let applied = order.apply(old.map(|it| (it, &old_secrets)), &request_context(request.handle)?);
+    applied.map_err(|RequestError { message, action }| {
+        ApiError::bad_request("bad_monitor", message).with_advice(&action)
+    })
+}
+
+fn no_such_monitor() -> ApiError {
+    ApiError::not_found("there is no monitor of this name")
+        .with_advice("check the name in the list")
+}

@@ -1,0 +1,288 @@
+//! The routes for programs beside the node: fresh reads, reports on their key spaces, and
+//! snapshots.
+
+use std::path::Path;
+
+use hyper::StatusCode;
+use hypernode_core::contract::event::{Answer, Request, WriteOrder};
+use hypernode_core::contract::snapshot::{self, Snapshot};
+use hypernode_core::contract::status::FreshReadFailure;
+use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::node::Node;
+use hypernode_core::rules::names::Names;
+use hypernode_core::types::clock::{Height, Monotonic};
+use hypernode_core::types::hash::hash;
+use hypernode_core::types::hex;
+use hypernode_core::types::message::space::SnapshotPart;
+use hypernode_core::types::network::Source;
+use hypernode_node::disk::snapshot_file;
+use hypernode_node::documents::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, display_name};
+use hypernode_node::http::api::access::Access::{self, Owner, Read};
+use hypernode_node::http::api::answer::{ApiResult, ask_core, ok};
+use hypernode_node::http::api::metrics::{MetricsWriter, label};
+use hypernode_node::http::api::node_handle::NodeHandle;
+use hypernode_node::http::api::request::ApiRequest;
+use hypernode_node::http::api::route::Handler::{Async, Sync};
+use hypernode_node::http::api::route::{Route, get, post};
+use hypernode_node::http::api::{ApiContext, ApiError, writing};
+use hypernode_runner::{Outlook, Phase, Quota, Report};
+use serde_json::json;
+
+use super::StoreApp;
+use crate::health::{KeySpaces, REPORT_TIMEOUT_MS};
+
+/// The name of a key space if a client or a command gives none.
+pub(crate) const DEFAULT_KEY_SPACE: &str = "default";
+/// A key space is no longer listed after this time without a report.
+const REPORT_EXPIRY_MS: u64 = 24 * 3_600_000;
+/// The most snapshots that the answer to a report lists.
+const SNAPSHOTS_PER_ANSWER_MAX: usize = 3;
+/// The `Retry-After` of a fresh read while voters are away, who will not be back at once.
+const NO_QUORUM_RETRY_SECONDS: u64 = 30;
+const TOPIC_FORM: &str = "the topic of a key space is PROGRAM:NAME";
+
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        get("/v1/fresh", Read, Async(|it| Box::pin(serve_fresh_read_height(it))))
+            .summary("A height above which nothing was final anywhere"),
+        get("/v1/spaces", Read, Sync(serve_key_spaces))
+            .summary("How the key spaces of this node are")
+            .numeric_options(&["height"]),
+        post("/v1/spaces", Owner, Sync(receive_key_space_report))
+            .summary("A program says how its key space is"),
+        get("/v1/snapshots", Owner, Async(|it| Box::pin(fetch_snapshot_part(it))))
+            .summary("Fetch a part of a snapshot from another member")
+            .numeric_options(&["height", "part", "source"])
+            .text_options(&["topic"])
+            .media_type("application/octet-stream"),
+        post("/v1/snapshots", Owner, Async(|it| Box::pin(announce_snapshot(it))))
+            .summary("Tell all members that this one holds a snapshot"),
+    ]
+}
+
+pub(crate) fn write_metrics(spaces: &[SpaceDocument], metrics: &mut MetricsWriter) {
+    let running =
+        spaces.iter().map(|it| (label("topic", &it.topic), u8::from(it.phase == Phase::Running)));
+    metrics.write_family("space_running", "Whether a key space runs, and has caught up.", running);
+    let sizes = spaces.iter().map(|it| (label("topic", &it.topic), it.bytes));
+    metrics.write_family("space_bytes", "Size of a key space's state.", sizes);
+}
+
+/// Asks the voters for a height above which nothing was final anywhere.
+async fn serve_fresh_read_height(request: &ApiRequest<'_>) -> ApiResult {
+    request.connection.is_request_queued.set(true);
+    // A program that could read but not write would look healthy.
+    require_rules_2(request.context())?;
+    let Answer::Fresh(Some(height)) = ask_core(request.context(), Request::Fresh).await? else {
+        let engine = request.engine();
+        return Err(no_quorum_error(engine.node()?.fresh_read_failure(request.now())));
+    };
+    ok("hypernode.fresh/1", json!({ "height": height }))
+}
+
+/// An error without `retry_after` tells a program that only a write can help.
+fn no_quorum_error(failure: FreshReadFailure) -> ApiError {
+    let (message, action, retry_after) = match failure {
+        FreshReadFailure::NotConnected => {
+            ("this node is not connected with enough voters to ask them", ADVICE_TO_WRITE, None)
+        }
+        FreshReadFailure::VotersAway => (
+            "too many voters are away to know the newest state",
+            "`hypernode members` says who",
+            Some(NO_QUORUM_RETRY_SECONDS),
+        ),
+        FreshReadFailure::Connecting => (
+            "too few voters are connected at present to know the newest state",
+            "`hypernode status` says who is missing",
+            Some(1),
+        ),
+        _ => ("too few voters answer", "`hypernode peers` shows how slow they are", Some(1)),
+    };
+    ApiError { retry_after, ..ApiError::unavailable("no_quorum", message, action) }
+}
+
+/// Fails unless the network has rules 2, without which programs cannot write calls.
+pub(crate) fn require_rules_2(context: &ApiContext) -> Result<(), ApiError> {
+    if context.engine.borrow().node()?.sealed_state().rule_set().has_rules_2() {
+        return Ok(());
+    }
+    let action =
+        "`hypernode status` says whether this node is still joining, or how far the network is";
+    let message =
+        "the key-value store and other programs need rules 2, which this node does not have yet";
+    Err(ApiError::unavailable("rules_1", message, action))
+}
+
+/// Stores a program's report on its key space, and answers with the voters and the agreed
+/// snapshots.
+fn receive_key_space_report(request: &ApiRequest<'_>) -> ApiResult {
+    let report: Report = request.parse_json_body("bad_report")?;
+    if !snapshot::is_topic_of_calls(&report.topic) {
+        return Err(ApiError::bad_request("bad_report", TOPIC_FORM));
+    }
+    let (topic, now) = (report.topic.clone(), request.now());
+    request.app::<StoreApp>().key_spaces.borrow_mut().insert(report, now.mono);
+    // Each report is checked, since a program can restart between two periodic checks.
+    request.service.refresh_health_problems();
+    let engine = request.engine();
+    let agreed = |db: &dyn Reader| {
+        let gone = snapshot::calls_gone_below(db, &topic);
+        snapshot::snapshots(db, &topic)
+            .take(SNAPSHOTS_PER_ANSWER_MAX)
+            .filter(|it| it.height >= gone)
+            .map(to_runner_snapshot)
+            .collect()
+    };
+    let node = engine.node()?;
+    let voters = node.sealed_state().voters.iter();
+    let voters = voters.map(|it| (it.public_key.to_string(), u64::from(it.weight))).collect();
+    let members = node.sealed_state().registry.iter().map(|it| u64::from(it.weight));
+    let members_weight = (engine.network().source == Source::Members).then(|| members.sum());
+    let status = node.status(now);
+    let beat_ms = status.beats.map_or(1, |it| it.beat_rounds) * status.round_ms;
+    let snapshots = engine.read(agreed)?;
+    ok("hypernode.outlook/1", Outlook { voters, members_weight, beat_ms, snapshots })
+}
+
+fn to_runner_snapshot(snapshot: Snapshot) -> hypernode_runner::Snapshot {
+    let Snapshot { topic, height: Height(height), records, bytes, root } = snapshot;
+    hypernode_runner::Snapshot { topic, height, records, bytes, root: hex::encode(&root.0) }
+}
+
+/// Lists the key spaces. Clients on the socket also get the data directory. With `height`, a
+/// program gets the hash of that block, to check that its state belongs to our chain.
+fn serve_key_spaces(request: &ApiRequest<'_>) -> ApiResult {
+    let height = request.query.number("height").map(Height);
+    let is_owner = request.client.access == Access::Owner;
+    let data_dir = request.handle.data_dir.as_ref().filter(|_| is_owner);
+    let data_dir = data_dir.and_then(|it| it.canonicalize().ok());
+    let data_dir = data_dir.as_deref().and_then(Path::to_str);
+    let spaces = list(&request.app::<StoreApp>().key_spaces.borrow(), request.handle);
+    let engine = request.engine();
+    let node = engine.node().ok();
+    let final_height = node.map(Node::sealed_height);
+    let height = height.filter(|it| Some(*it) <= final_height);
+    let block = engine.read(|db| tables::main_hash(db, height?));
+    let quota = node.map(|node| {
+        let (bytes, bytes_left) = node.record_quota(request.now());
+        let mut quota = Quota::new(bytes, bytes_left);
+        quota.bytes_waiting = node.waiting_record_bytes();
+        quota
+    });
+    ok(
+        "hypernode.spaces/1",
+        json!({
+            "spaces": spaces,
+            "data_dir": data_dir,
+            "network_id": engine.network().id(),
+            "switch_height": node.and_then(|node| node.sealed_state().rule_switch_height()),
+            "final_height": final_height,
+            "quota": quota,
+            "block": block.ok().flatten(),
+        }),
+    )
+}
+
+/// The key spaces that have reported since the node has started.
+pub(crate) fn list(known: &KeySpaces, handle: &NodeHandle) -> Vec<SpaceDocument> {
+    let engine = handle.engine();
+    let now = handle.now().mono;
+    let document = |(report, at): &(Report, Monotonic)| {
+        let Report { topic, mut phase, mut reason, height, bytes, agreement, recovered_at } =
+            report.clone();
+        if phase != Phase::Stopped && now.since(*at) > REPORT_TIMEOUT_MS {
+            (phase, reason) = (Phase::Stopped, Some("its program does not run".to_owned()));
+        }
+        if phase == Phase::Running
+            && engine.node().is_ok_and(|node| !node.sealed_state().rule_set().has_rules_2())
+        {
+            (phase, reason) =
+                (Phase::Starting, Some("it waits for rules 2 on this node".to_owned()));
+        }
+        let root = agreement.map(|it| RootDocument {
+            height: it.height,
+            hash: it.root,
+            agree: member_names(engine.names(), it.same),
+            differ: member_names(engine.names(), it.other),
+        });
+        let read = |db: &dyn Reader| {
+            (
+                snapshot::snapshots(db, &topic).next().map(|it| it.height.0),
+                snapshot::calls_gone_below(db, &topic).0,
+            )
+        };
+        let (snapshot, calls_gone_below) = engine.read(read).unwrap_or_default();
+        SpaceDocument {
+            topic,
+            phase,
+            reason,
+            height,
+            bytes,
+            root,
+            recovered_at,
+            snapshot,
+            calls_gone_below,
+        }
+    };
+    let recent = known.reports.values().filter(|it| now.since(it.1) < REPORT_EXPIRY_MS);
+    recent.map(document).collect()
+}
+
+fn member_names(names: Names<'_>, keys: Vec<String>) -> Vec<String> {
+    let members = keys.iter().filter_map(|key| key.parse().ok());
+    let mut called: Vec<String> = members.map(|key| display_name(names, &key)).collect();
+    called.sort();
+    called
+}
+
+/// Writes the record that says that this member holds a snapshot. Others will rely on that, so the
+/// file must exist.
+async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
+    let held: Snapshot = request.parse_json_body("bad_snapshot")?;
+    let data_dir = request.handle.data_dir.as_ref();
+    let length =
+        data_dir.and_then(|dir| snapshot_file::snapshot_size(dir, &held.topic, held.height));
+    if length != Some(held.bytes) {
+        let action = "keep the key space in programs/ in the node's data directory";
+        let message = "the node cannot read this snapshot";
+        return Err(ApiError::unprocessable("no_snapshot", message, action));
+    }
+    let content = held.to_text();
+    let key = Some(hash("snapshot held", &[content.as_bytes()]).into());
+    let order = WriteOrder { topic: snapshot::TOPIC.to_owned(), content, number: None, key };
+    writing::submit(request.context(), vec![order], true).await?.answer(request.context())
+}
+
+/// Fetches a part of a snapshot from another member.
+async fn fetch_snapshot_part(request: &ApiRequest<'_>) -> ApiResult {
+    request.mark_long_lived()?;
+    let number = |name: &str| request.query.number(name).unwrap_or(0);
+    let topic = request.query.text("topic")?.filter(|it| snapshot::is_topic_of_calls(it));
+    let topic = topic.ok_or_else(|| ApiError::bad_query(TOPIC_FORM))?;
+    let part = SnapshotPart {
+        topic,
+        height: Height(number("height")),
+        number: number("part").try_into().unwrap_or(u32::MAX),
+    };
+    let fetch = Request::SnapshotPart {
+        part: Box::new(part),
+        source: number("source").try_into().unwrap_or(0),
+    };
+    let Answer::SnapshotPart(Some(bytes)) = ask_core(request.context(), fetch).await? else {
+        return Err(ApiError::unavailable(
+            "no_snapshot",
+            "the member that was asked does not send it",
+            "ask with another source",
+        ));
+    };
+    Ok((StatusCode::OK, bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    /// The runner does not depend on the core, so it has a copy of the limit.
+    #[test]
+    fn runner_and_core_have_the_same_limit_for_topics() {
+        assert_eq!(hypernode_runner::TOPIC_BYTES_MAX, hypernode_core::types::record::TOPIC_MAX);
+    }
+}

@@ -1,0 +1,350 @@
+//! `kv`: the key-value store.
+
+use std::io::{self, IsTerminal};
+use std::time::Duration;
+
+use argh::{ArgsInfo, FromArgs};
+use ct_codecs::{Base64, Encoder};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::{CONFIG, Flag, GlobalOptions, JSON, api, json};
+use hypernode_base::input::file;
+use hypernode_base::side_command::{Pluggable, Syntax};
+use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_core::types::text::plain;
+use hypernode_node::host::clock::sleep;
+use hypernode_runner::LONG_CALL_BYTES_MAX;
+use hypernode_units::number::{format_count, parse_positive, parse_unsigned};
+use serde_json::{Value, json};
+
+use client::{Client, field_bytes};
+use serve::parse_space_name;
+
+mod client;
+pub(super) mod serve;
+
+/// The time after which `kv watch` retries an unreachable node.
+const WATCH_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// A longer value is not even sent. The store's limit is a little lower, since it counts the key.
+const VALUE_BYTES_MAX: usize = LONG_CALL_BYTES_MAX;
+
+/// Read and write the key-value store that all members share.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "kv")]
+pub struct Kv {
+    #[argh(subcommand)]
+    action: Action,
+}
+
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand)]
+enum Action {
+    Get(Get),
+    Put(Put),
+    Delete(Delete),
+    List(List),
+    Watch(Watch),
+    Serve(serve::Serve),
+}
+
+/// Print the value of a key. Into a file or a pipe it is written byte for byte.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "get")]
+pub(crate) struct Get {
+    /// name of the key space; default otherwise
+    #[argh(option, from_str_fn(parse_space_name))]
+    space: Option<String>,
+
+    /// as it was at this revision
+    #[argh(option, from_str_fn(parse_positive))]
+    revision: Option<u64>,
+
+    /// show what this node has, without asking the others: it may be older
+    #[argh(switch)]
+    stale: bool,
+
+    /// the key
+    #[argh(positional)]
+    key: String,
+}
+
+/// List keys with their values, in the order of the keys.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "list")]
+pub(crate) struct List {
+    /// name of the key space; default otherwise
+    #[argh(option, from_str_fn(parse_space_name))]
+    space: Option<String>,
+
+    /// as it was at this revision
+    #[argh(option, from_str_fn(parse_positive))]
+    revision: Option<u64>,
+
+    /// show what this node has, without asking the others: it may be older
+    #[argh(switch)]
+    stale: bool,
+
+    /// what the keys begin with; all otherwise
+    #[argh(positional)]
+    prefix: Option<String>,
+}
+
+/// Print each change of some keys, until Ctrl-C. It goes on when the node is back from a restart.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "watch")]
+pub(crate) struct Watch {
+    /// name of the key space; default otherwise
+    #[argh(option, from_str_fn(parse_space_name))]
+    space: Option<String>,
+
+    /// begin with the changes of this revision; with the next change otherwise
+    #[argh(option, from_str_fn(parse_positive))]
+    from: Option<u64>,
+
+    /// what the keys begin with; all otherwise
+    #[argh(positional)]
+    prefix: Option<String>,
+}
+
+/// Give a key a value, and wait until that is final.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "put")]
+pub(crate) struct Put {
+    /// name of the key space; default otherwise
+    #[argh(option, from_str_fn(parse_space_name))]
+    space: Option<String>,
+
+    /// only if the key was last changed in this revision; 0 means that it is not there
+    #[argh(option, from_str_fn(parse_unsigned))]
+    if_revision: Option<u64>,
+
+    /// the key, of at most 1900 bytes
+    #[argh(positional)]
+    key: String,
+
+    /// the value, of at most 1.5 MiB with the key; without it standard input is taken byte for byte
+    #[argh(positional)]
+    value: Option<String>,
+}
+
+/// Delete a key, and wait until that is final.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "delete")]
+pub(crate) struct Delete {
+    /// name of the key space; default otherwise
+    #[argh(option, from_str_fn(parse_space_name))]
+    space: Option<String>,
+
+    /// delete all keys that begin with it
+    #[argh(switch)]
+    prefix: bool,
+
+    /// only if the key was last changed in this revision; 0 means that it is not there
+    #[argh(option, from_str_fn(parse_unsigned))]
+    if_revision: Option<u64>,
+
+    /// the key
+    #[argh(positional)]
+    key: String,
+}
+
+impl Pluggable for Kv {
+    const SUMMARY: &'static str = "read and write the key-value store";
+
+    fn syntax(subcommands: &[&str]) -> Syntax {
+        const API: Flag =
+            api("socket of the node, or http://HOST:PORT of a node or gateway, instead");
+        let global_options: &[Flag] = match subcommands {
+            ["get" | "list" | "put" | "delete"] => &[CONFIG, API, JSON],
+            ["watch"] => const { &[CONFIG, API, json("print one JSON object for each change")] },
+            ["serve"] => &[CONFIG],
+            _ => &[],
+        };
+
+        let advice =
+            "put -- before a key or value that begins with a dash: hypernode kv put -- cellar -5.3";
+        Syntax {
+            global_options,
+            may_ask_devnet: matches!(subcommands, ["get" | "list" | "watch" | "put"]),
+            takes_dash: false,
+            dash_advice: (!subcommands.is_empty()).then_some(advice),
+        }
+    }
+
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        match self.action {
+            Action::Get(get) => get.run(global, out),
+            Action::Put(put) => put.run(global, out),
+            Action::Delete(delete) => delete.run(global, out),
+            Action::List(list) => list.run(global, out),
+            Action::Watch(watch) => watch.run(global, out),
+            Action::Serve(serve) => serve.run(global),
+        }
+    }
+}
+
+impl Get {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let client = Client::new(global, self.space)?;
+        let [revision, stale] = revision_options(self.revision, self.stale);
+        let found = client.get("", &[("key", Some(self.key.clone())), revision, stale])?;
+        let Some(key) = found["keys"].get(0) else {
+            let message = format!("there is no key {}", plain(&self.key));
+            return Err(Failure::new(Exit::Failed, "no_key", message)
+                .action("`hypernode kv list` shows the keys"));
+        };
+        match field_bytes(key, "value") {
+            _ if global.json => out.json("key", key)?,
+            value if out.is_terminal() => out.verbatim(
+                String::from_utf8(value).unwrap_or_else(|_| format_field(key, "value")),
+            )?,
+            value => out.bytes(&value)?,
+        }
+        Ok(Exit::Done)
+    }
+}
+
+impl List {
+    /// Prints the keys page by page, all at the same revision.
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let client = Client::new(global, self.space)?;
+        let (mut at, mut all, mut from) = (self.revision, Vec::new(), [None, None]);
+        loop {
+            let ([revision, stale], [text, coded]) = (revision_options(at, self.stale), from);
+            let options = [
+                ("prefix", self.prefix.clone()),
+                ("limit", Some("300".to_owned())),
+                ("from", text),
+                ("from_base64", coded),
+                revision,
+                stale,
+            ];
+            let page = client.get("", &options)?;
+
+            for key in page["keys"].as_array().into_iter().flatten() {
+                match global.json {
+                    true => all.push(key.clone()),
+                    false => out.verbatim(format_args!(
+                        "{} = {}",
+                        format_field(key, "key"),
+                        format_field(key, "value")
+                    ))?,
+                }
+            }
+
+            at = at.or(page["revision"].as_u64());
+            from = ["next", "next_base64"].map(|name| page[name].as_str().map(str::to_owned));
+            if from == [None, None] {
+                break;
+            }
+        }
+
+        if global.json {
+            out.json("keys", &json!({ "revision": at, "count": all.len(), "keys": all }))?;
+        }
+        Ok(Exit::Done)
+    }
+}
+
+impl Watch {
+    /// Prints changes until the command is interrupted.
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let client = Client::new(global, self.space)?;
+        // Only a node that has answered once is waited for.
+        let (mut from, mut is_there) = (self.from, None);
+        loop {
+            let answer = match client.get(
+                "/changes",
+                &[("prefix", self.prefix.clone()), ("from", from.map(|it| it.to_string()))],
+            ) {
+                Err(failure)
+                    if is_there.is_some()
+                        && matches!(failure.exit(), Exit::Unreachable | Exit::Later) =>
+                {
+                    if is_there.replace(false) == Some(true) {
+                        print_stderr("the node does not answer; waiting for it");
+                    }
+                    sleep(WATCH_RETRY_DELAY);
+                    continue;
+                }
+                answer => answer?,
+            };
+
+            for change in answer["changes"].as_array().into_iter().flatten() {
+                let (revision, key) = (&change["revision"], format_field(change, "key"));
+                match change["deleted"] == true {
+                    _ if global.json => out.json("change", change)?,
+                    true => out.verbatim(format_args!("{revision} {key} is deleted"))?,
+                    false => out.verbatim(format_args!(
+                        "{revision} {key} = {}",
+                        format_field(change, "value")
+                    ))?,
+                }
+            }
+
+            out.flush()?;
+            (from, is_there) = (answer["next"].as_u64(), Some(true));
+        }
+    }
+}
+
+fn revision_options(revision: Option<u64>, is_stale: bool) -> [(&'static str, Option<String>); 2] {
+    [("revision", revision.map(|it| it.to_string())), ("stale", is_stale.then(|| "1".to_owned()))]
+}
+
+/// A key or a value on one line.
+fn format_field(object: &Value, name: &str) -> String {
+    object[name].as_str().map_or_else(
+        || field_bytes(object, name).escape_ascii().to_string(),
+        |text| plain(text).into_owned(),
+    )
+}
+
+impl Put {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let client = Client::new(global, self.space)?;
+        if self.value.is_none() && io::stdin().is_terminal() {
+            print_stderr("type the value, and end it with Ctrl-D");
+        }
+
+        let too_long = || {
+            let message = format!("the value has more than {VALUE_BYTES_MAX} bytes");
+            Failure::new(Exit::Failed, "too_long", message).action("spread it over several keys")
+        };
+        let value = self.value.map_or_else(
+            || file::read_stdin_bytes(VALUE_BYTES_MAX as u64),
+            |it| Ok(it.into_bytes()),
+        );
+        let value = value.map_err(|it| if it.has_code("too_long") { too_long() } else { it })?;
+        let value = Base64::encode_to_string(&value)
+            .ok()
+            .filter(|_| value.len() <= VALUE_BYTES_MAX)
+            .ok_or_else(too_long)?;
+
+        let done = client.for_write_of(value.len()).post(
+            "/put",
+            &json!({ "key": self.key, "value_base64": value, "if_revision": self.if_revision }),
+        )?;
+        let text = format!("written in revision {}", done["revision"]);
+        out.report(global.json, "revision", &done, &text)
+    }
+}
+
+impl Delete {
+    fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let client = Client::new(global, self.space)?;
+        if self.key.is_empty() {
+            return Err(Failure::usage("the key is empty")
+                .action("to delete all keys, use `etcdctl del --prefix \"\"`"));
+        }
+        let kind = if self.prefix { "prefix" } else { "key" };
+        let done =
+            client.post("/delete", &json!({ kind: self.key, "if_revision": self.if_revision }))?;
+        let revision = &done["revision"];
+        let text = match done["deleted"].as_u64().unwrap_or(0) {
+            0 => "there was no such key".to_owned(),
+            keys => format!("{} deleted in revision {revision}", format_count(keys, "key")),
+        };
+        out.report(global.json, "revision", &done, &text)
+    }
+}

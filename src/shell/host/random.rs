@@ -1,8 +1,0 @@
-//! The randomness of the system.
-
-/// Returns cryptographically secure random bytes.
-#[allow(clippy::disallowed_methods, reason = "keys and tokens are made here")]
-pub(crate) fn bytes<const N: usize>() -> Result<[u8; N], getrandom::Error> {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map(|()| bytes)
-}
