@@ -3,8 +3,6 @@
 //!
 //! Each group of the help is a folder, and each command a file in it. Rules of the protocol are in
 //! the core, and jobs that run unattended are in `services`.
-//!
-//! May import: `units`, `settings`, `documents`, `shell`, `base`, `services`, `hypernode_sim`.
 
 use std::ffi::OsString;
 

@@ -2,8 +2,6 @@
 //!
 //! This is the only file that names their packages. Without the feature `side-products`, as in a
 //! coin's build, `left_out` answers in their place.
-//!
-//! May import: `base`, `services`, `shell`, `documents`, `units`, `settings`.
 
 use hypernode_base::input::api::ApiClient;
 use hypernode_base::side_command::{SideCommand, Syntax};

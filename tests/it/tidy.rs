@@ -9,6 +9,7 @@ mod core_word;
 mod document;
 mod import;
 mod layer;
+mod package;
 pub mod source;
 
 use std::collections::BTreeSet;
@@ -53,44 +54,51 @@ const NONE: &str = "no good text";
 /// Rule, path, bad text, good text; `long` is a file that is too long.
 fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
     vec![
-        ("layers", "src/extra.rs", "//! More.", "//! May import: `shell`."),
-        ("layers", "src/shell/http/x.rs", "use crate::shell::apps;", "use crate::shell::engine;"),
-        ("layers", "src/shell/disk/x.rs", "use hypernode_monitors::X;", "use hypernode_runner::X;"),
-        ("layers", "src/shell/http/x.rs", "use std::process::Command;", "use std::process::id;"),
-        ("core_words", "core/src/rules/x.rs", "use std::x::{BTreeMap, HashMap};", "// HashMap"),
+        ("layers", "crates/node/src/extra.rs", "//! More.", "//! May import: `disk`."),
         (
             "core_words",
-            "core/src/node.rs",
+            "crates/core/src/rules/x.rs",
+            "use std::x::{BTreeMap, HashMap};",
+            "// HashMap",
+        ),
+        (
+            "core_words",
+            "crates/core/src/node.rs",
             "let t = std::time::Instant::now();",
             "let t = \"Instant\";",
         ),
-        ("core_words", "core/src/p2p/x.rs", "static N: u8 = 0;", "const N: &'static str = \"\";"),
-        ("lines", "core/src/types/x.rs", long, "//! x\n"),
-        ("names", "src/shell/utils.rs", "", NONE),
-        ("names", "src/shell/mod.rs", "", NONE),
-        ("names", "core/src/types/x.rs", "pub fn get_key() {}", "pub fn key() {}"),
-        ("heads", "core/src/types/x.rs", "use a;\n//! late", "//! Here."),
+        (
+            "core_words",
+            "crates/core/src/p2p/x.rs",
+            "static N: u8 = 0;",
+            "const N: &'static str = \"\";",
+        ),
+        ("lines", "crates/core/src/types/x.rs", long, "//! x\n"),
+        ("names", "crates/node/src/utils.rs", "", NONE),
+        ("names", "crates/node/src/mod.rs", "", NONE),
+        ("names", "crates/core/src/types/x.rs", "pub fn get_key() {}", "pub fn key() {}"),
+        ("heads", "crates/core/src/types/x.rs", "use a;\n//! late", "//! Here."),
         (
             "public_items",
-            "core/src/types/x.rs",
+            "crates/core/src/types/x.rs",
             "pub fn f() {}",
             "/// F.\n#[inline]\npub fn f() {}",
         ),
         (
             "closed_matches",
-            "core/src/node/x.rs",
+            "crates/core/src/node/x.rs",
             "match e { Input::Wake => 1, _ => 2 }",
             "match e { Input::Wake => 1, Input::Request { .. } => 2 }",
         ),
         (
             "closed_matches",
-            "core/src/node/x.rs",
+            "crates/core/src/node/x.rs",
             "match m {\n Output::Note(r) if r.x() => { f(|_| 1) }\n other => g(other),\n}",
             "match k { 1 => Output::Note(r), _ => h() }",
         ),
         (
             "closed_matches",
-            "core/src/node/x.rs",
+            "crates/core/src/node/x.rs",
             "match n { Note::Forged { .. } | Note::SyncFinished => match k { 1 => 2, _ => 3 } _ => 4 }",
             "match n { Note::SyncFinished => match k { 1 => 2, _ => 3 } Note::Forged { .. } => 4 }",
         ),
@@ -158,7 +166,7 @@ fn undocumented_dependency_and_unknown_section_are_reported() {
 
     let protocol = || Source::new("docs/protocol.md", "| §1 | Basics |\n| §12 | Sync |\n");
     let cited = |text: &str| {
-        document::sections(&[protocol(), Source::new("core/src/types/x.rs", text)]).len()
+        document::sections(&[protocol(), Source::new("crates/core/src/types/x.rs", text)]).len()
     };
     assert_eq!(cited("//! §1, and §12.\n"), 0);
     assert_eq!(cited("//! §2, and §13.\n"), 2);
@@ -189,8 +197,8 @@ fn every_script_of_the_tests_is_run_by_ci() {
 #[test]
 fn items_of_private_module_need_no_comment() {
     let complaints = |declared: &str| {
-        let above = Source::new("core/src/blocks/chain.rs", declared);
-        let below = Source::new("core/src/blocks/chain/tree.rs", "pub fn f() {}");
+        let above = Source::new("crates/core/src/blocks/chain.rs", declared);
+        let below = Source::new("crates/core/src/blocks/chain/tree.rs", "pub fn f() {}");
         code::public_items(&[above, below]).len()
     };
     assert_eq!(complaints("//! X.\nmod tree;\n"), 0);

@@ -16,7 +16,7 @@ module.exports = [
     },
   },
   {
-    files: ["src/**/*.js"],
+    files: ["{crates,programs}/*/page/*.js"],
     languageOptions: { globals: globals.browser },
     rules: {
       "no-restricted-syntax": [

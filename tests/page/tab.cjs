@@ -10,6 +10,9 @@ const puppeteer = require("puppeteer-core");
 const { until } = require("./devnet.cjs");
 
 const PAGE = path.join(__dirname, "../../crates/node/page");
+const FOLDERS = [PAGE, ...fs.globSync(path.join(__dirname, "../../programs/*/page"))];
+/** What a node with all side products serves as `screens.js`. */
+const SCREENS = 'import a from "./keys.js"; import b from "./monitors.js"; export const SCREENS = [a, b];';
 const POLICY = "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 /** @type {Record<string, string>} */
 const TYPES = { ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml" };
@@ -39,9 +42,9 @@ function pageFile(pathname) {
     };
   }
   const name = pathname.match(/^\/page\/(.+)/)?.[1];
-  return name && fs.existsSync(path.join(PAGE, name))
-    ? { contentType: TYPES[path.extname(name)], body: fs.readFileSync(path.join(PAGE, name)) }
-    : null;
+  if (name === "screens.js") return { contentType: TYPES[".js"], body: SCREENS };
+  const file = name && FOLDERS.map((it) => path.join(it, name)).find((it) => fs.existsSync(it));
+  return file ? { contentType: TYPES[path.extname(file)], body: fs.readFileSync(file) } : null;
 }
 
 class Tab {

@@ -1,7 +1,5 @@
 //! Findings about a machine, and the checks of what can get worse while a node runs: free disk
 //! space, temperature and power supply. `check` prints them.
-//!
-//! May import: `failure`.
 
 use std::path::Path;
 

@@ -1,7 +1,5 @@
 //! Exit codes: the whole table, so that scripts and systemd (`RestartPreventExitStatus`) can rely
 //! on it.
-//!
-//! May import: nothing else of this layer.
 
 use std::process::ExitCode;
 

@@ -1,7 +1,5 @@
 //! Why a command failed, for a person and for a program: a stable code, one line, and what to do
 //! about it.
-//!
-//! May import: `exit`.
 
 use std::borrow::Cow;
 use std::error::Error;

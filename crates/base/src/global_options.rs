@@ -3,8 +3,6 @@
 //! argh cannot share options between commands. So the program takes these three out before argh
 //! sees the words, and adds them to the help that argh writes. Only `config`,
 //! `sign-state` and `update` declare their own, because their structs are public.
-//!
-//! May import: `failure`, `input`, `text`.
 
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,5 @@
 //! Reads the configuration, network files, keys, names and invitations, and asks a running node.
 //! Errors tell the user what to do.
-//!
-//! May import: `exit`, `failure`, `text`.
 
 pub mod api;
 pub mod cold_file;

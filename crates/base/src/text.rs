@@ -1,6 +1,4 @@
 //! Text formats such as tables, and writing to standard output and standard error.
-//!
-//! May import: `exit`, `failure`.
 
 pub mod advice;
 pub mod network_summary;

@@ -75,7 +75,8 @@ export function Joining({ code, admission, ownKey, now }) {
  */
 export function nextSteps(overview, { status, membership, monitors, backup }, hasMonitors) {
   const own = membership?.members.find((member) => member.address === membership.own);
-  if (overview.access !== "write" || overview.leaving || !status || (hasMonitors && !monitors) || !backup || !own) return [];
+  if (overview.access !== "write" || overview.leaving || !status || (hasMonitors && !monitors) || !backup || !own)
+    return [];
   /** @type {(id: string, href: string, isDone: boolean, title: string, about: string) => Step} */
   const step = (id, href, isDone, title, about) => ({ id, href, isDone, title, about: isDone ? "" : about });
   const steps = [

@@ -3,7 +3,7 @@
 //! Its own make the backup, test the line, search for members that have a new address, and see to
 //! it that alerts are sent. The core works without them, and only the driver imports this module.
 //!
-//! May import: `host`, `disk`, `net`, `outbound`, `engine`, `http`, `health`.
+//! May import: `settings`, `documents`, `host`, `disk`, `net`, `outbound`, `engine`, `http`, `health`.
 
 use std::rc::Rc;
 

@@ -1,7 +1,7 @@
 //! Every file that a node reads or writes. It owns the LMDB database, the sign state, the key and the
 //! PoW ledger, with their locks and permissions.
 //!
-//! May import: `host`.
+//! May import: `settings`, `documents`, `host`.
 
 pub mod backup_file;
 pub mod carried_evidence;

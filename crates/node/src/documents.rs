@@ -3,7 +3,7 @@
 //!
 //! The server and its clients use the same types.
 //!
-//! May import: `units`, `settings`.
+//! May import: `settings`.
 
 use hypernode_core::contract::status::{
     BannedPeer, EndedPeer, PeerStatus, PoolEntry, UnreachedMember,

@@ -4,7 +4,7 @@
 //! wake-ups, and what connections bring, in this order: no peer can keep an operator or the clock
 //! waiting.
 //!
-//! May import: `host`, `telemetry`, `disk`, `net`, `http`, `engine`, `health`, `memory`, `apps`.
+//! May import: `settings`, `host`, `telemetry`, `disk`, `net`, `http`, `engine`, `health`, `memory`, `apps`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

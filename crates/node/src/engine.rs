@@ -5,7 +5,7 @@
 //! Nothing leaves the process here. Effects for peers and clients are returned to the driver, once
 //! the writes that must precede them are on disk. No clock is read.
 //!
-//! May import: `host`, `telemetry`, `disk`.
+//! May import: `settings`, `documents`, `host`, `telemetry`, `disk`.
 
 use std::cell::Cell;
 use std::collections::VecDeque;

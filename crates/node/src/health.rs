@@ -1,7 +1,7 @@
 //! Finds what is wrong beside the core: with files, the journal, the archive and the
 //! machine. The core's `judge` gets the results among its facts.
 //!
-//! May import: `host`, `disk`, `engine`, `archive`.
+//! May import: `settings`, `host`, `disk`, `engine`, `archive`.
 
 use std::path::Path;
 

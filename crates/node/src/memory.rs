@@ -4,7 +4,7 @@
 //! Every buffer that peers or clients can fill has a limit. `settings/memory.rs` chooses the limits,
 //! and this module adds them up.
 //!
-//! May import: `host`, `disk`, `net`, `http`.
+//! May import: `settings`, `host`, `disk`, `net`, `http`.
 
 use hypernode_core::blocks::chain;
 use hypernode_core::consensus;

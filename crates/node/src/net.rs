@@ -1,7 +1,7 @@
 //! The connections to other nodes. It owns TCP, the encrypted handshake, frames, the limits on all
 //! of them, and discovery through the router and the local network.
 //!
-//! May import: `host`, `telemetry`.
+//! May import: `settings`, `host`, `telemetry`.
 
 pub(super) mod byte_count;
 pub mod connection;

@@ -1,7 +1,7 @@
 //! The settings of a node: their table, the parsers of their values, and what follows from them.
 //! Read `settings/table.rs` first. The configuration files are read in `base/input/config.rs`.
 //!
-//! May import: `units`.
+//! May import: nothing else of the node.
 
 use std::rc::Rc;
 

@@ -2,7 +2,7 @@
 //! and `quota` decide when, `sender` checks the address, and `delivery` or the owner's own program
 //! hands it to a server.
 //!
-//! May import: `prober`.
+//! May import: no other service.
 
 pub(super) mod copies;
 pub(crate) mod delivery;

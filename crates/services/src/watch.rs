@@ -11,7 +11,7 @@
 //! when this command restarts. A list of events in the node would be simpler. But a client that
 //! starts late would miss some of them, or report them twice.
 //!
-//! May import: `alerts`, `prober`, `update`.
+//! May import: `alerts`, `update`.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

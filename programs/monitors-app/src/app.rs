@@ -1,7 +1,5 @@
 //! The monitors (§23). The package `hypernode_monitors` makes all their decisions, without IO.
 //! `task.rs` runs that machine beside the core, and `routes.rs` lets clients use it.
-//!
-//! May import: no other application.
 
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;

@@ -3,8 +3,6 @@
 //!
 //! The process that probes has no key, but only the package's service runs it as another user than
 //! the node.
-//!
-//! May import: no other service.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpStream};

@@ -1,7 +1,5 @@
 //! The key-value store, which is a process of its own: starts it when it is needed, and passes
 //! `/v1/kv` on to it.
-//!
-//! May import: no other application.
 
 use std::cell::{Cell, RefCell};
 use std::process::Command;

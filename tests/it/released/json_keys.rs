@@ -38,7 +38,7 @@ fn keys(file: &Source) -> Vec<String> {
                 keys.extend(names.map(|name| format!("{owner}.{name}")));
             } else if let Some(name) = type_name(line) {
                 // The private types of the core go to disk and wire, without the names of fields.
-                if file.path.starts_with("core/") && !line.starts_with("pub") {
+                if file.path.starts_with("crates/core/") && !line.starts_with("pub") {
                     break;
                 }
                 owner = Some(name + &std::mem::take(&mut attributes));

@@ -9,6 +9,8 @@ use crate::tidy::source::Source;
 const SUPPORTED_ATTRIBUTES: &str = "default deny_unknown_fields deserialize_with flatten other \
     rename rename_all skip skip_serializing_if tag transparent with";
 
+const COMMANDS: [&str; 2] = ["src/cli/", "src/side_products"];
+
 /// A struct or an enum.
 pub struct Definition {
     /// The full path of its module, such as `hypernode_core::types::clock`.
@@ -27,7 +29,8 @@ impl Definitions {
     pub fn parse(files: &[Source]) -> Definitions {
         let mut definitions = Definitions::default();
         // The commands have their own types, often with the API's names.
-        let files = files.iter().filter(|it| !it.path.starts_with("src/cli/"));
+        let files =
+            files.iter().filter(|it| !COMMANDS.iter().any(|folder| it.path.starts_with(folder)));
         for file in files.filter(|it| it.text.contains("serde::")) {
             let Some(module) = module_path(&file.path) else { continue };
             for item in syn::parse_file(&file.text).unwrap().items {
@@ -107,7 +110,11 @@ impl Definitions {
 /// The module of a file, or `None` if the file is not part of a library.
 fn module_path(file: &str) -> Option<String> {
     let (package, module) = file.strip_suffix(".rs")?.split_once("src/")?;
-    let suffix = package.split('/').nth_back(1).map(|it| format!("_{it}")).unwrap_or_default();
+    let suffix = package
+        .split('/')
+        .nth_back(1)
+        .map(|it| format!("_{}", it.replace('-', "_")))
+        .unwrap_or_default();
     Some(format!("hypernode{suffix}::{}", module.replace('/', "::")))
 }
 

@@ -47,6 +47,10 @@ pub fn heads(files: &[Source]) -> Vec<String> {
         .collect()
 }
 
+/// Only the program uses these packages. What is public in them is no API, so a name that says all
+/// needs no comment.
+const INTERNAL: [&str; 3] = ["crates/base/", "crates/node/", "crates/services/"];
+
 pub fn public_items(files: &[Source]) -> Vec<String> {
     const ITEMS: [&str; 8] = [
         "pub fn ",
@@ -59,7 +63,10 @@ pub fn public_items(files: &[Source]) -> Vec<String> {
         "pub static ",
     ];
     let mut complaints = Vec::new();
-    for file in files.iter().filter(|file| file.is_shipped() && !is_private(file, files)) {
+    let is_internal = |file: &Source| INTERNAL.iter().any(|it| file.path.starts_with(it));
+    for file in
+        files.iter().filter(|it| it.is_shipped() && !is_internal(it) && !is_private(it, files))
+    {
         let text: Vec<&str> = file.text.lines().collect();
         for (at, line) in text.iter().enumerate() {
             let item = line.trim_start();

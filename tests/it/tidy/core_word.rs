@@ -27,9 +27,12 @@ const CORE_WORDS: [(&str, &str); 20] = [
     ("UdpSocket", "the shell does IO"),
 ];
 
+/// The rewards are computed alike by all nodes, too.
+const WITHOUT_IO: [&str; 2] = ["crates/core/src/", "crates/rewards/src/"];
+
 pub fn core_words(files: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
-    for file in files.iter().filter(|file| file.path.starts_with("core/src/")) {
+    for file in files.iter().filter(|file| WITHOUT_IO.iter().any(|it| file.path.starts_with(it))) {
         for (number, line) in (1..).zip(file.code.lines()) {
             for (word, why) in CORE_WORDS.iter().filter(|(word, _)| has_word(line, word)) {
                 let path = &file.path;

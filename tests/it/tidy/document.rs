@@ -30,7 +30,9 @@ pub fn dependencies(files: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     let mut named = BTreeSet::new();
     let mut inside = false;
-    for line in MANIFESTS.into_iter().filter_map(text).flat_map(|manifest| manifest.lines()) {
+    let manifests =
+        files.iter().filter(|it| it.path.ends_with("Cargo.toml") && !it.path.starts_with("fuzz/"));
+    for line in manifests.flat_map(|manifest| manifest.text.lines()) {
         if line.starts_with('[') {
             inside = line.contains("dependencies]");
         } else if let Some((name, _)) = line.split_once(" = ").filter(|_| inside) {
@@ -53,20 +55,6 @@ pub fn dependencies(files: &[Source]) -> Vec<String> {
 }
 
 pub const DEPENDENCIES: &str = "docs/internals/dependencies.md";
-
-/// What the packages depend on stands in these.
-const MANIFESTS: [&str; 10] = [
-    "core/Cargo.toml",
-    "sim/Cargo.toml",
-    "programs/http/Cargo.toml",
-    "programs/runner/Cargo.toml",
-    "programs/kv/Cargo.toml",
-    "programs/etcd/Cargo.toml",
-    "programs/gateway/Cargo.toml",
-    "programs/monitors/Cargo.toml",
-    "programs/evm/Cargo.toml",
-    "Cargo.toml",
-];
 
 /// Numbers of sections that code cites must be there: they are never renumbered.
 pub fn sections(files: &[Source]) -> Vec<String> {

@@ -2,10 +2,6 @@
 
 use super::source::Source;
 
-/// The packages outside `programs/`, each with the folder of its modules.
-const PACKAGES: [(&str, &str); 3] =
-    [("hypernode_core", "core/src/"), ("hypernode_sim", "sim/src/"), ("hypernode", "src/")];
-
 /// A path that a file names, in a `use` or in its code.
 pub struct Import {
     pub line: usize,
@@ -17,16 +13,15 @@ pub struct Import {
 
 /// The package of a source file, and the file's path below that package's `src/`.
 fn package(file: &Source) -> Option<(String, &str)> {
-    if let Some(rest) = file.path.strip_prefix("programs/") {
-        let (name, path) = rest.split_once("/src/")?;
-        return Some((format!("hypernode_{name}"), path));
+    if let Some(path) = file.path.strip_prefix("src/") {
+        return Some(("hypernode".to_owned(), path));
     }
-    PACKAGES
-        .iter()
-        .find_map(|(name, folder)| Some(((*name).to_owned(), file.path.strip_prefix(folder)?)))
+    let rest = ["crates/", "programs/"].iter().find_map(|it| file.path.strip_prefix(it))?;
+    let (name, path) = rest.split_once("/src/")?;
+    Some((format!("hypernode_{}", name.replace('-', "_")), path))
 }
 
-/// The module that a file of a package is: `hypernode::shell::net` for `src/shell/net.rs`.
+/// The module that a file of a package is: `hypernode_node::net` for `crates/node/src/net.rs`.
 pub fn module(file: &Source) -> Option<String> {
     let (package, path) = package(file)?;
     match path.strip_suffix(".rs")? {
@@ -41,14 +36,14 @@ pub fn is_in(path: &str, module: &str) -> bool {
     path.strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
 }
 
-/// All paths in a file that lead into its own package, or into one of `PACKAGES`.
+/// All paths in a file that lead into its own package.
 pub fn imports(file: &Source) -> Vec<Import> {
     let (code, here) = (&file.code, module(file).unwrap_or_default());
     let tests_begin = code.find("#[cfg(test)]\nmod tests {").unwrap_or(code.len());
     let is_test_file = here.split("::").any(|name| name == "tests" || name == "fixture");
     let is_name = |c: char| c.is_alphanumeric() || c == '_' || c == ':';
     let mut found = Vec::new();
-    for first in ["crate", "super"].into_iter().chain(PACKAGES.map(|(package, _)| package)) {
+    for first in ["crate", "super"] {
         for (at, _) in code.match_indices(&format!("{first}::")) {
             if code[..at].ends_with(is_name) {
                 continue;

@@ -7,8 +7,8 @@ use std::path::Path;
 
 /// The folders and files that are checked. Everything else is generated or downloaded.
 const ROOTS: [&str; 18] = [
-    "core",
-    "sim",
+    "crates",
+    "wallet",
     "src",
     "programs",
     "tests",
@@ -55,9 +55,9 @@ impl Source {
 
     /// Whether this is Rust source of a package itself, not of its tests, examples or benches.
     pub fn is_shipped(&self) -> bool {
-        let places = ["core/src/", "sim/src/", "src/"];
-        let is_program = self.path.starts_with("programs/") && self.path.contains("/src/");
-        self.is_rust() && (is_program || places.iter().any(|place| self.path.starts_with(place)))
+        let is_in_package = ["crates/", "programs/"].iter().any(|it| self.path.starts_with(it));
+        self.is_rust()
+            && (self.path.starts_with("src/") || is_in_package && self.path.contains("/src/"))
     }
 }
 

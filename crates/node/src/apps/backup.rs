@@ -1,7 +1,5 @@
 //! Makes the backup file, and says when the last one is out of date. `restore` finishes the work of
 //! the setup page on a node that comes from such a file.
-//!
-//! May import: no other application.
 
 use std::path::Path;
 

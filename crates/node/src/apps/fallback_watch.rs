@@ -1,6 +1,4 @@
 //! Runs `hypernode watch --fallback` while there is work for it, and the owner runs no such service.
-//!
-//! May import: no other application.
 
 use std::rc::{Rc, Weak};
 

@@ -1,6 +1,4 @@
 //! The task that feeds [`HomeLine`] with observed, tests the line for it, and stores its verdicts.
-//!
-//! May import: no other application.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

@@ -1,6 +1,4 @@
 //! Saves the second contacts, time zones and board names of the members that we watch (§15).
-//!
-//! May import: no other application.
 
 use std::rc::Rc;
 

@@ -11,8 +11,6 @@
 //! by STUN (RFC 8489), or else from the router's port mapping. The answer of a STUN server never
 //! goes into a record. A hint ends with the member's next record. It has no date, since a clock may
 //! be wrong after a power cut, and an old one that somebody repeats costs only dials.
-//!
-//! May import: no other application.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
