@@ -7,6 +7,10 @@ case ${1:-} in -h | --help) exec sed -n '2,/^[^#]/s/^# \?//p' "$0" ;; esac
 
 repo=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 PATH=$PATH:/usr/sbin:/sbin # chroot is there, and a Debian user has not got it
+# SIDE_PRODUCTS=no makes a coin's build: the masternode without monitors, store and simulator.
+features=()
+[ "${SIDE_PRODUCTS:-}" != no ] || features=(--no-default-features)
+
 cache=${HYPERNODE_TOOLCHAIN:-${XDG_CACHE_HOME:-$HOME/.cache}/hypernode/toolchain}
 suite=trixie
 keyring=/usr/share/keyrings/debian-archive-keyring.gpg

@@ -26,7 +26,7 @@ licenses() {
     local crate manifest manifests
     manifests=$(cargo metadata --manifest-path "$repo/Cargo.toml" --locked --format-version 1 |
         grep -o '"manifest_path":"[^"]*"' | cut -d '"' -f 4)
-    cargo tree --manifest-path "$repo/Cargo.toml" --package "$1" --locked --edges normal,no-proc-macro --prefix none "${target[@]}" |
+    cargo tree --manifest-path "$repo/Cargo.toml" --package "$1" --locked --edges normal,no-proc-macro --prefix none "${target[@]}" "${features[@]}" |
         awk '$1 !~ /^hypernode/ { print $1 "-" substr($2, 2) }' | sort -u | while read -r crate; do
         manifest=$(grep "/$crate/Cargo.toml\$" <<<"$manifests")
         printf '\n==== %s, %s\n\n' "$crate" "$(sed -n 's/^license = "\(.*\)"/\1/p' "$manifest")"

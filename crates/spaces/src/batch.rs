@@ -14,6 +14,7 @@ use crate::limit::CALL_BYTES_MAX;
 pub const URGENT_KEY_PREFIX: &str = "hypernode-urgent-";
 /// The most bytes that an encoded [`Part`] needs in addition to its payload.
 const PART_OVERHEAD_BYTES: usize = 20;
+/// The most bytes of an entry that one [`Part`] carries.
 pub const PART_PAYLOAD_BYTES: usize = CALL_BYTES_MAX - PART_OVERHEAD_BYTES;
 
 /// A random id that distinguishes a batch from the other batches of its sender.
@@ -129,6 +130,7 @@ impl Batch {
         format!("{:032x}", u128::from_be_bytes(self.nonce))
     }
 
+    /// The text of its record.
     pub fn to_text(&self) -> String {
         Base64::encode_to_string(encode(self)).expect("it is short")
     }

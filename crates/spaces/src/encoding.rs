@@ -9,6 +9,7 @@ use crate::error::Fault;
 
 /// The BLAKE2b-256 hash of a serialised state.
 pub type StateRoot = [u8; 32];
+/// The hash function of state roots and digests.
 pub type Hasher = Blake2b<U32>;
 
 /// Encodes a value with postcard, for the disk or the wire.
@@ -27,6 +28,7 @@ pub fn digest<const BYTES: usize>(bytes: &[u8]) -> [u8; BYTES] {
     *Hasher::digest(bytes).first_chunk().expect("it is at most as long as the hash")
 }
 
+/// A root as the API shows it.
 pub fn hex(root: &StateRoot) -> String {
     Hex::encode_to_string(root).expect("it is short")
 }

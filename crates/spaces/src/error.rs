@@ -83,6 +83,7 @@ impl From<heed::Error> for Fault {
 }
 
 impl Fault {
+    /// The fault in words, for a report or a log.
     pub fn into_message(self) -> String {
         match self {
             Fault::Broken(why) => why,

@@ -44,7 +44,9 @@ pub enum Purpose {
 pub struct Ambiguous(pub String);
 
 impl Ambiguous {
+    /// The code of the error, in commands and in the API.
     pub const CODE: &str = "ambiguous";
+    /// What to do about it.
     pub const ADVICE: &str = "give the one that you mean in full";
 }
 
@@ -65,10 +67,12 @@ impl ShortForm {
             .filter(|short| short.bytes().all(|it| it.is_ascii_hexdigit()))
     }
 
+    /// Whether this is a short form of `whole`.
     pub fn matches(&self, whole: &str) -> bool {
         whole.strip_prefix(&self.start).is_some_and(|rest| rest.ends_with(&self.end))
     }
 
+    /// Like [`Self::matches`], for a hash in hex.
     pub fn matches_hash(&self, hash: &Hash) -> bool {
         // The first byte rules out most hashes without formatting them.
         let first = self.start.get(..2).and_then(|it| u8::from_str_radix(it, 16).ok());

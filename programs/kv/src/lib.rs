@@ -6,11 +6,11 @@
 #![warn(unreachable_pub)]
 
 mod answer;
-pub mod check;
+mod check;
 mod counts;
 mod lease;
 pub mod messages;
-pub mod query;
+mod query;
 mod range;
 mod refusal;
 mod retention;

@@ -25,8 +25,8 @@ def open_network(*tools):
         if tools:
             subprocess.run([REPOSITORY / "tests/system/install", *tools], check=True, stdout=subprocess.DEVNULL)
         if "HYPERNODE" not in os.environ:
-            subprocess.run(["cargo", "build", "--locked", "--release"], check=True, cwd=REPOSITORY)
-        os.environ["HYPERNODE"] = str(REPOSITORY / os.environ.get("HYPERNODE", "target/release/hypernode"))
+            subprocess.run(["cargo", "build", "--locked", "--profile=board"], check=True, cwd=REPOSITORY)
+        os.environ["HYPERNODE"] = str(REPOSITORY / os.environ.get("HYPERNODE", "target/board/hypernode"))
         if not Path(os.environ["HYPERNODE"]).is_file():
             raise SystemExit(f"there is no program {os.environ['HYPERNODE']}; correct or unset HYPERNODE")
         # With a PID namespace, nothing outlives the benchmark.

@@ -60,6 +60,7 @@ impl RecordsDocument {
 }
 
 impl<'a> RecordSearch<'a> {
+    /// A search among all records that match, also those of programs.
     pub fn new(db: &'a dyn Reader, node: &'a Node, filter: &'a Filter) -> RecordSearch<'a> {
         let index_selection = node.record_index().select(db, filter);
         RecordSearch {

@@ -16,7 +16,7 @@ use crate::disk::restore_file::LastBackup;
 use crate::documents::wallet::read_wallet_text;
 use crate::host::random;
 use crate::http::api::Access::{Read, Write};
-use crate::http::api::app::{App, list_own_monitors};
+use crate::http::api::app::App;
 use crate::http::api::route::Handler::{Async, LongBody, Sync};
 use crate::http::api::route::{Route, get, post};
 use crate::http::api::{ApiError, ApiRequest, ApiResult, NodeHandle, ok, writing};
@@ -116,7 +116,7 @@ async fn create(request: &ApiRequest<'_>) -> ApiResult {
 
 /// A backup of this moment, without the cold key.
 async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
-    let monitors = list_own_monitors(&request.service.apps, request.handle).await?;
+    let monitors = request.service.list_own_monitors().await?;
     let engine = request.engine();
     let chosen = &request.handle.settings;
     let seat = engine.seat()?;

@@ -82,6 +82,7 @@ use access::Listener;
 pub use answer::ApiResult;
 pub use answer::RawResult;
 pub use answer::ok;
+use app::MountedApp;
 pub use error::ApiError;
 pub use exchange::HttpExchange;
 use exchange::{BODY_BYTES_MAX, HEAD_BYTES_MAX};

@@ -161,3 +161,32 @@ fn media_type(name: &str) -> &'static str {
         Some(_) | None => "text/plain; charset=utf-8",
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn text(files: &PageFiles, path: &str) -> Option<String> {
+        files.find(path).map(|(_, bytes)| String::from_utf8(bytes.to_vec()).unwrap())
+    }
+
+    #[test]
+    fn screen_of_an_application_is_loaded_by_the_page_and_may_bring_its_own() {
+        let screen = Screen { files: vec![("a.js", "script".into()), ("b.html", "page".into())] };
+        let files = PageFiles::with_screens([screen].into_iter());
+
+        let loader = "import screen0 from \"./a.js\";\nexport const SCREENS = [screen0];\n";
+        assert_eq!(text(&files, "/page/screens.js").unwrap(), loader);
+        assert_eq!(text(&files, "/page/a.js").unwrap(), "script");
+        assert_eq!(text(&files, "/b").unwrap(), "page");
+        assert_eq!(files.find_redirect("/b/").unwrap(), "../b");
+    }
+
+    #[test]
+    fn node_without_applications_has_none_of_their_files() {
+        let files = PageFiles::with_screens([].into_iter());
+
+        assert_eq!(text(&files, "/page/screens.js").unwrap(), "export const SCREENS = [];\n");
+        assert_eq!((text(&files, "/page/a.js"), files.find_redirect("/b/")), (None, None));
+    }
+}

@@ -12,7 +12,7 @@ use super::{data_dir, file_error};
 use crate::disk::restore_file::PendingRestore;
 use crate::documents::restore::{RestoreConfirmation, RestoreDocument};
 use crate::engine::Engine;
-use crate::http::api::app::{MountedApp, find_monitor_keeper};
+use crate::http::api::app::MountedApp;
 use crate::http::api::{ApiError, ApiRequest, ApiResult, NodeHandle, ok};
 
 /// The pause between two attempts to add the monitors. They end once the node is a member.
@@ -26,7 +26,7 @@ pub(crate) fn spawn_restore(
 ) -> Task<()> {
     let pending = read(&handle).inspect_err(|it| log::error!("{}", it.message)).unwrap_or_default();
     let mut left_over = PendingRestore::default();
-    match find_monitor_keeper(&apps) {
+    match MountedApp::find_monitor_keeper(&apps) {
         Some(keeper) => {
             keeper.carry(&handle, &pending.monitors);
             handle.engine_mut().board.monitors_to_restore = pending.monitors.len();
@@ -55,7 +55,7 @@ pub(crate) fn spawn_restore(
 
 /// Returns whether the restore is complete.
 async fn adopt_monitors(apps: &[MountedApp], handle: &NodeHandle) -> Result<bool, ApiError> {
-    match find_monitor_keeper(apps) {
+    match MountedApp::find_monitor_keeper(apps) {
         Some(keeper) => keeper.adopt(handle).await,
         None => Ok(handle.engine().node()?.knows_own_past()),
     }

@@ -22,7 +22,6 @@ use super::node_handle::NodeHandle;
 use super::request::ApiRequest;
 use super::route::{BoxFuture, Route};
 use crate::disk::backup_file::CarriedMonitor;
-use crate::disk::restore_file::PendingRestore;
 use crate::documents::SpaceDocument;
 use crate::engine::Engine;
 use crate::http::page::Screen;
@@ -115,22 +114,9 @@ impl MountedApp {
         let app = Rc::new(app);
         MountedApp { routes: app.routes().into(), state: app.clone(), app }
     }
-}
 
-/// The keeper of the monitors, unless the program is built without them.
-pub(crate) fn find_monitor_keeper(apps: &[MountedApp]) -> Option<&dyn MonitorKeeper> {
-    apps.iter().find_map(|it| it.app.monitor_keeper())
-}
-
-/// The monitors that go into a backup, or to a new node. A program without a keeper passes on those
-/// that a backup has brought to it.
-pub(crate) async fn list_own_monitors(apps: &[MountedApp], handle: &NodeHandle) -> OwnMonitors {
-    if let Some(keeper) = find_monitor_keeper(apps) {
-        return keeper.list_own(handle).await;
+    /// The keeper of the monitors, unless the program is built without them.
+    pub(crate) fn find_monitor_keeper(apps: &[MountedApp]) -> Option<&dyn MonitorKeeper> {
+        apps.iter().find_map(|it| it.app.monitor_keeper())
     }
-
-    let pending = handle.data_dir.as_deref().map(PendingRestore::read).transpose();
-    let pending = pending
-        .map_err(|error| ApiError::storage_failed(error.to_string(), "see `hypernode check`"))?;
-    Ok(pending.unwrap_or_default().monitors)
 }

@@ -17,7 +17,6 @@ use smol::Timer;
 use smol::future::FutureExt;
 
 use super::answer::{ApiResult, ask_core, ok};
-use super::app::list_own_monitors;
 use super::change_state::{ChangeProgress, ChangeState};
 use super::node_handle::NodeHandle;
 use super::request::ApiRequest;
@@ -340,7 +339,7 @@ async fn start_over(service: &ApiState) -> StepResult {
         return Ok(progress);
     }
 
-    let monitors = match list_own_monitors(&service.apps, &service.handle).await {
+    let monitors = match service.list_own_monitors().await {
         _ if change.has_new_order() => return Ok(None),
         Err(error) if !change.may_skip_monitors.get() => {
             let message = format!("your monitors cannot be taken along yet: {}", error.message);

@@ -15,12 +15,11 @@ use hypernode_core::types::network::Parameter;
 
 use super::access::Access::{self, Owner, Read, Write, WriteData};
 use super::answer::{ApiResult, RawResult};
-use super::app::MountedApp;
 use super::request::ApiRequest;
 use super::{
-    ApiError, HttpExchange, chain, cold_key, figures, invitations, masternode, members, metrics,
-    node_change, overview, payouts, public_list, records, registration_change, registrations,
-    restart, session, settings, stamps, stream, tokens, trust, updates,
+    ApiError, HttpExchange, MountedApp, chain, cold_key, figures, invitations, masternode, members,
+    metrics, node_change, overview, payouts, public_list, records, registration_change,
+    registrations, restart, session, settings, stamps, stream, tokens, trust, updates,
 };
 use crate::http::page;
 use Handler::{Async, LongBody, PageFile, Raw, Stream, Sync, WriteRecords};

@@ -15,13 +15,14 @@ use hypernode_http::server::Connection;
 use hypernode_http::signal::Signal;
 use smol::lock::Semaphore;
 
-use super::app::MountedApp;
 use super::change_state::NodeChange;
 use super::error::ApiError;
 use super::history::StatusHistory;
 use super::login::Login;
-use super::{ApiContext, NodeHandle};
+use super::{ApiContext, MountedApp, NodeHandle};
+use crate::disk::backup_file::CarriedMonitor;
 use crate::disk::lmdb::StoreError;
+use crate::disk::restore_file::PendingRestore;
 use crate::disk::tokens::TokenFile;
 use crate::disk::{ledger, update_status};
 use crate::documents::SharesDocument;
@@ -218,6 +219,19 @@ impl ApiState {
     pub(super) fn refresh_stale_health_problems(&self, now: Monotonic) {
         if now.since(self.health_checked_at.get()) >= HEALTH_AGE_MS_MAX {
             self.refresh_health_problems();
+        }
+    }
+
+    /// The monitors that go into a backup, or to a new node. A program without monitors passes on
+    /// those that a backup has brought to it.
+    pub(crate) async fn list_own_monitors(&self) -> Result<Vec<CarriedMonitor>, ApiError> {
+        if let Some(keeper) = MountedApp::find_monitor_keeper(&self.apps) {
+            return keeper.list_own(&self.handle).await;
+        }
+
+        match self.handle.data_dir.as_deref().map(PendingRestore::read).transpose() {
+            Ok(pending) => Ok(pending.unwrap_or_default().monitors),
+            Err(error) => Err(ApiError::storage_failed(error.to_string(), "see `hypernode check`")),
         }
     }
 

@@ -315,16 +315,14 @@ fn head_is_answered_like_get_without_the_body() {
 
 #[test]
 fn page_with_a_slash_at_the_end_leads_to_the_page() {
-    for page in ["masternodes", "status"] {
-        let answer = serve(Vec::new(), move |socket| {
-            let mut stream = std::os::unix::net::UnixStream::connect(socket).expect("it listens");
-            write!(stream, "GET /{page}/?from=chat HTTP/1.0\r\n\r\n").expect("it reads");
-            std::io::read_to_string(stream).expect("text")
-        });
+    let answer = serve(Vec::new(), move |socket| {
+        let mut stream = std::os::unix::net::UnixStream::connect(socket).expect("it listens");
+        write!(stream, "GET /masternodes/?from=chat HTTP/1.0\r\n\r\n").expect("it reads");
+        std::io::read_to_string(stream).expect("text")
+    });
 
-        assert!(answer.contains(" 301 "), "{answer}");
-        assert!(answer.contains(&format!("location: ../{page}\r\n")), "{answer}");
-    }
+    assert!(answer.contains(" 301 "), "{answer}");
+    assert!(answer.contains("location: ../masternodes\r\n"), "{answer}");
 }
 
 #[test]
