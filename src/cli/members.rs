@@ -4,6 +4,7 @@
 //! May import: `health`.
 
 pub(super) mod command;
+pub(super) mod notice;
 pub(super) mod outages;
 pub(super) mod payouts;
 pub(super) mod registry;

@@ -31,7 +31,7 @@ inBrowser(async (tab) => {
   const [name] = await tab.texts("#directory tbody b");
   await tab.page.goto(`${address}masternodes#/node/${name}`);
   await tab.sees("#directory .facts", owner);
-  const ownPaths = /^(masternodes($|#)|page\/|overview\/masternodes\?)/;
+  const ownPaths = /^(masternodes($|#)|page\/|overview\/(masternodes\?|notices$))/;
   assert.deepEqual(
     tab.requests.filter((url) => !ownPaths.test(url.replace(address, ""))),
     [],

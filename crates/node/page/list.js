@@ -5,6 +5,7 @@ import { coins, count, duration, moment, number, roughCoins } from "./format.js"
 import { Banner, say } from "./health.js";
 import { Chart, Figure, PayoutRow, describeNext, qualifier } from "./income.js";
 import { usePublic } from "./live.js";
+import { PublicNotices } from "./notices.js";
 import { Field, typed } from "./tools.js";
 import { Card, Header, Main, Problem, hint, html, renderPage, useState } from "./ui.js";
 
@@ -143,6 +144,7 @@ function List({ route }) {
     ${matching > limit && limit < ROWS_MAX && html`<button onClick=${() => setLimit(Math.min(limit * 5, ROWS_MAX))}>Show more</button>`}`;
 
   const everybody = html`
+    <${PublicNotices} />
     <${Offer} list=${list} />
     <${Card} id="directory" title="Masternodes" aside=${number(matching)}>
       <${Field} type="search" label="Find yours by its address, owner or reward address" maxlength=${SEARCH_CHARS_MAX} value=${search} onInput=${typed(setSearch)} />

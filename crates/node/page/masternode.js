@@ -10,6 +10,7 @@ import { useFacts } from "./home.js";
 import { Earnings, Payouts, Share } from "./income.js";
 import { LogIn } from "./login.js";
 import { Needs, findNeeds } from "./needs.js";
+import { OwnNotices } from "./notices.js";
 import { Registered, Registering, useMasternode } from "./registration.js";
 import { Problem, html, useState } from "./ui.js";
 
@@ -139,6 +140,7 @@ export function MasternodeHome({ live, overview }) {
     ${hasTrouble ? html`<${Health} live=${{ ...live, overview: { ...overview, reasons } }} />` : html`<${Banner} ...${addLaunch(summary, overview)} />`}
     ${!live.error && html`<${Problem} error=${error} />`}
     <${Restoring} />
+    <${OwnNotices} />
     ${overview.access === "none" && html`<div class="view"><${LogIn} overview=${overview} /></div>`}
     ${
       masternode?.shares.income &&

@@ -84,6 +84,10 @@
  * @typedef {"up" | "down" | "unknown" | "paused"} MonitorState
  * @typedef {{name: string, member: string, state: MonitorState, down_since: number | null, hours: Array<Period>, days: Array<Period>,
  *   incidents: Array<Incident>, probes: Array<[number, boolean]> | null}} MonitorSummary
+ * @typedef {{notices: Array<{id: string, text: string, answers: Array<string>, ends_at: number, is_open: boolean,
+ *   result: {shares: Array<number>, all_shares: number, members: number, largest_payee_shares: number, is_final: boolean} | null,
+ *   why_no_result: string | null, own_answer: number | null, own_shares: number | null}>, postings: Array<{id: string, text: string,
+ *   answers: Array<string>, ends_at: number, readers: Array<string>, needed: number, is_own: boolean}>}} Notices
  * @typedef {{version: string, access: "none" | "read" | "write",
  *   health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed", reasons: Array<Reason>, network: string,
  *   public: boolean, name: string, time: number, slot_ms: number, round_ms: number, text_max: number, height: number,
@@ -171,10 +175,10 @@
  *   ruling: "halts" | "older" | "listed", held: Hex32, rival: Hex32}>, chain_tips?: number, refused_blocks?: Record<string, number>,
  *   admission: Admission | null, switch: {height: number | null, waits_for: Array<string>, waits_for_count: number,
  *   voted: boolean} | null, spaces: Array<Space>, tasks: Array<{name: string, restarts: number, down: string | null}>,
- *   away: Array<{member: string, since: number, switched_off: boolean}>, turns: {forged: number, lost: number, missed: number,
- *   pending: number, recent: Array<{round: number, slot: number, starts_at: number,
- *   outcome: "forged" | "lost" | "missed" | "pending" | "unknown", sealed: boolean, hash: Hex32 | null, why: string | null,
- *   outage: "power_off" | "line_down" | "stopped" | "unreachable" | "moved" | "unknown" | null}>} | null}} Status
+ *   away: Array<{member: string, since: number, switched_off: boolean}>, notices: Array<{id: string, text: string, answers: Array<string>,
+ *   ends_at: number}>, turns: {forged: number, lost: number, missed: number, pending: number, recent: Array<{round: number, slot: number,
+ *   starts_at: number, outcome: "forged" | "lost" | "missed" | "pending" | "unknown", sealed: boolean, hash: Hex32 | null,
+ *   why: string | null, outage: "power_off" | "line_down" | "stopped" | "unreachable" | "moved" | "unknown" | null}>} | null}} Status
  * @typedef {{id: number, at: number, kind: "block" | "vote" | "seal", from: string, to: string}} Traffic
  * @typedef {{from: string | null, operation: string, data: string | null, command: string | null, ip: string | null, port: number,
  *   ip_source: string | null, collateral: string, fee: string | null, balance: string | null, missing: string | null,

@@ -46,6 +46,7 @@ const OWN_GROUPS: [CommandGroup; 7] = [
             ("outages", "list when members were out, and why"),
             ("payouts", "list the coins that you have received"),
             ("rewards", "show what each member earned, or share a sum"),
+            ("notice", "show, answer or post notices and polls"),
             ("registry", "register, or show who is registered"),
         ]),
     },

@@ -27,8 +27,8 @@ const CORE_WORDS: [(&str, &str); 20] = [
     ("UdpSocket", "the shell does IO"),
 ];
 
-/// The rewards are computed alike by all nodes, too.
-const WITHOUT_IO: [&str; 2] = ["crates/core/src/", "crates/rewards/src/"];
+/// Rewards and polls are computed alike by all nodes, too.
+const WITHOUT_IO: [&str; 3] = ["crates/core/src/", "crates/notices/src/", "crates/rewards/src/"];
 
 pub fn core_words(files: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();

@@ -19,6 +19,10 @@ use crate::types::record::Record;
 const HIDDEN_TOPICS_MAX: usize = 16;
 /// The most waiting records that an answer lists.
 const WAITING_RECORDS_MAX: usize = 50;
+/// The most bytes that [`RecordSearch::read_newest`] reads.
+const NEWEST_BYTES_MAX: usize = 4 << 20;
+/// It asks for so many records at a time, to keep within those bytes.
+const RECORDS_PER_SEARCH: usize = 16;
 /// How the topics of the store and of the EVM begin.
 const BUILT_IN_PROGRAMS: [&str; 2] = ["kv1:", "evm1:"];
 
@@ -136,6 +140,31 @@ impl<'a> RecordSearch<'a> {
         page.follow_from = page.follow_from.min(self.node.sealed_height().next());
         page.older = page.older.filter(|older| *older > lowest);
         page
+    }
+
+    /// The newest `count` records in the blocks from `lowest` to `highest`, in no order, and whether
+    /// older ones are left out. Unlike one search, this goes on until it has them, or 4 MiB of them.
+    pub fn read_newest(
+        &self,
+        lowest: Height,
+        highest: Height,
+        count: usize,
+    ) -> (Vec<RecordDocument>, bool) {
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        let mut position = (highest >= lowest).then(|| (highest.next(), 0));
+        while let Some((before, skip)) = position {
+            if records.len() >= count || bytes >= NEWEST_BYTES_MAX {
+                return (records, true);
+            }
+
+            let count = Some(RECORDS_PER_SEARCH.min(count - records.len()));
+            let page = self.search_backward(lowest, before, PageRequest { count, skip });
+            position = page.older.map(|it| (it, page.skip)).filter(|it| *it != (before, skip));
+
+            bytes += page.records.iter().map(|it| it.content.len()).sum::<usize>();
+            records.extend(page.records);
+        }
+        (records, false)
     }
 
     /// The newest matching records of this node that no block holds yet, the oldest first.

@@ -6,6 +6,7 @@ use hypernode_core::contract::status::Status;
 use hypernode_core::friends::admission::AdmissionProgress;
 use hypernode_core::node::SwitchStatus;
 use hypernode_core::report::health::Verdict;
+use hypernode_notices::document::NoticeText;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -45,6 +46,9 @@ pub struct StatusDocument {
     pub tasks: Vec<TaskReport>,
     #[serde(default)]
     pub away: Vec<AwayDocument>,
+    /// The notices and polls of a coin's maintainers that have not ended.
+    #[serde(default)]
+    pub notices: Vec<NoticeText>,
     /// What became of the node's turns. Null if the node cannot read that.
     #[serde(default, deserialize_with = "if_understood")]
     pub turns: Option<TurnsDocument>,
@@ -88,6 +92,7 @@ impl StatusDocument {
             spaces: Vec::new(),
             tasks: Vec::new(),
             away: Vec::new(),
+            notices: Vec::new(),
             turns: None,
         }
     }

@@ -55,6 +55,7 @@ mod members;
 pub mod metrics;
 pub mod node_change;
 pub mod node_handle;
+mod notices;
 mod overview;
 mod past;
 mod payouts;
@@ -103,6 +104,7 @@ pub const MEMORY_BYTES: usize = 2
     + service::sealed_answers::READ_AHEAD_BYTES_MAX
     + hypernode_core::coin::registry::leavers::DEPARTURES_BYTES
     + crate::documents::public_list::MEMORY_BYTES
+    + service::notices::MEMORY_BYTES
     + APPS_MEMORY_BYTES
     + login::MEMORY_BYTES;
 /// The part of [`MEMORY_BYTES`] that all applications share.

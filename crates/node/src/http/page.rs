@@ -46,6 +46,7 @@ static FILES: &[(&str, &str)] = include_files![
     "membership.js",
     "needs.js",
     "network-state.js",
+    "notices.js",
     "picture.js",
     "plot.js",
     "publishers.js",

@@ -7,7 +7,8 @@
 //! - `HN_EVENT`: `member_away`, `member_back`, `outage` (our power or internet was off), `cut_off`
 //!   (this node has reached hardly any other for eight minutes), `seal_late`, `slot_missed`,
 //!   `decision_open`, `disk`, `clock`, `update`, `trouble` (anything else), `over` (one of these
-//!   has ended), `monitor_down`, `monitor_up`, `certificate` or `test`.
+//!   has ended), `monitor_down`, `monitor_up`, `certificate` or `test`. A notice of a coin's
+//!   maintainers is an `update`, and a poll is `decision_open`.
 //! - `HN_MEMBER`: the member that the message is about, if any.
 //! - `HN_TIME`: when it happened, in Unix seconds.
 //! - `HN_SUBJECT` and `HN_TEXT`: the message, in UTF-8.

@@ -28,6 +28,8 @@ use hypernode_node::documents::{
 };
 use hypernode_node::health::machine::find_hardware_problems;
 use hypernode_node::host::clock::SystemClock;
+use hypernode_notices::document::NoticeText;
+use hypernode_units::date;
 use serde::{Deserialize, Serialize};
 
 use super::{coin, switch_off};
@@ -145,6 +147,11 @@ impl Condition {
         self.event == Event::Trouble && self.subject.as_deref().is_some_and(is_unsteady)
     }
 
+    /// Whether the condition is told once and has no all-clear, so that nobody waits for its end.
+    pub(super) fn is_only_news(&self) -> bool {
+        matches!(self.event, Event::Update | Event::DecisionOpen | Event::Over)
+    }
+
     /// Whether the condition can come from members being out of reach.
     pub(super) fn needs_members(&self) -> bool {
         let kind = ReasonKind::of(self.subject.as_deref().unwrap_or_default());
@@ -192,6 +199,7 @@ impl PollFindings {
             let holder = status.holder.take();
             facts.line = fetch_line(api);
             let own = status.status.as_ref().map(|it| (it.public_key, it.round_ms));
+            facts.conditions.extend(status.notices.iter().map(maintainers_condition));
             facts.add_node_conditions(&answer, status, &members);
             facts.add_absences(answer);
 
@@ -540,6 +548,21 @@ fn storage_condition(answer: &StatusDocument) -> Option<Condition> {
 
 fn notice_condition(notice: switch_off::Notice) -> Condition {
     let condition = Condition::new(Event::Over, Some(notice.subject), notice.text);
+    Condition { is_certain: true, ..condition }
+}
+
+/// What a coin's maintainers tell or ask. It has no event of its own, since the release before this
+/// one could not read our memory then.
+pub(super) fn maintainers_condition(notice: &NoticeText) -> Condition {
+    let (event, text) = match notice.answers.is_empty() {
+        true => (Event::Update, format!("Your coin's maintainers say: {}", notice.text)),
+        false => {
+            let end = date::format_in_words(notice.ends_at);
+            let how = format!("You can answer on your board's page until {end}.");
+            (Event::DecisionOpen, format!("Your coin's maintainers ask: {} {how}", notice.text))
+        }
+    };
+    let condition = Condition::new(event, Some(format!("notice {}", notice.id)), text);
     Condition { is_certain: true, ..condition }
 }
 

@@ -12,7 +12,7 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::watch::Occasion;
 use hypernode_node::documents::{WatchDocument, WatchOrder};
 
-use super::condition::{IsolationLevel, PollFindings};
+use super::condition::{Condition, IsolationLevel, PollFindings};
 use super::side_alerts::ChangePoll;
 use crate::alerts::message::Message;
 use crate::alerts::queue::describe_failure;
@@ -71,8 +71,8 @@ pub(super) type PollResult = Result<Option<(PollFindings, Vec<Message>)>, Failur
 
 impl Lull {
     fn after(now: u64, answer: String, facts: &PollFindings) -> Option<Lull> {
-        let is_all_well =
-            facts.is_settled && facts.conditions.is_empty() && facts.notices.is_empty();
+        let has_only_news = facts.conditions.iter().all(Condition::is_only_news);
+        let is_all_well = facts.is_settled && has_only_news && facts.notices.is_empty();
         let has_long_rounds = facts.coin_round_seconds >= LULL_ROUND_SECONDS_MIN;
         (is_all_well && has_long_rounds).then_some(Lull { answer, until: now + LULL_SECONDS })
     }
@@ -181,7 +181,6 @@ impl Poller {
 
 #[cfg(test)]
 mod tests {
-    use super::super::condition::Condition;
     use super::*;
     use crate::alerts::message::Event;
 
@@ -195,6 +194,14 @@ mod tests {
         assert!(lull.lasts(129, "nobody"));
         assert!(!lull.lasts(130, "nobody"));
         assert!(!lull.lasts(105, "anna"));
+    }
+
+    #[test]
+    fn notice_that_stands_for_weeks_does_not_keep_the_lull_from_beginning() {
+        let conditions = vec![Condition::new(Event::Update, None, String::new())];
+        assert!(
+            Lull::after(0, String::new(), &PollFindings { conditions, ..all_is_well() }).is_some()
+        );
     }
 
     #[test]

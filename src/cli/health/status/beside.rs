@@ -5,20 +5,22 @@ use hypernode_core::types::text::plain;
 use hypernode_node::documents::{AwayDocument, SpaceDocument, StatusDocument};
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::host::system_support::{OS_UPGRADE_ADVICE, OsSupport};
+use hypernode_notices::document::NoticeText;
 use hypernode_spaces::phase::Phase;
 use hypernode_units::date;
 use hypernode_units::number::format_bytes;
 
 use super::Lines;
 
-/// Adds upgrade, absent members, monitors, key spaces, tasks and system support. `monitors` is
+/// Adds notices, upgrade, absent members, monitors, key spaces, tasks and system support. `monitors` is
 /// their summary, and whether all is well with them.
 pub(super) fn add_extra_status(
     lines: &mut Lines,
     answer: &StatusDocument,
     monitors: Option<(String, bool)>,
 ) {
-    let StatusDocument { spaces, tasks, switch, away, .. } = answer;
+    let StatusDocument { spaces, tasks, switch, away, notices, .. } = answer;
+    notices.iter().for_each(|it| add_notice(lines, it));
     switch.iter().filter_map(describe_switch).for_each(|it| lines.add("upgrade", &it, true));
     away.iter().for_each(|member| lines.add("away", &away_sentence(member), false));
     monitors.iter().for_each(|(text, is_well)| lines.add("monitors", text, *is_well));
@@ -31,6 +33,13 @@ pub(super) fn add_extra_status(
     let now = SystemClock::start().now().wall;
     if let Some(support) = OsSupport::of_machine().filter(|support| support.ends_soon(now)) {
         lines.add("system", &format!("{}: {OS_UPGRADE_ADVICE}", support.sentence()), false);
+    }
+}
+
+fn add_notice(lines: &mut Lines, NoticeText { text, answers, .. }: &NoticeText) {
+    match answers.is_empty() {
+        true => lines.add("notice", &format!("The maintainers say: {text}"), false),
+        false => lines.add("poll", &format!("{text} `hypernode notice` shows the answers."), false),
     }
 }
 

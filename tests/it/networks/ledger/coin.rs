@@ -80,6 +80,11 @@ impl Coin {
         coin
     }
 
+    /// From now on, this node reads a ledger.
+    pub fn add_ledger(&mut self, node: usize, ledger: &str) {
+        self.files.insert(node, LedgerFile::new(&self.path(ledger)));
+    }
+
     fn path(&self, ledger: &str) -> PathBuf {
         self.mesh.folder.path().join(ledger)
     }

@@ -26,10 +26,17 @@ fn keeper(number: u8) -> SecretKey {
 
 /// Anna is the only reader, and ben has a ledger too. The keepers 1 to 3 have the restart keys.
 pub(super) fn launch() -> Coin {
+    launch_with_readers(1)
+}
+
+/// The same, with so many of the first founders as readers.
+pub(super) fn launch_with_readers(count: usize) -> Coin {
     let keys = [1, 2, 3].map(|it| keeper(it).public().to_string());
-    let reader = key(ANNA).public();
-    let lines = format!("readers = [\"{reader}@127.1.0.1\"]\nrestart_keys = {keys:?}\n[rules]\n");
-    let mut coin = Coin::launch_with([Some(MAIN), Some(MAIN), None, None, None, None], &lines);
+    let reader = |node| format!("{}@127.1.0.{}", key(node).public(), node + 1);
+    let readers = Vec::from_iter((0..count).map(reader));
+    let lines = format!("readers = {readers:?}\nrestart_keys = {keys:?}\n[rules]\n");
+    let ledgers = std::array::from_fn(|node| (node < count.max(2)).then_some(MAIN));
+    let mut coin = Coin::launch_with(ledgers, &lines);
     for number in 1..=4 {
         let path = coin.mesh.folder.path().join(format!("{number}.pem"));
         fs::write(&path, keeper(number).to_pem()).unwrap();
@@ -70,7 +77,7 @@ impl Coin {
     }
 
     /// Runs until the seal slot of a round in which seals count as stalled.
-    fn pass_stall(&mut self) {
+    pub(super) fn pass_stall(&mut self) {
         self.pass_rounds(3);
         self.pass_until("a seal slot", |mesh| mesh.status(ANNA).seal_slot);
     }

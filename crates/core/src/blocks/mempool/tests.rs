@@ -5,14 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Mempool;
 use crate::contract::limits::Limits;
-use crate::fixture::{self, ChainBuilder};
+use crate::fixture::{self, ChainBuilder, Disk};
 use crate::rules::refusal::Refusal;
 use crate::rules::state::ChainState;
+use crate::types::block::BlockBody;
+use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::codec;
-use crate::types::hash::{Hash, TxId};
-use crate::types::key::{PublicKey, Signature};
-use crate::types::record::Record;
+use crate::types::hash::{Hash, TxId, hash};
+use crate::types::key::{PublicKey, SecretKey, Signature};
+use crate::types::network::Founder;
+use crate::types::record::{Record, TOPIC_MAX};
 use crate::types::rng::Rng;
 use crate::types::tx::{Body, Tx};
 
@@ -311,4 +314,42 @@ fn messages_that_the_chain_holds_make_room_for_new_ones() {
         assert!(test.mempool.txs.len() <= limits.messages);
         assert!(test.mempool.bytes <= limits.message_bytes);
     }
+}
+
+/// All members of a full registry answer a poll at the moment at which they send their heartbeats.
+#[test]
+fn round_holds_a_short_record_of_every_member_and_loses_no_heartbeat() {
+    let key_of = |number: usize| SecretKey::from_seed(hash("member", &[&number.to_be_bytes()]).0);
+    let keys = Vec::from_iter((0..REGISTRY_MAX).map(key_of));
+    let mut network = (*fixture::coin_network(1, &[])).clone();
+    let founder =
+        |key: &SecretKey| Founder { public_key: key.public(), ..network.founders[0].clone() };
+    network.founders = keys.iter().map(founder).collect();
+    let builder = ChainBuilder::with_keys(network.into(), keys.iter().cloned());
+
+    // The limits of the boards with the least memory.
+    let limits = Limits { messages: 8_192, message_bytes: 2 << 20, ..Limits::default() };
+    let mut test = Fixture { state: builder.state(), builder, mempool: Mempool::new(limits) };
+    let (round, now) = (Round(0), test.start_of(0));
+    let record = Record { number: 1, topic: "t".repeat(TOPIC_MAX), content: "5".to_owned() };
+    for key in &keys {
+        let ChainBuilder { network, verifier, .. } = &test.builder;
+        let answer = Tx::sign(round, Body::Record(record.clone()), key, network, verifier);
+        let heartbeat = test.builder.heartbeat(key, round, 1);
+        assert_eq!([answer, heartbeat].map(|it| test.accept(&it, now)), [Ok(()), Ok(())]);
+    }
+
+    let mut tip = *test.builder.chain(&Disk::default()).tip();
+    let mut taken = Vec::new();
+    for slot in 0..9 {
+        let candidates = test.mempool.candidates().map(|it| it.tx).collect();
+        let block = test.builder.block(&tip, &test.state, (round, Slot(slot)), candidates, 0);
+        test.state.apply(&block.header.header, &block.messages);
+        test.mempool.joined(&BlockBody::from(block.messages.clone()));
+        taken.extend(block.messages.iter().map(|it| matches!(it.body, Body::Heartbeat { .. })));
+        tip = fixture::end_of(&block);
+    }
+
+    assert_eq!(taken.len(), 2 * REGISTRY_MAX, "9 of a round's 19 blocks hold them all");
+    assert_eq!(taken[..5_000].iter().filter(|it| **it).count(), REGISTRY_MAX);
 }

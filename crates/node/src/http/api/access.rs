@@ -13,6 +13,7 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::record::MONITORS_TOPIC;
 use hypernode_http::RequestSender;
+use hypernode_notices::notice::is_notice_topic;
 use hypernode_rewards::{payout, plan};
 use hypernode_spaces::access::is_runner_only_record;
 use serde::Serialize;
@@ -161,10 +162,11 @@ impl Access {
             ));
         }
 
-        // An order of a cold key makes the members vote, a monitor makes their boards probe, and
-        // holders believe what a reader says about payouts.
+        // An order of a cold key makes the members vote, a monitor makes their boards probe, holders
+        // believe what a reader says, and an answer to a poll has the holder's weight.
         let statements = [cold_key::TOPIC, MONITORS_TOPIC, payout::TOPIC, plan::TOPIC];
-        if statements.contains(&topic.as_str()) && self < Access::Write {
+        if (statements.contains(&topic.as_str()) || is_notice_topic(topic)) && self < Access::Write
+        {
             Err(data_only_token_error())
         } else {
             Ok(())

@@ -9,6 +9,7 @@ use hypernode_core::report::health::{Health, Reason, Verdict};
 use hypernode_core::report::reasons::Explanation;
 use hypernode_core::report::standing::Leaving;
 use hypernode_core::types::network::Source;
+use hypernode_notices::document::NoticeText;
 use serde::Serialize;
 
 use super::access::Access;
@@ -187,6 +188,9 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
         }
         document.holder = masternode::describe(request, holder);
         document.away = away_and_followed(request, node);
+        let notices = request.service.shown_notices(&engine);
+        document.notices =
+            notices.iter().filter(|it| now.wall < it.ends_at).map(NoticeText::of).collect();
         document.switch = node.rule_switch_status(now);
         document.status = Some(status);
         document.admission = admission;

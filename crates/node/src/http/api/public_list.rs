@@ -18,7 +18,7 @@ pub(super) fn is_on(service: &ApiState) -> bool {
     handle.settings.configured.has_public_list && handle.engine().network().source == Source::Ledger
 }
 
-fn require_on(service: &ApiState) -> Result<(), ApiError> {
+pub(super) fn require_on(service: &ApiState) -> Result<(), ApiError> {
     let error = || {
         let message = "this node shows no public list of masternodes";
         let action = "on a coin's network, its owner can set public_list = \"on\"";

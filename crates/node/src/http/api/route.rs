@@ -18,7 +18,7 @@ use super::answer::{ApiResult, RawResult};
 use super::request::ApiRequest;
 use super::{
     ApiError, HttpExchange, MountedApp, chain, cold_key, figures, invitations, masternode, members,
-    metrics, node_change, overview, payouts, public_list, records, registration_change,
+    metrics, node_change, notices, overview, payouts, public_list, records, registration_change,
     registrations, restart, session, settings, stamps, stream, tokens, trust, updates,
 };
 use crate::http::page;
@@ -75,6 +75,10 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .text_options(&["layout", "ticker"]),
         get("/v1/payouts/announcements", Read, Sync(payouts::show_announcements))
             .summary("The plan and the reports of payouts that this node believes"),
+        get("/v1/notices", Read, Async(|it| Box::pin(notices::show(it))))
+            .summary("The notices and polls of a coin's maintainers, with their results"),
+        post("/v1/notices", Write, Async(|it| Box::pin(notices::change(it))))
+            .summary("Answer a poll; on a reader also post, confirm or withdraw a notice"),
         get("/v1/ledger/registrations", Read, Sync(registrations::show))
             .summary("When each node was registered, and which blocks count for some sealed rounds")
             .numeric_options(&["from", "to"]),
@@ -200,6 +204,8 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .numeric_options(&["after"]),
         get("/overview/days", Access::None, Sync(overview::serve_daily_uptime))
             .summary("The members' last 30 days"),
+        get("/overview/notices", Access::None, Async(|it| Box::pin(notices::show_public(it))))
+            .summary("The notices and the results of polls, if `public_list` is on"),
         get("/overview/masternodes", Access::None, Sync(public_list::serve))
             .summary("The masternodes as of the newest seal, if `public_list` is on")
             .numeric_options(&["offset", "limit"])

@@ -34,11 +34,13 @@ use crate::host::tasks::JobSupervisor;
 use crate::http::page::PageFiles;
 use crate::settings::value::HttpPortConfig;
 use block_cache::BlockCache;
+use notices::NoticeCache;
 use payouts::Payouts;
 use sealed_answers::SealedAnswers;
 use traffic::RecentTraffic;
 
 pub(crate) mod block_cache;
+pub(super) mod notices;
 mod payouts;
 pub(super) mod sealed_answers;
 mod traffic;
@@ -62,6 +64,7 @@ pub struct ApiState {
     pub shares: RefCell<Option<((SealRef, u64), SharesDocument)>>,
     pub public_list: RefCell<Option<PublicList>>,
     pub payouts: RefCell<Payouts>,
+    pub(super) notices: RefCell<NoticeCache>,
     departures: RefCell<Departures>,
     pub change: NodeChange,
     pub long_body_permits: Semaphore,
@@ -103,6 +106,7 @@ impl ApiState {
             shares: RefCell::default(),
             public_list: RefCell::default(),
             payouts: RefCell::default(),
+            notices: RefCell::default(),
             departures: RefCell::default(),
             change: NodeChange::new(),
             long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),

@@ -357,7 +357,7 @@ fn token_for_data_cannot_speak_of_payouts() {
         access.check_may_write_record(&record).is_ok()
     };
 
-    for topic in ["payout", "payout-plan"] {
+    for topic in ["payout", "payout-plan", "hypernode.notice", "hypernode.poll/0123456789abcdef"] {
         assert!(!may_write(Access::WriteData, topic));
         assert!(may_write(Access::Write, topic));
     }

@@ -1,0 +1,15 @@
+//! What a coin's maintainers tell and ask its holders. It owns notices, polls and their counts.
+//!
+//! All of it is made of ordinary records, so no rule of validity knows of it, and a release without
+//! this package ignores it. Nothing is stored: each board works it out from its sealed chain and the
+//! present readers, so all boards agree. It does no IO and reads no clock.
+//!
+//! `notice` has the records, `standing` says which count, and `count` adds up a poll's answers.
+
+#![warn(unreachable_pub)]
+
+pub mod count;
+pub mod document;
+pub mod notice;
+pub mod standing;
+mod text;

@@ -1,0 +1,221 @@
+//! A notice, a poll, and the records in which readers and holders speak of them.
+
+use std::collections::BTreeSet;
+
+use hypernode_core::types::clock::{Clock, DAY_MS, Round, Timestamp};
+use hypernode_core::types::hash::hash;
+use hypernode_core::types::hex;
+use hypernode_core::types::text::{is_active, is_invisible};
+use serde::{Deserialize, Serialize};
+
+/// The topic of the readers' statements.
+pub const TOPIC: &str = "hypernode.notice";
+/// The topic of a poll's answers is this, followed by the poll's id.
+const ANSWER_TOPIC_PREFIX: &str = "hypernode.poll/";
+
+/// A notice fits a message on a phone.
+pub const TEXT_CHARS_MAX: usize = 400;
+/// An answer fits a button.
+pub const ANSWER_CHARS_MAX: usize = 40;
+/// The most answers of a poll.
+pub const ANSWERS_MAX: usize = 5;
+/// The longest that a notice is shown.
+pub const NOTICE_DAYS_MAX: u64 = 90;
+/// The longest that a poll is open. With the week before it, that is less than boards keep.
+pub const POLL_DAYS_MAX: u64 = 14;
+
+/// A text for all holders. Readers agree on one by writing equal values.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Notice {
+    pub text: String,
+    pub ends_at: Timestamp,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub poll: Option<Poll>,
+}
+
+/// What makes a poll of a notice.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Poll {
+    pub answers: Vec<String>,
+    /// The last round of the week whose shares weigh the answers. It was sealed before the poll.
+    pub weights_until: Round,
+}
+
+/// The content of a reader's record.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ReaderStatement {
+    /// The reader stands behind this notice.
+    Post(Notice),
+    /// The reader no longer stands behind the notice with this id.
+    Withdraw(String),
+}
+
+impl Notice {
+    /// 16 hex digits, which follow from all that the notice says.
+    pub fn id(&self) -> String {
+        let json = serde_json::to_vec(self).expect("it is plain data");
+        hex::encode(&hash("notice", &[&json]).0[..8])
+    }
+
+    /// Says what is wrong with the notice, if a reader writes it at this time.
+    pub fn check(&self, at: Timestamp, clock: &Clock) -> Result<(), String> {
+        check_text("the text", &self.text, TEXT_CHARS_MAX)?;
+
+        let (kind, days) = match self.poll {
+            Some(_) => ("a poll", POLL_DAYS_MAX),
+            None => ("a notice", NOTICE_DAYS_MAX),
+        };
+        // The clock of the reader may be a little ahead of the forger's.
+        if self.ends_at.since(at) > days * DAY_MS + clock.slot_ms {
+            return Err(format!("{kind} lasts at most {days} days"));
+        }
+
+        self.poll.as_ref().map_or(Ok(()), |poll| poll.check(at, clock))
+    }
+
+    /// Whether this is a poll that has not ended.
+    pub fn is_open_poll(&self, now: Timestamp) -> bool {
+        self.poll.is_some() && now < self.ends_at
+    }
+
+    /// The topic of the answers, if this is a poll.
+    pub fn answer_topic(&self) -> String {
+        format!("{ANSWER_TOPIC_PREFIX}{}", self.id())
+    }
+
+    /// The index of the answer that a holder's record gives. Its content is a number from 1 on.
+    /// `None` if it is no answer, or if its block is from after the end.
+    pub fn read_answer(&self, content: &str, at: Timestamp) -> Option<usize> {
+        let index = content.parse::<usize>().ok()?.checked_sub(1)?;
+        (index < self.poll.as_ref()?.answers.len() && at < self.ends_at).then_some(index)
+    }
+}
+
+impl Poll {
+    /// The first and the last round of the week whose shares count.
+    pub fn weighing_rounds(&self, clock: &Clock) -> (Round, Round) {
+        let rounds = (7 * DAY_MS / clock.round_ms()).max(1);
+        (Round(self.weights_until.next().0.saturating_sub(rounds)), self.weights_until)
+    }
+
+    fn check(&self, at: Timestamp, clock: &Clock) -> Result<(), String> {
+        if !(2..=ANSWERS_MAX).contains(&self.answers.len()) {
+            return Err(format!("a poll has 2 to {ANSWERS_MAX} answers"));
+        }
+        self.answers.iter().try_for_each(|it| check_text("an answer", it, ANSWER_CHARS_MAX))?;
+        if BTreeSet::from_iter(self.answers.iter().map(|it| it.to_lowercase())).len()
+            < self.answers.len()
+        {
+            return Err("two answers are the same".to_owned());
+        }
+
+        // Otherwise somebody could still borrow coins for that week.
+        match clock.at(at).is_some_and(|(round, _)| self.weights_until <= round) {
+            true => Ok(()),
+            false => Err("the week that weighs the answers has not ended".to_owned()),
+        }
+    }
+}
+
+/// Whether records of this topic speak for a reader or a holder, so that a token for data must not
+/// write them.
+pub fn is_notice_topic(topic: &str) -> bool {
+    topic == TOPIC || topic.starts_with(ANSWER_TOPIC_PREFIX)
+}
+
+/// A text as somebody has typed or pasted it, on one line.
+pub fn tidy_text(text: &str) -> String {
+    text.replace(is_invisible, "").split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn check_text(what: &str, text: &str, chars_max: usize) -> Result<(), String> {
+    match text.chars().count() {
+        0 => Err(format!("{what} is empty")),
+        count if count > chars_max => {
+            Err(format!("{what} has {count} characters, and at most {chars_max} are possible"))
+        }
+        _ if text.contains(is_active) || text != tidy_text(text) => {
+            Err(format!("{what} has a control character"))
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use hypernode_core::types::network::Network;
+    use hypernode_core::types::record::is_topic;
+
+    use super::*;
+
+    /// Rounds of an hour.
+    pub(crate) fn clock() -> Clock {
+        Network::parse(include_str!("../../../config/main.toml")).unwrap().clock
+    }
+
+    pub(crate) fn day(number: u64) -> Timestamp {
+        clock().origin.plus(number * DAY_MS)
+    }
+
+    /// A poll of day 10, which ends on day 20.
+    pub(crate) fn poll() -> Notice {
+        let answers = vec!["Yes".to_owned(), "No".to_owned()];
+        let poll = Some(Poll { answers, weights_until: Round(239) });
+        Notice { text: "Halve the collateral?".to_owned(), ends_at: day(20), poll }
+    }
+
+    fn fault(change: impl Fn(&mut Notice, &mut Poll)) -> String {
+        let mut notice = poll();
+        let mut poll = notice.poll.take().unwrap();
+        change(&mut notice, &mut poll);
+        Notice { poll: Some(poll), ..notice }.check(day(10), &clock()).err().unwrap_or_default()
+    }
+
+    #[test]
+    fn poll_has_two_to_five_different_answers_and_lasts_at_most_two_weeks() {
+        let answers = |count| Vec::from_iter((0..count).map(|it: u8| it.to_string()));
+        assert_eq!(fault(|_, it| it.answers = answers(5)), "");
+        assert_eq!(fault(|_, it| it.answers = answers(6)), "a poll has 2 to 5 answers");
+        assert_eq!(fault(|_, it| it.answers = answers(1)), "a poll has 2 to 5 answers");
+        assert_eq!(fault(|_, it| it.answers.push("YES".to_owned())), "two answers are the same");
+
+        assert_eq!(fault(|it, _| it.ends_at = day(24)), "");
+        assert_eq!(fault(|it, _| it.ends_at = day(25)), "a poll lasts at most 14 days");
+    }
+
+    #[test]
+    fn answers_are_weighed_by_a_week_that_is_over() {
+        assert_eq!(poll().poll.unwrap().weighing_rounds(&clock()), (Round(72), Round(239)));
+        assert!(fault(|_, it| it.weights_until = Round(241)).contains("has not ended"));
+    }
+
+    #[test]
+    fn text_that_a_terminal_would_obey_or_that_hides_a_link_is_refused() {
+        for text in ["a\u{1b}[8m", "a\nb", "a\u{202e}b", "evil.\u{200b}com"] {
+            assert_eq!(
+                fault(|it, _| it.text = text.to_owned()),
+                "the text has a control character"
+            );
+        }
+        assert_eq!(tidy_text("\u{feff} Fork on\r\n Monday "), "Fork on Monday");
+    }
+
+    #[test]
+    fn answer_counts_only_if_the_poll_has_it_and_is_open() {
+        let read = |content, at| poll().read_answer(content, at);
+        assert_eq!([read("1", day(19)), read("2", day(19))], [Some(0), Some(1)]);
+        assert_eq!([read("0", day(19)), read("3", day(19)), read("1", day(20))], [None; 3]);
+        assert!(is_topic(&poll().answer_topic()) && is_notice_topic(&poll().answer_topic()));
+    }
+
+    #[test]
+    fn record_and_id_keep_their_form() {
+        let text =
+            r#"{"post":{"text":"Hi","ends_at":5,"poll":{"answers":["a","b"],"weights_until":7}}}"#;
+        let Ok(ReaderStatement::Post(notice)) = serde_json::from_str(text) else { unreachable!() };
+        assert_eq!(notice.id(), "7442d491a6009932");
+    }
+}
