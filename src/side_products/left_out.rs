@@ -10,8 +10,8 @@ mod usage;
 
 /// The code of the error and of the health reason.
 const CODE: &str = "left_out";
-const ADVICE: &str = "the full build has it: take hypernode's own package in place of your coin's, \
-    or run `cargo install --locked --path .` in its source. See \"A coin's build\" in docs/start/install.md";
+const ADVICE: &str = "run a second node with the full build, which is hypernode's own package. See \
+    \"A coin's build\" in docs/start/install.md";
 
 /// The failure of a command or an option that needs a side product.
 pub(crate) fn failure(what: &str) -> Failure {

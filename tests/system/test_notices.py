@@ -7,6 +7,7 @@ import shlex
 from lib.commands import REPOSITORY, run
 from lib.terminal import COLUMNS
 from lib.waiting import wait
+from test_openapi import SPEC, check_value
 from test_screens import Holder
 
 
@@ -33,6 +34,7 @@ def test_holder_answers_the_poll_of_the_manual_and_the_public_list_shows_it(netw
     words = ["node", "tests/page/notices.cjs", *pictures, link]
     assert network.spawn_here("browser", *words, cwd=REPOSITORY, env=environment).wait() == 0
 
+    check_value(holder.asks("notice"), SPEC["components"]["schemas"]["Notices"], "notices")
     for command, expected in ("notice", "your answer"), ("status", "The coin forks on 1 March"):
         screen = holder.sees(command)[1]
         assert expected in screen and max(map(len, screen.splitlines())) <= COLUMNS, screen

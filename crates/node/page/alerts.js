@@ -3,6 +3,7 @@
 import { ask } from "./api.js";
 import { BROWSER_ZONE, interval, list, moment, shortName } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
+import { withMonitors } from "./monitor-words.js";
 import { QrCode } from "./qr.js";
 import { CONFIGURED, Confirm, Field, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Copyable, Fold, Problem, caution, hint, html, sentence, useEffect, useRef, useState } from "./ui.js";
@@ -78,7 +79,7 @@ function WhoTells({ watchers, cannot_send, is_sending, error }) {
         : `Nobody yet: no ${isPublic ? "reader" : "other board"} has taken that on.`;
   const sending = error ? "This board tries to tell you, but has a problem." : "This board tells you.";
   return html`
-    <dt>${isPublic ? "If your registration ends, or this board misses its turns" : "If a monitor or a friend is down"}</dt><dd>${is_sending ? sending : "Nobody tells you: this board's sender is not running."}</dd>
+    <dt>${isPublic ? "If your registration ends, or this board misses its turns" : `If ${withMonitors("a monitor or ")}a friend is down`}</dt><dd>${is_sending ? sending : "Nobody tells you: this board's sender is not running."}</dd>
     <dt>If this board vanishes</dt><dd>${watchers.length > 0 ? `You hear from ${list(watchers.map(shortName))}.` : nobody}</dd>
     ${error && html`<dt>The problem with sending</dt><dd class="over">${sentence(error)}</dd>`}
   `;
@@ -208,7 +209,7 @@ export function Alerts() {
     if (contact) return html`Alerts go to <b>${shownPart(contact)}</b>.`;
     return isPublic
       ? "Nobody tells you yet when this board is down, or its registration ends."
-      : "Nobody tells you yet when a monitor, a friend's board or this one is down.";
+      : `Nobody tells you yet when ${withMonitors("a monitor, ")}a friend's board or this one is down.`;
   }
   const choose = html`<${IfWriting}><${Choose} contact=${contact} save=${save} /><//>`;
   return html`<${Card} id="alerts" title="Alerts">

@@ -3,6 +3,7 @@
 import { ask } from "./api.js";
 import { list, moment } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
+import { withMonitors } from "./monitor-words.js";
 import { Confirm, Field, IfWriting, Outcome, OwnPassword, download, useControls } from "./tools.js";
 import { Card, Problem, hint, html, useState } from "./ui.js";
 
@@ -57,7 +58,7 @@ export function Backup() {
     html`<p>Check that <b>${made.name}</b> is among your downloads, and keep a copy in another place.</p>
       <button id="save-again" onClick=${() => download(made.name, made.file)}>Download it again</button>`;
   return html`<${Card} id="backup" title="Backup">
-    <p>If the board dies, one small file brings back your place, your ${overview.public ? "list of payouts" : "monitors"} and your alerts. Choose <i>Restore</i> on the new one's page.</p>
+    <p>If the board dies, one small file brings back your place, your ${overview.public ? "list of payouts" : withMonitors("monitors", "settings")} and your alerts. Choose <i>Restore</i> on the new one's page.</p>
     <${Outcome} ...${answer && !isBusy && !error ? describe(answer) : {}} />
     ${answer?.has_separate_cold_key && hint("Your cold key is in a file of its own. Keep that too, in case this board is stolen.")}
     <${IfWriting}>${saved ?? (login?.has_password === false ? noPassword : form)}<//>
@@ -73,14 +74,14 @@ export function Restoring() {
   const { Button, problem, run } = useControls();
   const { stage, answered = [], missing = [] } = answer ?? {};
   const goOn = () => ask("v1/restore", { gone: missing });
-  const startOver = html`<a class="button" href="#/settings/start-over/found">Start a new network with your monitors</a>`;
+  const startOver = html`<a class="button" href="#/settings/start-over/found">Start a new network${withMonitors(" with your monitors")}</a>`;
   /** @type {Record<string, unknown>} */
   const bodies = {
     searching: html`<p>Ask the others whether their boards are on. If your router forwarded a port to the old board, check that it leads to this one.</p>
       <div class="fields"><a class="button" href="#/settings/reconnect">Connect by hand</a>${startOver}</div>`,
     seal_lost: html`<p>The backup is newer than what ${list(answered)} can show. Have every other member switch their board on. If there is no other, this network cannot go on.</p>
       <div class="fields">${startOver}</div>`,
-    members_missing: html`<p>Waiting for <b>${list(missing)}</b>. Ask them to switch their board on. Your monitors run meanwhile.</p>
+    members_missing: html`<p>Waiting for <b>${list(missing)}</b>. Ask them to switch their board on.${withMonitors(" Your monitors run meanwhile.")}</p>
       <div class="fields"><${Confirm} text="They are gone for good" yes="Go on without them" onYes=${() => run(goOn)}>
         <p>Do this only if nobody but ${list(answered)} is left. A board that comes back later may know more than they do, and would then have to start over.</p>
       <//></div>`,

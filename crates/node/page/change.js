@@ -2,6 +2,7 @@
 
 import { ask, session } from "./api.js";
 import { useAction, useAnswer, usePolled } from "./live.js";
+import { withMonitors } from "./monitor-words.js";
 import { SetupForm, explain } from "./setup-form.js";
 import { RestoreForm } from "./setup-restore.js";
 import { IfWriting, OwnPassword, submitting, useControls } from "./tools.js";
@@ -80,8 +81,8 @@ export function StartOver({ overview, tab, isForLine }) {
   const [stays, leftBehind] = overview.public
     ? ["Your password and alerts stay.", "The board keeps its old files, and your list of payouts."]
     : [
-        "Your password, alerts and monitors stay.",
-        "Records, stored keys and all history stay behind, in old files that the board keeps. Your monitors rest until you are admitted.",
+        withMonitors("Your password, alerts and monitors stay.", "Your password and alerts stay."),
+        `Records, stored keys and all history stay behind, in old files that the board keeps.${withMonitors(" Your monitors rest until you are admitted.")}`,
       ];
   const about = keepsKey
     ? html`<p>A newer line of this network changes whom the board trusts. <b>Its key and its registration stay.</b></p>`

@@ -7,6 +7,7 @@ import { Health, joinCode } from "./health.js";
 import { useOverview, usePolled } from "./live.js";
 import { LogIn } from "./login.js";
 import { Members } from "./members.js";
+import { HAS_MONITORS } from "./monitor-words.js";
 import { Needs, findNeeds } from "./needs.js";
 import { SCREENS } from "./screens.js";
 import { Joining, NextSteps, nextSteps } from "./steps.js";
@@ -15,7 +16,6 @@ import { html, useState } from "./ui.js";
 /** @import { Facts } from "./needs.js" */
 /** @import { Overview } from "./types.js" */
 
-const HAS_MONITORS = SCREENS.some((it) => it.id === "monitors");
 const STEPS_HIDDEN = "hypernode.steps-hidden";
 
 /**

@@ -2,6 +2,7 @@
 
 import { ask } from "./api.js";
 import { useOverview, usePolled } from "./live.js";
+import { withMonitors } from "./monitor-words.js";
 import { Confirm, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Problem, caution, html } from "./ui.js";
 
@@ -35,7 +36,7 @@ export function Leave() {
     <p><b>Leave ${network}?</b> Once the others have agreed, you cannot undo it.</p>${warning}
   <//>`;
   return html`<${Card} id="leave" title="Leave the network">
-    <p>Your monitors and alerts end, and what you have written stays with the others. To come back, you need a new invitation.</p>
+    <p>Your ${withMonitors("monitors and ")}alerts end, and what you have written stays with the others. To come back, you need a new invitation.</p>
     <${Outcome} tone=${tone} text=${text} />
     ${isAsked && warning}
     ${(isAsked || !obstacle) && html`<${IfWriting}>${isAsked ? stay : !leaving && leave}<//>`}

@@ -5,6 +5,7 @@ import { LastQuestion } from "./change.js";
 import { hasVote } from "./decisions.js";
 import { list } from "./format.js";
 import { useAction, useOverview, usePolled } from "./live.js";
+import { withMonitors } from "./monitor-words.js";
 import { Confirm } from "./tools.js";
 import { Card, Problem, caution, hint, html, softText, useState } from "./ui.js";
 
@@ -36,7 +37,7 @@ function GoOn({ absent, isNew }) {
   const button = html`<div class="fields"><button class="asks" onClick=${() => setAsking(true)}>Go on without ${names}…</button></div>`;
   return html`
     <p>Without ${list(absent.map(title))}, nothing new can be saved, and nobody can join or be removed.</p>
-    ${softText("After a power cut or a dead line, just wait. If a board has died, its owner can restore their backup. Otherwise this board can go on, with all its monitors and records.")}
+    ${softText(`After a power cut or a dead line, just wait. If a board has died, its owner can restore their backup. Otherwise this board can go on, with all its ${withMonitors("monitors and ")}records.`)}
     ${absent.length > 1 && absent.map((it) => html`<label class="choice"><input type="checkbox" value=${title(it)} checked=${gone.includes(it.address)} onChange=${() => toggle(it.address)} /> ${title(it)} is gone for good</label>`)}
     ${chosen.length > 0 && (isAsking ? question : button)}`;
 }
@@ -55,7 +56,7 @@ function Row({ member, membership, vote }) {
       (open?.voted
         ? html`<button onClick=${() => vote(member, false)}>Take my vote back</button>`
         : html`<${Confirm} text="Remove…" label="Remove ${name}" yes="Yes, remove ${name}" onYes=${() => vote(member, true)}>
-            <p>The monitors and alerts of ${name} end. Coming back takes a new invitation. ${voters > 1 && "More than two thirds of the voters have to agree."}</p>
+            <p>The ${withMonitors("monitors and ")}alerts of ${name} end. Coming back takes a new invitation. ${voters > 1 && "More than two thirds of the voters have to agree."}</p>
             ${member.votes && voters <= 4 && caution("With fewer than four voters, all of them have to run.")}
           <//>`)
     }

@@ -106,7 +106,7 @@ export function nextSteps(overview, { status, membership, monitors, backup }, ha
       "#/settings/backup",
       Boolean(backup?.made_at),
       "Download a backup",
-      "It brings back your place and your monitors if the board dies.",
+      `It brings back your place${hasMonitors ? " and your monitors" : ""} if the board dies.`,
     ),
   ].filter((it) => hasMonitors || it.id !== "monitor");
   return steps.every((it) => it.isDone) ? [] : steps;

@@ -13,7 +13,7 @@ export const OwnPassword = () =>
 
 export const CONFIGURED = "This is fixed in the board's configuration.";
 export const WHO_SEES =
-  "It asks Cloudflare or Nextcloud what that address is, also when you invite somebody. They see your address, and nothing of your monitors.";
+  "It asks Cloudflare or Nextcloud what that address is, also when you invite somebody. They see your address, and nothing else.";
 
 /**
  * A row of buttons, of which one is chosen.

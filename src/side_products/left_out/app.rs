@@ -29,9 +29,12 @@ const SHOWN_MS: u64 = 14 * 24 * 3_600_000;
 /// How many of our records are read at a time.
 const RECORDS_PER_PAGE: usize = 16;
 /// How the paths of the side products begin, each with the access that it takes to be told why.
-const PATHS: [(&str, Access); 7] = [
+const PATHS: [(&str, Access); 10] = [
     ("/v1/monitor{rest}", Access::Read),
-    ("/v1/kv{rest}", Access::Read),
+    ("/v1/probes", Access::Read),
+    ("/v1/kv", Access::Read),
+    ("/v1/kv/{rest}", Access::Read),
+    ("/v1/snapshots", Access::Read),
     ("/v1/spaces", Access::Read),
     ("/v1/fresh", Access::Read),
     ("/ping/{secret}", Access::None),
@@ -69,6 +72,9 @@ impl App for LeftOutApp {
 
     fn start(self: Rc<Self>, context: &AppContext) -> Vec<Task<()>> {
         let handle = Rc::clone(&context.handle);
+        if handle.settings.configured.etcd_listen.is_some() {
+            log::warn!("the setting `etcd` has no effect, since this build leaves out the store");
+        }
         let Some(dir) = handle.data_dir.clone() else { return Vec::new() };
 
         // The note is read before the first status. A gap would make the alert go out again.
@@ -99,7 +105,8 @@ impl Stopped {
         };
         Some(format!(
             "{what} stopped on this board, since your coin's build of hypernode is only a \
-             masternode. Nothing is deleted, and the board goes on earning"
+             masternode. Nothing is deleted. To go on with it, run the full build on a second \
+             node, and keep a backup from before this update"
         ))
     }
 }

@@ -44,6 +44,7 @@ static FILES: &[(&str, &str)] = include_files![
     "masternode.js",
     "members.js",
     "membership.js",
+    "monitor-words.js",
     "needs.js",
     "network-state.js",
     "notices.js",

@@ -56,7 +56,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .event(Update)
         .alerts()
         .local(),
-    task("left_out", "Something that you have used has stopped")
+    task("left_out", "This build leaves out something that you have used")
         .when(
             "for two weeks, if the owner has used monitors or the key-value store, and the node \
              now runs [a coin's build](../start/install.md#a-coins-build)",
