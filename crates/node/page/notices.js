@@ -44,7 +44,7 @@ function Poll({ notice: { answers, is_open, result, why_no_result, own_answer, o
 function cards(notices, onAnswer) {
   return notices.map((it) => {
     const isPoll = it.answers.length > 0;
-    const title = `${isPoll ? "Poll" : "Notice"} of the maintainers`;
+    const title = `Maintainers' ${isPoll ? "poll" : "notice"}`;
     return html`<${Card} key=${it.id} id="notice-${it.id}" title=${title} aside="${it.is_open ? "until" : "ended"} ${moment(it.ends_at)}">
       <p class="notice">${it.text}</p>
       ${isPoll && html`<${Poll} notice=${it} onAnswer=${onAnswer && ((/** @type {number} */ answer) => onAnswer(it.id, answer))} />`}
