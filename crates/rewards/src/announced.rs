@@ -93,6 +93,7 @@ struct TwoViews {
 const UNSEALED: Timestamp = Timestamp(u64::MAX);
 
 impl AnnouncementsDocument {
+    /// Reads what `node` believes. `has_ledger` says whether it follows a PoW ledger of its own.
     pub fn read(
         db: &dyn Reader,
         node: &Node,
@@ -143,6 +144,7 @@ impl AnnouncementsDocument {
         }
     }
 
+    /// When a round begins.
     pub fn start_of(&self, round: Round) -> Timestamp {
         self.origin.plus(round.0.saturating_mul(self.round_ms))
     }
@@ -173,6 +175,7 @@ impl Obstacle {
         })
     }
 
+    /// The stable name of this obstacle, for programs.
     pub fn code(self) -> &'static str {
         match self {
             Obstacle::NoReader => "no_reader",
@@ -181,6 +184,7 @@ impl Obstacle {
         }
     }
 
+    /// What is wrong, in words for a maintainer.
     pub fn message(self) -> &'static str {
         match self {
             Obstacle::NoReader => "this node is no reader, so boards would not believe it",
@@ -191,6 +195,7 @@ impl Obstacle {
         }
     }
 
+    /// What the maintainer can do about it.
     pub fn advice(self) -> &'static str {
         match self {
             Obstacle::NoReader => {

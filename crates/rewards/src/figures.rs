@@ -184,6 +184,7 @@ impl FiguresDocument {
         self.by_days == Some(false)
     }
 
+    /// The members at the end of the period, and then the entries of `left`.
     pub fn members_and_leavers(&self) -> impl Iterator<Item = &FigureDocument> {
         self.members.iter().chain(self.left.iter().flatten())
     }
@@ -408,6 +409,7 @@ pub struct FiguresOfFew<'a> {
 type Row = (Vec<u8>, Vec<u8>);
 
 impl<'a> FiguresOfFew<'a> {
+    /// Wraps `db`, so that its figures have only these members.
     pub fn new(db: &'a dyn Reader, members: BTreeSet<Address>) -> Self {
         FiguresOfFew { db, members, rows: RefCell::default() }
     }

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::figures::{FigureDocument, FiguresDocument};
 
+/// The topic of the records that report a payout, or withdraw a report.
 pub const TOPIC: &str = "payout";
 /// How many hex digits of the network's id are in a payout's name.
 pub const ID_DIGITS: usize = 8;
@@ -99,11 +100,13 @@ pub struct PayoutDocument {
 }
 
 impl PayoutReport {
+    /// The record by which a reader publishes this report.
     pub fn to_record(&self) -> NewRecord {
         let content = serde_json::to_string(self).expect("it is plain data");
         NewRecord { topic: TOPIC.to_owned(), content, number: None }
     }
 
+    /// Whether a text can be the id of a transaction. Such a text is safe to show in a terminal.
     pub fn is_transaction_id(text: &str) -> bool {
         (1..=TRANSACTION_ID_CHARS_MAX).contains(&text.len())
             && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"+/=-".contains(&it))
@@ -249,6 +252,7 @@ impl Statement {
 }
 
 impl Withdrawal {
+    /// The record by which a reader publishes this withdrawal.
     pub fn to_record(&self) -> NewRecord {
         let content = serde_json::to_string(self).expect("it is plain data");
         NewRecord { topic: TOPIC.to_owned(), content, number: None }

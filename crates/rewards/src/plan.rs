@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::payout::{PayoutReport, parse_units};
 
+/// The topic of the records that announce a plan, or end it.
 pub const TOPIC: &str = "payout-plan";
 /// The most later steps of a plan.
 pub const STEPS_MAX: usize = 100;
@@ -114,6 +115,7 @@ pub struct NextPayoutDocument {
 }
 
 impl PayoutPlan {
+    /// The record by which a reader announces this plan.
     pub fn to_record(&self) -> NewRecord {
         let content = serde_json::to_string(self).expect("it is plain data");
         NewRecord { topic: TOPIC.to_owned(), content, number: None }
@@ -197,6 +199,7 @@ impl PayoutPlan {
 }
 
 impl PlanStep {
+    /// What the step pays, such as `350 LTC` or `2 LTC for each round`.
     pub fn describe(&self, unit: &str) -> String {
         match (&self.amount, &self.per_round, &self.block_share) {
             (Some(amount), ..) => format!("{amount} {unit}"),
@@ -256,6 +259,8 @@ impl PayoutSchedule {
         })
     }
 
+    /// The rounds that are paid next, by the plan or else like the last payout. `None` if there
+    /// is neither, or the plan has ended.
     pub fn expect_period(&self, clock: &Clock) -> Option<ExpectedPeriod> {
         let next = self.expect_by_plan_or_habit(clock)?;
         let from = self.first_unpaid_round()?;

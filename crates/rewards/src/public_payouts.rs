@@ -79,6 +79,8 @@ pub struct PayeeDocument {
 }
 
 impl PublicPayouts {
+    /// Works out the last of the `reports`, which come the earliest first. Those that `earlier`
+    /// has worked out already are taken from it.
     pub fn read(
         db: &dyn Reader,
         node: &Node,
@@ -106,10 +108,12 @@ impl PublicPayouts {
         PublicPayouts(payouts)
     }
 
+    /// The payouts, the latest period first.
     pub fn list(&self, network: &Network) -> Vec<PublicPayout> {
         self.0.iter().map(|it| it.describe(network)).collect()
     }
 
+    /// Adds up the last few payouts. `None` if none of them has any shares.
     pub fn recent_earnings(&self, network: &Network) -> Option<RecentEarnings> {
         let mut units: u64 = 0;
         let mut rounds = 0;
@@ -130,6 +134,7 @@ impl PublicPayouts {
         self.0.first()?.paid_to(address).filter(|units| *units > 0)
     }
 
+    /// What a reward address has got of each payout in [`Self::list`].
     pub fn describe_payee(&self, address: &PowAddress) -> PayeeDocument {
         let parts = Vec::from_iter(self.0.iter().map(|it| it.paid_to(address).map(i128::from)));
         PayeeDocument {

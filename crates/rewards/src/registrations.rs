@@ -68,6 +68,7 @@ pub type LostRounds = BTreeMap<(Round, Round), Vec<String>>;
 pub type Earner = (String, (Round, Round));
 
 impl RegistrationSpan {
+    /// The span of a registry's entry. `ended_at` is the first block at which it no longer holds.
     pub fn new(entry: &Registered, ended_at: Option<u64>) -> RegistrationSpan {
         RegistrationSpan { node: entry.address.to_string(), since: entry.since, ended_at }
     }

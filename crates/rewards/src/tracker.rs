@@ -63,11 +63,13 @@ pub struct HolderView<'a> {
 }
 
 impl PayoutTracker {
+    /// Starts from a stored book. The first [`Self::step`] reads all records again.
     pub fn new(mut book: PayoutBook) -> PayoutTracker {
         book.reopen_assumed_zeros();
         PayoutTracker { book, ..PayoutTracker::default() }
     }
 
+    /// Whether [`Self::step`] has records to read or parts to work out, or waits for old records.
     pub fn has_work(&self, node: &Node) -> bool {
         self.must_read_records(node) || self.is_catching_up()
     }
