@@ -276,8 +276,11 @@ impl TwoViews {
 
 #[cfg(test)]
 mod tests {
+    use hypernode_core::coin::registry::leavers::Departures;
+
     use super::*;
     use crate::book::tests::report;
+    use crate::fixture::{ANNA, BEN, Board, DORA, Mesh, address};
 
     fn week(number: u64) -> Statement {
         Statement::Report(report(number * 168, number * 168 + 167, "700"))
@@ -322,5 +325,108 @@ mod tests {
         views.apply(week(1), UNSEALED, true);
 
         assert_eq!((views.list_lacking().len(), repeat(&mut views)), (1, 0));
+    }
+
+    #[test]
+    fn repeats_of_one_round_have_at_most_32_kib_unless_one_report_alone_is_larger() {
+        let count_repeats = |bytes: usize| {
+            let mut report = PayoutReport { except: vec![String::new()], ..report(0, 9, "1") };
+            report.except[0] = "a".repeat(bytes - report.to_record().content.len());
+            TwoViews::default().choose_repeats(&vec![Statement::Report(report); 9]).len()
+        };
+
+        assert_eq!([8 * 1024, 8 * 1024 + 1, 40 * 1024].map(count_repeats), [4, 3, 1]);
+    }
+
+    fn track(tracker: &mut PayoutTracker, board: &Board) {
+        tracker.step(&board.view(None), &mut Departures::default());
+    }
+
+    fn read(board: &Board, tracker: &PayoutTracker) -> AnnouncementsDocument {
+        AnnouncementsDocument::read(&board.db, &board.node, tracker, true)
+    }
+
+    fn plan(rounds: u64, ticker: &str) -> PayoutPlan {
+        PayoutPlan { rounds, ticker: Some(ticker.to_owned()), ..PayoutPlan::default() }
+    }
+
+    #[test]
+    fn node_that_cannot_pay_names_the_first_obstacle_and_what_to_do() {
+        let board = Board::after(3, ANNA);
+
+        for (member, reader, code, problem, advice) in [
+            (DORA, ANNA, "no_reader", "is no reader", "`hypernode network trust`"),
+            (DORA, DORA, "not_registered", "is not registered", "`hypernode status`"),
+            (ANNA, ANNA, "no_ledger", "reads no ledger", "the coin's `ledger`"),
+        ] {
+            let Board { db, node } = board.copy_for(member, &[reader]);
+            let document =
+                AnnouncementsDocument::read(&db, &node, &PayoutTracker::default(), false);
+            assert_eq!(document.obstacle_code.as_deref(), Some(code));
+            let text = document.state.obstacle.unwrap();
+            assert!(text.contains(problem) && text.contains(advice), "{text}");
+        }
+        assert_eq!(read(&board, &PayoutTracker::default()).obstacle_code, None);
+    }
+
+    #[test]
+    fn document_tells_when_a_round_begins_as_the_network_does() {
+        let board = Board::after(3, ANNA);
+        let start = board.node.network().clock.start_of(Round(7), Slot(0));
+        assert_eq!(read(&board, &PayoutTracker::default()).start_of(Round(7)), start);
+    }
+
+    #[test]
+    fn plan_names_its_writer_until_a_later_record_ends_it() {
+        let (mut mesh, mut tracker) = (Mesh::lone(1), PayoutTracker::default());
+        mesh.publish([plan(5, "BIS").to_record()]);
+        track(&mut tracker, mesh.anna());
+
+        let own = read(mesh.anna(), &tracker).state;
+        assert_eq!(
+            (own.plan, own.record),
+            (Some(plan(5, "BIS")), Some(format!("{}:1", address(ANNA))))
+        );
+        assert!(own.is_own && own.is_by_reader);
+        let of_successor = read(&mesh.anna().copy_for(BEN, &[BEN]), &tracker).state;
+        assert!(!of_successor.is_own && !of_successor.is_by_reader);
+
+        mesh.publish([plan(0, "BIS").to_record()]);
+        track(&mut tracker, mesh.anna());
+        let ended = read(mesh.anna(), &tracker).state;
+        assert_eq!((ended.plan, ended.record), (None, Some(format!("{}:2", address(ANNA)))));
+    }
+
+    #[test]
+    fn own_report_and_ticker_count_before_their_seal() {
+        let mut mesh = Mesh::lone(3);
+        mesh.publish([report(0, 1, "1").to_record()]);
+        mesh.write(ANNA, report(2, 3, "1").to_record());
+        mesh.write(ANNA, plan(5, "LTC").to_record());
+
+        let document = read(mesh.anna(), &PayoutTracker::default());
+        let dated = document.reports.iter().map(|it| (it.from.0, it.first_reported_at.is_some()));
+        assert_eq!(Vec::from_iter(dated), [(0, true), (2, false)]);
+        assert_eq!(document.ticker.as_deref(), Some("LTC"));
+    }
+
+    #[test]
+    fn reports_of_a_former_reader_are_repeated_but_not_while_a_repeat_waits_for_its_seal() {
+        let mut mesh = Mesh::launch(&[(ANNA, 1), (BEN, 1)]);
+        mesh.pass_rounds(2);
+        (0..2).for_each(|it| mesh.write(BEN, report(it, it, "1").to_record()));
+        mesh.pass_rounds(1);
+        let mut tracker = PayoutTracker::default();
+        track(&mut tracker, &mesh.anna().copy_for(ANNA, &[BEN]));
+
+        let mut before = read(mesh.anna(), &tracker);
+        assert_eq!((before.state.reports_to_repeat, before.repeats.len()), (2, 2));
+
+        mesh.write(ANNA, before.repeats.remove(0));
+        let waiting = read(mesh.anna(), &tracker);
+        assert_eq!((waiting.state.reports_to_repeat, waiting.repeats.len()), (1, 0));
+
+        mesh.pass_rounds(1);
+        assert_eq!(read(mesh.anna(), &tracker).repeats, before.repeats);
     }
 }

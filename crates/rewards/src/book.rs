@@ -485,7 +485,7 @@ pub(super) mod tests {
         assert_eq!(parts(&own), [1, 2, 3, 4].map(paid));
     }
 
-    fn daily_payouts(days: u64) -> PayoutBook {
+    pub(crate) fn daily_payouts(days: u64) -> PayoutBook {
         let entry = book([(0, 23, paid(1_000_000_000))]).entries.remove(0);
         let entries = (0..days).map(|day| BookEntry {
             from: Round(day * 24),
@@ -517,5 +517,156 @@ pub(super) mod tests {
         assert_eq!(backup.sum_units_until(Round(u64::MAX)), 3_700_000_000_000);
         book.add_restored(backup);
         assert_eq!(book, daily_payouts(3_700));
+    }
+
+    fn nothing() -> OwnPart {
+        OwnPart::Known(BTreeMap::new())
+    }
+
+    #[test]
+    fn correction_in_the_same_block_wins_by_its_number_and_a_repeated_record_applies_again() {
+        let mut book = book([(0, 9, paid(7))]);
+        let mut apply = |amount, number| {
+            book.apply(&Statement::Report(report(0, 9, amount)), (at(1).0, number));
+            book.find_entry(&report(0, 9, amount)).is_some()
+        };
+
+        assert_eq!([apply("11", 0), apply("12", 1), apply("13", 2)], [false, true, true]);
+    }
+
+    #[test]
+    fn received_amount_is_found_only_for_the_report_that_it_was_worked_out_from() {
+        let book = book([(0, 9, paid(7)), (10, 19, OwnPart::Missing)]);
+        let reports = [report(0, 9, "10"), report(0, 9, "11"), report(10, 19, "10")];
+        assert_eq!(reports.map(|it| book.find_received(&it)), [Some(7), None, None]);
+    }
+
+    #[test]
+    fn only_payouts_that_ended_before_a_round_tell_what_was_paid_before_it() {
+        let book = book([(0, 9, paid(7)), (10, 19, nothing())]);
+
+        let was_paid = [9, 10, 19, 20].map(|it| book.was_paid_before(Round(it)));
+        assert_eq!(was_paid, [false, true, true, false]);
+        let addresses = [9, 10, 20].map(|it| book.find_last_paid_address(Round(it)).cloned());
+        assert_eq!(addresses, [None, Some("ab".repeat(28)), Some("ab".repeat(28))]);
+    }
+
+    fn reading(round: u64, boards: usize) -> ShareReading {
+        let board = BoardShares { address: "a".to_owned(), since: Round(0), shares: 1 };
+        ShareReading { round: Round(round), reward: "b".to_owned(), boards: vec![board; boards] }
+    }
+
+    #[test]
+    fn book_keeps_the_first_reading_of_its_three_latest_rounds_unless_it_is_too_large() {
+        let mut book = PayoutBook::default();
+        for (round, boards) in [(3, 1), (1, 1), (4, 100), (2, 1), (3, 2), (5, 101)] {
+            book.keep_reading(reading(round, boards));
+        }
+
+        assert_eq!(book.readings, [reading(2, 1), reading(3, 1), reading(4, 100)]);
+        assert_eq!(book.find_reading(Round(3)), Some(&reading(3, 1)));
+    }
+
+    #[test]
+    fn sum_of_old_entries_keeps_the_unknown_start_apart_from_later_missing_parts() {
+        let parts = [OwnPart::Open, paid(3), OwnPart::Missing, nothing(), paid(4), OwnPart::Open];
+        let mut book = book((0..).zip(parts).map(|(at, part)| (at * 10, at * 10 + 9, part)));
+        book.fold(5);
+
+        let expected = OlderPayouts {
+            until: Round(49),
+            first_reported_at: Some(at(2).0),
+            payouts: 2,
+            units: 7,
+            missing: 1,
+            unknown_until: Some(Round(9)),
+        };
+        assert_eq!((book.unknown_until(), book.older), (Some(Round(9)), Some(expected)));
+    }
+
+    #[test]
+    fn open_entry_is_no_unknown_start_after_a_payout_or_a_missing_part_was_added_up() {
+        for (first, until) in
+            [(nothing(), Some(Round(19))), (paid(1), None), (OwnPart::Missing, None)]
+        {
+            let mut book = book([(0, 9, first), (10, 19, OwnPart::Open)]);
+            book.fold(1);
+            assert_eq!(book.unknown_until(), until);
+        }
+    }
+
+    #[test]
+    fn backup_drops_only_the_oldest_transactions_if_that_makes_it_fit() {
+        assert_eq!(daily_payouts(10).into_backup(), daily_payouts(10));
+
+        let backup = daily_payouts(800).into_backup();
+        let has_transaction = |at: usize| !backup.entries[at].transactions.is_empty();
+        assert_eq!(
+            (backup.entries.len(), has_transaction(0), has_transaction(799)),
+            (800, false, true)
+        );
+        assert!(count_json_bytes(&backup) <= BACKUP_BYTES_MAX);
+    }
+
+    #[test]
+    fn restored_part_replaces_only_a_less_certain_one_of_the_same_report() {
+        let restore = |own, restored, amount| {
+            let mut own = book([(0, 0, paid(1)), (1, 9, own)]);
+            let mut backup = book([(0, 0, paid(1))]);
+            backup.apply(&Statement::Report(report(1, 9, amount)), at(2));
+            backup.set_part(Round(1), restored);
+            own.add_restored(backup);
+            own.entries.remove(1).part
+        };
+
+        assert_eq!(restore(OwnPart::Open, nothing(), "10"), nothing());
+        assert_eq!(restore(nothing(), paid(2), "10"), paid(2));
+        assert_eq!(restore(nothing(), OwnPart::Missing, "10"), nothing());
+        assert_eq!(restore(paid(1), paid(2), "10"), paid(1));
+        assert_eq!(restore(OwnPart::Open, paid(2), "11"), OwnPart::Open);
+    }
+
+    #[test]
+    fn restored_sum_replaces_the_entries_that_it_covers_only_if_it_is_larger() {
+        let restore = |first| {
+            let mut backup = book([(0, 9, paid(1)), (10, 10, paid(2))]);
+            backup.fold(2);
+            let mut own = book([(0, 9, first), (10, 10, paid(2)), (11, 19, paid(4))]);
+            own.add_restored(backup);
+            (own.older.as_ref().map(|it| it.units), parts(&own))
+        };
+
+        assert_eq!(restore(OwnPart::Missing), (Some(3), vec![paid(4)]));
+        assert_eq!(restore(paid(1)), (None, vec![paid(1), paid(2), paid(4)]));
+    }
+
+    #[test]
+    fn restored_sum_does_not_replace_one_that_reaches_as_far() {
+        let [mut own, mut backup] = [1, 2].map(|it| book([(0, 9, paid(it))]));
+        own.fold(1);
+        backup.fold(1);
+
+        own.add_restored(backup);
+        assert_eq!(own.sum_units_until(Round(9)), 1);
+    }
+
+    #[test]
+    fn empty_book_takes_all_from_a_backup_and_keeps_its_own_ticker() {
+        let backup = PayoutBook {
+            readings: vec![reading(9, 1)],
+            address_texts: BTreeMap::from([("a".to_owned(), "ltc1a".to_owned())]),
+            ticker: Some("OLD".to_owned()),
+            member_since: Some(Round(3)),
+            ..book([(0, 9, paid(1))])
+        };
+        let ticker = Some("NEW".to_owned());
+        let mut own = PayoutBook {
+            ticker: ticker.clone(),
+            member_since: Some(Round(20)),
+            ..PayoutBook::default()
+        };
+
+        own.add_restored(backup.clone());
+        assert_eq!(own, PayoutBook { ticker, ..backup });
     }
 }

@@ -129,7 +129,10 @@ pub fn was_heard_lately(node: &Node, address: &Address) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use hypernode_core::types::clock::Round;
+
     use super::*;
+    use crate::fixture::{ANNA, BEN, Board, CLEO, DORA, Mesh, address, reward};
 
     #[test]
     fn newcomer_is_promised_only_the_rounds_that_are_left() {
@@ -145,5 +148,77 @@ mod tests {
     #[test]
     fn estimate_has_three_digits() {
         assert_eq!([0, 7, 1_234, 99_960].map(round_roughly), [0, 7, 1_230, 100_000]);
+    }
+
+    fn period(from: u64, to: u64, units: u64) -> ExpectedPeriod {
+        ExpectedPeriod { from: Round(from), to: Round(to), units: Some(units) }
+    }
+
+    fn estimate(board: &Board, holder: u8, period: &ExpectedPeriod) -> Option<u64> {
+        estimate_part(&board.view(Some(reward(holder))), period, &mut Departures::default())
+    }
+
+    #[test]
+    fn period_that_has_not_begun_is_shared_by_the_weights_that_run() {
+        let (before_cleo_stops, later) = (Board::after(10, BEN), Board::after(13, BEN));
+
+        assert_eq!(estimate(&before_cleo_stops, BEN, &period(20, 29, 700)), Some(300));
+        assert_eq!(estimate(&later, BEN, &period(20, 29, 700)), Some(525));
+    }
+
+    #[test]
+    fn own_board_is_assumed_to_run_also_while_it_is_off() {
+        assert_eq!(estimate(&Board::after(13, CLEO), CLEO, &period(20, 29, 700)), Some(300));
+    }
+
+    #[test]
+    fn period_that_has_ended_is_shared_by_its_own_shares() {
+        let board = Board::after(13, BEN);
+        assert_eq!(estimate(&board, BEN, &period(7, 10, 260)), Some(100));
+    }
+
+    #[test]
+    fn running_period_adds_the_rounds_that_are_left_to_the_shares_so_far() {
+        // Ben and Dora have 19 of 38 shares, and get 3 of 4 in each of the 3 rounds that are left.
+        let board = Board::after(13, BEN);
+        assert_eq!(estimate(&board, BEN, &period(7, 16, 500)), Some(280));
+    }
+
+    #[test]
+    fn board_without_a_reward_address_counts_only_its_own_shares() {
+        let board = Board::after(13, BEN);
+        let part =
+            estimate_part(&board.view(None), &period(7, 10, 260), &mut Departures::default());
+        assert_eq!(part, Some(80));
+    }
+
+    #[test]
+    fn new_database_assumes_that_the_others_have_run_all_the_time() {
+        let mut board = Board::after(13, BEN);
+        board.db.forget_figures(0..10);
+
+        // Of the rounds 5 to 12, Ben has run in 8, Dora in 4 and Anna in 8. Cleo is off by now.
+        assert_eq!(estimate(&board, BEN, &period(5, 12, 280)), Some(200));
+        assert_eq!(estimate(&board, BEN, &period(5, 13, 320)), Some(230));
+    }
+
+    #[test]
+    fn plan_without_an_amount_gives_no_estimate() {
+        let period = ExpectedPeriod { units: None, ..period(7, 16, 0) };
+        assert_eq!(estimate(&Board::after(13, BEN), BEN, &period), None);
+    }
+
+    #[test]
+    fn member_was_heard_lately_until_it_has_missed_two_rounds() {
+        let was_heard =
+            |round, member| was_heard_lately(&Board::after(round, ANNA).node, &address(member));
+
+        assert_eq!([10, 11, 12].map(|round| was_heard(round, CLEO)), [true, true, false]);
+        assert_eq!([8, 9].map(|round| was_heard(round, DORA)), [false, true]);
+    }
+
+    #[test]
+    fn founder_that_has_never_run_was_not_heard() {
+        assert!(!was_heard_lately(&Mesh::lone(0).anna().node, &address(ANNA)));
     }
 }

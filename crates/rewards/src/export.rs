@@ -176,4 +176,26 @@ mod tests {
         let row = "\nStaking,1.5,BIS,,,,,,,,Masternode,2027-01-05 14:35:11 UTC,Masternode";
         assert!(bittytax.contains(row) && bittytax.contains("\nStaking,,BIS,"), "{bittytax}");
     }
+
+    #[test]
+    fn layout_is_named_in_any_case() {
+        assert_eq!("Koinly".parse(), Ok(TaxLayout::Koinly));
+        assert_eq!("BITTYTAX".parse(), Ok(TaxLayout::BittyTax));
+        assert!("excel".parse::<TaxLayout>().is_err());
+    }
+
+    #[test]
+    fn note_of_each_row_says_where_to_look_and_how_sure_the_amount_is() {
+        let mut book = book([(0, 9, paid(1)), (20, 29, OwnPart::Missing)]);
+        book.address_texts.insert("ab".repeat(28), "ltc1own".to_owned());
+        let [first, last] = [0, 1].map(|it| book.entries[it].transactions[0].clone());
+
+        let notes = Vec::from_iter(list(&book).payouts.iter().rev().map(describe_payout));
+        let expected = [
+            format!("2018-08-19 to 2018-08-20 to ltc1own in {first} (reported by the maintainers)"),
+            "2018-08-20 to 2018-08-20 (not reported: see your wallet)".to_owned(),
+            format!("2018-08-20 to 2018-08-21 in {last} (amount unknown: see your wallet)"),
+        ];
+        assert_eq!(notes, expected.map(|it| format!("Masternode reward for {it}")));
+    }
 }

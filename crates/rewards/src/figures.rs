@@ -443,6 +443,8 @@ mod tests {
     use std::cell::Cell;
 
     use super::*;
+    use crate::fixture::{self, ANNA, BEN, Board, CLEO, DORA, Disk, LAST_ROUND, address, reward};
+    use crate::payout::tests::payee;
 
     /// A reading in each round, with a block in every second one. It counts how often it is read.
     #[derive(Default)]
@@ -498,5 +500,243 @@ mod tests {
             assert_eq!(tables::figures_from(&few, Round(8)).unwrap().1.members, [member]);
         }
         assert_eq!(db.0.get(), 1);
+    }
+
+    fn read_for_payout(board: &Board, from: u64, to: u64) -> Option<FiguresDocument> {
+        let Board { db, node } = board;
+        FiguresDocument::read_with_leavers(
+            db,
+            node.network(),
+            node.ledger().registry(),
+            Round(from),
+            Round(to),
+            &mut Departures::default(),
+        )
+    }
+
+    fn find(members: &[FigureDocument], member: u8) -> &FigureDocument {
+        members.iter().find(|it| it.address == address(member).to_string()).unwrap()
+    }
+
+    /// The rounds in which it was heard, those in which it was a member, and its shares.
+    fn presence(member: &FigureDocument) -> (u64, u64, u64) {
+        (member.rounds, member.of_rounds, member.shares)
+    }
+
+    #[test]
+    fn period_has_the_presence_of_each_member_with_its_present_name_and_address() {
+        let Board { db, node } = Board::after(13, ANNA);
+        let mut state = node.sealed_state().clone();
+        let name = "named".parse().ok();
+        state.registry.iter_mut().for_each(|it| it.name = name);
+
+        let period =
+            FiguresDocument::read(&db, (node.network(), &state), (Round(5), Round(12))).unwrap();
+        assert_eq!((period.from, period.to, period.rounds), (Round(5), Round(12), 8));
+
+        let members = [ANNA, BEN, CLEO, DORA].map(|it| find(&period.members, it));
+        assert_eq!(members.map(presence), [(8, 8, 8), (8, 8, 16), (6, 8, 18), (4, 4, 4)]);
+        assert_eq!(
+            (members[3].name, members[3].reward.clone()),
+            (name, Some(reward(BEN).to_string()))
+        );
+        assert!(!period.is_exact(), "nobody has looked for leavers");
+    }
+
+    #[test]
+    fn period_whose_end_is_not_sealed_has_no_figures() {
+        assert!(read_for_payout(&Board::after(5, ANNA), 2, 6).is_none());
+    }
+
+    #[test]
+    fn figures_for_a_payout_name_their_network_and_are_exact() {
+        let board = Board::after(LAST_ROUND, ANNA);
+        let period = read_for_payout(&board, 2, 6).unwrap();
+
+        assert_eq!((period.from, period.to, period.rounds), (Round(2), Round(6), 5));
+        assert_eq!(period.network_id, Some(board.node.network().id()));
+        assert_eq!(period.has_only_hex_addresses, Some(true));
+        assert_eq!((period.is_exact(), period.left), (true, Some(Vec::new())));
+        assert_eq!(period.earning_rounds, BTreeMap::new());
+    }
+
+    #[test]
+    fn member_that_has_left_keeps_its_shares_and_its_reward_address() {
+        let period = read_for_payout(&Board::after(LAST_ROUND, ANNA), 5, LAST_ROUND).unwrap();
+
+        let cleo = find(period.left.as_ref().unwrap(), CLEO);
+        assert_eq!(presence(cleo), (6, 10, 18));
+        assert_eq!(cleo.reward, Some(reward(CLEO).to_string()));
+        assert_eq!((period.members.len(), period.members_and_leavers().count()), (3, 4));
+    }
+
+    #[test]
+    fn newcomer_and_leaver_are_members_for_only_a_part_of_the_period() {
+        let period = read_for_payout(&Board::after(LAST_ROUND, ANNA), 5, LAST_ROUND).unwrap();
+        let [anna, ben, cleo, dora] = [ANNA, BEN, CLEO, DORA].map(|it| address(it).to_string());
+
+        let earning =
+            [(cleo.clone(), (Round(5), Round(14))), (dora.clone(), (Round(8), Round(16)))];
+        assert_eq!(period.earning_rounds, BTreeMap::from(earning));
+        let rounds = [(anna, 12), (ben, 12), (cleo, 10), (dora, 8)];
+        assert_eq!(period.rounds_as_member, BTreeMap::from(rounds));
+    }
+
+    #[test]
+    fn rounds_of_a_founder_before_the_first_registry_go_to_its_address_in_that_registry() {
+        let period = read_for_payout(&Board::after(4, ANNA), 0, 4).unwrap();
+        let as_founder = find(period.left.as_ref().unwrap(), ANNA);
+        assert_eq!((as_founder.name, as_founder.shares), ("anna".parse().ok(), 1));
+        assert!(period.is_exact() && period.earning_rounds.is_empty());
+
+        let payees = period.into_payees();
+        let anna = find(&payees, ANNA);
+        assert_eq!(
+            (presence(anna), anna.reward.clone()),
+            ((5, 5, 5), Some(reward(ANNA).to_string()))
+        );
+    }
+
+    #[test]
+    fn founder_and_member_among_friends_have_no_reward_address() {
+        let board = Board::after(2, ANNA);
+        let entry = board.node.sealed_state().registry[0];
+        let mut network = fixture::network(&[]);
+        assert_eq!(reward_address(&network, &entry), Some(entry.reward));
+
+        let founder = Registered { reward: PowAddress([0; 28]), ..entry };
+        assert_eq!(reward_address(&network, &founder), None);
+        network.source = Source::Members;
+        assert_eq!(reward_address(&network, &entry), None);
+    }
+
+    #[test]
+    fn period_that_lacks_the_counters_at_one_end_moves_to_the_next_seal_and_is_not_exact() {
+        for (lacking, from, to) in [(1, 3, 5), (5, 2, 6)] {
+            let mut board = Board::after(6, ANNA);
+            board.db.forget_figures([lacking]);
+
+            let period = read_for_payout(&board, 2, 5).unwrap();
+            assert_eq!((period.from, period.to), (Round(from), Round(to)));
+            assert_eq!(period.by_days, Some(true));
+        }
+    }
+
+    #[test]
+    fn period_that_begins_in_pruned_rounds_is_not_exact() {
+        let mut board = Board::after(6, ANNA);
+        let first_block_of_round_2 = 7;
+        board.db.set_floor(first_block_of_round_2, false);
+
+        let is_exact = |from| read_for_payout(&board, from, 6).unwrap().is_exact();
+        assert_eq!([2, 3].map(is_exact), [false, true]);
+    }
+
+    #[test]
+    fn period_is_not_exact_without_the_last_blocks_of_a_leaver() {
+        let mut board = Board::after(LAST_ROUND, ANNA);
+        board.db.clear(Table::Bodies);
+
+        assert_eq!(read_for_payout(&board, 9, LAST_ROUND).unwrap().by_days, Some(true));
+    }
+
+    #[test]
+    fn period_with_an_end_in_the_days_that_a_node_has_skipped_has_no_figures() {
+        let (network, mut db) = (fixture::network(&[]), Disk::default());
+        [9, 19, 10_000, 10_010].into_iter().for_each(|it| db.add_empty_figures(it));
+        let has_figures = |db: &Disk| {
+            let periods = [(10, 19), (10, 30), (30, 10_010), (10_001, 10_010)];
+            periods.map(|(from, to)| read_counters(db, &network, Round(from), Round(to)).is_some())
+        };
+        assert_eq!(has_figures(&db), [true; 4], "the network has only stood still");
+
+        db.set_floor(0, true);
+        assert_eq!(has_figures(&db), [true, false, false, true]);
+    }
+
+    #[test]
+    fn rounds_before_the_first_of_the_network_are_not_counted() {
+        let (mut network, mut db) = (fixture::network(&[]), Disk::default());
+        network.first_round = Round(10);
+        db.add_empty_figures(10);
+        let counted = |to| {
+            let (first, last, ..) = read_counters(&db, &network, Round(0), Round(to))?;
+            Some((first.0, last.0))
+        };
+
+        assert_eq!([9, 10].map(counted), [None, Some((10, 10))]);
+    }
+
+    #[test]
+    fn founder_counts_from_its_first_round_and_a_newcomer_two_rounds_after_its_admission() {
+        let (network, db) = (fixture::network(&[]), Readings::default());
+        let counted = CountedRounds::new(&db, &network, (Round(0), Round(9)), 10);
+        let rounds =
+            |member| counted.of_member(&MemberFigures::new(address(member), Round(0)), Round(9));
+
+        assert_eq!([ANNA, BEN].map(rounds), [10, 8]);
+    }
+
+    #[test]
+    fn leaver_counts_only_the_rounds_with_blocks_until_it_left() {
+        let (network, db) = (fixture::network(&[]), Readings::default());
+        let rounds = |with_blocks, since| {
+            let counted = CountedRounds::new(&db, &network, (Round(11), Round(30)), with_blocks);
+            counted.of_member(&MemberFigures::new(address(BEN), Round(since)), Round(25))
+        };
+
+        assert_eq!([rounds(20, 0), rounds(20, 20)], [15, 4]);
+        assert_eq!([rounds(10, 0), rounds(10, 20)], [7, 2]);
+    }
+
+    #[test]
+    fn all_rounds_count_if_the_counters_before_them_are_gone() {
+        let Board { mut db, node } = Board::after(LAST_ROUND, ANNA);
+        db.forget_figures([7, 8]);
+
+        let counted = CountedRounds::new(&db, node.network(), (Round(5), Round(16)), 11);
+        assert_eq!(counted.between(Round(7), Round(9), Round(16)), 8);
+    }
+
+    #[test]
+    fn payee_is_the_sum_of_its_memberships_and_an_absent_leaver_is_none() {
+        let entry = |node, rounds: u64| FigureDocument {
+            rounds,
+            of_rounds: rounds,
+            slots: 2 * rounds,
+            blocks: 3 * rounds,
+            ..payee(node, "x", 4 * rounds)
+        };
+        let period = FiguresDocument {
+            members: vec![entry("a", 5), entry("c", 0)],
+            left: Some(vec![entry("a", 3), entry("b", 0)]),
+            ..FiguresDocument::default()
+        };
+
+        assert_eq!(period.into_payees(), [entry("a", 8), entry("c", 0)]);
+    }
+
+    #[test]
+    fn member_without_a_reward_address_earns_only_if_nobody_with_one_does() {
+        let shares = |of_registered| {
+            let founder = FigureDocument { reward: None, ..payee("a", "", 5) };
+            let members = vec![founder, payee("b", "x", of_registered)];
+            let payees = FiguresDocument { members, ..FiguresDocument::default() }.into_payees();
+            Vec::from_iter(payees.iter().map(|it| it.shares))
+        };
+
+        assert_eq!(shares(2), [0, 2]);
+        assert_eq!(shares(0), [5, 0]);
+    }
+
+    #[test]
+    fn figures_of_few_members_leave_the_other_tables_as_they_are() {
+        let db = Board::after(2, ANNA).db;
+        let few = FiguresOfFew::new(&db, BTreeSet::new());
+        let (key, value) = db.last(Table::Seals).unwrap();
+
+        assert_eq!(few.get(Table::Seals, &key), Some(value.clone()));
+        assert_eq!(few.next(Table::Seals, &key), Some((key.clone(), value.clone())));
+        assert_eq!(few.last(Table::Seals), Some((key, value)));
     }
 }

@@ -28,3 +28,6 @@ pub mod registrations;
 pub mod split;
 pub mod tracker;
 pub mod unit;
+
+#[cfg(test)]
+mod fixture;

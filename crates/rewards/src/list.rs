@@ -295,6 +295,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+    use crate::book::OlderPayouts;
     use crate::book::tests::{book, paid};
 
     fn list(book: &PayoutBook) -> PayoutsDocument {
@@ -362,5 +363,121 @@ mod tests {
 
         let list = list(&book);
         assert_eq!((list.payouts[0].from, list.income.is_complete), (Round(10), false));
+    }
+
+    fn nothing() -> OwnPart {
+        OwnPart::Known(BTreeMap::new())
+    }
+
+    fn list_from(book: &PayoutBook, start_ms: u64) -> PayoutsDocument {
+        let times = Timestamp(start_ms)..Timestamp(u64::MAX);
+        PayoutsDocument::new(book, &Network::main(), Some(times), false)
+    }
+
+    #[test]
+    fn message_has_the_sum_and_the_last_payout() {
+        let message =
+            |last| list(&book([(0, 9, paid(100_000_000)), (10, 19, last)])).income.message;
+
+        assert_eq!(
+            message(paid(50_000_000)),
+            "The maintainers report 1.5 coins for you, in 2 payouts. \
+             The last was 0.5 coins, on 1970-01-01."
+        );
+        assert_eq!(
+            message(OwnPart::Missing),
+            "The maintainers report at least 1 coins for you, in 1 payout. \
+             Only your wallet can tell what the last one paid, on 1970-01-01."
+        );
+    }
+
+    #[test]
+    fn board_says_that_nothing_was_reported_only_if_it_knows_all_payouts() {
+        let message = |part, is_catching_up| {
+            let book = book([(0, 9, part)]);
+            PayoutsDocument::new(&book, &Network::main(), None, is_catching_up).income.message
+        };
+
+        assert!(message(nothing(), false).starts_with("The maintainers have reported no payout"));
+        assert!(message(nothing(), true).starts_with("No payout to your reward address is known"));
+        assert!(
+            message(OwnPart::Open, false).starts_with("No payout to your reward address is known")
+        );
+    }
+
+    #[test]
+    fn gap_between_reports_is_missing_only_if_the_holder_earned_on_one_side() {
+        let missing = |before, after| list(&book([(0, 9, before), (20, 29, after)])).income.missing;
+
+        assert_eq!(missing(paid(1), nothing()), 1);
+        assert_eq!(missing(nothing(), paid(1)), 1);
+        assert_eq!(missing(nothing(), nothing()), 0);
+    }
+
+    #[test]
+    fn oldest_payouts_count_in_the_total_and_are_missing_from_a_time_that_may_include_them() {
+        let mut book = book([(10, 19, paid(1))]);
+        let first_listed = book.entries[0].date().0;
+        assert_eq!(list_from(&book, 0).income.missing, 0);
+
+        book.older = Some(OlderPayouts { payouts: 3, units: 30, missing: 2, ..Default::default() });
+        let summary = |list: PayoutsDocument| {
+            (list.income.total, list.income.count, list.income.missing, list.unlisted)
+        };
+        assert_eq!(summary(list(&book)), ("0.00000031".to_owned(), 4, 2, 3));
+        assert_eq!(summary(list_from(&book, first_listed - 1)), ("0.00000001".to_owned(), 1, 1, 0));
+        assert_eq!(summary(list_from(&book, first_listed)), ("0.00000001".to_owned(), 1, 0, 0));
+    }
+
+    #[test]
+    fn time_after_the_unknown_payouts_has_no_doubt_about_them() {
+        let book = book([(0, 9, OwnPart::Open), (10, 19, paid(1))]);
+        let last_unknown = book.entries[0].date().0;
+
+        assert!(list_from(&book, last_unknown).income.known_since.is_some());
+        assert_eq!(list_from(&book, last_unknown + 1).income.known_since, None);
+    }
+
+    #[test]
+    fn last_payout_names_its_address_only_if_it_has_one() {
+        let address = |amounts: &[&str]| {
+            let part = OwnPart::Known(amounts.iter().map(|it| (it.to_string(), 1)).collect());
+            let mut book = book([(0, 9, part)]);
+            book.address_texts.insert("a".to_owned(), "ltc1a".to_owned());
+            list(&book).income.last.unwrap().address
+        };
+
+        assert_eq!(address(&["a"]).as_deref(), Some("ltc1a"));
+        assert_eq!(address(&["a", "b"]), None);
+    }
+
+    #[test]
+    fn row_refers_to_the_shared_transaction_or_else_to_the_data_of_the_payment() {
+        let mut book = book([(0, 9, paid(1)), (10, 19, paid(1))]);
+        book.entries[1].transactions = vec!["c".repeat(56)];
+
+        let references = Vec::from_iter(list(&book).payouts.iter().map(ReceivedPayout::reference));
+        assert_eq!(
+            references,
+            [format_mark(&Network::main(), Round(10), Round(19)), "0".repeat(64)]
+        );
+    }
+
+    #[test]
+    fn sentence_about_the_next_payout_says_how_sure_its_time_is() {
+        let mut income = list(&PayoutBook::default()).income;
+        assert_eq!(income.describe_next(), None);
+
+        income.estimate = Some("5".to_owned());
+        let (due_at, due) = (Timestamp(0), format_in_words(Timestamp(0)));
+        for (is_overdue, is_planned, rest) in [
+            (false, true, format!(", expected after {due}.")),
+            (false, false, format!(" after {due}, if the maintainers pay as last time.")),
+            (true, true, format!(", overdue since {due}. Shares do not expire.")),
+            (true, false, ". The maintainers have not said when.".to_owned()),
+        ] {
+            income.next = Some(ExpectedPayout { due_at, is_overdue, is_planned, amount: None });
+            assert_eq!(income.describe_next(), Some(format!("About 5 coins{rest}")));
+        }
     }
 }

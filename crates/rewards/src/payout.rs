@@ -417,6 +417,8 @@ pub fn split_proportionally(total: u64, shares: &[u64]) -> Vec<u64> {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
+    use crate::book::tests::report;
+    use crate::fixture::{self, ANNA, BEN, Board, CLEO, DORA, LAST_ROUND, UNITS, coin_per_share};
 
     pub(crate) fn payee(node: &str, reward: &str, shares: u64) -> FigureDocument {
         serde_json::from_value(serde_json::json!({
@@ -509,5 +511,180 @@ pub(crate) mod tests {
         let except = vec!["1".repeat(56)];
         assert_eq!(PayoutReport { except, ..report }.received_by("a", &payees), None);
         assert!(PayoutReport::parse(&text.replace("ab", "\\u001b[2J")).is_none());
+    }
+
+    #[test]
+    fn transaction_id_has_1_to_64_characters_of_hex_or_base64() {
+        for id in ["a", "MEUC+/=-9", &"f".repeat(64)] {
+            assert!(PayoutReport::is_transaction_id(id), "{id:?}");
+        }
+        for text in ["", "a b", "<b>", &"f".repeat(65)] {
+            assert!(!PayoutReport::is_transaction_id(text), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn statement_is_read_back_from_its_record() {
+        let withdrawal = Withdrawal { withdrawn_from: Round(3), withdrawn_to: Round(7) };
+
+        for statement in [Statement::Report(report(3, 7, "1")), Statement::Withdrawal(withdrawal)] {
+            let record = statement.to_record();
+            assert_eq!(
+                (record.topic.as_str(), statement.rounds()),
+                ("payout", (Round(3), Round(7)))
+            );
+            assert_eq!(Statement::parse(&record.content), Some(statement));
+        }
+    }
+
+    #[test]
+    fn report_with_reversed_rounds_or_without_a_number_is_ignored() {
+        let is_read =
+            |report: PayoutReport| Statement::parse(&report.to_record().content).is_some();
+
+        assert!(is_read(report(5, 5, "1")));
+        assert!(!is_read(report(6, 5, "1")));
+        assert!(!is_read(report(0, 5, "much")));
+        assert!(!is_read(PayoutReport { at_least: "some".to_owned(), ..report(0, 5, "1") }));
+    }
+
+    #[test]
+    fn report_overlaps_a_period_that_shares_one_round_with_it() {
+        let periods = [(0, 9), (0, 10), (19, 30), (20, 30)];
+        let overlaps =
+            periods.map(|(from, to)| report(10, 19, "1").overlaps(Round(from), Round(to)));
+        assert_eq!(overlaps, [false, true, true, false]);
+    }
+
+    #[test]
+    fn member_cannot_tell_its_part_from_impossible_shares_or_an_unknown_rounding() {
+        let report = |all_shares| PayoutReport { all_shares, ..report(0, 9, "1") };
+
+        assert_eq!(report(3).part_of_member("a", 3), Some(UNITS));
+        assert_eq!(report(3).part_of_member("a", 4), None);
+        assert_eq!(report(0).part_of_member("a", 0), None);
+        assert_eq!(report(3).part_of_member("a", 1), None);
+    }
+
+    #[test]
+    fn last_rounded_up_is_the_weakest_claim_that_got_a_unit() {
+        let payees = [payee("a", "x", 1), payee("b", "y", 2), payee("c", "z", 4)];
+        let last = |total| find_last_rounded_up(total, &payees).map(|it| (it.member, it.shares));
+
+        assert_eq!(split_proportionally(3, &[1, 2, 4]), [0, 1, 2]);
+        assert_eq!(last(3), Some(("c".to_owned(), 4)));
+        assert_eq!(last(5), Some(("a".to_owned(), 1)));
+        assert_eq!(last(14), None);
+    }
+
+    #[test]
+    fn boards_of_one_address_are_paid_together_and_an_address_without_shares_is_left_out() {
+        let payees =
+            [payee("a", "x", 1), payee("b", "x", 3), payee("c", "y", 6), payee("d", "z", 0)];
+        assert_eq!(sum_by_address(100, &payees), BTreeMap::from([("x", 40), ("y", 60)]));
+    }
+
+    #[test]
+    fn nobody_gets_anything_if_nobody_has_shares() {
+        assert_eq!(split_proportionally(10, &[0, 0]), [0, 0]);
+        assert_eq!(part_of_seller(10, 0, 0), 0);
+    }
+
+    #[test]
+    fn part_of_a_seller_is_rounded_down() {
+        assert_eq!(part_of_seller(100, 2, 3), 66);
+    }
+
+    #[test]
+    fn message_says_how_to_find_the_payout_in_a_wallet() {
+        let network = fixture::network(&[]);
+        let (first, second) = ("a".repeat(64), "b".repeat(64));
+        let mark = format!("payout-{:.8}-0-9", network.id().to_string());
+
+        for (transactions, place) in [
+            (vec![], String::new()),
+            (vec![first.clone()], format!(", in transaction {first}")),
+            (vec![first.clone(), second], format!(", in transaction {first} and others")),
+            (vec!["c".repeat(56)], format!(", in transactions with the data {mark}")),
+        ] {
+            let report = PayoutReport { transactions, ..report(0, 9, "7") };
+            let expected = format!(
+                "The maintainers report 7 LTC paid for rounds 0 to 9{place}. \
+                 This node cannot tell your part, so look into your wallet."
+            );
+            assert_eq!(describe(&report, None, None, &network, "LTC"), expected);
+        }
+    }
+
+    #[test]
+    fn message_names_the_shares_since_unless_the_node_has_never_earned() {
+        let network = fixture::network(&[]);
+        let own_part = |received, since| {
+            let text = describe(&report(0, 9, "7"), Some(received), Some(since), &network, "LTC");
+            text.split_once(". ").unwrap().1.to_owned()
+        };
+
+        assert_eq!(own_part("0", 0), "This node had no shares in them.");
+        assert_eq!(
+            own_part("0", 1),
+            "This node had no shares in them. Since then, this node has earned 1 share."
+        );
+        assert_eq!(
+            own_part("2", 0),
+            "Of that, your reward address got 2 LTC. Since then, this node has earned 0 shares."
+        );
+    }
+
+    fn read_document(board: &Board, report: PayoutReport) -> PayoutDocument {
+        PayoutDocument::read(&board.db, &board.node, report, "LTC", &mut Departures::default())
+    }
+
+    #[test]
+    fn node_is_shown_what_its_address_has_got_and_its_own_shares_since() {
+        for (member, received, since) in
+            [(ANNA, "4", 6), (BEN, "10", 12), (CLEO, "12", 0), (DORA, "10", 6)]
+        {
+            let document =
+                read_document(&Board::after(LAST_ROUND, member), coin_per_share(7, 10, 26));
+            assert_eq!(document.received.as_deref(), Some(received), "{member}");
+            assert_eq!(document.shares_since, Some(since), "{member}");
+        }
+    }
+
+    #[test]
+    fn node_has_no_shares_since_a_payout_that_ends_with_the_newest_seal() {
+        let document = read_document(&Board::after(6, BEN), coin_per_share(2, 6, 30));
+        assert_eq!((document.received.as_deref(), document.shares_since), (Some("10"), Some(0)));
+    }
+
+    #[test]
+    fn node_without_exact_figures_takes_its_part_from_the_book() {
+        let mut board = Board::after(LAST_ROUND, BEN);
+        board.db.forget_figures([6]);
+
+        let mut document = read_document(&board, coin_per_share(2, 6, 30));
+        assert_eq!((document.received.as_deref(), document.shares_since), (None, None));
+
+        document.set_received(10 * UNITS, board.node.network(), "LTC");
+        assert_eq!(document.received.as_deref(), Some("10"));
+        assert!(
+            document.message.ends_with("your reward address got 10 LTC."),
+            "{}",
+            document.message
+        );
+    }
+
+    #[test]
+    fn report_has_payees_only_if_its_rounds_are_sealed_and_not_pruned() {
+        let mut board = Board::after(6, ANNA);
+        let first_block_of_round_2 = 7;
+        board.db.set_floor(first_block_of_round_2, false);
+        let Board { db, node } = &board;
+        let count = |(from, to)| {
+            let (ledger, departures) = (node.ledger().registry(), &mut Departures::default());
+            Some(report(from, to, "1").read_payees(db, node.network(), ledger, departures)?.len())
+        };
+
+        assert_eq!([(3, 6), (2, 6), (3, 7)].map(count), [Some(3), None, None]);
     }
 }

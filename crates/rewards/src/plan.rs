@@ -323,6 +323,8 @@ pub fn is_reader(node: &Node) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::book::tests::report;
+    use crate::fixture::{ANNA, BEN, Board};
 
     const HOURS: Clock = Clock { origin: Timestamp(0), slot_ms: 180_000, slots: 19, seal_slots: 1 };
 
@@ -420,5 +422,74 @@ mod tests {
             let read = PayoutPlan::parse(&plan.to_record().content).unwrap();
             assert_eq!(read.ticker.is_some(), is_kept, "{ticker:?}");
         }
+    }
+
+    fn step(from: u64) -> PlanStep {
+        PlanStep { from: Round(from), amount: None, per_round: None, block_share: None }
+    }
+
+    #[test]
+    fn plan_with_too_many_unsorted_or_unreadable_steps_is_ignored() {
+        let is_read = |then| {
+            let plan = PayoutPlan { then, ..PayoutPlan::default() };
+            PayoutPlan::parse(&plan.to_record().content).is_some()
+        };
+
+        assert!(is_read(vec![step(1); STEPS_MAX]));
+        assert!(!is_read(vec![step(1); STEPS_MAX + 1]));
+        assert!(!is_read(vec![step(2), step(1)]));
+        assert!(!is_read(vec![PlanStep { block_share: Some("most".to_owned()), ..step(1) }]));
+    }
+
+    #[test]
+    fn plan_without_a_fixed_amount_is_described_by_what_it_has() {
+        let daily = PayoutPlan { rounds: 24, ..PayoutPlan::default() };
+        let per_round = PayoutPlan { per_round: Some("2".to_owned()), ..daily.clone() };
+        let share = PayoutPlan { block_share: Some("90".to_owned()), ..daily.clone() };
+
+        assert_eq!(daily.describe("LTC"), "a payout, every 24 rounds");
+        assert_eq!(per_round.describe("LTC"), "2 LTC for each round, every 24 rounds");
+        assert_eq!(
+            share.describe("LTC"),
+            "90 % of the paying wallet's block rewards, every 24 rounds"
+        );
+        assert_eq!(per_round.units_for(Round(10), Round(14)), Some(1_000_000_000));
+    }
+
+    #[test]
+    fn last_report_is_repeated_as_a_plan_only_if_none_was_ever_announced() {
+        let (last, ended) = (report(10, 19, "7"), PayoutPlan::default());
+        let schedule =
+            |plan: Option<&PayoutPlan>| PayoutSchedule::new(plan, Some(&last), Some(last.to));
+
+        let next = ExpectedPeriod { from: Round(20), to: Round(29), units: Some(700_000_000) };
+        assert_eq!(schedule(None).expect_period(&HOURS), Some(next));
+        assert_eq!(schedule(Some(&ended)).expect_period(&HOURS), None);
+        assert_eq!(
+            schedule(weekly(0, 0, None).plan.as_ref()).expect_period(&HOURS).unwrap().to,
+            Round(167)
+        );
+    }
+
+    #[test]
+    fn payout_is_overdue_after_18_rounds_but_within_1_to_18_hours() {
+        for (round_minutes, grace_minutes) in [(1, 60), (10, 180), (120, 18 * 60)] {
+            let clock = Clock { slot_ms: round_minutes * 3_000, ..HOURS };
+            let overdue_at = Timestamp((168 * round_minutes + grace_minutes) * 60_000);
+            let schedule = weekly(0, 0, None);
+
+            for (now, is_overdue) in [(Timestamp(overdue_at.0 - 1), false), (overdue_at, true)] {
+                assert_eq!(
+                    schedule.next_payout(&clock, "LTC", now).unwrap().is_overdue,
+                    is_overdue
+                );
+                assert_eq!(schedule.expect_payout(&clock, now).unwrap().is_overdue, is_overdue);
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_node_that_the_network_lists_is_a_reader() {
+        assert_eq!([ANNA, BEN].map(|it| is_reader(&Board::after(1, it).node)), [true, false]);
     }
 }

@@ -191,3 +191,113 @@ fn index_by_key(amounts: &BTreeMap<PowAddress, u64>) -> Vec<(PayeeKey, u64)> {
 fn key_of(address: &PowAddress) -> PayeeKey {
     *hash("payee key", &[&address.0]).0.first_chunk().expect("a hash has 32 bytes")
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::fixture::{
+        self, ANNA, BEN, Board, CLEO, DORA, LAST_ROUND, UNITS, coin_per_share, reward,
+    };
+
+    fn read(board: &Board, reports: &[PayoutReport], earlier: PublicPayouts) -> PublicPayouts {
+        PublicPayouts::read(&board.db, &board.node, reports, &mut Departures::default(), earlier)
+    }
+
+    fn work_out(reports: &[PayoutReport]) -> PublicPayouts {
+        read(&Board::after(LAST_ROUND, ANNA), reports, PublicPayouts::default())
+    }
+
+    fn amounts_of(payouts: &PublicPayouts, member: u8) -> Value {
+        json!(payouts.describe_payee(&reward(member)).amounts)
+    }
+
+    #[test]
+    fn list_has_the_latest_payout_first_with_its_times_and_what_one_weight_has_got() {
+        let network = fixture::network(&[]);
+        let latest = PayoutReport {
+            first_reported_at: Some(Timestamp(8)),
+            mined_at: Some(Timestamp(7)),
+            ..coin_per_share(7, 10, 26)
+        };
+
+        let list = work_out(&[coin_per_share(2, 6, 30), latest.clone()]).list(&network);
+        let expected = json!({
+            "from": 7, "to": 10, "amount": "26", "per_weight": "4", "reported_at": 8, "mined_at": 7,
+            "begins_at": network.clock.origin.plus(280_000), "ends_at": network.clock.origin.plus(430_000),
+            "transaction": latest.transactions[0], "data": null,
+        });
+        assert_eq!((list.len(), json!(list[0])), (2, expected));
+    }
+
+    #[test]
+    fn payout_has_data_only_where_each_payee_has_a_transaction_of_its_own() {
+        let network = fixture::network(&[]);
+        let data = |transactions| {
+            let report = PayoutReport { transactions, ..coin_per_share(2, 6, 30) };
+            work_out(&[report]).list(&network).remove(0).data
+        };
+
+        assert_eq!(data(vec!["c".repeat(56)]), Some(format_mark(&network, Round(2), Round(6))));
+        assert_eq!(data(Vec::new()), None);
+    }
+
+    #[test]
+    fn address_is_shown_its_part_of_each_payout_and_their_sum() {
+        let payouts = work_out(&[coin_per_share(7, 10, 26), coin_per_share(11, 16, 24)]);
+
+        let ben = json!({"id": reward(BEN), "amounts": ["18", "10"], "total": "28"});
+        assert_eq!(json!(payouts.describe_payee(&reward(BEN))), ben);
+        assert_eq!(amounts_of(&payouts, CLEO), json!(["0", "12"]));
+
+        let last_paid = [BEN, CLEO, DORA].map(|it| payouts.last_paid_to(&reward(it)));
+        assert_eq!(last_paid, [Some(18 * UNITS), None, None]);
+    }
+
+    #[test]
+    fn part_is_unknown_for_an_excepted_address_and_for_a_report_with_other_figures() {
+        let except = vec![reward(BEN).to_string()];
+        let with_exception = PayoutReport { except, ..coin_per_share(2, 6, 30) };
+        let payouts = work_out(&[with_exception, coin_per_share(7, 10, 99)]);
+
+        assert_eq!(amounts_of(&payouts, ANNA), json!([null, "5"]));
+        assert_eq!(amounts_of(&payouts, BEN), json!([null, null]));
+    }
+
+    #[test]
+    fn amounts_that_were_worked_out_outlive_the_figures_until_the_report_is_corrected() {
+        let earlier = work_out(&[coin_per_share(2, 6, 30), coin_per_share(7, 10, 26)]);
+        let mut board = Board::after(LAST_ROUND, ANNA);
+        board.db.forget_figures(0..=10);
+
+        let corrected = PayoutReport { amount: "52".to_owned(), ..coin_per_share(7, 10, 26) };
+        let payouts = read(&board, &[coin_per_share(2, 6, 30), corrected], earlier);
+        assert_eq!(amounts_of(&payouts, ANNA), json!([null, "5"]));
+        assert_eq!(payouts.list(board.node.network())[0].per_weight.as_deref(), Some("8"));
+    }
+
+    #[test]
+    fn list_has_the_last_eight_payouts_and_recent_earnings_the_last_four() {
+        let network = fixture::network(&[]);
+        let reports = (10..20).map(|it| coin_per_share(it * 3, it * 3 + 2, 50));
+        let payouts = work_out(&Vec::from_iter(reports));
+
+        assert_eq!(payouts.list(&network).len(), 8);
+        let twelve_rounds = json!({"per_weight": "12", "period_ms": 480_000});
+        assert_eq!(json!(payouts.recent_earnings(&network)), twelve_rounds);
+    }
+
+    #[test]
+    fn payout_without_shares_gives_no_recent_earnings() {
+        let payouts = work_out(&[coin_per_share(20, 29, 0)]);
+        assert!(payouts.recent_earnings(&fixture::network(&[])).is_none());
+    }
+
+    #[test]
+    fn memory_for_each_member_covers_its_amounts_in_a_full_list() {
+        let payouts = work_out(&Vec::from_iter((2..10).map(|_| coin_per_share(2, 6, 30))));
+        let amounts = payouts.0.iter().map(|it| size_of_val(&it.amounts.as_ref().unwrap()[..]));
+        assert_eq!(amounts.sum::<usize>(), 3 * BYTES_PER_MEMBER);
+    }
+}

@@ -174,8 +174,11 @@ impl StandingReports {
 
 #[cfg(test)]
 mod tests {
+    use hypernode_core::search::record::NewRecord;
+
     use super::*;
     use crate::book::tests::report;
+    use crate::fixture::{ANNA, BEN, Board, Mesh};
     use crate::payout::Withdrawal;
 
     /// The reports that stand after these statements, which are written at the times 1, 2 and so on.
@@ -245,5 +248,86 @@ mod tests {
 
         let believed = known.list_believed(&[present], Height(20));
         assert_eq!(believed, [(present, Height(20)), (former, Height(7))]);
+    }
+
+    #[test]
+    fn only_the_eight_latest_reports_are_kept() {
+        let mut reports = StandingReports(standing((0..10).map(|it| mined(it, it, None))));
+        reports.keep_latest();
+        assert_eq!(
+            Vec::from_iter(reports.all().iter().map(|it| it.from.0)),
+            [2, 3, 4, 5, 6, 7, 8, 9]
+        );
+    }
+
+    fn reader(number: u8, until: u64) -> KnownReader {
+        KnownReader { key: PublicKey([number; 32]), until: Height(until) }
+    }
+
+    #[test]
+    fn backup_adds_its_readers_and_the_later_block_of_each_stays() {
+        let mut known = KnownReaders(vec![reader(1, 3), reader(2, 9)]);
+        known.merge(KnownReaders(vec![reader(2, 4), reader(3, 5), reader(1, 7)]));
+        assert_eq!(known.0, [reader(3, 5), reader(1, 7), reader(2, 9)]);
+    }
+
+    #[test]
+    fn readers_who_wrote_first_are_forgotten_when_there_are_too_many() {
+        let mut known = KnownReaders::default();
+        (0..40).rev().for_each(|it| known.add(reader(it, it.into())));
+        assert_eq!(known.0, Vec::from_iter((8..40).map(|it| reader(it, it.into()))));
+    }
+
+    fn note(content: impl ToString) -> NewRecord {
+        NewRecord { topic: "notes".to_owned(), content: content.to_string(), number: None }
+    }
+
+    fn read(known: &KnownReaders, board: &Board, lowest: Height, count: usize) -> Vec<String> {
+        let records = known.read_records(&board.db, &board.node, "notes", lowest, count);
+        records.into_iter().map(|it| it.content).collect()
+    }
+
+    #[test]
+    fn newest_sealed_records_of_a_topic_are_read_across_pages_with_the_oldest_first() {
+        let mut mesh = Mesh::lone(1);
+        mesh.publish((0..20).map(note));
+        let after_first_round = mesh.anna().node.sealed_height().next();
+        mesh.publish(
+            (20..40).map(note).chain([NewRecord { topic: "other".to_owned(), ..note(0) }]),
+        );
+        mesh.write(ANNA, note("unsealed"));
+
+        let (known, board) = (KnownReaders::default(), mesh.anna());
+        let from = |first: u32| Vec::from_iter((first..40).map(|it| it.to_string()));
+        assert_eq!(read(&known, board, Height(1), 100), from(0));
+        assert_eq!(read(&known, board, Height(1), 25), from(15));
+        assert_eq!(read(&known, board, after_first_round, 100), from(20));
+    }
+
+    #[test]
+    fn replaced_reader_is_believed_only_as_far_as_it_was_accepted() {
+        let (mut mesh, mut known) = (Mesh::lone(1), KnownReaders::default());
+        mesh.publish([note("as reader")]);
+        let Board { db, node } = mesh.anna();
+        known.accept(&known.read_records(db, node, "notes", Height(1), 9));
+        mesh.publish([note("after the removal")]);
+
+        let board = mesh.anna().copy_for(ANNA, &[BEN]);
+        assert_eq!(read(&known, &board, Height(1), 9), ["as reader"]);
+        assert_eq!(read(&KnownReaders::default(), &board, Height(1), 9), [""; 0], "a new board");
+    }
+
+    #[test]
+    fn records_are_left_out_if_they_are_older_than_unread_ones_of_another_reader() {
+        let mut mesh = Mesh::launch(&[(ANNA, 1), (BEN, 1)]);
+        mesh.pass_rounds(2);
+        mesh.write(BEN, note("ben"));
+        mesh.pass_rounds(1);
+        mesh.publish([note("first")]);
+        mesh.publish([note("second")]);
+
+        let (known, board) = (KnownReaders::default(), mesh.anna().copy_for(ANNA, &[ANNA, BEN]));
+        assert_eq!(read(&known, &board, Height(1), 3), ["ben", "first", "second"]);
+        assert_eq!(read(&known, &board, Height(1), 1), ["second"]);
     }
 }

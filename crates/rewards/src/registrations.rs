@@ -193,4 +193,10 @@ mod tests {
         assert_eq!(lost(&late, 10, 30), None);
         assert_eq!(lost(&late, 20, 30), Some(vec![]), "a newcomer");
     }
+
+    #[test]
+    fn registration_holds_from_its_first_block_until_before_the_one_that_ends_it() {
+        let span = RegistrationSpan { node: "a".to_owned(), since: 5, ended_at: Some(8) };
+        assert_eq!([4, 5, 7, 8].map(|it| span.covers(it)), [false, true, true, false]);
+    }
 }

@@ -74,3 +74,47 @@ pub fn split_among_payees(
 fn serialize_amount<S: Serializer>(units: &u64, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&format_amount(*units))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::payout::tests::payee;
+
+    fn period(payees: &[(&str, &str, u64)]) -> FiguresDocument {
+        let members = payees.iter().map(|(node, reward, shares)| payee(node, reward, *shares));
+        FiguresDocument { members: members.collect(), ..FiguresDocument::default() }
+    }
+
+    #[test]
+    fn file_lists_each_payee_with_eight_decimals_and_the_address_for_a_wallet() {
+        let mut period = period(&[("b", "hash of b", 3), ("a", "hash of a", 1)]);
+        period.add_coin_addresses(|hash| (hash == "hash of b").then(|| "ltc1b".to_owned()));
+
+        let rewards = split_among_payees(200_000_000, period, &LostShares::new()).unwrap();
+        let expected = json!([
+            {"name": null, "address": "a", "reward_address": "hash of a", "rounds": 1,
+             "amount": "0.50000000"},
+            {"name": null, "address": "b", "reward_address": "hash of b", "rounds": 1,
+             "amount": "1.50000000", "coin_address": "ltc1b"},
+        ]);
+        assert_eq!(json!(rewards), expected);
+    }
+
+    #[test]
+    fn shares_that_a_seller_has_lost_go_to_nobody() {
+        let period = period(&[("a", "x", 6), ("b", "y", 4), ("c", "z", 0)]);
+        let lose = |node: &str, reward: &str| ((node.to_owned(), Some(reward.to_owned())), 2);
+        let lost = LostShares::from([lose("a", "x"), lose("b", "other"), lose("c", "z")]);
+
+        let rewards = split_among_payees(100, period, &lost).unwrap();
+        let paid = Vec::from_iter(rewards.iter().map(|it| (it.amount, it.paid_shares)));
+        assert_eq!(paid, [(40, Some(4)), (40, None), (0, None)]);
+    }
+
+    #[test]
+    fn period_without_shares_cannot_be_split() {
+        assert!(split_among_payees(100, period(&[("a", "x", 0)]), &LostShares::new()).is_none());
+    }
+}

@@ -344,9 +344,16 @@ fn part_by_counters(
 
 #[cfg(test)]
 mod tests {
+    use hypernode_core::search::record::NewRecord;
+
     use super::*;
-    use crate::book::tests::report;
+    use crate::book::tests::{book, daily_payouts, paid, report};
+    use crate::fixture::{
+        self, ANNA, BEN, Board, CLEO, DORA, LAST_ROUND, Mesh, UNITS, coin_per_share, reward,
+    };
+    use crate::payout::Withdrawal;
     use crate::payout::tests::payee;
+    use crate::plan::PayoutPlan;
 
     fn address(letter: char) -> String {
         letter.to_string().repeat(56)
@@ -418,5 +425,250 @@ mod tests {
         ] {
             assert_eq!(part_by_counters(&report, Some(&start), &end), None, "{end:?}");
         }
+    }
+
+    #[test]
+    fn counters_give_nothing_for_an_excepted_address_and_round_a_small_part_up() {
+        let end = reading(19, 'a', &[("one", 9, 1)]);
+        let part = |report: PayoutReport| part_by_counters(&report, None, &end);
+        let except =
+            |letter| PayoutReport { except: vec![address(letter)], ..report(10, 19, "100") };
+
+        assert_eq!(part(except('a')), None);
+        assert_eq!(part(except('b')), Some(known(&[('a', 1)])));
+        let with_minimum = PayoutReport { at_least: "3".to_owned(), ..report(10, 19, "100") };
+        assert_eq!(part(with_minimum), Some(known(&[('a', 3)])));
+    }
+
+    #[test]
+    fn board_or_address_without_shares_has_got_nothing() {
+        let report = PayoutReport { at_least: "3".to_owned(), ..report(10, 19, "100") };
+        let idle = reading(19, 'a', &[("one", 14, 0)]);
+        assert_eq!(part_by_counters(&report, None, &idle), Some(known(&[])));
+
+        let payees = [payee("idle", &address('a'), 0), payee("other", &address('b'), 100)];
+        assert_eq!(part_by_figures(&report, &payees, "idle", None), OwnPart::Open);
+    }
+
+    fn paid_to(holder: u8, coins: u64) -> OwnPart {
+        OwnPart::Known(BTreeMap::from([(reward(holder).to_string(), coins * UNITS)]))
+    }
+
+    fn work_out(board: &Board, holder: u8, report: &PayoutReport, book: &PayoutBook) -> OwnPart {
+        board.view(Some(reward(holder))).work_out_part(report, book, &mut Departures::default())
+    }
+
+    /// Ben's board at the end of the shared run, with a database that begins in this round.
+    fn board_from(round: u64) -> Board {
+        let mut board = Board::after(LAST_ROUND, BEN);
+        board.db.forget_figures(0..round);
+        board
+    }
+
+    #[test]
+    fn board_that_has_left_follows_the_address_that_was_paid_last() {
+        let board = Board::after(LAST_ROUND, CLEO);
+        let part = |book: &PayoutBook| {
+            let report = coin_per_share(15, 16, 8);
+            board.view(None).work_out_part(&report, book, &mut Departures::default())
+        };
+
+        assert_eq!(part(&book([(2, 6, paid_to(BEN, 1))])), paid_to(BEN, 6));
+        assert_eq!(part(&PayoutBook::default()), OwnPart::Open);
+    }
+
+    #[test]
+    fn new_database_needs_the_saved_counters_from_the_start_of_the_period() {
+        let (board, report) = (board_from(9), coin_per_share(7, 10, 26));
+        let mut book = PayoutBook::default();
+        assert_eq!(work_out(&board, BEN, &report, &book), OwnPart::Missing);
+
+        let earlier = Board::after(6, BEN);
+        book.keep_reading(earlier.view(Some(reward(BEN))).read_counters(Round(6)).unwrap());
+        assert_eq!(work_out(&board, BEN, &report, &book), paid_to(BEN, 10));
+    }
+
+    #[test]
+    fn newcomer_needs_no_counters_from_the_start_unless_its_address_was_paid_before() {
+        let (board, report) = (board_from(9), coin_per_share(1, 10, 55));
+        assert_eq!(work_out(&board, BEN, &report, &PayoutBook::default()), paid_to(BEN, 20));
+
+        let paid_before = book([(0, 0, paid(1))]);
+        assert_eq!(work_out(&board, BEN, &report, &paid_before), OwnPart::Missing);
+    }
+
+    #[test]
+    fn payout_without_figures_is_open_if_the_address_had_no_board_and_else_missing() {
+        let (board, report) = (board_from(12), coin_per_share(7, 10, 26));
+        let mut saved = PayoutBook::default();
+        assert_eq!(work_out(&board, CLEO, &report, &saved), OwnPart::Open);
+
+        let earlier = Board::after(6, CLEO);
+        saved.keep_reading(earlier.view(Some(reward(CLEO))).read_counters(Round(6)).unwrap());
+        assert_eq!(work_out(&board, CLEO, &report, &saved), OwnPart::Missing);
+        assert_eq!(work_out(&board, CLEO, &report, &book([(2, 6, paid(1))])), OwnPart::Missing);
+    }
+
+    #[test]
+    fn counters_of_round_0_are_not_taken_for_the_start_of_the_first_period() {
+        let board = Board::after(4, ANNA);
+        let view = board.view(Some(reward(ANNA)));
+        let part = view.part_without_figures(&coin_per_share(0, 4, 20), &PayoutBook::default());
+        assert_eq!(part, paid_to(ANNA, 5));
+    }
+
+    #[test]
+    fn board_counts_as_earlier_from_the_round_after_its_admission() {
+        let board = Board::after(LAST_ROUND, BEN);
+        let had_board =
+            |holder, round| board.view(Some(reward(holder))).had_board_before(Round(round));
+        assert_eq!(
+            [had_board(BEN, 0), had_board(BEN, 1), had_board(CLEO, 9)],
+            [false, true, false]
+        );
+    }
+
+    fn step(tracker: &mut PayoutTracker, board: &Board) {
+        tracker.step(&board.view(Some(reward(ANNA))), &mut Departures::default());
+    }
+
+    /// The record that pays Anna a coin for each of these rounds, in which she was alone.
+    fn pay(from: u64, to: u64) -> NewRecord {
+        coin_per_share(from, to, to - from + 1).to_record()
+    }
+
+    fn parts(tracker: &PayoutTracker) -> Vec<OwnPart> {
+        tracker.book.entries.iter().map(|it| it.part.clone()).collect()
+    }
+
+    fn latest(tracker: &PayoutTracker) -> Vec<u64> {
+        tracker.latest.all().iter().map(|it| it.from.0).collect()
+    }
+
+    #[test]
+    fn each_seal_brings_its_reports_into_the_book() {
+        let (mut mesh, mut tracker) = (Mesh::lone(3), PayoutTracker::default());
+        mesh.publish([pay(0, 1)]);
+        assert!(tracker.has_work(&mesh.anna().node));
+        step(&mut tracker, mesh.anna());
+        assert_eq!(parts(&tracker), [paid_to(ANNA, 2)]);
+        assert!(!tracker.has_work(&mesh.anna().node));
+
+        mesh.pass_rounds(1);
+        mesh.publish([pay(2, 4)]);
+        assert!(tracker.has_work(&mesh.anna().node));
+        step(&mut tracker, mesh.anna());
+        assert_eq!(parts(&tracker), [paid_to(ANNA, 2), paid_to(ANNA, 3)]);
+        assert_eq!(
+            (latest(&tracker), tracker.schedule.first_unpaid_round()),
+            (vec![0, 2], Some(Round(5)))
+        );
+    }
+
+    #[test]
+    fn step_works_out_eight_parts_and_a_withdrawal_brings_an_older_report_back_among_the_latest() {
+        let (mut mesh, mut tracker) = (Mesh::lone(9), PayoutTracker::default());
+        mesh.publish((0..9).map(|it| pay(it, it)));
+
+        step(&mut tracker, mesh.anna());
+        assert_eq!(parts(&tracker)[7..], [paid_to(ANNA, 1), OwnPart::Open]);
+        assert!(tracker.is_catching_up() && tracker.has_work(&mesh.anna().node));
+        step(&mut tracker, mesh.anna());
+        assert_eq!((parts(&tracker), tracker.is_catching_up()), (vec![paid_to(ANNA, 1); 9], false));
+        assert_eq!(latest(&tracker), [1, 2, 3, 4, 5, 6, 7, 8]);
+
+        mesh.publish([Withdrawal { withdrawn_from: Round(8), withdrawn_to: Round(8) }.to_record()]);
+        step(&mut tracker, mesh.anna());
+        assert_eq!(latest(&tracker), [0, 1, 2, 3, 4, 5, 6, 7]);
+        assert_eq!(parts(&tracker).len(), 8);
+    }
+
+    #[test]
+    fn reports_of_a_new_reader_are_read_without_a_new_seal() {
+        let (mut mesh, mut tracker) = (Mesh::lone(2), PayoutTracker::default());
+        mesh.publish([pay(0, 1)]);
+        step(&mut tracker, &mesh.anna().copy_for(ANNA, &[BEN]));
+        assert_eq!(parts(&tracker), []);
+
+        step(&mut tracker, mesh.anna());
+        assert_eq!(parts(&tracker), [paid_to(ANNA, 2)]);
+    }
+
+    #[test]
+    fn missing_part_is_tried_again_only_when_old_records_have_been_fetched() {
+        let (mut mesh, mut tracker) = (Mesh::lone(4), PayoutTracker::default());
+        mesh.publish([pay(2, 3)]);
+        let mut fetching = mesh.anna().copy_for(ANNA, &[ANNA]);
+        fetching.db.set_fetching_records(true);
+        let mut without_figures = fetching.copy_for(ANNA, &[ANNA]);
+        without_figures.db.forget_figures(0..3);
+
+        step(&mut tracker, &without_figures);
+        step(&mut tracker, &fetching);
+        assert_eq!(parts(&tracker), [OwnPart::Missing]);
+        assert!(tracker.lacks_records() && tracker.is_catching_up());
+
+        step(&mut tracker, mesh.anna());
+        assert_eq!((parts(&tracker), tracker.is_catching_up()), (vec![paid_to(ANNA, 2)], false));
+    }
+
+    #[test]
+    fn old_reports_are_read_again_only_if_they_may_count_differently() {
+        let [earlier, later] = [3, 4].map(|it| Look::at(&Board::after(it, BEN).view(None)));
+        assert!(earlier.is_continued_by(&later) && earlier.is_continued_by(&earlier));
+
+        assert!(!later.is_continued_by(&earlier));
+        assert!(!earlier.is_continued_by(&Look { reward: Some(reward(BEN)), ..later.clone() }));
+        assert!(!earlier.is_continued_by(&Look { readers: Vec::new(), ..later.clone() }));
+        assert!(!Look { lacks_records: true, ..earlier }.is_continued_by(&later));
+    }
+
+    #[test]
+    fn newest_plan_counts_and_the_counters_at_both_ends_of_its_period_are_saved() {
+        let (mut mesh, mut tracker) = (Mesh::lone(4), PayoutTracker::default());
+        let named = PayoutPlan { ticker: Some("BIS".to_owned()), ..PayoutPlan::default() };
+        let newest = PayoutPlan { first_round: Round(2), rounds: 2, ..PayoutPlan::default() };
+        mesh.publish([named.to_record(), newest.to_record()]);
+
+        step(&mut tracker, mesh.anna());
+        assert_eq!(tracker.plan.map(|it| it.plan), Some(newest));
+        assert_eq!(tracker.book.unit(&fixture::network(&[])), "BIS");
+        let saved = tracker.book.readings.iter().map(|it| (it.round.0, it.boards[0].shares));
+        assert_eq!(Vec::from_iter(saved), [(1, 2), (3, 4)]);
+    }
+
+    #[test]
+    fn book_notes_the_first_admission_of_a_board_that_has_a_reward_address() {
+        let (board, mut tracker) = (Board::after(9, DORA), PayoutTracker::default());
+        tracker.note_membership(&board.view(None));
+        assert_eq!(tracker.book.member_since, None);
+
+        tracker.note_membership(&board.view(Some(reward(BEN))));
+        tracker.note_membership(&Board::after(9, BEN).view(Some(reward(BEN))));
+        assert_eq!(tracker.book.member_since, Some(Round(7)));
+    }
+
+    #[test]
+    fn full_book_is_added_up_only_when_no_old_report_can_come() {
+        let mut board = Board::after(2, ANNA);
+        let book = daily_payouts(ENTRIES_MAX as u64 + 1);
+        let mut tracker = PayoutTracker::new(book);
+
+        board.db.set_fetching_records(true);
+        step(&mut tracker, &board);
+        assert_eq!(tracker.book.entries.len(), ENTRIES_MAX + 1);
+
+        board.db.set_fetching_records(false);
+        step(&mut tracker, &board);
+        assert_eq!(tracker.book.entries.len(), ENTRIES_MAX);
+    }
+
+    #[test]
+    fn tracker_doubts_the_first_zeros_of_a_stored_book_and_learns_how_a_wallet_writes_an_address() {
+        let mut tracker = PayoutTracker::new(book([(0, 9, known(&[])), (10, 19, paid(1))]));
+        assert_eq!(parts(&tracker), [OwnPart::Open, paid(1)]);
+
+        tracker.learn_address(reward(BEN), "ltc1ben");
+        assert_eq!(tracker.book.address_texts[&reward(BEN).to_string()], "ltc1ben");
     }
 }

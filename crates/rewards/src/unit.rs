@@ -16,3 +16,22 @@ pub fn unit_of(network: &Network) -> &'static str {
         _ => UNNAMED_UNIT,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture;
+
+    #[test]
+    fn known_coin_has_its_ticker_and_any_other_is_counted_in_coins() {
+        let unit = |coin: &str| {
+            let mut network = fixture::network(&[]);
+            coin.parse::<Coin>().unwrap().put_into(&mut network);
+            unit_of(&network)
+        };
+
+        let units = ["bitcoin", "litecoin", "dogecoin", "dash", "111,58,rltc"].map(unit);
+        assert_eq!(units, ["BTC", "LTC", "DOGE", "DASH", "coins"]);
+        assert_eq!(unit_of(&fixture::network(&[])), "coins");
+    }
+}
