@@ -214,18 +214,20 @@ impl IncomeDocument {
 
     fn describe_sum(&self) -> String {
         let IncomeDocument { unit, total, .. } = self;
-        let Some(last) = &self.last else {
+        if self.last.is_none() && self.count == 0 {
             return match self.is_complete && self.known_since.is_none() {
                 true => "The maintainers have reported no payout to your reward address.",
                 false => "No payout to your reward address is known here.",
             }
             .to_owned();
-        };
+        }
 
         let at_least = if self.is_complete { "" } else { "at least " };
         let payouts = format_count(self.count, "payout");
         let sum = format!("The maintainers report {at_least}{total} {unit} for you, in {payouts}.");
 
+        // Of the oldest payouts the book keeps only the sum.
+        let Some(last) = &self.last else { return sum };
         let day = format_day(last.date());
         match &last.amount {
             Some(amount) => format!("{sum} The last was {amount} {unit}, on {day}."),
@@ -479,5 +481,16 @@ mod tests {
             income.next = Some(ExpectedPayout { due_at, is_overdue, is_planned, amount: None });
             assert_eq!(income.describe_next(), Some(format!("About 5 coins{rest}")));
         }
+    }
+
+    #[test]
+    fn message_has_the_sum_also_if_all_payouts_are_too_old_to_be_listed() {
+        let mut book = book([(10, 19, nothing())]);
+        book.older = Some(OlderPayouts { payouts: 3, units: 700_000_000, ..Default::default() });
+
+        assert_eq!(
+            list(&book).income.message,
+            "The maintainers report 7 coins for you, in 3 payouts."
+        );
     }
 }
