@@ -4,7 +4,7 @@
 //! those are pruned after a month, and a new database never gets them. So each part is worked out
 //! once, and kept here, outside the database.
 //!
-//! This file decides what the reports do to the book. `payout_tracker.rs` works out the parts.
+//! This file decides what the reports do to the book. `tracker.rs` works out the parts.
 
 use std::collections::BTreeMap;
 

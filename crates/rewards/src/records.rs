@@ -6,7 +6,7 @@
 //! not count, since its key may be stolen.
 //!
 //! A node that is new never knew the former readers. It learns their reports when a present reader
-//! repeats them (`payout_announced.rs`).
+//! repeats them (`announced.rs`).
 
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
