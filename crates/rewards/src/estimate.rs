@@ -200,6 +200,10 @@ mod tests {
         // Of the rounds 5 to 12, Ben has run in 8, Dora in 4 and Anna in 8. Cleo is off by now.
         assert_eq!(estimate(&board, BEN, &period(5, 12, 280)), Some(200));
         assert_eq!(estimate(&board, BEN, &period(5, 13, 320)), Some(230));
+
+        // For Anna, Dora is one of the others, and so counts for all 8 rounds.
+        let of_anna = board.copy_for(ANNA, &[ANNA]);
+        assert_eq!(estimate(&of_anna, ANNA, &period(5, 12, 320)), Some(80));
     }
 
     #[test]
