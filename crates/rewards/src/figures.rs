@@ -443,8 +443,9 @@ mod tests {
     use std::cell::Cell;
 
     use super::*;
-    use crate::fixture::{self, ANNA, BEN, Board, CLEO, DORA, Disk, LAST_ROUND, address, reward};
-    use crate::payout::tests::payee;
+    use crate::fixture::{
+        self, ANNA, BEN, Board, CLEO, DORA, Disk, LAST_ROUND, address, payee, reward,
+    };
 
     /// A reading in each round, with a block in every second one. It counts how often it is read.
     #[derive(Default)]

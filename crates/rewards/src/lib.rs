@@ -29,5 +29,7 @@ pub mod split;
 pub mod tracker;
 pub mod unit;
 
+// It keeps one run for all tests, and `src/` may have no global state.
 #[cfg(test)]
+#[path = "../tests/support/fixture.rs"]
 mod fixture;

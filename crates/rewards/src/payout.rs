@@ -415,19 +415,12 @@ pub fn split_proportionally(total: u64, shares: &[u64]) -> Vec<u64> {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::*;
     use crate::book::tests::report;
-    use crate::fixture::{self, ANNA, BEN, Board, CLEO, DORA, LAST_ROUND, UNITS, coin_per_share};
-
-    pub(crate) fn payee(node: &str, reward: &str, shares: u64) -> FigureDocument {
-        serde_json::from_value(serde_json::json!({
-            "name": null, "address": node, "reward": reward, "shares": shares, "rounds": 1,
-            "of_rounds": 1, "slots": 0, "blocks": 0, "tests_passed": 0, "tests_failed": 0,
-            "tests_disputed": 0, "tests_disputed_as_tester": 0, "median_latency_ms": null,
-        }))
-        .unwrap()
-    }
+    use crate::fixture::{
+        self, ANNA, BEN, Board, CLEO, DORA, LAST_ROUND, UNITS, coin_per_share, payee,
+    };
 
     #[test]
     fn member_knows_its_part_to_the_last_unit_from_its_own_shares() {

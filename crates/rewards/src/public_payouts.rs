@@ -225,7 +225,8 @@ mod tests {
         let list = work_out(&[coin_per_share(2, 6, 30), latest.clone()]).list(&network);
         let expected = json!({
             "from": 7, "to": 10, "amount": "26", "per_weight": "4", "reported_at": 8, "mined_at": 7,
-            "begins_at": network.clock.origin.plus(280_000), "ends_at": network.clock.origin.plus(430_000),
+            "begins_at": network.clock.origin.plus(280_000),
+            "ends_at": network.clock.origin.plus(430_000),
             "transaction": latest.transactions[0], "data": null,
         });
         assert_eq!((list.len(), json!(list[0])), (2, expected));

@@ -80,7 +80,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::payout::tests::payee;
+    use crate::fixture::payee;
 
     fn period(payees: &[(&str, &str, u64)]) -> FiguresDocument {
         let members = payees.iter().map(|(node, reward, shares)| payee(node, reward, *shares));

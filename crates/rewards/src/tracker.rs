@@ -349,10 +349,9 @@ mod tests {
     use super::*;
     use crate::book::tests::{book, daily_payouts, paid, report};
     use crate::fixture::{
-        self, ANNA, BEN, Board, CLEO, DORA, LAST_ROUND, Mesh, UNITS, coin_per_share, reward,
+        self, ANNA, BEN, Board, CLEO, DORA, LAST_ROUND, Mesh, UNITS, coin_per_share, payee, reward,
     };
     use crate::payout::Withdrawal;
-    use crate::payout::tests::payee;
     use crate::plan::PayoutPlan;
 
     fn address(letter: char) -> String {

@@ -26,6 +26,7 @@ use hypernode_core::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, P
 use hypernode_core::types::sign::SignState;
 
 use crate::book::tests::report;
+use crate::figures::FigureDocument;
 use crate::payout::PayoutReport;
 use crate::tracker::HolderView;
 
@@ -54,6 +55,16 @@ static SHARED_RUN: LazyLock<Vec<Disk>> = LazyLock::new(|| {
     };
     (0..=LAST_ROUND).map(run_round).collect()
 });
+
+/// A member that was present in one round.
+pub(crate) fn payee(node: &str, reward: &str, shares: u64) -> FigureDocument {
+    serde_json::from_value(serde_json::json!({
+        "name": null, "address": node, "reward": reward, "shares": shares, "rounds": 1,
+        "of_rounds": 1, "slots": 0, "blocks": 0, "tests_passed": 0, "tests_failed": 0,
+        "tests_disputed": 0, "tests_disputed_as_tester": 0, "median_latency_ms": null,
+    }))
+    .unwrap()
+}
 
 /// A report that pays one coin for each share.
 pub(crate) fn coin_per_share(from: u64, to: u64, all_shares: u64) -> PayoutReport {
