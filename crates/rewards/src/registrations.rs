@@ -68,6 +68,7 @@ pub type LostRounds = BTreeMap<(Round, Round), Vec<String>>;
 pub type Earner = (String, (Round, Round));
 
 impl RegistrationSpan {
+    /// The span of a registry's entry. `ended_at` is the first block at which it no longer holds.
     pub fn new(entry: &Registered, ended_at: Option<u64>) -> RegistrationSpan {
         RegistrationSpan { node: entry.address.to_string(), since: entry.since, ended_at }
     }
@@ -191,5 +192,11 @@ mod tests {
         late.source = Some(LedgerSource { file: String::new(), network: String::new() });
         assert_eq!(lost(&late, 10, 30), None);
         assert_eq!(lost(&late, 20, 30), Some(vec![]), "a newcomer");
+    }
+
+    #[test]
+    fn registration_holds_from_its_first_block_until_before_the_one_that_ends_it() {
+        let span = RegistrationSpan { node: "a".to_owned(), since: 5, ended_at: Some(8) };
+        assert_eq!([4, 5, 7, 8].map(|it| span.covers(it)), [false, true, true, false]);
     }
 }
