@@ -25,6 +25,7 @@ impl Facts {
             has_only_ipv6: node.connections.reachability().has_only_ipv6(),
             outdated_members: outdated.map(|(key, version)| (name(key), version)).collect(),
             ports: node.port_facts(),
+            reorganisation: node.ledger().reorganisation(),
             space: node.space_facts(),
             trust: node.trust_facts(now),
             restore: node.restore_progress().map(|it| it.stage),

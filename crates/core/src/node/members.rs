@@ -117,6 +117,7 @@ impl Members {
         let before = is_whole(&self.ledger);
         self.ledger.receive(news);
         self.ledger.observe_growth(ctx.now.mono);
+        self.ledger.date_reorganisation(ctx.now.wall);
         let after = is_whole(&self.ledger);
         let height = self.ledger.tip().map_or(0, |tip| tip.height);
         if before != after {

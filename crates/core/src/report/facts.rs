@@ -3,6 +3,7 @@
 use super::calendar::Calendar;
 use super::health::Reason;
 use super::holder::HolderStatus;
+use crate::coin::registry::ledger::Reorganisation;
 use crate::contract::event::RestoreStage;
 use crate::contract::status::Status;
 use crate::friends::admission::AdmissionProgress;
@@ -29,6 +30,8 @@ pub struct Facts {
     /// The members that we refuse because their release is too old: each one's name and version.
     pub(crate) outdated_members: Vec<(String, u32)>,
     pub(crate) ports: PortFacts,
+    /// The newest deep reorganisation that our own ledger has shown.
+    pub(crate) reorganisation: Option<Reorganisation>,
     pub(crate) space: SpaceFacts,
     pub(crate) trust: TrustFacts,
     /// What a key from a backup file waits for.
@@ -141,6 +144,7 @@ impl Facts {
             has_only_ipv6: false,
             outdated_members: Vec::new(),
             ports: PortFacts::default(),
+            reorganisation: None,
             space: SpaceFacts::default(),
             trust: TrustFacts::default(),
             restore: None,

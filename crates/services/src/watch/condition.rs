@@ -45,6 +45,8 @@ const SETTLED_AFTER_MS: u64 = 120_000;
 /// On a public network any stranger can open a decision. It is news once this much of the weight
 /// is for it.
 const NOTABLE_DECISION_PERCENT: u64 = 34;
+/// In the subject of a one-off reason, this stands between its code and its text.
+const ONE_OFF_SEPARATOR: char = '\t';
 const SEE_PAGE: &str = "Your board's page says more.";
 
 /// An ongoing situation that the owner should know about.
@@ -131,7 +133,13 @@ pub(crate) struct PollFindings {
 impl Condition {
     /// The code of the reason, if the condition is made from one.
     pub(super) fn code(&self) -> &str {
-        self.subject.as_deref().unwrap_or_default()
+        let subject = self.subject.as_deref().unwrap_or_default();
+        subject.split_once(ONE_OFF_SEPARATOR).map_or(subject, |(code, _)| code)
+    }
+
+    /// Whether the condition reports something that has happened, and so cannot be over.
+    pub(super) fn is_one_off(&self) -> bool {
+        self.event == Event::Trouble && ReasonKind::of(self.code()).is_one_off
     }
 
     /// The message that the condition began at `at`.
@@ -562,7 +570,7 @@ pub fn event_of(reason: &Reason) -> Event {
 }
 
 /// Friends get the words of the page. A holder needs the figures in the reason's own text.
-fn health_condition(reason: &Reason, is_public: bool) -> Condition {
+pub(super) fn health_condition(reason: &Reason, is_public: bool) -> Condition {
     let words = reason.explain(is_public);
     let details = word_for_phone(&reason.text, words.advice.unwrap_or(SEE_PAGE));
     let needs_title = !is_public && !reason.kind().code.is_empty()
@@ -571,7 +579,13 @@ fn health_condition(reason: &Reason, is_public: bool) -> Condition {
         true => format!("{}. {}", words.title, words.advice.unwrap_or(&details)),
         false => details,
     };
-    let condition = Condition::new(event_of(reason), Some(reason.code.clone()), text);
+
+    // An alarm is sent once for each subject, and a second occurrence needs an alarm of its own.
+    let subject = match reason.kind().is_one_off {
+        true => format!("{}{ONE_OFF_SEPARATOR}{}", reason.code, reason.text),
+        false => reason.code.clone(),
+    };
+    let condition = Condition::new(event_of(reason), Some(subject), text);
     Condition { is_certain: reason.kind().is_urgent, ..condition }
 }
 

@@ -273,6 +273,7 @@ impl Memory {
             let similar = self.said.values().filter(|it| it.event == condition.event);
             let is_silent = facts.is_about_former_member(&condition)
                 || condition.is_unsteady()
+                || condition.is_one_off()
                 || (condition.event == Event::SealLate && similar.count() > 1);
 
             let ended_at = before.get(&key).copied().unwrap_or(now);
@@ -299,6 +300,9 @@ impl Memory {
             let (all_clear, report) =
                 closing_messages(&condition, outage, &self.owner).filter(|_| !is_silent).unzip();
             let report = report.filter(|_| !self.aftermath.explains(now, &condition));
+            // The node forgets a one-off when it restarts, but an alarm that still waits must be sent.
+            let alarm = condition.is_one_off().then(|| condition.message(from.0 / 1000));
+            let report = report.or(alarm);
             self.outbox.end_condition(&key, all_clear.clone(), report, &condition.except);
             self.said.remove(&key);
             messages.extend(all_clear);

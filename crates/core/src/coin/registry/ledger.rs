@@ -20,11 +20,13 @@
 //! need not read everything again.
 //!
 //! For people, `ledger/history.rs` keeps what became of each row, and `ledger/report.rs` tells it.
+//! `ledger/reorganisation.rs` notices when many blocks are replaced.
 //!
 //! Nothing waits for the ledger. If it is late or broken, the answer is [`RegistryLookup::NotYet`],
 //! and the next seal keeps the registry as it is.
 
 mod history;
+mod reorganisation;
 mod report;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -47,6 +49,8 @@ use crate::types::network::{LEDGER_DEPTH_PLUS_STEP_MAX, Network, Source};
 pub use crate::types::pow::PowBlockRef;
 use crate::types::pow::{PowAddress, PowBlock};
 use history::{History, SavedHistory};
+pub use reorganisation::Reorganisation;
+use reorganisation::{LostBlock, ReorganisationDetector};
 pub use report::LedgerExtract;
 
 /// How many blocks can be taken back. The cut-off lies up to `LEDGER_DEPTH_PLUS_STEP_MAX` blocks
@@ -118,6 +122,7 @@ pub struct LedgerFollower {
     revision: u64,
     /// Blocks taken back that `take_undone_block_count` has not reported yet.
     unreported_undone_blocks: u32,
+    reorganisations: ReorganisationDetector,
 }
 
 impl LedgerFollower {
@@ -136,6 +141,7 @@ impl LedgerFollower {
             growth: None,
             revision: 0,
             unreported_undone_blocks: 0,
+            reorganisations: ReorganisationDetector::default(),
         }
     }
 
@@ -236,6 +242,7 @@ impl LedgerFollower {
             self.revision += 1;
             let (undo, applied) = self.registry.apply(block);
             self.history.record(block, &applied, &undo.changes, &self.registry, &self.network);
+            self.reorganisations.on_block_applied(block.height, block.id);
             let (block, mined_at) = (block.block_ref(), block.mined_at);
             self.journal.push_back(JournalEntry { block, mined_at, undo });
             if self.journal.len() > UNDO_JOURNAL_BLOCKS_MAX {
@@ -255,18 +262,40 @@ impl LedgerFollower {
             Some(entry) => {
                 self.registry.undo(&entry.undo);
                 self.history.roll_back(entry.block.height, &self.network);
+                self.reorganisations.on_block_lost(LostBlock {
+                    height: entry.block.height,
+                    id: entry.block.id,
+                    mined_at: entry.mined_at,
+                    parent_mined_at: self.journal.back().and_then(|parent| parent.mined_at),
+                });
             }
             None => self.reset(),
         }
+        if self.tip().is_none() {
+            self.reorganisations.forget_lost_blocks();
+        }
+
         self.is_caught_up = false;
         self.unreported_undone_blocks += 1;
         self.revision += 1;
     }
 
-    /// Forgets everything, so that the reader starts at the first block.
+    /// Forgets all blocks, so that the reader starts at the first block.
     fn reset(&mut self) {
         let (network, revision) = (self.network.clone(), self.revision + 1);
-        *self = LedgerFollower { revision, ..LedgerFollower::new(network) };
+        let mut reorganisations = std::mem::take(&mut self.reorganisations);
+        reorganisations.forget_lost_blocks();
+        *self = LedgerFollower { revision, reorganisations, ..LedgerFollower::new(network) };
+    }
+
+    /// The newest deep reorganisation since the node has started.
+    pub fn reorganisation(&self) -> Option<Reorganisation> {
+        self.reorganisations.newest()
+    }
+
+    /// Notes the time after news, in case they have shown a reorganisation.
+    pub(crate) fn date_reorganisation(&mut self, now: Timestamp) {
+        self.reorganisations.set_time(now);
     }
 
     /// The registry of a round.

@@ -18,6 +18,9 @@ pub struct ReasonKind {
     pub alert: AlertKind,
     /// Whether the alert is sent at once. Otherwise the reason must last for a while.
     pub is_urgent: bool,
+    /// Whether the reason reports something that has happened. Each new text is then a new alert,
+    /// and there is no all-clear.
+    pub is_one_off: bool,
     /// Whether the reason often comes and goes by itself.
     pub(super) is_unsteady: bool,
     /// On a coin's network, the alert waits until the reason has lasted for this many rounds.
@@ -235,6 +238,11 @@ impl ReasonKind {
         self
     }
 
+    pub(super) const fn one_off(mut self) -> ReasonKind {
+        self.is_one_off = true;
+        self
+    }
+
     pub(super) const fn unsteady(mut self) -> ReasonKind {
         self.is_unsteady = true;
         self
@@ -280,6 +288,7 @@ pub(super) const fn row(health: Health, code: &'static str, title: &'static str)
         meaning: "",
         alert: AlertKind::Trouble,
         is_urgent: false,
+        is_one_off: false,
         is_unsteady: false,
         patience_rounds: 0,
         is_for_maintainers: false,

@@ -1,6 +1,7 @@
 //! The rows about a coin's network: our own registration, the ledger and the list of members.
 
 use super::kind::{ReasonKind, suggestion, warning};
+use crate::report::facts::Facts;
 
 pub(super) const ROWS: &[ReasonKind] = &[
     warning("registration_refused", "The registration was refused")
@@ -30,6 +31,14 @@ pub(super) const ROWS: &[ReasonKind] = &[
             "the node's ledger is unreadable or has stopped growing, or its readers' ledgers have",
         )
         .alerts(),
+    warning("coin_reorganised", "The coin's chain was reorganised")
+        .when(
+            "on a reader, for a day: other blocks have [replaced at least \
+             six](../operate/maintainer.md#a-deep-reorganisation), which took at least ten minutes to mine",
+        )
+        .check(reorganisation_hint)
+        .alerts_at_once()
+        .one_off(),
     suggestion("reader_without_ledger", "This reader has no ledger")
         .when("the node is one of the network's readers, and its configuration names no `ledger`")
         .advice("Name the coin's ledger in the configuration, and restart the node.")
@@ -58,3 +67,8 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .after_rounds(6)
         .for_maintainers(),
 ];
+
+/// A holder with a ledger sees it too, but only the maintainers can do something about it.
+fn reorganisation_hint(Facts { status, trust, reorganisation, .. }: &Facts) -> Option<String> {
+    reorganisation.filter(|_| trust.is_reader)?.describe_if_recent(status.time)
+}

@@ -1,12 +1,13 @@
 //! What rings the phones on a coin's network with rounds of an hour.
 
+use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::{Round, Slot};
 use serde_json::json;
 
 use super::super::condition::PollFindings;
 use super::super::memory::Memory;
 use super::*;
-use crate::watch::condition::Condition;
+use crate::watch::condition::{Condition, health_condition};
 
 const HOUR: u64 = 3_600;
 const READER: PublicKey = PublicKey([1; 32]);
@@ -86,6 +87,29 @@ fn neighbours_short_power_cut_brings_no_alarm_and_a_standstill_of_a_round_does()
 fn own_trouble_on_a_coin_and_any_trouble_among_friends_is_told_after_two_minutes() {
     assert_eq!(alarm_at(&trouble("sign_state"), HOUR, HOUR), Some(120));
     assert_eq!(alarm_at(&trouble("few_peers"), HOUR, 0), Some(120));
+}
+
+#[test]
+fn each_reorganisation_rings_once_and_at_once_and_has_no_all_clear() {
+    let mut memory = Memory::default();
+    let mut poll = |second, text: Option<&str>| {
+        let reason = text.map(|it| Reason::new("coin_reorganised", it));
+        let facts = PollFindings {
+            conditions: Vec::from_iter(reason.map(|it| health_condition(&it, true))),
+            node_answered: true,
+            is_public: true,
+            coin_round_seconds: HOUR,
+            ..PollFindings::default()
+        };
+        Vec::from_iter(
+            memory.queue_alerts_for_changes(second, &facts).into_iter().map(|it| it.text),
+        )
+    };
+
+    assert_eq!(poll(0, Some("the first")), ["The first."]);
+    assert!(poll(HOUR, Some("the first")).is_empty());
+    assert_eq!(poll(2 * HOUR, Some("the second")), ["The second."]);
+    assert!(poll(26 * HOUR, None).is_empty());
 }
 
 #[test]

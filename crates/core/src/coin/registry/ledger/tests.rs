@@ -4,6 +4,7 @@
 //! Rounds last an hour and a block is mined every ten minutes. So block 6 is mined exactly when
 //! round 1 starts, which makes it the last block in time for round 2.
 
+mod reorganisations;
 mod reports;
 
 use super::*;
