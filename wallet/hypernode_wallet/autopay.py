@@ -6,7 +6,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from .common import Json, write_text
+from .payer import LacksCoins
 from .payout_options import TimerOptions, open_payer
+from .questions import Unanswered
+from .reserve import count_covered_periods
 from .rpc import Unavailable
 from .timer import Timer
 from .timer_files import STATUS_FILE
@@ -20,12 +23,26 @@ def autopay(options: TimerOptions) -> Json:
     options.directory.mkdir(parents=True, exist_ok=True)
     with open_payer(options.payer, may_write=True) as payer:
         timer = Timer(options, payer)
-        result = timer.run()
+        try:
+            result = timer.run()
+        except (LacksCoins, Unanswered):
+            # These may last for days, and the maintainer needs the balance most then.
+            status = read_status(options.directory) | {"checked_at": int(time.time()), "wallet": read_wallet(timer)}
+            write_text(options.directory / STATUS_FILE, json.dumps(status))
+            raise
+        wallet = read_wallet(timer)
 
     warning = "; ".join(timer.warnings) or None
-    status = {"checked_at": int(time.time()), "stopped": None, "warning": warning}
+    status = {"checked_at": int(time.time()), "stopped": None, "warning": warning, "wallet": wallet}
     write_text(options.directory / STATUS_FILE, json.dumps(status))
     return result | {"warning": warning} if warning else result
+
+
+def read_wallet(timer: Timer) -> Json:
+    """It has a time of its own, since a run that fails early leaves it as it is."""
+    balance = timer.payer.balance()
+    periods = count_covered_periods(timer.options, balance, timer.next_round)
+    return {"balance": f"{balance:f}", "periods": periods, "read_at": int(time.time())}
 
 
 def note_failure(directory: Path, text: str, error: BaseException | None) -> None:

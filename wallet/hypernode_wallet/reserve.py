@@ -1,4 +1,4 @@
-"""Warns the maintainer before the timer's wallet runs dry."""
+"""Says how long the timer's wallet lasts, and warns the maintainer before it runs dry."""
 
 from decimal import Decimal
 
@@ -11,6 +11,8 @@ from .reckoner import usual_fee_limit
 
 # The owner is warned when the wallet has less than this many payouts.
 RESERVE_PERIODS = 2
+# No more payouts than these are counted. That is two hundred years of weekly ones.
+COUNTED_PERIODS_MAX = 10_000
 
 
 def check_coins_for_fees(plan: Plan, payer: Payer, paid: Account) -> list[str]:
@@ -33,6 +35,19 @@ def check_balance(options: TimerOptions, payer: Payer, network_id: str, next_rou
     if balance + RESERVE_PERIODS * income >= needed:
         return []
     return [f"the wallet has {balance:f} coins, and the next two payouts may need {needed:f}"]
+
+
+def count_covered_periods(options: TimerOptions, balance: Decimal, next_round: int) -> int | None:
+    """How many payouts a balance covers, with their highest fees. None if it lasts until block rewards pay for them."""
+    plan = options.plan
+    for count in range(COUNTED_PERIODS_MAX):
+        amount = plan.fixed_amount_at(next_round + count * plan.rounds)
+        if not amount:
+            return None
+        balance -= amount + limit_of_fees(options.payer, amount)
+        if balance < 0:
+            return count
+    return COUNTED_PERIODS_MAX
 
 
 def limit_of_fees(options: PayerOptions, amount: Decimal) -> Decimal:

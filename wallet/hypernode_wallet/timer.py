@@ -49,6 +49,10 @@ class Timer:
     def closed(self) -> list[Period]:
         return list_closed(self.plan, self.notes) + self.files.list_paid_by_hand()
 
+    @property
+    def next_round(self) -> int:
+        return self.expected.first if self.expected else self.plan.first_round
+
     def run(self) -> Json:
         """Takes the next step. Raises `Unanswered` if the present payouts wait for a person."""
         self.payer.require_ready()
@@ -67,8 +71,7 @@ class Timer:
         if present:
             raise Unanswered(describe_question(present[0]))
 
-        next_round = self.expected.first if self.expected else self.plan.first_round
-        self.warnings = check_balance(self.options, self.payer, self.network_id, next_round) + self.warnings
+        self.warnings = check_balance(self.options, self.payer, self.network_id, self.next_round) + self.warnings
         self.warnings += self.announcer.warnings
         self.warnings += [describe_question(it) for it in self.questions[:1]] + self.notes.warnings
         return result

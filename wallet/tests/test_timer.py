@@ -14,10 +14,11 @@ from hypernode_wallet.announced import Announced
 from hypernode_wallet.autopay import autopay
 from hypernode_wallet.common import Failure
 from hypernode_wallet.fees import Fees
-from hypernode_wallet.payer import make_bill
+from hypernode_wallet.payer import LacksCoins, make_bill
 from hypernode_wallet.payout import Period
 from hypernode_wallet.payout_options import TimerOptions
-from hypernode_wallet.plan import Basis, Price
+from hypernode_wallet.plan import Basis, Change, Price
+from hypernode_wallet.reserve import count_covered_periods
 from model import events
 from model.bismuth import Bismuth
 from model.bitcoin import Bitcoin
@@ -71,6 +72,33 @@ class OnBitcoin(unittest.TestCase):
         events.strangers_gift(self.world)
         pay_all(self.world)
         self.assertEqual(self.list_reports(), [(0, 3, 40, [self.world.coin.payees[1]])])
+
+    def read_wallet(self):
+        return json.loads((self.world.state / "payouts/.status").read_text())["wallet"]
+
+    def test_node_is_told_the_balance_and_how_many_payouts_it_covers(self):
+        self.world.run_timer()
+        wallet = self.read_wallet()
+        # A period pays 40 coins, and its fees may take one more.
+        self.assertEqual(wallet["periods"], Decimal(wallet["balance"]) // 41)
+        self.assertGreater(wallet["periods"], 0)
+
+    def test_node_is_told_the_balance_when_it_is_too_low_for_a_payout(self):
+        self.world.pass_rounds(4)
+        pay_all(self.world)
+        self.world.plan = replace(self.world.plan, price=Price(Decimal(10**9)))
+        self.world.pass_rounds(4)
+        self.assertIsInstance(self.world.run_timer(), LacksCoins)
+        self.assertEqual(self.read_wallet()["periods"], 0)
+
+    def test_balance_is_counted_at_the_prices_to_come(self):
+        def count(price):
+            plan = self.world.plan.with_change(Change(8, price))
+            options = replace(self.world.timer_options(), plan=plan)
+            return count_covered_periods(options, Decimal(2 * 41 + 3 * 21), 0)
+
+        self.assertEqual(count(Price(Decimal(20))), 5)
+        self.assertIsNone(count(Price(Decimal(20), Basis.BLOCK_SHARE)))
 
     def test_strangers_mark_stops_nothing(self):
         events.strangers_dust(self.world)
