@@ -145,6 +145,47 @@ groups:
           summary: Seals will stop if a few more voters fail
           description: Keep your nodes running, and put off maintenance. `hypernode status` says how much weight may still fail.
 
+      - alert: HypernodePayoutsStopped
+        expr: hypernode_health_reason{code=~"payouts_stopped|payouts_overdue"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The holders are not paid, says {{ $labels.instance }}: {{ $labels.code }}"
+          description: Run `hypernode maintainer` on the server that pays, which says what to do.
+
+      - alert: HypernodePayoutsNeedAttention
+        # The timer warns when its wallet covers fewer than two payouts. So this rule needs no token that may see the balance.
+        expr: hypernode_health_reason{code="payouts_warning"} == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The wallet of {{ $labels.instance }} will soon be short, or a payee needs a look"
+          description: Run `hypernode maintainer` on it, which shows the warning and the balance.
+
+      - alert: HypernodeReaderFails
+        # One alert for each reader, however many others miss it.
+        expr: min by (reader) (hypernode_reader_agrees) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The reader {{ $labels.reader }} does not answer, is behind, or differs from the others"
+          description: Run `hypernode maintainer` on another reader. Nobody can register once half of the readers fail.
+
+      - alert: HypernodeCoinReorganised
+        # One alert, however many readers report it. It lasts for a day.
+        expr: max(hypernode_reorganisation_depth and on (instance) hypernode_health_reason{code="coin_reorganised"} == 1)
+        labels: {severity: critical}
+        annotations:
+          summary: "Other blocks have replaced {{ $value }} blocks of the coin"
+          description: Run `hypernode maintainer` on a reader for the heights. See docs/operate/maintainer.md.
+
+      - alert: HypernodeReleaseExpiring
+        # The latest date counts, since a reader may not have fetched a renewal yet.
+        expr: max(hypernode_release_end_timestamp_seconds) - time() < 30 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The release expires within 30 days, or has expired
+          description: Boards then refuse it. Renew it as in docs/internals/releases.md.
+
       - alert: HypernodeTrustDiffers
         expr: hypernode_health_reason{code=~"trust_divided|trust_differs"} == 1
         for: 10m

@@ -99,7 +99,7 @@ fn may_ask_devnet(line: &CommandLine<'_>) -> bool {
         ["status" | "duties" | "peers" | "check" | "members" | "outages"]
         | ["round" | "seal" | "block" | "blocks" | "headers" | "heights" | "tx" | "mempool"]
         | ["address" | "follow" | "clock" | "ping" | "read" | "write" | "verify"]
-        | ["payouts"]
+        | ["maintainer" | "payouts"]
         | ["config" | "halt" | "network" | "sign-state", "show"]
         | ["config", "check"]
         | ["db", "stat"]

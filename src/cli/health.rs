@@ -6,6 +6,7 @@
 mod alerts;
 pub(super) mod check;
 pub(super) mod duties;
+pub(super) mod maintainer;
 pub(super) mod page;
 pub(super) mod peers;
 pub(super) mod reconnect;

@@ -20,7 +20,7 @@ pub(crate) fn taken_by(command: &[&str]) -> &'static [Flag] {
         // These commands ask a running node.
         ["address" | "block" | "blocks" | "headers" | "heights" | "mempool" | "seal" | "tx"]
         | ["duties" | "invite" | "outages" | "payouts" | "peers" | "rewards"]
-        | ["reconnect" | "stamp" | "write"]
+        | ["maintainer" | "reconnect" | "stamp" | "write"]
         | ["network", "checkpoint" | "restart" | "trust"]
         | ["registry", "register"] => ALL,
         ["follow"] => &[CONFIG, API],

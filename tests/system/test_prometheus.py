@@ -41,6 +41,18 @@ TROUBLES = [
     ("HypernodeRegistrationFails", {'hypernode_health_reason{code="registration_ended"}': "1x20"}),
     ("HypernodeLedgerStale", {'hypernode_health_reason{code="ledger_stale"}': "1x20"}),
     ("HypernodeQuorumThin", {'hypernode_health_reason{code="quorum_thin"}': "1x20"}),
+    ("HypernodePayoutsStopped", {'hypernode_health_reason{code="payouts_overdue"}': "1x20"}),
+    ("HypernodePayoutsNeedAttention", {'hypernode_health_reason{code="payouts_warning"}': "1x20"}),
+    ("HypernodeReaderFails", {
+        'hypernode_reader_agrees{instance="a",reader="cleo"}': "0x20",
+        'hypernode_reader_agrees{instance="b",reader="cleo"}': "0x20",
+        'hypernode_reader_agrees{instance="a",reader="ben"}': "1x20",
+    }),
+    ("HypernodeCoinReorganised", {
+        'hypernode_reorganisation_depth{instance="a"}': "20x20",
+        'hypernode_health_reason{instance="a",code="coin_reorganised"}': "1x20",
+    }),
+    ("HypernodeReleaseExpiring", {"hypernode_release_end_timestamp_seconds": f"{29 * DAY}x20"}),
     ("HypernodeTrustDiffers", {'hypernode_health_reason{code="trust_divided"}': "1x20"}),
     ("HypernodeTrustDiffers", {'hypernode_health_reason{code="trust_differs"}': "1x20"}),
     ("HypernodeMonitorDown", {
@@ -124,6 +136,9 @@ def check_queries(families):
     rules, panels = [rule["query"] for rule in loaded_rules()], dashboard_queries()
     # `lib/public_views.py` checks these.
     only_on_coins = {"hypernode_is_voter", "hypernode_registration"}
+    # `test_maintainer.py` and `test_reorganisation.py` check these.
+    only_on_coins |= {f"hypernode_{it}" for it in ("reader_agrees", "reorganisation_depth")}
+    only_on_coins.add("hypernode_release_end_timestamp_seconds")
     known = set(ask("label/__name__/values")) | (EMPTY_WHEN_WELL & families) | only_on_coins
     for expression in rules + panels:
         names = metrics_in(expression)

@@ -1,4 +1,4 @@
-"""Who is told when the coin's chain changes: three readers and two holders on `litecoind -regtest`, with their phones."""
+"""Whose phone rings when the coin's chain changes: three readers and two holders on `litecoind -regtest`."""
 
 import time
 
@@ -64,6 +64,12 @@ def test_deep_reorganisation_rings_each_reader_once_and_a_reindex_rings_nobody(n
     assert warned() == stage.servers
     wait("the readers' phones", 120, lambda: len(alarms()) >= len(stage.servers))
     network.log(f"all readers' phones have rung after {alarms()[-1].at - began:.0f} s: {alarms()[-1].text}")
+
+    screen = stage.servers[1].ask("maintainer")
+    network.log(f"the maintainer's screen: {screen['headline']}; {screen['ports']['message']}")
+    assert (screen["reorganisation"]["first_height"], screen["reorganisation"]["depth"]) == (first, DEPTH)
+    assert REASON in [it["code"] for it in screen["needs"]] and screen["ports"]["open"] > 0
+    assert f"\nhypernode_reorganisation_depth {DEPTH}\n" in stage.servers[1].fetch("/metrics")[1]
 
     # The coin's node now has both branches on its disk. A restarted node has forgotten the reorganisation.
     reindex()

@@ -20,6 +20,7 @@ members me; members follow; members --search node-3; outages; outages node-6; re
 registry list {LEDGER}; registry explain {LEDGER}; registry register; read; round; round 1; seal; seal 1; block latest
 blocks; headers; heights; mempool; address node-1; clock; ping 127.0.0.1:1; config show; config check; key show
 token list; sign-state show; halt show; db stat; network show; network check; network line; update status; version
+maintainer --config devnet/node-2
 payouts; reconnect --config devnet/node-1; kv list; members nobody; help --all; watch --help; rewards --help
 """
 # The other commands write, run until Ctrl-C, read the user's own files, or print a file for another program.

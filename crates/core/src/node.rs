@@ -38,6 +38,7 @@
 
 mod availability;
 mod blocks;
+mod census;
 mod compact;
 mod connections;
 mod division;
@@ -90,6 +91,7 @@ use trust::Trust;
 use turns::TurnLog;
 
 pub use crate::homes::line::MemberLink;
+pub use census::Census;
 pub use division::Consent;
 pub use members::SwitchStatus;
 pub use outage_view::OutageView;

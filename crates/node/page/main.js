@@ -11,6 +11,7 @@ import { History } from "./history.js";
 import { Home } from "./home.js";
 import { OverviewContext, useLive, useOverview } from "./live.js";
 import { ClaimByLink, LogIn } from "./login.js";
+import { MaintainerScreen } from "./maintainer.js";
 import { MasternodeHome } from "./masternode.js";
 import { NetworkState } from "./network-state.js";
 import { Records } from "./records.js";
@@ -51,12 +52,15 @@ const PUBLIC_TABS = [
   { ...NETWORK, views: { network: "State", members: "Members", ...NETWORK.views } },
   SETTINGS,
 ];
+/** @type {Tab} */
+const MAINTAINER = { title: "Coin", icon: "M5 20v-7M12 20V4M19 20V9", views: { maintainer: "Coin" } };
 /** A holder needs none of these, so the tab is there only while one is open. The settings link to it. */
 const TOOLS = { ...DATA, title: "Tools", views: { ...DATA.views, ...titles(WIDE_SCREENS) } };
 
 /** @param {Overview | null} overview @param {string} view that the address names */
 function chooseTabs(overview, view) {
-  if (overview?.public) return Object.hasOwn(TOOLS.views, view) ? [...PUBLIC_TABS, TOOLS] : PUBLIC_TABS;
+  const tabs = overview?.is_reader ? [PUBLIC_TABS[0], MAINTAINER, ...PUBLIC_TABS.slice(1)] : PUBLIC_TABS;
+  if (overview?.public) return Object.hasOwn(TOOLS.views, view) ? [...tabs, TOOLS] : tabs;
   // Whoever starts a devnet has come to see the rounds.
   return overview?.network === "devnet" ? [NETWORK, ...TABS.filter((tab) => tab !== NETWORK)] : TABS;
 }
@@ -64,6 +68,7 @@ function chooseTabs(overview, view) {
 /** The views that need a login. @type {Record<string, Function>} */
 const PRIVATE_VIEWS = {
   network: NetworkState,
+  maintainer: MaintainerScreen,
   change: Guide,
   members: Directory,
   records: Records,
@@ -111,7 +116,7 @@ function Page({ route, token }) {
         </nav>`
       }
     <//>
-    <${Main} view="${route} ${token !== null}" isNarrow=${!["home", "node", "settings", ...WIDE_SCREENS.map((it) => it.id)].includes(view)}>
+    <${Main} view="${route} ${token !== null}" isNarrow=${!["home", "maintainer", "node", "settings", ...WIDE_SCREENS.map((it) => it.id)].includes(view)}>
       ${session.isRevoked && html`<p class="note warn" id="revoked" role="alert">Your login has ended. Please log in again.</p>`}
       ${canWrite && view === "home" && html`<${ClaimByLink} />`}
       ${overview && view === "home" && !live.error && html`<${Changing} overview=${overview} />`}

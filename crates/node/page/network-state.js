@@ -8,13 +8,13 @@ import { Card, Problem, hint, html } from "./ui.js";
 
 /** @import { Masternode } from "./types.js" */
 
-const QUORUM_STATES = {
+export const QUORUM_STATES = {
   safe: ["good", "safe"],
   thin: ["warn", "near a standstill"],
   stalled: ["bad", "standing still"],
   unknown: ["idle", "unknown"],
 };
-const READER_STATES = {
+export const READER_STATES = {
   agrees: ["good", "agrees"],
   differs: ["bad", "differs"],
   unconfirmed: ["idle", "unconfirmed"],
@@ -23,7 +23,7 @@ const READER_STATES = {
 };
 
 /** @param {{state: string[]}} props a tone and its words */
-function Badge({ state: [tone, text] }) {
+export function Badge({ state: [tone, text] }) {
   return html`<span class="tag badge ${tone}">${text}</span>`;
 }
 

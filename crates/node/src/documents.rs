@@ -29,6 +29,7 @@ pub mod join_line;
 pub mod keepers;
 mod line;
 mod listing;
+pub mod maintainer;
 mod masternode;
 mod member_list;
 mod members;

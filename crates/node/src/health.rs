@@ -1,7 +1,7 @@
 //! Finds what is wrong beside the core: with files, the journal, the archive and the
 //! machine. The core's `judge` gets the results among its facts.
 //!
-//! May import: `settings`, `host`, `disk`, `engine`, `archive`.
+//! May import: `settings`, `documents`, `host`, `disk`, `engine`, `archive`.
 
 use std::path::Path;
 
@@ -15,7 +15,9 @@ use crate::disk::file_io::is_read_only;
 use crate::disk::way_back::WayBack;
 use crate::engine::Engine;
 pub(crate) use damaged_files::DamagedFiles;
-pub(crate) use payouts::{find_missing_ledger, find_overdue_payout};
+pub(crate) use payouts::{
+    find_missing_ledger, find_overdue_payout, hide_wallet, read_timer_wallet,
+};
 
 mod damaged_files;
 mod debian_updates;

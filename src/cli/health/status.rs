@@ -228,7 +228,7 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
     lines.paragraphs.iter_mut().for_each(|it| it.is_first = true);
 
     let Some(report) = &answer.status else { return };
-    lines.put("node", describe_identity(report, style));
+    lines.put("node", describe_identity(report, answer.founder_name, style));
     lines.put("now", round_and_slot(report));
 
     let tip = report.tip;
@@ -418,9 +418,9 @@ fn paint(health: Health, text: &str, style: Style) -> String {
 
 /// Who this node is. Other commands and other people ask for the address, so it is shown beside the
 /// name.
-fn describe_identity(report: &Status, style: Style) -> String {
+fn describe_identity(report: &Status, founder_name: Option<Name>, style: Style) -> String {
     let Status { name, address, network, .. } = report;
-    match name {
+    match name.or(founder_name) {
         Some(name) => format!("{} on {network}, {address}", style.bold(name)),
         None => format!("{} on {network}", style.bold(address)),
     }

@@ -30,6 +30,7 @@ const OWN_GROUPS: [CommandGroup; 7] = [
         title: "Health",
         commands: Cow::Borrowed(&[
             ("status", "show how the node is"),
+            ("maintainer", "on a reader: show how the whole coin stands"),
             ("page", "print a link and a QR code for the page"),
             ("check", "check key, disk, clock, port and more"),
             ("duties", "show the node's turns: next, missed and why"),

@@ -4,6 +4,7 @@
 mod coin;
 mod holders;
 mod keepers;
+mod maintainer;
 mod payer;
 mod payouts;
 mod reports;

@@ -33,6 +33,10 @@ impl MemberVersions {
         }
     }
 
+    pub(crate) fn version_of(&self, member: &PublicKey) -> Option<u32> {
+        self.0.get(member).map(|(version, _)| *version)
+    }
+
     /// Since when a member runs its present version, if that is one with which we connect.
     pub(crate) fn updated_since(&self, member: &PublicKey) -> Option<Monotonic> {
         self.0.get(member).filter(|(version, _)| *version >= OLDEST_PEER).map(|(_, since)| *since)

@@ -190,7 +190,7 @@ impl Node {
     }
 
     /// Whether the ports of this node and of the connected members are open, where that is known.
-    fn member_port_states(&self) -> impl Iterator<Item = (PublicKey, Option<bool>)> {
+    pub(super) fn member_port_states(&self) -> impl Iterator<Item = (PublicKey, Option<bool>)> {
         let members = self.replica.member_peers();
         let others = members.filter_map(|peer| Some((peer.key?, peer.has_open_port())));
         let own = (self.replica.key.public(), self.replica.peers.is_port_open());

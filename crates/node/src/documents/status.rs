@@ -6,6 +6,7 @@ use hypernode_core::contract::status::Status;
 use hypernode_core::friends::admission::AdmissionProgress;
 use hypernode_core::node::SwitchStatus;
 use hypernode_core::report::health::Verdict;
+use hypernode_core::types::name::Name;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -21,6 +22,10 @@ pub struct StatusDocument {
     /// The software version of the node that answers.
     #[serde(default)]
     pub version: String,
+    /// The name that this node has as a founder of a coin's network. Unlike `name`, it stays when the
+    /// node registers.
+    #[serde(default)]
+    pub founder_name: Option<Name>,
     /// How many connections were refused since the process started, by the code of the reason.
     pub refused_connections: BTreeMap<String, u64>,
     /// The process's limit of open file descriptors; null for no limit.
@@ -78,6 +83,7 @@ impl StatusDocument {
             holder: None,
             verdict,
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            founder_name: None,
             refused_connections: BTreeMap::new(),
             open_files_max: None,
             bytes_written: None,

@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
-use hypernode_core::report::health::Reason;
+use hypernode_core::report::health::{Reason, Verdict};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
 use hypernode_rewards::plan::{NextPayoutDocument, is_reader};
@@ -15,6 +15,7 @@ use hypernode_units::date::format_in_words;
 use serde::Deserialize;
 
 use crate::disk::json_file;
+use crate::documents::maintainer::{TimerWallet, WalletReading};
 use crate::engine::Engine;
 
 /// The timer runs every ten minutes.
@@ -27,6 +28,12 @@ struct Status {
     checked_at: u64,
     stopped: Option<String>,
     warning: Option<String>,
+}
+
+/// The same file as [`Status`]. A wallet that cannot be parsed must not hide a warning.
+#[derive(Deserialize)]
+struct StatusWithWallet {
+    wallet: WalletReading,
 }
 
 /// The files of `hypernode-pay@.service`.
@@ -74,6 +81,28 @@ pub(super) fn find_problem(files: &TimerFiles, now: Timestamp, uptime_ms: u64) -
     }
     let warning = shown(&status.warning?);
     Some(Reason::new("payouts_warning", format!("the payouts go on, but {warning}")))
+}
+
+/// What the timer on this machine has last said about its wallet.
+pub(crate) fn read_timer_wallet() -> TimerWallet {
+    let files = TimerFiles::installed();
+    match std::fs::read(&files.status).map(|bytes| json_file::parse(&bytes)) {
+        Ok(Some(StatusWithWallet { wallet })) => TimerWallet::Read(wallet),
+        Err(_) if !files.options.exists() => TimerWallet::NoTimer,
+        Ok(None) | Err(_) => TimerWallet::Unread,
+    }
+}
+
+/// Removes the timer's own words, since they may name the wallet's balance.
+pub(crate) fn hide_wallet(verdict: &mut Verdict) {
+    for reason in &mut verdict.reasons {
+        let what = match reason.code.as_str() {
+            "payouts_stopped" => "the payouts have stopped",
+            "payouts_warning" => "the payouts go on, but need attention",
+            _ => continue,
+        };
+        reason.text = format!("{what}; only the node's owner may see why");
+    }
 }
 
 /// Says that a payout is overdue, unless one of the `known` problems already says why.

@@ -50,6 +50,7 @@ mod history;
 mod invitations;
 pub mod login;
 pub mod lookup;
+mod maintainer;
 mod masternode;
 mod members;
 pub mod metrics;

@@ -40,6 +40,7 @@ static FILES: &[(&str, &str)] = include_files![
     "live.js",
     "login.js",
     "main.js",
+    "maintainer.js",
     "masternode.css",
     "masternode.js",
     "members.js",

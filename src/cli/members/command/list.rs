@@ -9,7 +9,7 @@ use hypernode_base::text::output::{Output, shell_quote};
 use hypernode_base::text::rules;
 use hypernode_base::text::table::Table;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::name::title;
+use hypernode_core::types::name::{Name, title};
 use hypernode_node::documents::{
     DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument,
 };
@@ -21,6 +21,12 @@ use super::work;
 /// Members choose their names and addresses. Without this ending, one called `localhost` or
 /// `printer` could redirect the owner's programs. `.internal` is reserved for private use.
 const HOST_NAME_SUFFIX: &str = "hypernode.internal";
+
+/// The name of a member, also one that it had as a founder.
+fn find_name(member: &MemberDocument, out: &Output) -> Option<Name> {
+    let shown = Some(&member.shown_as).filter(|it| !member.address.starts_with(*it));
+    out.names().name(member.name, &member.address).or_else(|| Name::parse(shown?).ok())
+}
 
 /// The members and what they are deciding, from the node's answer. Unless that `is_sorted`, the
 /// members are listed by name.
@@ -35,7 +41,7 @@ pub(crate) fn render_member_list(
     let cold_keys = describe_cold_keys(answer.members.iter().collect(), out);
     if !is_sorted {
         answer.members.sort_by_key(|member| {
-            let name = out.names().name(member.name, &member.address);
+            let name = find_name(member, out);
             (name.is_none(), name)
         });
     }
@@ -141,7 +147,7 @@ fn members_table(
         } else {
             None
         };
-        let name_cell = match (out.names().name(*name, address), mark) {
+        let name_cell = match (find_name(member, out), mark) {
             (Some(shown), Some(mark)) if name.is_none() => format!("{shown} {mark}"),
             (Some(shown), _) => shown.to_string(),
             (None, mark) => mark.unwrap_or("-").to_owned(),

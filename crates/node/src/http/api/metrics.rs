@@ -21,9 +21,13 @@ use super::history::SEAL_DELAY_BUCKETS_MS;
 use super::request::ApiRequest;
 use super::service::ApiState;
 use crate::archive::state::ArchiveState;
-use crate::documents::{MasternodeDocument, MemberDocument, MemberState, MembersDocument};
+use crate::documents::{
+    MasternodeDocument, MemberDocument, MemberNames, MemberState, MembersDocument,
+};
 use crate::host::process;
 use crate::net::byte_count;
+
+mod screen;
 
 pub(crate) const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// The most members that get a time series of their own.
@@ -51,8 +55,9 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
     let (verdict, facts) = engine.judge(now);
     let mut metrics = MetricsWriter::default();
 
-    let name =
-        facts.as_ref().and_then(|it| it.status.name).map(|it| it.to_string()).unwrap_or_default();
+    let names = MemberNames::of(engine.network());
+    let name = facts.as_ref().and_then(|it| names.name(it.status.name, &it.status.address));
+    let name = name.map(|it| it.to_string()).unwrap_or_default();
     let (version, network) = (env!("CARGO_PKG_VERSION"), &engine.network().name);
     let labels = format!("{{version=\"{version}\",network=\"{network}\",name=\"{name}\"}}");
     metrics.write_family(
@@ -62,6 +67,8 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
     );
 
     metrics.write_health(&verdict);
+    let screen = facts.as_ref().and_then(|it| super::maintainer::describe(request, &verdict, it));
+    metrics.write_maintainer(screen.as_ref());
     if let (Some(Facts { ref status, holder, .. }), Ok(node)) = (facts, engine.node()) {
         metrics.write_holder(super::masternode::describe(request, holder).as_ref(), now.wall);
         metrics.write_chain(status);
@@ -71,6 +78,7 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
         metrics.write_members(
             &MembersDocument::new(node, engine.network(), now),
             &OutageView::new(node, &engine.line).connectivity(now).unknown,
+            &names,
         );
     }
 
@@ -250,7 +258,12 @@ impl MetricsWriter {
     }
 
     /// `unknown` names the members of which this node cannot tell whether they run.
-    fn write_members(&mut self, document: &MembersDocument, unknown: &[String]) {
+    fn write_members(
+        &mut self,
+        document: &MembersDocument,
+        unknown: &[String],
+        names: &MemberNames,
+    ) {
         let unknown: BTreeSet<&String> = unknown.iter().collect();
         let is_known = |it: &&MemberDocument| !unknown.contains(&title(it.name, &it.address));
         let members: Vec<&MemberDocument> = document.members.iter().filter(is_known).collect();
@@ -274,7 +287,10 @@ impl MetricsWriter {
         let known =
             members.iter().filter(|it| matches!(it.state, MemberState::Up | MemberState::Away));
         let named = known.filter_map(|it| {
-            Some((label("member", it.name?), u8::from(it.state == MemberState::Up)))
+            Some((
+                label("member", names.name(it.name, &it.address)?),
+                u8::from(it.state == MemberState::Up),
+            ))
         });
         let help = "Whether a member with a name is there, as long as that is known.";
         self.write_family("member_up", help, named.take(MEMBER_SERIES_MAX));

@@ -9,6 +9,7 @@ use hypernode_core::report::health::{Health, Reason, Verdict};
 use hypernode_core::report::reasons::Explanation;
 use hypernode_core::report::standing::Leaving;
 use hypernode_core::types::network::Source;
+use hypernode_rewards::plan::is_reader;
 use serde::Serialize;
 
 use super::access::Access;
@@ -18,9 +19,10 @@ use super::request::ApiRequest;
 use super::{masternode, public_list};
 use crate::disk::status_history::HOURS_KEPT;
 use crate::documents::{
-    AwayDocument, DaysDocument, HaltDocument, OverviewDocument, PeersDocument, StatusDocument,
-    TaskReport, WatchDocument, find_member, redact_for_public,
+    AwayDocument, DaysDocument, HaltDocument, MemberNames, OverviewDocument, PeersDocument,
+    StatusDocument, TaskReport, WatchDocument, find_member, redact_for_public,
 };
+use crate::health;
 use crate::host::process;
 use crate::settings::contact::why_unusable;
 use crate::settings::followed::is_followed;
@@ -43,6 +45,8 @@ struct Overview {
     last_id: u64,
     /// Whether `/masternodes` shows the members to everybody.
     has_public_list: bool,
+    /// Whether this node is one of a coin's readers, and so has the maintainer's screen.
+    is_reader: bool,
     /// What the owner calls this board. Null without such a name, and without a login.
     board_name: Option<String>,
 }
@@ -142,6 +146,7 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
         tasks,
         last_id,
         has_public_list,
+        is_reader: engine.node().is_ok_and(is_reader),
         board_name,
     };
     ok("hypernode.overview/1", document)
@@ -168,7 +173,7 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
         process_ms: now.mono.0,
         spaces: spaces.collect(),
         tasks: request.handle.tasks.reports(),
-        ..StatusDocument::of_core(verdict, None)
+        ..StatusDocument::of_core(visible_health(verdict, access), None)
     };
 
     if let (Some(Facts { mut status, holder, admission, .. }), Ok(node)) = (facts, engine.node()) {
@@ -188,6 +193,7 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
         document.holder = masternode::describe(request, holder);
         document.away = away_and_followed(request, node);
         document.switch = node.rule_switch_status(now);
+        document.founder_name = MemberNames::of(engine.network()).name(None, &status.address);
         document.status = Some(status);
         document.admission = admission;
     }
@@ -237,6 +243,9 @@ pub(crate) fn serve_status_history(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.history/1", document)
 }
 
-fn visible_health(verdict: Verdict, access: Access) -> Verdict {
+pub(super) fn visible_health(mut verdict: Verdict, access: Access) -> Verdict {
+    if !access.sees_secrets() {
+        health::hide_wallet(&mut verdict);
+    }
     if access == Access::None { redact_for_public(verdict) } else { verdict }
 }

@@ -17,9 +17,10 @@ use super::access::Access::{self, Owner, Read, Write, WriteData};
 use super::answer::{ApiResult, RawResult};
 use super::request::ApiRequest;
 use super::{
-    ApiError, HttpExchange, MountedApp, chain, cold_key, figures, invitations, masternode, members,
-    metrics, node_change, overview, payouts, public_list, records, registration_change,
-    registrations, restart, session, settings, stamps, stream, tokens, trust, updates,
+    ApiError, HttpExchange, MountedApp, chain, cold_key, figures, invitations, maintainer,
+    masternode, members, metrics, node_change, overview, payouts, public_list, records,
+    registration_change, registrations, restart, session, settings, stamps, stream, tokens, trust,
+    updates,
 };
 use crate::http::page;
 use Handler::{Async, LongBody, PageFile, Raw, Stream, Sync, WriteRecords};
@@ -75,6 +76,8 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .text_options(&["layout", "ticker"]),
         get("/v1/payouts/announcements", Read, Sync(payouts::show_announcements))
             .summary("The plan and the reports of payouts that this node believes"),
+        get("/v1/maintainer", Read, Sync(maintainer::show))
+            .summary("On a coin's reader: all that `hypernode maintainer` shows"),
         get("/v1/ledger/registrations", Read, Sync(registrations::show))
             .summary("When each node was registered, and which blocks count for some sealed rounds")
             .numeric_options(&["from", "to"]),

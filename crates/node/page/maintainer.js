@@ -1,0 +1,104 @@
+// The maintainer's screen on a coin's reader: what needs a person, the money, the readers, and the members.
+
+import { coins, list, moment, number, percent, roughCoins } from "./format.js";
+import { Banner, Heard } from "./health.js";
+import { Figure, describeNext } from "./income.js";
+import { useOverview, usePolled } from "./live.js";
+import { Badge, QUORUM_STATES, READER_STATES } from "./network-state.js";
+import { Card, Problem, caption, hint, html, sentence } from "./ui.js";
+
+/** @import { Maintainer } from "./types.js" */
+/** @typedef {{screen: Maintainer}} Props */
+
+/** @param {Props} props */
+function Money({ screen: { unit, owed, next_payout: next, wallet } }) {
+  const { time, canWrite } = useOverview();
+  /** @param {string | null} amount */
+  const money = (amount, missing = "unknown") => (amount ? { value: roughCoins(amount), unit } : { value: missing });
+  const { due_at, is_overdue, amount } = next;
+  const [due] =
+    due_at === null ? ["unknown"] : describeNext({ due_at, is_overdue: !!is_overdue, is_planned: true, amount }, time);
+
+  return html`<${Card} id="money" title="Payouts">
+    <dl class="money">
+      <${Figure} id="owed" title="Owed" ...${money(owed.amount)} notes=${[owed.message]} />
+      <${Figure} id="next-payout" title="Next payout" value=${due}
+        notes=${[amount && html`<b>${coins(amount)} ${unit}</b>`, next.message]} />
+      <${Figure} id="balance" title="Balance" ...${money(canWrite ? wallet.balance : null, canWrite ? "unknown" : "hidden")}
+        notes=${[wallet.message]} />
+    </dl>
+  <//>`;
+}
+
+/** @param {Props} props */
+function Readers({ screen: { readers, ledger, reorganisation: last } }) {
+  return html`<${Card} id="readers" title="The readers' ledgers">
+    <ul class="rows">
+      ${readers.map(
+        ({ name, own, host, state, height }) => html`<li data-state=${state}>
+          <p class="spread"><b>${name}${own && " (you)"}</b><${Badge} state=${READER_STATES[state]} /></p>
+          ${hint(`${host} · ${height === null ? "height unknown" : `counts up to block ${number(height)}`}`)}
+          ${own && hint(ledger.message)}
+        </li>`,
+      )}
+    </ul>
+    ${last && hint(`The coin's blocks ${number(last.first_height)} to ${number(last.last_height)} were replaced on ${moment(last.noticed_at)}.`)}
+  <//>`;
+}
+
+/** @param {Props} props */
+function Voters({ screen: { quorum, ports } }) {
+  const { state, spare_weight, heard_weight, weight, message } = quorum;
+  const spare = spare_weight === null ? (state === "stalled" ? "none" : "unknown") : number(spare_weight);
+  return html`<${Card} id="quorum" title="The network" aside=${html`<${Badge} state=${QUORUM_STATES[state]} />`}>
+    <dl class="pair">
+      <${Figure} id="spare" title="Weight that may fail" value=${spare} unit=${spare_weight !== null && `of ${number(weight)}`} notes=${[]} />
+      <${Figure} id="ports" title="Open ports" value=${ports.open + ports.closed > 0 ? number(ports.open) : "unknown"}
+        unit=${ports.open + ports.closed > 0 && `of ${number(ports.open + ports.closed)} known`} notes=${[]} />
+    </dl>
+    ${heard_weight !== null && html`<div class=${QUORUM_STATES[state][0]}><${Heard} ...${quorum} /></div>`}
+    ${hint(message)} ${hint(ports.message)}
+  <//>`;
+}
+
+/** @param {Props} props */
+function Versions({ screen: { versions, release } }) {
+  const all = versions.reduce((sum, it) => sum + it.weight, 0);
+  return html`<${Card} id="versions" title="Versions" aside="by weight">
+    ${versions.map(
+      ({ version, weight }) => html`<div>
+        <p class="spread"><span>${version}</span><span>${percent(weight / all)} ${caption(`${number(weight)} of ${number(all)}`)}</span></p>
+        <div class="tally" aria-hidden="true"><span style=${{ width: `${(100 * weight) / all}%` }} /></div>
+      </div>`,
+    )}
+    <p id="release"><b>The release.</b> ${release.message}</p>
+  <//>`;
+}
+
+export function MaintainerScreen() {
+  const { answer, error } = usePolled("v1/maintainer", 10, useOverview().access);
+  /** @type {Maintainer | null} */
+  const screen = answer;
+  if (!screen) return html`<${Problem} error=${error} />`;
+
+  const { headline, needs, unknown } = screen;
+  const tone = needs.length > 0 ? "warn" : unknown.length > 0 ? "idle" : "good";
+  const known = needs.length > 0 ? "Each has its step below." : "Payouts, readers and voters are in order.";
+  const lines = [unknown.length > 0 ? `Not known here: ${list(unknown)}` : known];
+  // An answer that could not be renewed says nothing about the present.
+  return html`
+    ${error ? html`<${Problem} error=${error} />` : html`<${Banner} tone=${tone} title=${headline} lines=${lines} />`}
+    <div class="view ${error ? "old" : ""}">
+      ${
+        needs.length > 0 &&
+        html`<${Card} id="needs" title="Needs you">
+          <ul class="rows">${needs.map((it) => html`<li data-need=${it.code}><p><b>${it.title}</b></p>${hint(sentence(it.step))}</li>`)}</ul>
+        <//>`
+      }
+      <${Money} screen=${screen} />
+      <div class="columns">
+        <div><${Readers} screen=${screen} /></div>
+        <div><${Voters} screen=${screen} /><${Versions} screen=${screen} /></div>
+      </div>
+    </div>`;
+}

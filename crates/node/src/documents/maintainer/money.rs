@@ -1,0 +1,189 @@
+//! What is owed to the holders, when they are paid next, and how long the paying wallet lasts.
+//!
+//! Each reader works out the first two from the announced plan and the reports. A node has no
+//! access to a wallet, so it knows the balance only from the timer on its own machine.
+
+use hypernode_core::types::clock::{Round, Timestamp};
+use hypernode_core::types::pow::{coins, units_of_decimal};
+use hypernode_rewards::plan::{ExpectedPayout, NextPayoutDocument, PayoutPlan};
+use hypernode_units::date::format_in_words;
+use hypernode_units::number::format_count;
+use serde::{Deserialize, Serialize};
+
+/// The timer runs every ten minutes. An older balance than this counts as unknown.
+const BALANCE_AGE_MS_MAX: u64 = 2 * 3_600_000;
+
+/// What the holders have earned since the last reported payout, by the announced plan.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct OwedDocument {
+    /// Null if it is unknown. A plan that pays each round pays less if some rounds had no blocks.
+    pub amount: Option<String>,
+    /// How many periods are over, and not reported as paid. Null if that is unknown.
+    pub ended_periods: Option<u64>,
+    pub message: String,
+}
+
+/// The next payout. Its figures are null if nothing is announced.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct PlannedPayoutDocument {
+    /// When its period ends. Sending takes some time after that.
+    pub due_at: Option<Timestamp>,
+    pub is_overdue: Option<bool>,
+    /// Also null if it depends on the block rewards.
+    pub amount: Option<String>,
+    pub message: String,
+}
+
+/// The wallet from which this machine's timer pays. Only the node's owner gets its figures.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct TreasuryDocument {
+    /// What it may spend. Null if that is unknown or hidden.
+    pub balance: Option<String>,
+    /// How many whole payouts that covers, with their highest fees, if no coins come in. Null without
+    /// a balance, and if it lasts as far as the plan has fixed amounts.
+    pub periods: Option<u64>,
+    pub message: String,
+}
+
+/// What the readers have announced.
+pub(crate) struct PayoutFacts {
+    pub unit: String,
+    /// `None` without a plan.
+    pub planned: Option<NextPayoutDocument>,
+    /// By the plan, or else by the last payout.
+    pub expected: Option<ExpectedPayout>,
+    pub first_unpaid_round: Option<Round>,
+    /// `None` before the first seal.
+    pub sealed_round: Option<Round>,
+    /// Whether the node still fetches blocks or records, and so may lack the newest reports.
+    pub is_behind: bool,
+}
+
+/// What a client may learn about the wallet of this machine's timer.
+pub(crate) enum TimerWallet {
+    Hidden,
+    NoTimer,
+    /// The timer has left no balance, since it fails early or is of an earlier release.
+    Unread,
+    Read(WalletReading),
+}
+
+/// The key `wallet` of the timer's status file.
+#[derive(Deserialize)]
+pub(crate) struct WalletReading {
+    pub balance: String,
+    pub periods: Option<u64>,
+    /// In Unix seconds.
+    pub read_at: u64,
+}
+
+impl PayoutFacts {
+    pub(super) fn describe_owed(&self) -> OwedDocument {
+        let unknown = |why: &str| OwedDocument { message: why.to_owned(), ..Default::default() };
+        if self.is_behind {
+            return unknown("This node is still catching up, and may lack the newest reports.");
+        }
+        let Some((next, from)) = self.planned.as_ref().zip(self.first_unpaid_round) else {
+            return unknown("No plan is announced.");
+        };
+        let Some(to) = self.sealed_round.filter(|it| *it >= from) else {
+            let message = format!("No round from {from} on is sealed yet.");
+            return OwedDocument { amount: Some(coins(0)), ended_periods: Some(0), message };
+        };
+
+        let ended_periods = to.0.checked_sub(next.to.0).map_or(0, |it| 1 + it / next.plan.rounds);
+        let amount = price_rounds(&next.plan, from, to).map(coins);
+        let rounds = match amount {
+            Some(_) => format!("By the plan, for rounds {from} to {to}."),
+            None => format!("It depends on the block rewards of rounds {from} to {to}."),
+        };
+        let state = match ended_periods {
+            0 => "Their period is not over yet.".to_owned(),
+            1 => "One period is over, and not reported as paid.".to_owned(),
+            count => format!("Of those, {count} periods are over, and not reported as paid."),
+        };
+        let message = format!("{rounds} {state}");
+        OwedDocument { amount, ended_periods: Some(ended_periods), message }
+    }
+
+    pub(super) fn describe_next(&self) -> PlannedPayoutDocument {
+        let Some(next) = self.expected.as_ref().filter(|_| !self.is_behind) else {
+            let message = match self.is_behind {
+                true => "It is known once this node has caught up.",
+                false => "No plan is announced.",
+            };
+            return PlannedPayoutDocument { message: message.to_owned(), ..Default::default() };
+        };
+
+        let due = format_in_words(next.due_at);
+        let time = match next.is_overdue {
+            true => format!("It is overdue since {due}."),
+            false => format!("It is due after {due}."),
+        };
+        let basis = match &self.planned {
+            Some(planned) => format!("The plan is {}.", planned.plan.describe(&self.unit)),
+            None => "That assumes that you pay as last time.".to_owned(),
+        };
+        PlannedPayoutDocument {
+            due_at: Some(next.due_at),
+            is_overdue: Some(next.is_overdue),
+            amount: next.amount.clone(),
+            message: format!("{time} {basis}"),
+        }
+    }
+}
+
+/// What a plan pays for these rounds, in units. `None` if some of it depends on the block rewards.
+fn price_rounds(plan: &PayoutPlan, from: Round, to: Round) -> Option<i128> {
+    let first = (Round(0), &plan.amount, &plan.per_round);
+    let later = plan.then.iter().map(|step| (step.from, &step.amount, &step.per_round));
+
+    let (mut units, mut end) = (0_i128, to.0.saturating_add(1));
+    for (begin, amount, per_round) in [first].into_iter().chain(later).rev() {
+        let rounds = end.saturating_sub(begin.max(from).0);
+        end = end.min(begin.0);
+        if rounds > 0 {
+            let per_rounds = if amount.is_some() { plan.rounds } else { 1 };
+            let price = units_of_decimal(amount.as_ref().or(per_round.as_ref())?)?;
+            units =
+                units.checked_add(price.checked_mul(rounds.into())? / i128::from(per_rounds))?;
+        }
+    }
+    Some(units)
+}
+
+impl TimerWallet {
+    pub(super) fn describe(&self, unit: &str, now: Timestamp) -> TreasuryDocument {
+        let unknown =
+            |why: &str| TreasuryDocument { message: why.to_owned(), ..Default::default() };
+        let reading = match self {
+            TimerWallet::Hidden => return unknown("Only this node's owner may see it."),
+            TimerWallet::NoTimer => {
+                return unknown("No timer pays from this machine. Look on the server that pays.");
+            }
+            TimerWallet::Unread => return unknown("The timer has not read its wallet yet."),
+            TimerWallet::Read(reading) => reading,
+        };
+
+        let Some(units) = units_of_decimal(&reading.balance) else {
+            return unknown("The timer's status is damaged. Its next run replaces it.");
+        };
+        let read_at = Timestamp::from_secs(reading.read_at);
+        if now.since(read_at) > BALANCE_AGE_MS_MAX {
+            let since = format_in_words(read_at);
+            return unknown(&format!("The timer has not read its wallet since {since}."));
+        }
+
+        let message = match reading.periods {
+            Some(0) => format!("That is too little for a payout and its fees. Add {unit}."),
+            Some(count) => format!(
+                "That lasts for {} with fees, if nothing comes in.",
+                format_count(count, "period")
+            ),
+            None => {
+                "That covers all fixed amounts of the plan. Block rewards pay the rest.".to_owned()
+            }
+        };
+        TreasuryDocument { balance: Some(coins(units)), periods: reading.periods, message }
+    }
+}

@@ -1,0 +1,70 @@
+//! The route of the maintainer's screen. The metrics have the same figures.
+
+use hypernode_core::report::facts::Facts;
+use hypernode_core::report::health::{Health, Verdict};
+use hypernode_rewards::plan::is_reader;
+
+use super::ApiError;
+use super::answer::{ApiResult, ok};
+use super::overview::visible_health;
+use super::request::ApiRequest;
+use crate::disk::update_status::UpdateStatus;
+use crate::documents::maintainer::{
+    MaintainerDocument, MaintainerInputs, PayoutFacts, TimerWallet,
+};
+use crate::health;
+
+pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
+    let engine = request.engine();
+    engine.node()?;
+
+    let (verdict, facts) = engine.judge(request.now());
+    let verdict = visible_health(verdict, request.client.access);
+    let document = facts.and_then(|facts| describe(request, &verdict, &facts)).ok_or_else(|| {
+        ApiError::not_found("this node is not one of a coin's readers").with_advice(
+            "ask a reader, which `hypernode network trust` names; `hypernode status` shows this node",
+        )
+    })?;
+    ok("hypernode.maintainer/1", document)
+}
+
+/// The screen as this client may see it. `None` unless the node is one of a coin's readers.
+pub(super) fn describe(
+    request: &ApiRequest<'_>,
+    verdict: &Verdict,
+    facts: &Facts,
+) -> Option<MaintainerDocument> {
+    let (service, engine) = (request.service, request.engine());
+    let node = engine.node().ok().filter(|it| is_reader(it))?;
+    let (network, holder) = (engine.network(), facts.holder.as_ref()?);
+
+    let (planned, expected) = (service.next_payout(&engine), service.expected_payout(&engine));
+    let announced = service.announced(&engine);
+    let payouts = PayoutFacts {
+        unit: announced.book.unit(network).to_owned(),
+        planned,
+        expected,
+        first_unpaid_round: announced.schedule.first_unpaid_round(),
+        sealed_round: (node.newest_seal().index > 0).then(|| node.sealed_state().round),
+        is_behind: announced.lacks_records()
+            || verdict.reasons.iter().any(|it| it.health == Health::Syncing),
+    };
+
+    let wallet = match request.client.access.sees_secrets() {
+        true => health::read_timer_wallet(),
+        false => TimerWallet::Hidden,
+    };
+    let updates = UpdateStatus::read(&service.updater_dir).ok();
+
+    Some(MaintainerDocument::new(&MaintainerInputs {
+        network,
+        verdict,
+        status: &facts.status,
+        holder,
+        census: node.census(),
+        reorganisation: node.ledger().reorganisation(),
+        payouts,
+        wallet,
+        release_expires_at: updates.and_then(|it| it.expires_at),
+    }))
+}

@@ -1,0 +1,109 @@
+//! `maintainer`: shows how a coin's network stands, and what needs its maintainers.
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::text::output::Output;
+use hypernode_base::text::table::Table;
+use hypernode_core::contract::registry_status::ReaderState;
+use hypernode_node::documents::maintainer::{MaintainerDocument, ReaderDocument};
+use hypernode_units::date::format_in_words;
+
+const PATH: &str = "/v1/maintainer";
+
+/// On a coin's reader: show what needs you, what is owed, how long the wallet lasts, each reader's
+/// ledger, the quorum, open ports, versions, and when the release expires.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "maintainer")]
+pub(crate) struct Maintainer {}
+
+impl Maintainer {
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
+        if global.json {
+            return api.fetch_and_print(PATH, out);
+        }
+
+        let screen: MaintainerDocument = api.fetch_json(PATH)?;
+        print_needs(&screen, out)?;
+        for (label, text) in list_figures(&screen) {
+            out.line(format_args!("{label:<8}  {text}"))?;
+        }
+        out.line("")?;
+        out.table(&tabulate_readers(&screen.readers))?;
+        Ok(Exit::Done)
+    }
+}
+
+fn print_needs(screen: &MaintainerDocument, out: &mut Output) -> Result<(), Failure> {
+    let style = out.style();
+    let headline = match (screen.needs.is_empty(), screen.unknown.is_empty()) {
+        (true, true) => style.good(&screen.headline),
+        (true, false) => style.bold(&screen.headline),
+        (false, _) => style.warn(&screen.headline),
+    };
+    out.line(format_args!("{}: {headline}", screen.network))?;
+
+    for need in &screen.needs {
+        out.line(format_args!("  {}\n    {}", style.bold(&need.title), need.step))?;
+    }
+    out.line("")
+}
+
+/// Each figure with its label.
+fn list_figures(screen: &MaintainerDocument) -> Vec<(&'static str, String)> {
+    let MaintainerDocument { unit, owed, next_payout, wallet, quorum, .. } = screen;
+    let money = |amount: &Option<String>, message: &str| match amount {
+        Some(amount) => format!("{amount} {unit}. {message}"),
+        None => format!("Unknown. {message}"),
+    };
+    let next = match next_payout.amount {
+        None if next_payout.due_at.is_some() => next_payout.message.clone(),
+        _ => money(&next_payout.amount, &next_payout.message),
+    };
+    let spare = match quorum.spare_weight {
+        Some(spare) => format!("A weight of {spare} of {} may still fail. ", quorum.weight),
+        None => String::new(),
+    };
+
+    let all: u64 = screen.versions.iter().map(|it| it.weight).sum();
+    let versions = screen.versions.iter().map(|it| format!("{}: {}", it.version, it.weight));
+    let versions = format!("{}, of a weight of {all}.", Vec::from_iter(versions).join(", "));
+
+    let mut figures = vec![
+        ("owed", money(&owed.amount, &owed.message)),
+        ("next pay", next),
+        ("balance", money(&wallet.balance, &wallet.message)),
+        ("quorum", format!("{spare}{}", quorum.message)),
+        ("ports", screen.ports.message.clone()),
+        ("versions", versions),
+        ("release", screen.release.message.clone()),
+        ("ledger", screen.ledger.message.clone()),
+    ];
+    figures.extend(screen.reorganisation.iter().map(|it| {
+        let (first, last, at) = (it.first_height, it.last_height, format_in_words(it.noticed_at));
+        ("", format!("Its blocks {first} to {last} were replaced on {at}."))
+    }));
+    figures
+}
+
+fn tabulate_readers(readers: &[ReaderDocument]) -> Table {
+    let mut table = Table::new(&["reader", "host", "ledger", "counts up to"]);
+    for ReaderDocument { name, own, status } in readers {
+        let state = match status.state {
+            ReaderState::Agrees => "agrees",
+            ReaderState::Differs => "differs",
+            ReaderState::Unconfirmed => "unconfirmed",
+            ReaderState::Behind => "is behind",
+            ReaderState::Silent => "does not answer",
+        };
+        table.add_row(vec![
+            if *own { format!("{name} (you)") } else { name.clone() },
+            status.host.clone(),
+            state.to_owned(),
+            status.height.map_or_else(|| "unknown".to_owned(), |it| format!("block {it}")),
+        ]);
+    }
+    table
+}
