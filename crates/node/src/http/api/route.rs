@@ -17,7 +17,7 @@ use super::access::Access::{self, Owner, Read, Write, WriteData};
 use super::answer::{ApiResult, RawResult};
 use super::request::ApiRequest;
 use super::{
-    ApiError, HttpExchange, MountedApp, chain, cold_key, figures, invitations, masternode, members,
+    ApiError, HttpExchange, MountedApp, chain, cold_key, figures, invitations, maintainer, masternode, members,
     metrics, node_change, notices, overview, payouts, public_list, records, registration_change,
     registrations, restart, session, settings, stamps, stream, tokens, trust, updates,
 };
@@ -79,6 +79,8 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("The notices and polls of a coin's maintainers, with their results"),
         post("/v1/notices", Write, Async(|it| Box::pin(notices::change(it))))
             .summary("Answer a poll; on a reader also post, confirm or withdraw a notice"),
+        get("/v1/maintainer", Read, Sync(maintainer::show))
+            .summary("On a coin's reader: all that `hypernode maintainer` shows"),
         get("/v1/ledger/registrations", Read, Sync(registrations::show))
             .summary("When each node was registered, and which blocks count for some sealed rounds")
             .numeric_options(&["from", "to"]),
