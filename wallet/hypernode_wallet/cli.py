@@ -34,6 +34,7 @@ from .plan import Basis, Change, Plan, Price
 from .questions import Reply, answer
 from .register import register
 from .rpc import Rpc
+from .server import FOLLOW_LEDGER, find_node, read_followed
 from .timer_setup import PAYOUTS_DIRECTORY, SetUp, count_rounds_in_week, timer, timer_off
 
 DESCRIPTION = "Connects a hypernode network to a relative of Bitcoin, and pays its rewards there or on Bismuth."
@@ -75,7 +76,7 @@ def parse_command_line(words: list[str]) -> argparse.Namespace:
 
 
 def run_command(given: argparse.Namespace) -> Json:
-    # These take no options for the network and the coin's node.
+    # These need no --network.
     match given.command:
         case "answer":
             return answer(Reply(given.paid, given.not_paid_from, given.take_back), given.store, as_json=given.json)
@@ -85,6 +86,10 @@ def run_command(given: argparse.Namespace) -> Json:
             return new_key(given.file)
         case "relock":
             return relock(given.file)
+        case "find-node":
+            return find_node(given.coin, given.network, NodeAccess(given.rpc, given.cookie))
+        case "pay" | "books" | "timer":
+            fill_in_from_server(given)
 
     # These work on Bismuth too, so they find the coin's node by themselves.
     network = PLANNED_NETWORK if given.network is None else Network.read(given.network)
@@ -121,6 +126,20 @@ def run_on_bitcoin(given: argparse.Namespace, network: Network, rpc: Rpc) -> Jso
 
 
 # From flags to typed options
+
+
+def fill_in_from_server(given: argparse.Namespace) -> None:
+    """Takes all or nothing, so that a ledger is never used with another network than its own."""
+    if given.network and given.ledger:
+        return
+    if given.network or given.ledger or given.key:
+        raise Failure("give both --network and --ledger")
+
+    followed = read_followed()
+    given.network, given.ledger = followed.network, FOLLOW_LEDGER
+    # The login of one node must not be sent to another.
+    if not given.rpc and not given.cookie:
+        given.rpc, given.cookie = followed.rpc, followed.cookie
 
 
 def read_access(given: argparse.Namespace) -> NodeAccess:

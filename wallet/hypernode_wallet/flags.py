@@ -20,6 +20,7 @@ from .pay import pay
 from .questions import answer
 from .register import register
 from .registration import WEIGHT_MAX
+from .server import find_node
 from .timer_setup import timer, timer_off
 
 # The node takes no round from this number on.
@@ -45,6 +46,7 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
     add_leave_flags(add_command(leave))
 
     add_follow_flags(add_command(follow))
+    add_find_node_flags(add_command(find_node))
     add_pay_flags(add_command(pay))
     add_books_flags(add_command(books))
     add_timer_flags(add_command(timer))
@@ -107,6 +109,12 @@ def add_follow_flags(command: argparse.ArgumentParser) -> None:
     command.add_argument("--once", action="store_true", help="end when the ledger has caught up")
 
 
+def add_find_node_flags(command: argparse.ArgumentParser) -> None:
+    command.add_argument("--coin", required=True, help="the value of `hypernode network new --coin`")
+    command.add_argument("--network", help="the join line; fail if this server's ledger was written for another")
+    add_node_flags(command)
+
+
 def add_pay_flags(command: argparse.ArgumentParser) -> None:
     add_payer_flags(command)
     add = command.add_argument
@@ -136,7 +144,7 @@ def add_timer_flags(command: argparse.ArgumentParser) -> None:
 
 
 def add_autopay_flags(command: argparse.ArgumentParser) -> None:
-    add_payer_flags(command)
+    add_payer_flags(command, has_defaults=False)
     command.add_argument("--payouts", type=Path, required=True, metavar="DIRECTORY", help="where the payout files go")
     add_plan_flags(command, has_defaults=False)
 
@@ -157,11 +165,15 @@ def add_new_key_flags(command: argparse.ArgumentParser) -> None:
 
 
 def add_coin_flags(command: argparse.ArgumentParser, *, needs_network: bool = True) -> None:
+    command.add_argument("--network", required=needs_network, help="the join line, a file with it, or the network file")
+    add_node_flags(command)
+    command.add_argument("--wallet", help="the wallet's name, if the coin's node has several")
+
+
+def add_node_flags(command: argparse.ArgumentParser) -> None:
     add = command.add_argument
-    add("--network", required=needs_network, help="the join line, a file with it, or the network file")
     add("--rpc", help="the coin's node, as HOST:PORT; by default the usual port of the network's coin")
     add("--cookie", type=Path, help="its .cookie, its .conf, or a file with USER:PASSWORD")
-    add("--wallet", help="the wallet's name, if the coin's node has several")
 
 
 def add_holder_flags(command: argparse.ArgumentParser) -> None:
@@ -192,10 +204,12 @@ def add_vault_flag(command: argparse.ArgumentParser) -> None:
     command.add_argument("--vault", metavar="WALLET", help=meaning)
 
 
-def add_payer_flags(command: argparse.ArgumentParser) -> None:
-    add_coin_flags(command)
+def add_payer_flags(command: argparse.ArgumentParser, *, has_defaults: bool = True) -> None:
+    """With `has_defaults`, the network, the coin's node and the ledger may be those of this server."""
+    add_coin_flags(command, needs_network=not has_defaults)
     add = command.add_argument
-    add("--ledger", type=Path, required=True, help="the ledger file")
+    meaning = "the ledger file; without it and --network, both are those of this server"
+    add("--ledger", type=Path, required=not has_defaults, help=meaning if has_defaults else "the ledger file")
     add("--key", type=Path, metavar="FILE", help="on Bismuth: the paying wallet.der or wallet.json")
     add("--store", type=Path, help="the file for signed transactions; by default the timer's, or one in your home")
     add("--at-least", type=parse_coins, default=Decimal(0), help="round smaller amounts up to this")

@@ -28,6 +28,11 @@ COMMIT;
 """
 
 
+def describe_origin(network: Network, rpc: Rpc) -> str:
+    """The network and the chain of a ledger, as its file stores them."""
+    return f"{network.describe()} on {rpc.call('getblockhash', 0)}"
+
+
 class Ledger:
     """The file that hypernode reads. Its rows depend only on the chain, so all readers have the same."""
 
@@ -111,7 +116,7 @@ class Ledger:
 
     def check_origin(self) -> None:
         """Keeps the rows of two chains, or of two networks, out of one file."""
-        origin = f"{self.network.describe()} on {self.rpc.call('getblockhash', 0)}"
+        origin = describe_origin(self.network, self.rpc)
         stored = self.db.execute("SELECT description FROM origin").fetchone()
         if not stored:
             require_same_coin(self.network, self.rpc)
