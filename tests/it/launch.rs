@@ -106,3 +106,30 @@ fn machine_without_a_network_is_checked_all_the_same() {
     let said = stdout(&run(&["check", "--config", dir.path().to_str().unwrap()]));
     assert!(said.contains("names no network") && said.contains("clock"), "{said}");
 }
+
+#[test]
+fn wrong_options_for_a_coins_node_make_no_files() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path().join("node");
+    let refusal = |options: &str| {
+        let options = format!("--collateral 5 --no-restart-keys {options}");
+        bad(2, &new_network(&dir, &Vec::from_iter(options.split(' '))))
+    };
+    assert!(refusal("--rpc 127.0.0.1:9332").contains("go with --coin-user"));
+    assert!(refusal("--coin-user litecoin").contains("goes with --coin"));
+    assert!(refusal("--coin litecoin --coin-user litecoin").contains("leave out --dir"));
+    assert!(!dir.exists());
+}
+
+#[test]
+fn server_needs_exactly_one_ledger_and_four_founders_are_recommended() {
+    let dir = tempfile::tempdir().unwrap();
+    let made = good(&new_network(dir.path(), &["--collateral", "5", "--no-restart-keys"]));
+    assert!(made.contains("Four founders are recommended"), "{made}");
+
+    let file = dir.path().join("network.toml");
+    let serve = ["network", "serve", file.to_str().unwrap()];
+    assert!(bad(2, &serve).contains("needs one ledger"));
+    let both = [&serve[..], &["--ledger", "ledger.db", "--coin-user", "litecoin"]].concat();
+    assert!(bad(2, &both).contains("needs one ledger"));
+}

@@ -51,6 +51,8 @@ EXEMPT = {
         "timedatectl set-ntp": "needs systemd and a time server",
     },
 }
+# These need systemd and a coin. tests/package/booted-launch types them, and fails if it leaves an example out.
+BOOTED_PAGES = ["docs/start/launch.md", "docs/start/rehearse.md"]
 INVITATION, PUBLIC_KEY = r"hn1\S+", r"\b[0-9a-f]{64}\b"
 NETWORK_FILE, LEDGER = "/etc/hypernode/network.toml", "/srv/coin/ledger.db"
 OLD_NODE = "BrSKrY3mUyf9Cd9KYZqJmTgBnuT4Pt8xfn"
@@ -217,7 +219,7 @@ def find_admit_command(said_by_init, name):
     return re.search("hypernode members admit .*", said_by_init)[0].replace("NAME", name)
 
 
-def launch(page, computers):
+def launch_by_hand(page, computers):
     servers = one, *others = [computers.with_package(name) for name in ("one", "two", "three")]
     keeper = computers.with_program("keeper")
     server_key, restart_key = page.take("key new"), page.take("key new restart.pem")
@@ -341,11 +343,11 @@ STORIES = {
     "docs/start/friends.md": friends,
     "docs/start/from-python.md": from_python,
     "docs/start/install.md": install,
-    "docs/start/launch.md": launch,
+    "docs/start/launch-by-hand.md": launch_by_hand,
 }
 
 
-@pytest.mark.parametrize("path", PAGES)
+@pytest.mark.parametrize("path", [it for it in PAGES if it not in BOOTED_PAGES])
 def test_each_example_runs_or_is_exempt(path, computers):
     page = Page(path)
     for words in EXEMPT.get(path, {}):

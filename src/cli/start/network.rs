@@ -1,4 +1,5 @@
-//! `network`: creates or shows a network, checks its file, or computes a checkpoint for it.
+//! `network`: creates or shows a network, checks its file, sets up its servers, or computes a
+//! checkpoint for it.
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_base::exit::Exit;
@@ -21,6 +22,7 @@ use check::Check;
 use line::Line;
 use new::New;
 use restart::Restart;
+use serve::Serve;
 use trust::Trust;
 
 mod check;
@@ -32,6 +34,7 @@ pub(super) mod line;
 pub(super) mod new;
 mod restart;
 mod review;
+mod serve;
 mod trust;
 
 /// Make a network, show one, or check the file of one.
@@ -47,6 +50,7 @@ pub(crate) struct Network {
 #[allow(clippy::large_enum_variant, reason = "there is one value, and argh takes no box")]
 pub(crate) enum Action {
     New(New),
+    Serve(Serve),
     Line(Line),
     Show(Show),
     Check(Check),
@@ -130,6 +134,7 @@ impl Network {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         match self.action {
             Action::New(new) => new.run(global, out),
+            Action::Serve(serve) => serve.run(global, out),
             Action::Line(line) => line.run(global, out),
             Action::Show(show) => show.run(global, out),
             Action::Check(check) => check.run(global, out),

@@ -38,7 +38,7 @@ pub(crate) struct Check {
 }
 
 #[derive(Serialize)]
-struct Verdict {
+pub(super) struct Verdict {
     file: PathBuf,
     valid: bool,
     /// Nodes whose files have the same id are on one network; null while the file is not valid.
@@ -48,10 +48,29 @@ struct Verdict {
     warnings: Vec<Finding>,
     /// What whoever launches the network must know, such as whom it trusts.
     notes: Vec<String>,
+    /// `None` while the file is not valid.
+    #[serde(skip)]
+    network: Option<Network>,
 }
 
 impl Check {
     pub(super) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let verdict = self.judge(global)?;
+        match global.json {
+            true => out.json("network.check", &verdict)?,
+            false => verdict.print(out)?,
+        }
+
+        Ok(if !verdict.valid {
+            Exit::Configuration
+        } else if !verdict.passes() || self.strict && !verdict.warnings.is_empty() {
+            Exit::Failed
+        } else {
+            Exit::Done
+        })
+    }
+
+    pub(super) fn judge(&self, global: &GlobalOptions) -> Result<Verdict, Failure> {
         let file = self.file.clone().map_or_else(|| global.network_file(), Ok)?;
         let text = network_file::read(&file)?;
         let (errors, mut warnings) = review::find_errors_and_warnings(&text);
@@ -75,33 +94,34 @@ impl Check {
 
         let is_obstacle = |it: &Finding| is_before_launch && it.code.is_some_and(stops_launch);
         let (obstacles, warnings): (Vec<_>, Vec<_>) = warnings.into_iter().partition(is_obstacle);
-        let exit = if !errors.is_empty() {
-            Exit::Configuration
-        } else if !obstacles.is_empty() || self.strict && !warnings.is_empty() {
-            Exit::Failed
-        } else {
-            Exit::Done
-        };
-
-        let verdict = Verdict {
+        Ok(Verdict {
             file,
             valid: errors.is_empty(),
             id: network.as_ref().map(|it| it.id().to_string()),
             errors: errors.into_iter().chain(obstacles).collect(),
             warnings,
             notes,
-        };
-        match global.json {
-            true => out.json("network.check", &verdict)?,
-            false => verdict.print(network.as_ref(), out)?,
-        }
-        Ok(exit)
+            network,
+        })
     }
 }
 
 impl Verdict {
-    fn print(&self, network: Option<&Network>, out: &mut Output) -> Result<(), Failure> {
-        let Verdict { file, errors, warnings, notes, .. } = self;
+    pub(super) fn passes(&self) -> bool {
+        self.errors.is_empty()
+    }
+
+    /// A server may be set up at any time after the launch, but never without its ledger.
+    pub(super) fn apply_to_server(&mut self) {
+        self.warnings.retain(|it| it.code != Some("origin_passed"));
+        let is_fatal = |it: &Finding| matches!(it.code, Some("ledger_unreadable" | "ledger_empty"));
+        let (fatal, others): (Vec<_>, Vec<_>) = self.warnings.drain(..).partition(is_fatal);
+        self.errors.extend(fatal);
+        self.warnings = others;
+    }
+
+    pub(super) fn print(&self, out: &mut Output) -> Result<(), Failure> {
+        let Verdict { file, errors, warnings, notes, network, .. } = self;
         let (name, style) = (file.display(), out.style());
         errors.iter().try_for_each(|it| it.print(file, style.bad("error"), out))?;
         warnings.iter().try_for_each(|it| it.print(file, style.warn("warning"), out))?;

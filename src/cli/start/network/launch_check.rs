@@ -189,7 +189,7 @@ fn check_voters(network: &Network) -> Vec<Risk> {
     if founders < ADVISED_FOUNDERS_MIN {
         let count = format_count(founders as u64, "founder");
         let message = format!("with only {count}, the first few strangers hold most of the votes");
-        let action = "begin with at least three founders, in different places";
+        let action = "begin with four founders in different places, or at least three";
         risks.push(Risk::new("few_founders", "founders", message, action));
     }
 

@@ -106,7 +106,8 @@ pub(crate) struct New {
     /// the ledger counts in steps of this many blocks; 10 by default
     #[argh(option, from_str_fn(parse_positive))]
     pub step: Option<u64>,
-    /// the first block of the ledger in which registrations count; 1 by default
+    /// the first block of the ledger in which registrations count; 1 by default, and with
+    /// --coin-user the coin's newest
     #[argh(option, from_str_fn(parse_positive))]
     pub first_height: Option<u64>,
     /// the PoW address that may unregister any member; nobody by default
@@ -116,6 +117,16 @@ pub(crate) struct New {
     /// `hypernode-wallet check` prints
     #[argh(option)]
     pub coin: Option<Coin>,
+    /// with --coin: the user that the coin's node runs as. The ledger and the first height then come
+    /// from that node, and `network serve` starts this one
+    #[argh(option)]
+    pub coin_user: Option<String>,
+    /// with --coin-user: the coin's node, as HOST:PORT; by default the coin's usual port
+    #[argh(option)]
+    pub rpc: Option<String>,
+    /// with --coin-user: that node's .conf or .cookie; by default the one in that user's home
+    #[argh(option)]
+    pub cookie: Option<PathBuf>,
     /// the command with which holders register, on a coin that is like neither Bismuth nor Bitcoin
     #[argh(option)]
     pub register_with: Option<String>,
@@ -154,6 +165,8 @@ struct NewNetworkDocument {
     outcome: NodeOutcome,
     /// What the founders have to register; null without a ledger.
     registrations: Option<Vec<FounderRegistration>>,
+    /// The command that sets up each server; null without a ledger, and with `--dir`.
+    server_command: Option<String>,
     /// What `network check` says of the new file.
     warnings: Vec<Finding>,
 }
@@ -175,6 +188,7 @@ impl New {
         self.build_network(member, PublicKey([0; 32]), listen)?;
         self.require_restart_keys()?;
         NewNode::refuse_if_configured(self.dir.as_deref())?;
+        self.ask_coin_node()?;
 
         self.clock = Some(clock_check::choose(self.clock, !global.json, out)?);
         let mut node = NewNode::prepare_unconfigured(NodeOptions {
@@ -200,6 +214,7 @@ impl New {
             let document = NewNetworkDocument {
                 outcome,
                 registrations: self.is_public().then(|| self.registrations(&network)),
+                server_command: self.server_command(&network)?,
                 warnings: review::find_errors_and_warnings(&network.to_toml()).1,
             };
             out.json("network.new", &document)?;
@@ -209,7 +224,9 @@ impl New {
             self.print(&network, member, &node, out)?;
         }
 
-        hints::warn_about_ledger(&node);
+        if self.coin_user.is_none() {
+            hints::warn_about_ledger(&node);
+        }
         if self.no_start { Ok(Exit::Done) } else { launch::start(&node.config, out) }
     }
 

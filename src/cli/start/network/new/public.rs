@@ -1,19 +1,23 @@
 //! The part of `network new` that makes a public network, whose members register on a PoW ledger.
 
 use hypernode_base::failure::Failure;
+use hypernode_base::input::join_target::line_failure;
 use hypernode_base::text::output::{Output, shell_quote};
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Founder, LedgerReader, LedgerRules, Network, NetworkError};
 use hypernode_core::types::pow::Coin;
+use hypernode_node::documents::join_line::JoinLineDocument;
 use hypernode_node::documents::wallet::tool_options;
 use hypernode_services::new_node::{NewNode, systemd};
+use hypernode_services::server::coin_node::CoinNode;
+use hypernode_services::server::{self, LedgerSource, follower};
 use hypernode_units::date;
 use hypernode_units::duration::words;
 use serde::Serialize;
 
 use super::super::launch_check::{founder_title, registration_data};
-use super::super::review;
+use super::super::{review, serve};
 use super::{New, invalid_network};
 use crate::cli::start::hints;
 
@@ -23,6 +27,8 @@ pub(super) const START_DELAY_SECONDS: u64 = 24 * 3600;
 const DEFAULT_STEP: u64 = 10;
 /// The most founders that become readers by default. Each board asks all readers in every round.
 const DEFAULT_READERS_MAX: usize = 5;
+/// A seal needs more than two thirds of the weight, so only four can do without one.
+const RECOMMENDED_FOUNDERS: usize = 4;
 
 /// What a founder has to register on the ledger.
 #[derive(Serialize)]
@@ -57,11 +63,15 @@ impl New {
             ("--first-height", self.first_height.is_some()),
             ("--controller", self.controller.is_some()),
             ("--coin", self.coin.is_some()),
+            ("--coin-user", self.coin_user.is_some()),
+            ("--rpc", self.rpc.is_some()),
+            ("--cookie", self.cookie.is_some()),
             ("--register-with", self.register_with.is_some()),
         ];
         let Some((option, _)) = given.iter().find(|(_, is_given)| *is_given) else { return Ok(()) };
+        let ledger = if self.coin_user.is_some() { "" } else { " and --ledger FILE" };
         Err(Failure::usage(format!("{option} is for the public network of a coin"))
-            .action("add --collateral COINS and --ledger FILE"))
+            .action(format!("add --collateral COINS{ledger}")))
     }
 
     /// Fails if a coin's network would have no restart keys, unless that is asked for.
@@ -80,6 +90,42 @@ impl New {
             )),
             _ => Ok(()),
         }
+    }
+
+    /// With `--coin-user`, fills in the ledger and the first height. The node is not started, since
+    /// its ledger is not written yet.
+    pub(super) fn ask_coin_node(&mut self) -> Result<(), Failure> {
+        let Some(coin_node) = self.coin_node()? else { return Ok(()) };
+        let Some(coin) = &self.coin else {
+            return Err(Failure::usage("--coin-user goes with --coin"));
+        };
+        if self.dir.is_some() || self.ledger.is_some() {
+            return Err(Failure::usage(
+                "with --coin-user, the package's service writes the ledger",
+            )
+            .action("leave out --dir and --ledger, or --coin-user"));
+        }
+
+        server::require_package()?;
+        let height = coin_node.find(coin, None)?.height;
+        self.first_height.get_or_insert(height.max(1));
+        self.ledger = Some(follower::LEDGER_FILE.into());
+        self.no_start = true;
+        Ok(())
+    }
+
+    fn coin_node(&self) -> Result<Option<CoinNode>, Failure> {
+        serve::coin_node(self.coin_user.as_deref(), self.rpc.as_deref(), self.cookie.as_deref())
+    }
+
+    /// The command that sets up each server. Only the package has the services for it.
+    pub(super) fn server_command(&self, network: &Network) -> Result<Option<String>, Failure> {
+        let ledger = match (self.coin_node()?, &self.ledger) {
+            (Some(coin_node), _) => LedgerSource::Follower(coin_node),
+            (None, Some(ledger)) if self.dir.is_none() => LedgerSource::File(ledger.clone()),
+            (None, _) => return Ok(None),
+        };
+        Ok(JoinLineDocument::new(network).ok().map(|it| serve::command_text(&ledger, &it.line)))
     }
 
     /// The tables `[parameters]` and `[ledger]`. Most defaults are those of the network `main`.
@@ -136,21 +182,19 @@ impl New {
 
         let file = &node.network_file();
         let path = shell_quote(file);
-        let ledger = self.ledger.as_ref().map_or("FILE".to_owned(), shell_quote);
+        let server_command = self.server_command(network)?;
         out.line("\nBefore it begins:")?;
-        print_registrations(network, &self.registrations(network), &path, out)?;
-        out.line(format_args!(
-            "2. Check the launch once they are mined: hypernode network check {path} --ledger {ledger}"
-        ))?;
-        let dir = if self.dir.is_some() { " --dir DIRECTORY" } else { "" };
-        out.line(format_args!(
-            "3. Set up the other founders and readers with the final file, and start all nodes: \
-             hypernode init --network FILE --ledger FILE{dir}"
-        ))?;
-        out.line(format_args!(
-            "4. Publish the line by which holders join: hypernode network line {path}\n"
-        ))?;
+        match &server_command {
+            Some(command) => self.print_steps_with_package(network, command, out)?,
+            None => self.print_steps_by_hand(network, &path, out)?,
+        }
 
+        if network.founders.len() < RECOMMENDED_FOUNDERS {
+            out.line(
+                "Four founders are recommended. With fewer, each one that is down stops the seals, \
+                 until holders vote too.",
+            )?;
+        }
         for warning in review::find_errors_and_warnings(&network.to_toml()).1 {
             warning.print(file, "warning", out)?;
         }
@@ -161,7 +205,7 @@ impl New {
                 "This node reads no ledger until you set `ledger` in {config}."
             ))?;
         }
-        if self.no_start {
+        if self.no_start && server_command.is_none() {
             out.line(format_args!(
                 "To start this node: {}",
                 systemd::start_command_text(&node.config)
@@ -169,20 +213,57 @@ impl New {
         }
         Ok(())
     }
+
+    fn print_steps_with_package(
+        &self,
+        network: &Network,
+        server_command: &str,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        // The wallets are on other machines, which do not have the network file.
+        let line = JoinLineDocument::new(network).map_err(line_failure)?.line;
+        print_registrations(network, &self.registrations(network), &line, out)?;
+        out.line(
+            "2. Once they are mined, run this on each server, and on this one first. Keep it, since \
+             it also replaces a dead server:",
+        )?;
+        out.verbatim(format_args!("     {server_command}"))?;
+        out.line("3. Publish the line by which holders join, which is that command's last word.\n")
+    }
+
+    fn print_steps_by_hand(
+        &self,
+        network: &Network,
+        path: &str,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        print_registrations(network, &self.registrations(network), path, out)?;
+        let ledger = self.ledger.as_ref().map_or("FILE".to_owned(), shell_quote);
+        out.line(format_args!(
+            "2. Check the launch once they are mined: hypernode network check {path} --ledger {ledger}"
+        ))?;
+        let dir = if self.dir.is_some() { " --dir DIRECTORY" } else { "" };
+        out.line(format_args!(
+            "3. Set up the other founders and readers with the final file, and start all nodes: \
+             hypernode init --network FILE --ledger FILE{dir}"
+        ))?;
+        out.line(format_args!(
+            "4. Publish the line by which holders join: hypernode network line {path}\n"
+        ))
+    }
 }
 
-/// Prints the first step of a launch. `path` is that of the network file.
+/// Prints the first step of a launch. `line_or_file` is how the wallet tool learns of the network.
 fn print_registrations(
     network: &Network,
     registrations: &[FounderRegistration],
-    path: &str,
+    line_or_file: &str,
     out: &mut Output,
 ) -> Result<(), Failure> {
     let (source, how) = match Coin::of(network) {
-        Some(coin) => (
-            "a wallet",
-            format!("hypernode-wallet register --reward ADDRESS {}", tool_options(coin, path)),
-        ),
+        Some(coin) => {
+            ("a wallet", format!("hypernode-wallet register {}", tool_options(coin, line_or_file)))
+        }
         None => (
             "an address",
             network.register_command().unwrap_or("operation hypernode:register, data").to_owned(),
@@ -197,7 +278,7 @@ fn print_registrations(
         out.verbatim(format_args!("     {who}: {how} {data}"))?;
     }
     if Coin::of(network).is_some() {
-        out.line("   ADDRESS gets the rewards. For a cold wallet, add --psbt FILE.")?;
+        out.line("   The rewards go to the same wallet, unless you add --reward ADDRESS. For a cold wallet, add --psbt FILE.")?;
     }
     Ok(())
 }

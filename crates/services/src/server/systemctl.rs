@@ -1,0 +1,45 @@
+//! Asks and tells systemd about the package's services.
+
+use std::process::{Command, Stdio};
+
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::Failure;
+
+pub(super) fn run(arguments: &[&str]) -> Result<(), Failure> {
+    let failed = |why: &str| {
+        let message = format!("`systemctl {}` has failed: {why}", arguments.join(" "));
+        Failure::new(Exit::Failed, "service", message).action("correct that, and run this again")
+    };
+    let done = Command::new("systemctl").arg("--quiet").args(arguments).output();
+    match done.map_err(|error| failed(&error.to_string()))? {
+        done if done.status.success() => Ok(()),
+        done => Err(failed(String::from_utf8_lossy(&done.stderr).trim())),
+    }
+}
+
+pub(super) fn is_active(unit: &str) -> bool {
+    run(&["is-active", unit]).is_ok()
+}
+
+/// Whether a service has ended, and systemd will not start it again.
+pub(super) fn has_failed(unit: &str) -> bool {
+    run(&["is-failed", unit]).is_ok()
+}
+
+/// The newest line that a service has logged under this name. It is empty if there is none.
+pub(super) fn last_logged(identifier: &str) -> String {
+    let done = Command::new("journalctl")
+        .args(["--quiet", "--output=cat", "--lines=1", "--identifier", identifier])
+        .stdin(Stdio::null())
+        .output();
+    done.map(|it| String::from_utf8_lossy(&it.stdout).trim().to_owned()).unwrap_or_default()
+}
+
+/// Fails unless systemd reads this text back as one word, in a unit and in a file of variables.
+pub(super) fn require_plain_word(text: &str) -> Result<(), Failure> {
+    if !text.is_empty() && text.chars().all(|it| it.is_alphanumeric() || "/._-:[],".contains(it)) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!("a service cannot take {text:?}"))
+        .action("choose a name without spaces, quotes and other special characters"))
+}

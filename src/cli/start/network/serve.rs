@@ -1,0 +1,195 @@
+//! `network serve`: one command that makes this machine a server of a coin's network.
+
+use std::path::{Path, PathBuf};
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_base::exit::Exit;
+use hypernode_base::failure::{CommandResult, Failure};
+use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::join_target::JoinTarget;
+use hypernode_base::input::{file, secret};
+use hypernode_base::text::output::{Output, escape_path, print_stderr, shell_quote};
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::key::SecretKey;
+use hypernode_core::types::network::{ClockSource, Network};
+use hypernode_node::disk::key_file::KEY_FILE_BYTES_MAX;
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::settings::contact::parse_contact;
+use hypernode_services::new_node::{absolute, contact_warning};
+use hypernode_services::server::coin_node::CoinNode;
+use hypernode_services::server::{LedgerSource, Server, ServerOptions, ServerOutcome};
+use hypernode_units::date;
+use serde::Serialize;
+
+use super::check::{Check, Verdict};
+use super::launch_check::launch_time;
+
+/// Make this machine a server of a coin's network: write its ledger, check the launch, switch
+/// updates on, and start the node. It needs the package and sudo, and may be run again.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "serve")]
+pub(crate) struct Serve {
+    /// for one of Bitcoin's relatives: the user that the coin's node runs as
+    #[argh(option)]
+    pub coin_user: Option<String>,
+    /// with --coin-user: the coin's node, as HOST:PORT; by default the coin's usual port
+    #[argh(option)]
+    pub rpc: Option<String>,
+    /// with --coin-user: that node's .conf or .cookie; by default the one in that user's home
+    #[argh(option)]
+    pub cookie: Option<PathBuf>,
+    /// for any other coin: the file of its PoW ledger
+    #[argh(option)]
+    pub ledger: Option<PathBuf>,
+
+    /// to replace a dead server: the backup of its key, or - for standard input
+    #[argh(option)]
+    pub key: Option<PathBuf>,
+
+    /// where you are told when this node fails: a mail address, or a page such as
+    /// https://ntfy.sh/a-long-name
+    #[argh(option, from_str_fn(parse_contact))]
+    pub contact: Option<Contact>,
+
+    /// the join line, or the path of the network file
+    #[argh(positional)]
+    pub line: String,
+}
+
+#[derive(Serialize)]
+struct ServeDocument {
+    /// Null if the check has kept the node from starting.
+    server: Option<ServerOutcome>,
+    /// What `network check` says.
+    check: Verdict,
+}
+
+impl Serve {
+    pub(super) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        if global.config.is_some() {
+            return Err(Failure::usage("this command sets up the installed node")
+                .action("leave out --config"));
+        }
+        let JoinTarget::Public(network) = JoinTarget::given(std::slice::from_ref(&self.line))?
+        else {
+            return Err(Failure::usage("this is a friend's invitation")
+                .action("give it to `hypernode join`"));
+        };
+        let options = ServerOptions {
+            ledger: self.ledger_source()?,
+            saved_key: self.key.as_deref().map(read_key).transpose()?,
+            contact: self.contact.clone(),
+        };
+
+        let server = Server::plan((*network).clone(), options)?;
+        server.prepare_ledger()?;
+        let file = server.write_network_file()?;
+
+        let ledger = Some(server.ledger().to_owned());
+        let mut check = Check { ledger, strict: false, file: Some(file.clone()) }.judge(global)?;
+        check.apply_to_server();
+        if !global.json {
+            check.print(out)?;
+            out.flush()?;
+        }
+
+        let server = check.passes().then(|| server.start(&file)).transpose()?;
+        let exit = if server.is_some() { Exit::Done } else { Exit::Failed };
+        match &server {
+            _ if global.json => out.json("network.serve", &ServeDocument { server, check })?,
+            Some(outcome) => self.print(outcome, &network, out)?,
+            None => print_stderr("the node is not started; correct the errors, and run this again"),
+        }
+        Ok(exit)
+    }
+
+    fn ledger_source(&self) -> Result<LedgerSource, Failure> {
+        let coin_node =
+            coin_node(self.coin_user.as_deref(), self.rpc.as_deref(), self.cookie.as_deref())?;
+        match (coin_node, &self.ledger) {
+            (Some(coin_node), None) => Ok(LedgerSource::Follower(coin_node)),
+            (None, Some(ledger)) => Ok(LedgerSource::File(absolute(ledger)?)),
+            (Some(_), Some(_)) | (None, None) => Err(Failure::usage("a server needs one ledger")
+                .action("give --coin-user USER for a relative of Bitcoin, or else --ledger FILE")),
+        }
+    }
+
+    fn print(
+        &self,
+        outcome: &ServerOutcome,
+        network: &Network,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        let role = match (outcome.founder, outcome.reader) {
+            (true, true) => "a founder and a reader",
+            (true, false) => "a founder",
+            (false, true) => "a reader",
+            (false, false) => "neither a founder nor a reader of this line",
+        };
+        out.line(format_args!("\nThis server runs. Its key {} is {role}.", outcome.public_key))?;
+
+        let (now, launch) = (SystemClock::start().now(), launch_time(network));
+        if now.wall < launch {
+            out.line(format_args!("The network begins on {}.", date::format_to_second(launch)))?;
+        }
+        if outcome.key_restored {
+            out.line(
+                "The old server must never run again. This one signs nothing until it has learned \
+                 what the key has signed, and `hypernode status` says if it needs you for that.",
+            )?;
+        }
+
+        if !now.synchronised && network.constants.clock == ClockSource::Synchronised {
+            out.line("It signs nothing until a time server has set the clock: sudo timedatectl set-ntp true")?;
+        }
+        if !outcome.updates {
+            out.line("It does not update itself, since its package names no publishers.")?;
+        }
+        if let Some(warning) = self.contact.as_ref().and_then(contact_warning) {
+            out.line(warning)?;
+        }
+        if !outcome.has_contact {
+            out.line("Nobody will tell you when it fails, until you run: sudo hypernode watch --contact ADDRESS")?;
+        }
+        Ok(())
+    }
+}
+
+/// The options `--coin-user`, `--rpc` and `--cookie`, which `network new` has too.
+pub(super) fn coin_node(
+    user: Option<&str>,
+    rpc: Option<&str>,
+    cookie: Option<&Path>,
+) -> Result<Option<CoinNode>, Failure> {
+    let Some(user) = user else {
+        return match rpc.is_some() || cookie.is_some() {
+            true => Err(Failure::usage("--rpc and --cookie go with --coin-user")),
+            false => Ok(None),
+        };
+    };
+    let (rpc, cookie) = (rpc.map(str::to_owned), cookie.map(absolute).transpose()?);
+    Ok(Some(CoinNode { user: user.to_owned(), rpc, cookie }))
+}
+
+/// The command that sets up a server, for a shell. The join line is last, so that it hides nothing.
+pub(super) fn command_text(ledger: &LedgerSource, join_line: &str) -> String {
+    let mut words = vec!["sudo hypernode network serve".to_owned()];
+    match ledger {
+        LedgerSource::File(path) => words.push(format!("--ledger {}", shell_quote(path))),
+        LedgerSource::Follower(CoinNode { user, rpc, cookie }) => {
+            words.push(format!("--coin-user {user}"));
+            words.extend(rpc.iter().map(|it| format!("--rpc {}", shell_quote(it))));
+            words.extend(cookie.iter().map(|it| format!("--cookie {}", shell_quote(it))));
+        }
+    }
+    words.push(join_line.to_owned());
+    words.join(" ")
+}
+
+/// A backup may have any mode, unlike a node's key file.
+fn read_key(path: &Path) -> Result<SecretKey, Failure> {
+    match path == Path::new("-") {
+        true => secret::parse(&file::read_stdin(KEY_FILE_BYTES_MAX)?, "standard input"),
+        false => secret::parse(&file::read(path, KEY_FILE_BYTES_MAX, "key")?, &escape_path(path)),
+    }
+}
