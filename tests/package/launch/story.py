@@ -20,6 +20,15 @@ PAYOUT_MARK = "484e5059"
 PUBLISHERS = "source = '/stick'\nkeys = ['RWQf6LRCGA9i53mlYecO4IzT51TGPpvWucNSCh1CBM0QTaLn73Y7GFO3']\n"
 
 
+def fill_in(example, *replacements):
+    """An example as one line, with a reader's value for each placeholder."""
+    command = re.sub(r"\s*\\\n\s*", " ", example.command).partition(" #")[0].strip()
+    for placeholder, value in replacements:
+        assert placeholder in command, f"`{command}` has no {placeholder}"
+        command = command.replace(placeholder, value, 1)
+    return command
+
+
 class Story:
     def __init__(self, work):
         self.work, self.machines, self.count, self.began = work, [], 0, time.monotonic()
@@ -41,12 +50,9 @@ class Story:
 
     def type(self, machine, example, *replacements, answer=None):
         """Types one of the manual's commands. With an `answer` it does so on a terminal."""
-        command = re.sub(r"\s*\\\n\s*", " ", example.command).partition(" #")[0].strip()
         self.count += 1
-        self.say(f"{self.count:2}. {machine.name}: {command[:100]}")
-        for placeholder, value in replacements:
-            assert placeholder in command, f"`{command}` has no {placeholder}"
-            command = command.replace(placeholder, value, 1)
+        self.say(f"{self.count:2}. {machine.name}: {fill_in(example)[:100]}")
+        command = fill_in(example, *replacements)
         if answer:
             return machine.sh(f"script --quiet --return --command {shlex.quote(command)} /dev/null", f"{answer}\n")
         return machine.sh(command)
@@ -79,7 +85,12 @@ class Story:
         keys = [("KEY", re.search(PUBLIC_KEY, it)[0]) for it in printed]
 
         regtest = ("--name coin --coin litecoin", self.regtest_options)
-        made = self.type(one, page.take("network new"), *keys, regtest, (CONTACT, computer.contact))
+        new = page.take("network new")
+        # With the coin's name alone, the node is found in its user's home. Here it runs regtest, which is no Litecoin.
+        said = one.sh(fill_in(new, *keys), exit_code=69)
+        assert "runs another chain" in said and not self.has_node(one), said
+
+        made = self.type(one, new, *keys, regtest, (CONTACT, computer.contact))
         assert "Four founders are recommended" in made, made
         [self.serve] = re.findall(r"sudo hypernode network serve .*", made)
         self.line = self.serve.split()[-1]
