@@ -33,7 +33,8 @@ def test_fuzzer_must_get_beyond_its_corpus(checkout):
 
 def test_mutants_are_drawn_by_the_seed_and_a_survivor_fails(checkout):
     checkout.copy("tests/mutants/run")
-    checkout.run("mkdir -p crates/core/src crates/sim/src; echo rule | tee rule crates/sim/src/tests >crates/core/src/tests")
+    checkout.run("mkdir -p crates/core/src crates/sim/src")
+    checkout.run("echo rule | tee rule crates/sim/src/tests >crates/core/src/tests")
     # Its tests, and the program that it builds, fail if the file `rule` says "broken".
     cargo = """
         if grep -q broken rule; then verdict=false; else verdict=true; fi

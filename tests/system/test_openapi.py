@@ -24,6 +24,7 @@ OF_PROGRAMS = ["runCalls", "renewLeases", "answerQuery", "getSnapshotPart", "hol
 OF_HOLDERS = ["getMasternode", "changeMasternode", "getLedger", "getJoinLine"]
 OF_HOLDERS += ["restart", "checkRestart", "getTrust", "sendTrustList", "checkTrustList"]
 OF_HOLDERS += ["previewChange", "chooseChange", "getNotices", "sendNoticeOrder", "getPublicNotices"]
+OF_HOLDERS += ["getMaintainer"]
 OF_HOLDERS += ["getMasternodesPage", "getPublicList", "getPayouts", "getAnnouncements", "getRegistrations"]
 # This needs a board that comes from a backup, as in test_dead_card.py.
 OF_RESTORED = ["confirmRestore"]

@@ -2,8 +2,9 @@
 
     tests/system/run test_stalls.py [--size KILLS]
 
-The variable SEED draws other moments and victims. `crates/core/src/consensus/tests/stalls.rs` tries far more cases; this shows
-that real nodes do the same. The machine must do nothing else. A failure keeps the logs, and the status of each node.
+The variable SEED draws other moments and victims. `crates/core/src/consensus/tests/stalls.rs` tries far more cases;
+this shows that real nodes do the same. The machine must do nothing else. A failure keeps the logs, and the status of
+each node.
 """
 
 import contextlib

@@ -154,7 +154,7 @@ impl PayoutPlan {
 
     /// What these rounds pay, each by the step that it is in. A period that is longer or shorter than
     /// planned is paid in proportion. `None` if some of it depends on the block rewards.
-    fn units_for(&self, from: Round, to: Round) -> Option<u64> {
+    pub fn units_for(&self, from: Round, to: Round) -> Option<u64> {
         let mut units: u128 = 0;
         let mut end = to.0.saturating_add(1);
         for step in self.list_steps().iter().rev() {

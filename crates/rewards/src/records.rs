@@ -12,7 +12,7 @@ use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
 use hypernode_core::records::filter::Filter;
 use hypernode_core::search::record::RecordDocument;
-use hypernode_core::search::record_search::{PageRequest, RecordSearch};
+use hypernode_core::search::record_search::RecordSearch;
 use hypernode_core::types::clock::{Clock, Height, Round, Timestamp};
 use hypernode_core::types::key::PublicKey;
 use serde::{Deserialize, Serialize};
@@ -23,10 +23,6 @@ use super::payout::{PayoutReport, Statement};
 pub(super) const LATEST_KEPT: usize = 8;
 /// The most readers that are remembered. Those who wrote last stay.
 const KNOWN_READERS_MAX: usize = 32;
-/// The most bytes that are read of one reader's records.
-const BYTES_PER_READER_MAX: usize = 4 << 20;
-/// So many records are asked for at a time, to keep within those bytes.
-const RECORDS_PER_SEARCH: usize = 16;
 
 /// The readers whose records about payouts this node has accepted. Invariant: sorted by `until`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,7 +85,7 @@ impl KnownReaders {
             let sender = Some(node.network().address_of(&key));
             let filter = Filter { topic: Some(topic.to_owned()), prefix: None, sender };
             let search = RecordSearch::new(db, node, &filter);
-            let (found, has_more) = search_newest(&search, lowest, until, count_per_reader);
+            let (found, has_more) = search.read_newest(lowest, until, count_per_reader);
 
             if has_more {
                 complete_from = complete_from.max(found.iter().filter_map(|it| it.height).min());
@@ -107,31 +103,6 @@ impl KnownReaders {
 /// The keys of the present readers.
 pub(super) fn list_readers(node: &Node) -> Vec<PublicKey> {
     node.network().readers().iter().map(|it| it.key).collect()
-}
-
-/// The newest records in the blocks from `lowest` to `highest`, and whether older ones are left out.
-/// One search reads only so many blocks, and says where to go on.
-fn search_newest(
-    search: &RecordSearch<'_>,
-    lowest: Height,
-    highest: Height,
-    count: usize,
-) -> (Vec<RecordDocument>, bool) {
-    let (mut records, mut bytes) = (Vec::new(), 0);
-    let mut position = (highest >= lowest).then(|| (highest.next(), 0));
-    while let Some((before, skip)) = position {
-        if records.len() >= count || bytes >= BYTES_PER_READER_MAX {
-            return (records, true);
-        }
-
-        let count = Some(RECORDS_PER_SEARCH.min(count - records.len()));
-        let page = search.search_backward(lowest, before, PageRequest { count, skip });
-        position = page.older.map(|it| (it, page.skip)).filter(|it| *it != (before, skip));
-
-        bytes += page.records.iter().map(|it| it.content.len()).sum::<usize>();
-        records.extend(page.records);
-    }
-    (records, false)
 }
 
 /// What a record that was written at this time says. A report counts only for rounds before its

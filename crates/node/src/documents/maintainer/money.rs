@@ -5,7 +5,7 @@
 
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::pow::{coins, units_of_decimal};
-use hypernode_rewards::plan::{ExpectedPayout, NextPayoutDocument, PayoutPlan};
+use hypernode_rewards::plan::{ExpectedPayout, NextPayoutDocument};
 use hypernode_units::date::format_in_words;
 use hypernode_units::number::format_count;
 use serde::{Deserialize, Serialize};
@@ -92,7 +92,7 @@ impl PayoutFacts {
         };
 
         let ended_periods = to.0.checked_sub(next.to.0).map_or(0, |it| 1 + it / next.plan.rounds);
-        let amount = price_rounds(&next.plan, from, to).map(coins);
+        let amount = next.plan.units_for(from, to).map(|units| coins(units.into()));
         let rounds = match amount {
             Some(_) => format!("By the plan, for rounds {from} to {to}."),
             None => format!("It depends on the block rewards of rounds {from} to {to}."),
@@ -131,25 +131,6 @@ impl PayoutFacts {
             message: format!("{time} {basis}"),
         }
     }
-}
-
-/// What a plan pays for these rounds, in units. `None` if some of it depends on the block rewards.
-fn price_rounds(plan: &PayoutPlan, from: Round, to: Round) -> Option<i128> {
-    let first = (Round(0), &plan.amount, &plan.per_round);
-    let later = plan.then.iter().map(|step| (step.from, &step.amount, &step.per_round));
-
-    let (mut units, mut end) = (0_i128, to.0.saturating_add(1));
-    for (begin, amount, per_round) in [first].into_iter().chain(later).rev() {
-        let rounds = end.saturating_sub(begin.max(from).0);
-        end = end.min(begin.0);
-        if rounds > 0 {
-            let per_rounds = if amount.is_some() { plan.rounds } else { 1 };
-            let price = units_of_decimal(amount.as_ref().or(per_round.as_ref())?)?;
-            units =
-                units.checked_add(price.checked_mul(rounds.into())? / i128::from(per_rounds))?;
-        }
-    }
-    Some(units)
 }
 
 impl TimerWallet {

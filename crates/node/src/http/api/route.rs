@@ -17,9 +17,10 @@ use super::access::Access::{self, Owner, Read, Write, WriteData};
 use super::answer::{ApiResult, RawResult};
 use super::request::ApiRequest;
 use super::{
-    ApiError, HttpExchange, MountedApp, chain, cold_key, figures, invitations, maintainer, masternode, members,
-    metrics, node_change, notices, overview, payouts, public_list, records, registration_change,
-    registrations, restart, session, settings, stamps, stream, tokens, trust, updates,
+    ApiError, HttpExchange, MountedApp, chain, cold_key, figures, invitations, maintainer,
+    masternode, members, metrics, node_change, notices, overview, payouts, public_list, records,
+    registration_change, registrations, restart, session, settings, stamps, stream, tokens, trust,
+    updates,
 };
 use crate::http::page;
 use Handler::{Async, LongBody, PageFile, Raw, Stream, Sync, WriteRecords};
