@@ -3,7 +3,7 @@
 use hypernode_core::types::clock::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::notice::Notice;
+use crate::notice::{Notice, tidy_text};
 use crate::text::break_links;
 
 /// What the maintainers tell and ask (`hypernode.notices/1`).
@@ -63,6 +63,8 @@ pub struct PostingDocument {
     pub notice: NoticeText,
     /// The readers that stand behind it, by name or address.
     pub readers: Vec<String>,
+    /// The readers that have taken it back.
+    pub withdrawn_by: Vec<String>,
     /// How many readers it needs.
     pub needed: usize,
     /// Whether this node is one of `readers`.
@@ -90,6 +92,13 @@ pub enum NoticeOrder {
 }
 
 impl NoticeText {
+    /// Whether this is how a notice is shown that was typed with these words.
+    pub fn has_words(&self, text: &str, answers: &[String]) -> bool {
+        let shown = |typed: &str| break_links(&tidy_text(typed));
+        self.text == shown(text)
+            && self.answers.iter().cloned().eq(answers.iter().map(|it| shown(it)))
+    }
+
     /// The words of a notice, as they may be shown.
     pub fn of(notice: &Notice) -> NoticeText {
         let answers = notice.poll.iter().flat_map(|it| &it.answers);

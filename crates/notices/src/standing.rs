@@ -37,6 +37,8 @@ pub struct Postings {
 pub struct Posting {
     pub notice: Notice,
     pub readers: BTreeSet<PublicKey>,
+    /// Those that have stood behind it, and have taken that back.
+    pub withdrawn_by: BTreeSet<PublicKey>,
 }
 
 impl Postings {
@@ -70,13 +72,21 @@ impl Postings {
 
     /// Like [`Self::shown`], with those that lack readers.
     pub fn current(&self, now: Timestamp) -> Vec<&Posting> {
-        let is_current = |Posting { notice, .. }: &&Posting| {
+        let is_current = |Posting { notice, readers, .. }: &&Posting| {
             let result_ms = if notice.poll.is_some() { RESULT_DAYS * DAY_MS } else { 0 };
-            now < notice.ends_at.plus(result_ms)
+            !readers.is_empty() && now < notice.ends_at.plus(result_ms)
         };
         let mut current = Vec::from_iter(self.by_id.values().filter(is_current));
         current.sort_by_key(|it| std::cmp::Reverse(it.notice.ends_at));
         current
+    }
+
+    /// Those that lack readers, and that nobody has withdrawn.
+    pub fn waiting(&self, now: Timestamp) -> impl Iterator<Item = &Posting> {
+        let is_waiting = move |it: &&Posting| {
+            it.readers.len() < self.needed && it.withdrawn_by.is_empty() && now < it.notice.ends_at
+        };
+        self.current(now).into_iter().filter(is_waiting)
     }
 
     /// No notices. A network with one reader can have none, since that server alone must not speak.
@@ -107,16 +117,19 @@ impl Postings {
     fn apply(&mut self, reader: PublicKey, content: &str, at: Timestamp, clock: &Clock) {
         match serde_json::from_str(content) {
             Ok(ReaderStatement::Post(notice)) if notice.check(at, clock).is_ok() => {
-                let new = || Posting { notice: notice.clone(), readers: BTreeSet::new() };
+                let (readers, withdrawn_by) = Default::default();
+                let new = || Posting { notice: notice.clone(), readers, withdrawn_by };
                 let posting = self.by_id.entry(notice.id()).or_insert_with(new);
                 // An id is short, so equal ids do not prove equal notices.
-                posting.readers.extend((posting.notice == notice).then_some(reader));
+                if posting.notice == notice {
+                    posting.readers.insert(reader);
+                    posting.withdrawn_by.remove(&reader);
+                }
             }
             Ok(ReaderStatement::Withdraw(id)) => {
                 if let Some(posting) = self.by_id.get_mut(&id) {
-                    posting.readers.remove(&reader);
+                    posting.withdrawn_by.extend(posting.readers.take(&reader));
                 }
-                self.by_id.retain(|_, it| !it.readers.is_empty());
             }
             Ok(ReaderStatement::Post(_)) | Err(_) => {}
         }
@@ -170,6 +183,16 @@ mod tests {
 
         write(&mut postings, 1, &ReaderStatement::Withdraw(poll().id()));
         assert!(postings.shown(day(11)).is_empty());
+    }
+
+    #[test]
+    fn notice_waits_for_another_reader_only_until_somebody_withdraws_it() {
+        assert_eq!(posted_by(1, 3, &poll()).waiting(day(11)).count(), 1);
+
+        let mut postings = posted_by(2, 3, &poll());
+        write(&mut postings, 0, &ReaderStatement::Withdraw(poll().id()));
+        assert_eq!(postings.waiting(day(11)).count(), 0);
+        assert_eq!(postings.current(day(11))[0].withdrawn_by.len(), 1);
     }
 
     #[test]

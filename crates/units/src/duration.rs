@@ -15,7 +15,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
     let duration = parsed.map_err(|error| match error {
         DurationError::NumberOverflow => format!("{text} is too long"),
         _ if parse_unsigned(text).is_ok() => {
-            format!("{text:?} lacks its unit: {text}ms, {text}s, {text}m or {text}h")
+            format!("{text:?} lacks its unit: {text}s, {text}m, {text}h or {text}d")
         }
         _ => format!("{text:?} is not a duration such as 500ms, 2s, 3m or 1h30m"),
     })?;

@@ -68,8 +68,8 @@ fn list_figures(screen: &MaintainerDocument) -> Vec<(&'static str, String)> {
     };
 
     let all: u64 = screen.versions.iter().map(|it| it.weight).sum();
-    let versions = screen.versions.iter().map(|it| format!("{}: {}", it.version, it.weight));
-    let versions = format!("{}, of a weight of {all}.", Vec::from_iter(versions).join(", "));
+    let versions = screen.versions.iter().map(|it| format!("{} has {}", it.version, it.weight));
+    let versions = format!("Of a weight of {all}, {}.", Vec::from_iter(versions).join(", "));
 
     let mut figures = vec![
         ("owed", money(&owed.amount, &owed.message)),

@@ -44,7 +44,7 @@ struct Answer {
     #[argh(option)]
     poll: Option<String>,
 
-    /// the answer, or its number
+    /// the answer; or its number, unless the answers are numbers themselves
     #[argh(positional)]
     answer: String,
 }
@@ -96,15 +96,29 @@ impl Notice {
             return out.line(text).map(|()| Exit::Done);
         }
 
-        let NoticesDocument { notices, postings } = api::parse(&text)?;
+        let NoticesDocument { mut notices, mut postings } = api::parse(&text)?;
+        let is_reader = !postings.is_empty();
+        if let Some(order) = &order {
+            out.line(format!("{}\n", describe_order(order)))?;
+            let id = find_id(order, &postings);
+            notices.retain(|it| Some(&it.notice.id) == id.as_ref());
+            postings.retain(|it| Some(&it.notice.id) == id.as_ref());
+        }
+
         let is_shown =
             |it: &PostingDocument| notices.iter().any(|shown| shown.notice.id == it.notice.id);
-        let mut paragraphs =
-            Vec::from_iter(notices.iter().map(|it| describe(it, &postings, out.columns())));
+        let mut paragraphs = Vec::from_iter(
+            notices.iter().map(|it| describe(it, is_reader.then_some(&postings), out.columns())),
+        );
         paragraphs.extend(postings.iter().filter(|it| !is_shown(it)).map(describe_waiting));
 
         if paragraphs.is_empty() {
-            paragraphs.push("There are no notices or polls.".to_owned());
+            let text = if order.is_some() {
+                "No reader stands behind it any more."
+            } else {
+                "There are no notices or polls."
+            };
+            paragraphs.push(text.to_owned());
         }
         out.line(paragraphs.join("\n\n")).map(|()| Exit::Done)
     }
@@ -154,10 +168,12 @@ impl Answer {
             }
         };
 
-        // An answer may itself be a number, such as an amount.
         let typed = self.answer.trim().to_lowercase();
         let by_words = answers.iter().position(|it| it.to_lowercase() == typed).map(|it| it + 1);
-        let by_number = typed.parse().ok().filter(|it| (1..=answers.len()).contains(it));
+        let by_number = typed
+            .parse()
+            .ok()
+            .filter(|it| has_row_numbers(answers) && (1..=answers.len()).contains(it));
         let answer = by_words.or(by_number).ok_or_else(|| {
             Failure::usage(format!("{typed:?} is no answer of this poll"))
                 .action(format!("give one of: {}", plain(&answers.join(", "))))
@@ -166,7 +182,48 @@ impl Answer {
     }
 }
 
-fn describe(shown: &ShownNotice, postings: &[PostingDocument], columns: usize) -> String {
+fn describe_order(order: &NoticeOrder) -> &'static str {
+    match order {
+        NoticeOrder::Post { .. } => "Posted.",
+        NoticeOrder::Confirm { .. } => "Confirmed.",
+        NoticeOrder::Withdraw { .. } => "Withdrawn on this reader.",
+        NoticeOrder::Answer { .. } => "Your answer is saved, and is counted with the next seal.",
+    }
+}
+
+/// The id of the notice that an order is about.
+fn find_id(order: &NoticeOrder, postings: &[PostingDocument]) -> Option<String> {
+    match order {
+        NoticeOrder::Confirm { id }
+        | NoticeOrder::Withdraw { id }
+        | NoticeOrder::Answer { id, .. } => Some(id.clone()),
+        NoticeOrder::Post { text, answers, .. } => {
+            let is_posted = |it: &&PostingDocument| it.is_own && it.notice.has_words(text, answers);
+            postings.iter().find(is_posted).map(|it| it.notice.id.clone())
+        }
+    }
+}
+
+/// Whether answers can be given by their numbers. If an answer is itself a number, such as an amount,
+/// nobody could tell which is meant.
+fn has_row_numbers(answers: &[String]) -> bool {
+    answers.iter().all(|it| it.parse::<usize>().is_err())
+}
+
+fn describe_readers(posting: &PostingDocument) -> String {
+    let behind = format!("Readers behind it: {}.", plain(&posting.readers.join(", ")));
+    match posting.withdrawn_by.is_empty() {
+        true => behind,
+        false => format!("Withdrawn by {}. {behind}", plain(&posting.withdrawn_by.join(", "))),
+    }
+}
+
+/// Only a reader has `postings`. They know of a withdrawal before the sealed chain does.
+fn describe(
+    shown: &ShownNotice,
+    postings: Option<&Vec<PostingDocument>>,
+    columns: usize,
+) -> String {
     let ShownNotice { notice, is_open, result, why_no_result, own_answer, own_shares } = shown;
     let mut lines = vec![format_heading(notice, *is_open), plain(&notice.text).into_owned()];
 
@@ -178,7 +235,11 @@ fn describe(shown: &ShownNotice, postings: &[PostingDocument], columns: usize) -
                 .and_then(|it| Some(percent(*it.shares.get(index)?, it.shares.iter().sum())));
             let mark = if *own_answer == Some(index + 1) { "your answer" } else { "" };
             table.add_row(vec![
-                (index + 1).to_string(),
+                if has_row_numbers(&notice.answers) {
+                    (index + 1).to_string()
+                } else {
+                    String::new()
+                },
                 plain(answer).into_owned(),
                 part.unwrap_or_else(|| "?".to_owned()),
                 mark.to_owned(),
@@ -196,18 +257,15 @@ fn describe(shown: &ShownNotice, postings: &[PostingDocument], columns: usize) -
         );
     } else if *is_open && own_answer.is_none() && !notice.answers.is_empty() {
         lines.push(format!(
-            "To answer: hypernode notice answer --poll {} NUMBER",
+            "To answer: hypernode notice answer --poll {} ANSWER",
             plain(&notice.id)
         ));
     }
 
-    // Only a reader has postings. They know of a withdrawal before the sealed chain does.
-    if !postings.is_empty() {
+    if let Some(postings) = postings {
         lines.push(match postings.iter().find(|it| it.notice.id == notice.id) {
-            Some(it) if it.readers.len() >= it.needed => {
-                format!("Posted by {}; it needs {}.", plain(&it.readers.join(", ")), it.needed)
-            }
-            _ => "It is withdrawn, and goes with the next seal.".to_owned(),
+            Some(it) if it.readers.len() >= it.needed => describe_readers(it),
+            _ => "It is withdrawn, and disappears with the next seal.".to_owned(),
         });
     }
     lines.join("\n")
@@ -215,6 +273,10 @@ fn describe(shown: &ShownNotice, postings: &[PostingDocument], columns: usize) -
 
 fn describe_turnout(result: &PollResult) -> String {
     let answered = result.shares.iter().sum();
+    if answered == 0 {
+        return format!("No answer is counted{}.", if result.is_final { "" } else { " yet" });
+    }
+
     format!(
         "{}: {} with {} % of the shares. The largest reward address has {} % of the answers.",
         if result.is_final { "Final" } else { "Sealed so far" },
@@ -225,14 +287,16 @@ fn describe_turnout(result: &PollResult) -> String {
 }
 
 /// A notice that holders do not see yet.
-fn describe_waiting(
-    PostingDocument { notice, readers, needed, is_own }: &PostingDocument,
-) -> String {
+fn describe_waiting(posting: &PostingDocument) -> String {
+    let PostingDocument { notice, readers, withdrawn_by, needed, is_own } = posting;
     let confirm = format!("hypernode notice confirm {}", plain(&notice.id));
     let next = match needed.saturating_sub(readers.len()) as u64 {
         0 => "Holders see it after the next seal.".to_owned(),
+        _ if !withdrawn_by.is_empty() => {
+            "Withdraw it there too, unless it should be shown again.".to_owned()
+        }
         missing if *is_own => {
-            format!("It needs {}. Run there: {confirm}", format_count(missing, "more reader"))
+            format!("Run this on {}: {confirm}", format_count(missing, "other reader"))
         }
         _ => format!("If you know that it is from your maintainers, run: {confirm}"),
     };
@@ -241,8 +305,8 @@ fn describe_waiting(
         format_heading(notice, true) + ", not shown to holders",
         plain(&notice.text).into_owned(),
     ];
-    lines.extend((1..).zip(&notice.answers).map(|(number, it)| format!("{number}  {}", plain(it))));
-    lines.push(format!("Posted by {}. {next}", plain(&readers.join(", "))));
+    lines.extend(notice.answers.iter().map(|it| format!("- {}", plain(it))));
+    lines.push(format!("{}\n{next}", describe_readers(posting)));
     lines.join("\n")
 }
 
@@ -260,4 +324,36 @@ fn format_heading(NoticeText { id, answers, ends_at, .. }: &NoticeText, is_open:
 fn percent(part: u64, whole: u64) -> String {
     let tenths = u128::from(part) * 1_000 / u128::from(whole.max(1));
     format!("{}.{}", tenths / 10, tenths % 10)
+}
+
+#[cfg(test)]
+mod tests {
+    use hypernode_core::types::clock::Timestamp;
+
+    use super::*;
+
+    fn chosen(answers: [&str; 3], typed: &str) -> Option<usize> {
+        let (id, text, answers) = (String::new(), String::new(), answers.map(Into::into).into());
+        let poll = ShownNotice {
+            notice: NoticeText { id, text, answers, ends_at: Timestamp(0) },
+            is_open: true,
+            result: None,
+            why_no_result: None,
+            own_answer: None,
+            own_shares: None,
+        };
+
+        let all = NoticesDocument { notices: vec![poll], postings: Vec::new() };
+        match (Answer { poll: None, answer: typed.to_owned() }).into_order(all) {
+            Ok(NoticeOrder::Answer { answer, .. }) => Some(answer),
+            _ => None,
+        }
+    }
+
+    #[test]
+    fn number_means_a_row_only_if_no_answer_is_a_number() {
+        assert_eq!(chosen(["Yes", "No", "Later"], "3"), Some(3));
+        assert_eq!(chosen(["1000", "2", "1"], "1"), Some(3));
+        assert_eq!(chosen(["1000", "2", "1"], "3"), None);
+    }
 }

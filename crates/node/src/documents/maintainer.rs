@@ -117,6 +117,7 @@ pub(crate) struct MaintainerInputs<'a> {
     pub reorganisation: Option<Reorganisation>,
     pub payouts: PayoutFacts,
     pub wallet: TimerWallet,
+    pub notices_to_confirm: usize,
     pub release_expires_at: Option<Timestamp>,
 }
 
@@ -215,7 +216,7 @@ fn describe_release(expires_at: Option<Timestamp>, now: Timestamp) -> ReleaseExp
     let message = match expires_at {
         Some(at) if at <= now => format!("It has expired on {}.", format_day(at)),
         Some(at) => format!("It expires on {}.", format_day(at)),
-        None => "Its end is unknown: no updater on this machine has found a release.".to_owned(),
+        None => "This machine's updater has found no release, so its expiry is unknown.".to_owned(),
     };
     ReleaseExpiry { expires_at, message }
 }

@@ -41,6 +41,7 @@ fn add_notice(lines: &mut Lines, NoticeText { text, answers, .. }: &NoticeText) 
         true => lines.add("notice", &format!("The maintainers say: {text}"), false),
         false => lines.add("poll", &format!("{text} `hypernode notice` shows the answers."), false),
     }
+    lines.move_up();
 }
 
 pub(crate) fn away_sentence(AwayDocument { member, since, switched_off }: &AwayDocument) -> String {

@@ -93,9 +93,11 @@ impl PayoutFacts {
 
         let ended_periods = to.0.checked_sub(next.to.0).map_or(0, |it| 1 + it / next.plan.rounds);
         let amount = next.plan.units_for(from, to).map(|units| coins(units.into()));
+        let span =
+            if from == to { format!("round {to}") } else { format!("rounds {from} to {to}") };
         let rounds = match amount {
-            Some(_) => format!("By the plan, for rounds {from} to {to}."),
-            None => format!("It depends on the block rewards of rounds {from} to {to}."),
+            Some(_) => format!("By the plan, for {span}."),
+            None => format!("It depends on the block rewards of {span}."),
         };
         let state = match ended_periods {
             0 => "Their period is not over yet.".to_owned(),

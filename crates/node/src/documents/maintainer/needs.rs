@@ -18,7 +18,7 @@ const READERS_HEARD_AFTER_MS: u64 = 120_000;
 #[derive(Debug, Serialize, Deserialize)]
 pub struct NeedDocument {
     /// The code of a health reason, or `reader_silent`, `reader_behind`, `reader_differs`, `no_plan`,
-    /// `release_expired` or `no_contact`.
+    /// `notice_waits`, `release_expired` or `no_contact`.
     pub code: String,
     pub title: String,
     /// What has happened, and what to do. Commands stand in backticks.
@@ -37,6 +37,11 @@ pub(super) fn find(inputs: &MaintainerInputs<'_>, readers: &[ReaderDocument]) ->
     }
     needs.extend(check_quorum(inputs));
 
+    if inputs.notices_to_confirm > 0 {
+        let step = "Read it with `hypernode notice`, and confirm it if it is yours. If no maintainer \
+                    has written it, that reader may be stolen.";
+        needs.push(need("notice_waits", "Another reader has posted a notice", step));
+    }
     if inputs.release_expires_at.is_some_and(|at| at <= status.time) {
         let step = "Boards refuse it, and so get no updates. Renew it, and have it signed again.";
         needs.push(need("release_expired", "The release has expired", step));

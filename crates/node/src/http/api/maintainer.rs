@@ -65,6 +65,7 @@ pub(super) fn describe(
         reorganisation: node.ledger().reorganisation(),
         payouts,
         wallet,
+        notices_to_confirm: service.notices_to_confirm(&engine, node),
         release_expires_at: updates.and_then(|it| it.expires_at),
     }))
 }

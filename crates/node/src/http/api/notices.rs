@@ -117,6 +117,7 @@ fn describe_posting(node: &Node, posting: &Posting, all: &Postings) -> PostingDo
     PostingDocument {
         notice: NoticeText::of(&posting.notice),
         readers: posting.readers.iter().map(name).collect(),
+        withdrawn_by: posting.withdrawn_by.iter().map(name).collect(),
         needed: all.needed,
         is_own: posting.readers.contains(&node.public_key()),
     }
@@ -133,7 +134,11 @@ fn prepare_answer(
     let (poll, now) = (poll.ok_or_else(|| unknown_id_error("poll"))?, request.now().wall);
 
     if now >= poll.ends_at {
-        return Err(ApiError::conflict("poll_ended", "this poll has ended", "look at its result"));
+        return Err(ApiError::conflict(
+            "poll_ended",
+            "this poll has ended",
+            "`hypernode notice` shows its result",
+        ));
     }
     if poll.read_answer(&answer.to_string(), now).is_none() {
         return Err(ApiError::bad_request(
@@ -178,16 +183,20 @@ fn prepare_statement(
 
     // Boards would hide one of the polls that are running.
     if let ReaderStatement::Post(new) = &statement {
-        let others =
-            current.iter().filter(|it| it.readers.len() >= postings.needed && it.notice != *new);
+        // One that waits counts only if it is ours, so that a stolen reader cannot take the places.
+        let counts = |it: &Posting| {
+            it.readers.len() >= postings.needed
+                || it.readers.contains(&node.public_key()) && it.withdrawn_by.is_empty()
+        };
+        let others = current.iter().filter(|it| counts(it) && it.notice != *new);
         if new.is_open_poll(now)
             && others.filter(|it| it.notice.is_open_poll(now)).count() >= OPEN_POLLS_MAX
         {
-            let message = format!("{OPEN_POLLS_MAX} polls are open already");
+            let message = format!("{OPEN_POLLS_MAX} polls are open or wait for a reader");
             return Err(ApiError::conflict(
                 "too_many",
                 &message,
-                "wait until one has ended, or withdraw it",
+                "wait until one of those has ended, or withdraw one",
             ));
         }
     }
@@ -230,7 +239,7 @@ fn require_reader(node: &Node) -> Result<(), ApiError> {
         _ if !is_reader(node) => (
             "not_reader",
             "only a coin's readers can post notices",
-            "run this on a reader; `hypernode network show` lists them",
+            "run this on a reader, which `hypernode network trust` names",
         ),
         1 => (
             "one_reader",
@@ -243,6 +252,6 @@ fn require_reader(node: &Node) -> Result<(), ApiError> {
 }
 
 fn unknown_id_error(kind: &str) -> ApiError {
-    let action = "`hypernode notice` lists them. What another reader has just written takes some minutes to arrive";
+    let action = "`hypernode notice` lists them, each with its whole id. A reader's new one may take some minutes";
     ApiError::not_found(format!("there is no {kind} with this id")).with_advice(action)
 }

@@ -45,6 +45,16 @@ impl ApiState {
         shown
     }
 
+    /// How many sealed notices wait for more readers, and are not from this one.
+    pub(crate) fn notices_to_confirm(&self, engine: &Engine, node: &Node) -> usize {
+        let mut cache = self.notices.borrow_mut();
+        // The engine reports a failed read by itself.
+        let _ = cache.refresh(engine, node);
+
+        let waiting = cache.postings.waiting(self.handle.now().wall);
+        waiting.filter(|it| !it.readers.contains(&node.public_key())).count()
+    }
+
     /// Does a bounded part of the count of a poll. Returns whether more is to be done.
     pub(crate) fn advance_count(&self, poll: &Notice) -> Result<bool, StoreError> {
         let (engine, id) = (self.handle.engine(), poll.id());
