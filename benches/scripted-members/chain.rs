@@ -172,7 +172,7 @@ impl Chain {
 
     pub fn adopt(&mut self, next: Rc<Anchor>, certificate: Quorum) {
         let (old, new) = (&self.sealed.state, &next.state);
-        let registry = (old.registry != new.registry).then(|| new.registry.clone());
+        let registry = (old.registry != new.registry).then(|| new.registry.to_vec());
         let voters = (old.voters != new.voters).then(|| new.voters.clone());
         self.seals.push(Seal { certificate, registry, voters });
         self.plans.add(next.clone());

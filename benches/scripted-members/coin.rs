@@ -29,10 +29,6 @@ use hypernode_node::disk::sign_state_file::SignStateFile;
 pub const NODE: usize = 0;
 const FOUNDERS: usize = 4;
 pub const PORT: u16 = 6969;
-/// The node starts near the end of this round. By then all members vote, and the node has been
-/// silent for so long that it is drawn as a juror neither in this round nor in the next.
-pub const FIRST_LIVE_ROUND: Round = Round(5);
-pub const LAST_ROUND: Round = Round(6);
 /// The heights of the PoW blocks in which the owners get their coins, in which they register, and
 /// with which round 0 begins.
 pub const FUNDING_HEIGHT: u64 = 2;
@@ -56,6 +52,9 @@ pub struct Shape {
     pub slot_seconds: u64,
     /// The voting on the first live round begins after this time.
     pub lead_seconds: u64,
+    /// The node starts near the end of this round, which is 5 or later. By then all members vote, and
+    /// the node has been silent for so long that it is drawn as a juror neither in it nor in the next.
+    pub first_live_round: Round,
 }
 
 pub struct Coin {
@@ -69,6 +68,7 @@ pub struct Coin {
     /// It remembers what it has signed, so that forging checks no signature.
     pub verifier: Verifier,
     pub node: Endpoint,
+    pub first_live_round: Round,
     file: String,
     numbers: BTreeMap<Address, usize>,
 }
@@ -100,7 +100,7 @@ impl Coin {
         let endpoint_of = |number| if number == NODE { node } else { endpoint(number) };
 
         let Shape { slots, slot_seconds, lead_seconds, .. } = *shape;
-        let slots_before_live_round = FIRST_LIVE_ROUND.0 * (slots + 1);
+        let slots_before_live_round = shape.first_live_round.0 * (slots + 1);
         let past_seconds = (slots_before_live_round + slots) * slot_seconds;
         let origin = crate::now().0 / 1000 + lead_seconds - past_seconds;
 
@@ -137,13 +137,19 @@ impl Coin {
             role,
             keys,
             node,
+            first_live_round: shape.first_live_round,
             file,
             numbers,
         }
     }
 
+    /// The round that is measured.
+    pub fn last_round(&self) -> Round {
+        self.first_live_round.next()
+    }
+
     pub fn registry_of(&self, round: Round) -> &Vec<Registered> {
-        if round > LAST_ROUND { &self.changed_registry } else { &self.registry }
+        if round > self.last_round() { &self.changed_registry } else { &self.registry }
     }
 
     /// When a PoW block is mined: a second after the start of a slot.

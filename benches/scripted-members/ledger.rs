@@ -14,14 +14,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::chain::Chain;
-use crate::coin::{Coin, LAST_ROUND, NODE};
+use crate::coin::{Coin, NODE};
 
 const REGISTRY_PART_ENTRIES: usize = 512;
 const POW_BLOCK_MS: u64 = 60_000;
 
 pub fn readings(coin: &Coin, chain: &Chain) -> ReadingMessage {
     let read = |round: u64| {
-        let is_changed = Round(round) > LAST_ROUND;
+        let is_changed = Round(round) > coin.last_round();
         let digest = if is_changed { coin.changed_digest } else { registry_digest(&coin.registry) };
         construct(&(Round(round), round, None::<Hash>, digest))
     };

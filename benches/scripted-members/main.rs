@@ -4,8 +4,8 @@
 //! program holds the keys of all other members, signs each of their messages once, and sends the
 //! measured node what its honest peers would. Read `gossip.rs` first: it has all that is assumed.
 //!
-//! `scripted-members DIRECTORY NODE-ENDPOINT ROLE MEMBERS SLOTS SLOT-SECONDS LEAD-SECONDS` writes the
-//! network file, the node's key and its sign state into the directory, and a reader's PoW ledger.
+//! `scripted-members DIRECTORY NODE-ENDPOINT ROLE MEMBERS SLOTS SLOT-SECONDS LEAD-SECONDS ROUNDS` writes
+//! the network file, the node's key and its sign state into the directory, and a reader's PoW ledger.
 //! It then obeys lines on its standard input until that ends, and answers each with a line of JSON:
 //!
 //! - `report` changes nothing.
@@ -32,7 +32,7 @@ use std::io;
 use std::path::Path;
 use std::time::SystemTime;
 
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{Round, Timestamp};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use coin::{Coin, Role, Shape};
@@ -44,7 +44,7 @@ const TICK: Timespec = Timespec { tv_sec: 0, tv_nsec: 5_000_000 };
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [directory, node, role, members, slots, slot, lead] = &arguments[..] else {
+    let [directory, node, role, members, slots, slot, lead, rounds] = &arguments[..] else {
         println!("run benches/full-registry");
         return Ok(());
     };
@@ -54,6 +54,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         slots: slots.parse()?,
         slot_seconds: slot.parse()?,
         lead_seconds: lead.parse()?,
+        first_live_round: Round(rounds.parse()?),
     };
     let coin = Coin::new(node.parse()?, role.parse()?, &shape);
     let directory = Path::new(directory);

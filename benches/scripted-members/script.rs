@@ -21,7 +21,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::chain::Chain;
-use crate::coin::{Coin, FIRST_LIVE_ROUND, LAST_ROUND, NODE, PORT, Role, endpoint};
+use crate::coin::{Coin, NODE, PORT, Role, endpoint};
 use crate::directory::Directory;
 use crate::link::{Link, Traffic};
 use crate::peers::{Kind, Peer};
@@ -136,9 +136,10 @@ impl Script {
 
     pub fn report(&self) -> Value {
         let (clock, sealed) = (self.coin.network.clock, &self.chain.sealed);
-        let blocks = self.chain.blocks.iter().filter(|it| it.header.header.round == LAST_ROUND);
+        let blocks =
+            self.chain.blocks.iter().filter(|it| it.header.header.round == self.coin.last_round());
         json!({
-            "last_round_begins": clock.start_of(LAST_ROUND, Slot(0)).0 / 1000,
+            "last_round_begins": clock.start_of(self.coin.last_round(), Slot(0)).0 / 1000,
             "round_seconds": clock.round_ms() / 1000,
             "last_round_messages": blocks.map(|it| it.messages.len()).sum::<usize>(),
             "some_message": self.chain.last_block_ids.first().map(ToString::to_string),
@@ -163,7 +164,7 @@ impl Script {
         };
         self.next = match self.next {
             Scene::Begin(round)
-                if round <= LAST_ROUND && now() >= clock.start_of(round, Slot(0)) =>
+                if round <= self.coin.last_round() && now() >= clock.start_of(round, Slot(0)) =>
             {
                 self.begin_round(round);
                 Scene::Forge(round, Slot(0))
@@ -249,9 +250,9 @@ impl Script {
 
     /// Signs the votes on a round and the messages of the next, before the voting begins.
     fn sign_ahead(&mut self, round: Round) {
-        let (coin, is_past) = (&self.coin, round < FIRST_LIVE_ROUND);
+        let (coin, is_past) = (&self.coin, round < self.coin.first_live_round);
         let voting = Voting::sign(coin, &self.chain.sealed, self.chain.candidate(coin), is_past);
-        if round < LAST_ROUND {
+        if round < self.coin.last_round() {
             self.chain.sign_messages(coin, round.next());
         }
         if is_past {

@@ -13,7 +13,7 @@ use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::watch::{Entrusted, WatchMessage};
 
 use super::Script;
-use crate::coin::{LAST_ROUND, Role, endpoint};
+use crate::coin::{Role, endpoint};
 use crate::link::Link;
 use crate::peers::{Kind, Peer};
 use crate::{gossip, now};
@@ -37,7 +37,7 @@ const FIRST_VISITS_AT_ONCE: usize = 8;
 impl Script {
     /// Lets the next board dial the node, if it is a reader and the time for that has come.
     pub(super) fn begin_visit(&mut self) {
-        let has_begun = self.chain.plan.round == LAST_ROUND;
+        let has_begun = self.chain.plan.round == self.coin.last_round();
         if self.coin.role != Role::Reader || !has_begun || now() < self.visit_due {
             return;
         }
@@ -58,7 +58,8 @@ impl Script {
         let is_ready = |it: &Peer| {
             it.node_version >= FIRST_WATCHING_VERSION && it.node_seal == newest && newest > 0
         };
-        let is_due = self.coin.role == Role::Reader && self.chain.plan.round < LAST_ROUND;
+        let is_due =
+            self.coin.role == Role::Reader && self.chain.plan.round < self.coin.last_round();
         if !is_due || !self.peers.iter().any(is_ready) {
             return;
         }
