@@ -43,6 +43,7 @@ struct Arguments {
 
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
+#[allow(clippy::large_enum_variant, reason = "only one exists")]
 enum Command {
     Devnet(start::devnet::Devnet),
     Invite(start::invite::Invite),

@@ -81,7 +81,7 @@ fn seal(overlay: &mut Overlay<'_>, anchor: &Anchor) {
     let checkpoint = anchor.checkpoint;
     let certificate = Quorum { checkpoint, view: 0, voters: Vec::new(), signatures: Vec::new() };
     let voters = Some(anchor.state.voters.clone());
-    let registry = Some(anchor.state.registry.clone());
+    let registry = Some(anchor.state.registry.to_vec());
     let index = checkpoint.index;
     let seal = Seal { certificate: certificate.clone(), registry, voters };
     let stored = StoredSeal { seal, registry_at: index, voters_at: index };

@@ -103,6 +103,12 @@ fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
             "match n { Note::SyncFinished => match k { 1 => 2, _ => 3 } Note::Forged { .. } => 4 }",
         ),
         ("ignored_tests", "tests/x.rs", "#[test]\n#[ignore = \"slow\"]\nfn f() {}", "// #[ignore]"),
+    ]
+}
+
+/// The same for the rules about documents.
+fn document_samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
+    vec![
         ("changelog", "CHANGELOG.md", "# Changelog\n", "## [Unreleased]\n\n### Added\n"),
         ("changelog", "CHANGELOG.md", "## [Unreleased]\n\n### News\n", "## [Unreleased]\n"),
         (
@@ -132,7 +138,7 @@ fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
 fn each_rule_fails_on_a_bad_sample_and_only_on_it() {
     let long = "x();\n".repeat(LINES_MAX + 1);
     let mut shown = BTreeSet::from(["circles", "dependencies", "sections"]);
-    for (name, path, bad, good) in samples(&long) {
+    for (name, path, bad, good) in [samples(&long), document_samples(&long)].concat() {
         let (_, rule) = RULES.iter().find(|(rule, _)| *rule == name).expect("a rule");
         let run = |text: &str| rule(&[Source::new(path, text)]);
         assert_eq!(run(bad).len(), 1, "{name} on {bad:?}: {:?}", run(bad));

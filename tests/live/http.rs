@@ -14,7 +14,7 @@ use crate::harness::process::{PATIENCE, free_endpoint, text, wait_for};
 use crate::harness::village::RunningFriends;
 
 /// Every route that reads, and whether it is open to all.
-const READS: [(&str, bool); 30] = [
+const READS: [(&str, bool); 31] = [
     ("/", true),
     ("/page/index.html", true),
     ("/health", true),
@@ -44,6 +44,7 @@ const READS: [(&str, bool); 30] = [
     ("/v1/records", false),
     ("/v1/records/1", false),
     ("/v1/stream", false),
+    ("/v1/health/stream", false),
     ("/v1/unknown", false),
 ];
 /// Every route that changes or signs something.

@@ -87,7 +87,7 @@ def test_no_route_shows_a_secret_to_a_reader(network):
     routes = json.loads((REPOSITORY / "docs/reference/openapi.json").read_text())["paths"]
     paths = [path for path, methods in routes.items() if "get" in methods]
     paths = {re.sub("{.*}", name, path) for path in paths for name in ("1", "web", "job")}
-    paths -= {"/v1/stream", "/v1/kv/changes"}
+    paths -= {"/v1/stream", "/v1/health/stream", "/v1/kv/changes"}
     for token in None, new_token(node, "reader"), new_token(node, "data", "--write-data"):
         for path in paths:
             text = ask(HTTP, path, token)[1]

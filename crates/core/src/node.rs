@@ -73,6 +73,7 @@ use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::tables::{Overlay, Reader};
 use crate::fetch::serve::queue::WorkQueue;
 use crate::p2p::peers::Peer;
+use crate::report::holder::KeptCounts;
 use crate::retention::policy::Retention;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::message::Message;
@@ -130,6 +131,7 @@ pub struct Node {
     /// No part has work before this time, unless an input arrives.
     quiet_until: Monotonic,
     signatures_of_last_event: usize,
+    holder_counts: KeptCounts,
 }
 
 impl Node {
@@ -158,6 +160,7 @@ impl Node {
             next_wake: now.mono,
             quiet_until: now.mono,
             signatures_of_last_event: 0,
+            holder_counts: KeptCounts::default(),
         })
     }
 

@@ -29,7 +29,7 @@ export function useFacts(overview, votes) {
   return {
     status: useFact("v1/status", 3),
     // With hundreds of members this answer is large, and nobody there waits for a vote to get in.
-    membership: useFact("v1/members", overview.public ? 60 : 3),
+    membership: useFact(overview.public ? "v1/members?followed=1&figures=0" : "v1/members", overview.public ? 60 : 3),
     monitors: useFact(HAS_MONITORS ? "v1/monitors" : null, 5)?.monitors,
     backup: useFact("v1/backup", 10),
     update: useFact("v1/update", 60),

@@ -98,7 +98,8 @@
  * @typedef {{notices: Array<{id: string, text: string, answers: Array<string>, ends_at: number, is_open: boolean,
  *   result: {shares: Array<number>, all_shares: number, members: number, largest_payee_shares: number, is_final: boolean} | null,
  *   why_no_result: string | null, own_answer: number | null, own_shares: number | null}>, postings: Array<{id: string, text: string,
- *   answers: Array<string>, ends_at: number, readers: Array<string>, needed: number, is_own: boolean}>}} Notices
+ *   answers: Array<string>, ends_at: number, readers: Array<string>, withdrawn_by: Array<string>, needed: number,
+ *   is_own: boolean}>}} Notices
  * @typedef {{version: string, access: "none" | "read" | "write",
  *   health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed", reasons: Array<Reason>, network: string,
  *   public: boolean, name: string, time: number, slot_ms: number, round_ms: number, text_max: number, height: number,

@@ -12,7 +12,7 @@ export function renderPage(tree) {
 /** The top of a page. @param {{title: unknown, children?: unknown}} props */
 export function Header({ title, children }) {
   return html`<header class="top">
-    <h1><img src="page/icon.svg" alt="" width="28" height="28" />${title}</h1>
+    <h1><img src=${new URL("icon.svg", import.meta.url)} alt="" width="28" height="28" />${title}</h1>
     ${children}
   </header>`;
 }

@@ -20,6 +20,7 @@ use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::tx::{Body, Tx};
 use serde::{Deserialize, Serialize};
 
+mod attendance;
 mod bis_link;
 pub mod change;
 mod halt;
@@ -55,6 +56,7 @@ mod vote;
 pub mod wallet;
 mod watch;
 
+pub(crate) use attendance::Attendance;
 pub use bis_link::bis_link;
 pub use halt::Evidence;
 pub use halt::HaltDocument;
@@ -89,7 +91,9 @@ pub use names::display_name;
 pub use outages::OutageDocument;
 pub use outages::OutagesDocument;
 pub use outages::UnattributedOutageDocument;
-pub(crate) use overview::{OverviewDocument, TrafficEvent, TrafficKind, redact_for_public};
+pub(crate) use overview::{
+    KeptCounts, OverviewDocument, TrafficEvent, TrafficKind, redact_for_public,
+};
 pub(crate) use port::PortDocument;
 pub(crate) use presence::DaysDocument;
 pub use reconnect::ReconnectChange;
@@ -109,6 +113,7 @@ pub use space::ADVICE_TO_WRITE;
 pub use space::RootDocument;
 pub use space::SpaceDocument;
 pub use stamp::{Verified, stamp_record};
+pub use status::HealthEvent;
 pub use status::StatusDocument;
 pub use status::TaskReport;
 pub use tokens::NewToken;

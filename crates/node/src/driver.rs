@@ -31,6 +31,7 @@ use super::disk::way_back::WayBack;
 use super::disk::{key_file, mount};
 use super::engine::recording::Recorder;
 use super::engine::{Engine, Parts, StepOutcome, random_seed};
+use super::host::allocator;
 use super::host::clock::SystemClock;
 use super::host::idle_pace::IdlePace;
 use super::host::process::{Control, ControlSignals, Tie};
@@ -123,6 +124,9 @@ pub fn run_node(launch: Launch, reload: Reload) -> Result<AfterStop, RunError> {
         None => Tie::None,
     };
     let mut signals = ControlSignals::new().map_err(RunError::System)?;
+    if launch.settings.network.source == Source::Ledger {
+        allocator::map_large_blocks();
+    }
 
     let executor = Rc::new(LocalExecutor::new());
     let (sender, control) = smol::channel::bounded(1);
@@ -221,6 +225,9 @@ struct Driver {
     /// The inputs handled since the loop last yielded. Invariant: below `INPUTS_PER_YIELD_MAX` at
     /// the start of each iteration.
     inputs_since_yield: u32,
+    /// Whether a seal of a coin's network has come since the last tick. Other networks may have
+    /// hundreds a second, which need the same memory again.
+    has_memory_to_release: bool,
     /// Set when the core has asked for the process to stop.
     stop_reason: Option<StopReason>,
 }
@@ -360,6 +367,7 @@ impl Driver {
             reload,
             last_input_was_timer: false,
             inputs_since_yield: 0,
+            has_memory_to_release: false,
             stop_reason: None,
         })
     }
@@ -431,6 +439,9 @@ impl Driver {
     fn finish_turn(&mut self) -> Result<(), RunError> {
         let now = self.clock.now();
         if self.api.service.handle.ticker.turn(now.mono) {
+            if std::mem::take(&mut self.has_memory_to_release) {
+                allocator::release_free_pages();
+            }
             if let Some(why) = self.tasks.fatal_failure() {
                 return Err(RunError::System(std::io::Error::other(why)));
             }
@@ -563,6 +574,7 @@ impl Driver {
         let (now, sealed_before) = (self.clock.now(), self.sealed_height());
         let outcome = self.engine.borrow_mut().step(now, input, requests);
         if self.sealed_height() != sealed_before {
+            self.has_memory_to_release = self.engine.borrow().network().source == Source::Ledger;
             // Writers and streams wait for this seal.
             self.yield_before_next_input();
             self.api.service.handle.request_tick();

@@ -3,6 +3,7 @@
 //!
 //! May import: `documents`.
 
+pub(crate) mod allocator;
 pub mod card;
 pub mod child;
 pub mod clock;

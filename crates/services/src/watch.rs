@@ -6,7 +6,7 @@
 //! (`crates/core/src/homes/watchers.rs`). And it sends the alerts of side products
 //! (`side_alerts`).
 //!
-//! It polls the node every few seconds for the present situation, and compares that with what it
+//! It asks the node for the present situation (`rest` says when), and compares that with what it
 //! has reported. So everything is reported once, also when the node restarts, and with `--remember`
 //! when this command restarts. A list of events in the node would be simpler. But a client that
 //! starts late would miss some of them, or report them twice.
@@ -14,7 +14,7 @@
 //! May import: `alerts`, `update`.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use hypernode_base::failure::{CommandResult, Failure};
 use hypernode_base::input::api::ApiClient;
@@ -25,6 +25,7 @@ use hypernode_node::documents::{OwnerDocument, SentNotice, WatchOrder};
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::outbound::instant;
 use hypernode_node::settings::SettingKey;
+use smol::future::FutureExt;
 use smol::{Timer, future};
 
 use super::alerts::message::{Envelope, Message, Source};
@@ -33,6 +34,8 @@ use super::alerts::sender::Sender;
 use condition::PollFindings;
 use memory::Memory;
 use poller::{PollRequest, PollResult, Poller};
+pub use rest::POLL_INTERVAL;
+use rest::{Changes, Rest};
 use side_alerts::{ChangePoll, SideAlerts, WorkerChannels};
 
 mod coin;
@@ -40,11 +43,10 @@ pub mod condition;
 mod memory;
 mod outages;
 mod poller;
+mod rest;
 pub mod side_alerts;
 mod switch_off;
 
-/// The time between two polls of the node.
-pub const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// For this long, a fallback reports nothing about its own node. The owner's service may only be
 /// restarting, and would say the same.
 const FALLBACK_SILENT_SECONDS: u64 = 60;
@@ -73,6 +75,7 @@ pub struct WatchService {
     poll_changes: Option<ChangePoll>,
     /// The text of the last alert about monitors. The node repeats an alert until it is sent.
     last_printed_alert: String,
+    rest: Rest,
 }
 
 /// What the service can be woken by while it waits for a `T`.
@@ -106,6 +109,7 @@ impl WatchService {
             worker: None,
             poll_changes: None,
             last_printed_alert: String::new(),
+            rest: Rest::default(),
         })
     }
 
@@ -135,7 +139,7 @@ impl WatchService {
     /// Polls the node until an error occurs, and passes each new message to `print`.
     #[allow(clippy::disallowed_methods, reason = "a poll blocks")]
     pub fn run(mut self, api: ApiClient, config: Option<PathBuf>, print: Print) -> CommandResult {
-        let mut poller = Poller::new(api, config);
+        let (mut poller, mut changes) = (Poller::new(api.clone(), config), None);
         poller.has_unreported_loss = self.memory.was_lost;
         poller.poll_changes = self.poll_changes.take();
 
@@ -151,21 +155,20 @@ impl WatchService {
                 }
             };
 
-            let findings = result?;
-            // A poll has no findings if the node has answered that nothing has changed.
-            let has_answered = findings.as_ref().is_none_or(|(facts, _)| facts.node_answered);
-            if has_answered {
+            let (facts, side_messages) = result?;
+            if facts.node_answered {
                 self.unreported_sent_notices.drain(..reported);
             }
-            if let Some((facts, side_messages)) = findings {
-                let messages = self.handle_findings(&facts);
-                messages.iter().chain(&side_messages).try_for_each(&mut *print)?;
-            }
+            let messages = self.handle_findings(&facts);
+            messages.iter().chain(&side_messages).try_for_each(&mut *print)?;
 
-            let mut pause = Timer::after(POLL_INTERVAL);
+            let mut pause = match self.rest.is_on(self.uptime()) {
+                true => changes.get_or_insert_with(|| Changes::follow(api.clone())).next().boxed(),
+                false => async { _ = Timer::after(POLL_INTERVAL).await }.boxed(),
+            };
             loop {
                 // The node must learn of a sent notice at once, or another member would write as well.
-                let must_report = has_answered && !self.unreported_sent_notices.is_empty();
+                let must_report = facts.node_answered && !self.unreported_sent_notices.is_empty();
                 if must_report || self.serve_once(&mut pause, print)?.is_some() {
                     break;
                 }
@@ -211,7 +214,7 @@ impl WatchService {
         };
         PollRequest {
             now,
-            has_messages: !is_outbox_empty || !order.sent.is_empty(),
+            is_resting: self.rest.is_on(now),
             order,
             sender: self.queue.as_ref().map(|it| it.sender.clone()),
             own_contacts,
@@ -253,6 +256,7 @@ impl WatchService {
             self.notify_own_owner(facts.time);
         }
         self.memory.write();
+        self.rest.update(uptime, facts, self.memory.outbox.len());
         messages
     }
 

@@ -49,6 +49,8 @@ const DUTIES_SHOWN: usize = 4;
 const MISSING_SHOWN: usize = 4;
 /// The most offences that are listed.
 const OFFENCES_SHOWN_MAX: usize = 5;
+/// How often `--follow` repeats itself.
+const FOLLOW_SECONDS: u64 = 10;
 const HOUR_MS: u64 = 3_600_000;
 /// The width of the text after the labels.
 const TEXT_WIDTH: usize = COLUMNS - 10;
@@ -60,6 +62,10 @@ pub(crate) struct StatusCommand {
     /// look again each second
     #[argh(switch)]
     pub watch: bool,
+
+    /// print a line with the health when it changes, and every 10 s. Ends if the node stops or hangs
+    #[argh(switch)]
+    pub follow: bool,
 
     /// show everything, as in a pipe, and not only what fits on a screen
     #[argh(switch)]
@@ -143,6 +149,12 @@ impl StatusCommand {
     /// Prints the status once, or each second with `--watch`.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let api = global.client()?;
+        if self.follow {
+            if self.watch || self.all || self.history || self.last.is_some() {
+                return Err(Failure::usage("--follow goes only with --json"));
+            }
+            return Err(follow(&api, global.json, out));
+        }
         if self.history || self.last.is_some() {
             if self.watch {
                 return Err(Failure::usage("--history and --watch exclude each other"));
@@ -159,6 +171,17 @@ impl StatusCommand {
         out.line(text)?;
         Ok(exit)
     }
+}
+
+fn follow(api: &ApiClient, json: bool, out: &mut Output) -> Failure {
+    let failure = api.follow_health(FOLLOW_SECONDS, |event| {
+        match json {
+            true => out.json("health_event", &event)?,
+            false => out.line(event.health.name())?,
+        }
+        out.flush()
+    });
+    if failure.is_not_running() { failure.with_exit(Exit::NotRunning) } else { failure }
 }
 
 fn render(

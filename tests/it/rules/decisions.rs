@@ -40,7 +40,7 @@ impl Founders {
         let voters = (1..=founders).map(voter).collect();
         let parameters = network.parameters;
         let (voids, later_parameters) = (Vec::new(), Vec::new());
-        let decided = Decided { registry, voids, parameters, later_parameters };
+        let decided = Decided { registry: registry.into(), voids, parameters, later_parameters };
         Founders { network, voters, decided, ballots: Ballots::new() }
     }
 

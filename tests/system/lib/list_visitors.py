@@ -18,7 +18,7 @@ def find_paths(host: str) -> list[str]:
     """All that a browser asks for when it opens the list."""
     paths = ["/masternodes"]
     for path in paths:
-        names = re.findall(r'(?:"page/|^import .*"\./)([\w./-]+)"', get(host, path)[1], re.MULTILINE)
+        names = re.findall(r'(?:"page/\w+/|^import .*"\./)([\w./-]+)"', get(host, path)[1], re.MULTILINE)
         paths += [it for it in dict.fromkeys(f"/page/{name}" for name in names) if it not in paths]
     return [*paths, "/overview/masternodes?limit=25&search="]
 

@@ -11,7 +11,7 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
 use hypernode_node::disk::run_mark::RunMarkFile;
 use hypernode_node::disk::tokens::TokenFile;
-use hypernode_node::documents::{HeadersDocument, StatusDocument};
+use hypernode_node::documents::{HeadersDocument, HealthEvent, StatusDocument};
 use hypernode_node::http::api::SOCKET_PATH_MAX;
 use hypernode_node::http::client::{self, Answer, ClientError, RemoteNode};
 use rustix::process::{Signal, kill_process};
@@ -25,11 +25,13 @@ use crate::text::output::Output;
 
 const BAD_REQUEST: u16 = 400;
 const DENIED_STATUSES: [u16; 2] = [401, 403];
+/// A node whose event is so late counts as hanging.
+const EVENT_DELAY_MAX: Duration = Duration::from_secs(4);
 /// The environment variable with the token for `--api http://…`.
 pub const TOKEN_ENV_VAR: &str = "HYPERNODE_TOKEN";
 
 /// A command's client for the API of one node.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct ApiClient {
     /// The path of the node's socket. For a remote node it holds the URL, for use in error
     /// messages.
@@ -135,6 +137,24 @@ impl ApiClient {
             let texts: Vec<String> = verdict.reasons.into_iter().map(|it| it.text).collect();
             Failure::new(Exit::Storage, "storage", texts.join("; "))
         })
+    }
+
+    /// Passes each change of a local node's health to `handle`, and repeats the last one every so many
+    /// seconds. It ends only with a failure, which a node that hangs causes too.
+    pub fn follow_health(
+        &self,
+        every_seconds: u64,
+        mut handle: impl FnMut(HealthEvent) -> Result<(), Failure>,
+    ) -> Failure {
+        if let Err(failure) = self.require_local() {
+            return failure;
+        }
+
+        let path = format!("/v1/health/stream?every={every_seconds}");
+        let silence_max = Duration::from_secs(every_seconds) + EVENT_DELAY_MAX;
+        let failure_of = |data: &str| parse(data).and_then(&mut handle).err();
+        client::follow_events(&self.socket, &path, silence_max, failure_of)
+            .unwrap_or_else(|error| self.unreachable_failure(&error))
     }
 
     /// Why no seal can be expected at present, if the node says so.

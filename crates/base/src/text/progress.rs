@@ -11,6 +11,12 @@ pub struct Progress {
     is_shown: bool,
 }
 
+impl Default for Progress {
+    fn default() -> Progress {
+        Progress::new()
+    }
+}
+
 impl Progress {
     pub fn new() -> Progress {
         Progress { is_terminal: stderr().is_terminal(), is_shown: false }

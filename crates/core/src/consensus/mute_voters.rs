@@ -25,6 +25,11 @@ impl MuteVoters {
         self.seals_since_vote.get(voter).is_some_and(|it| *it >= SEALS_UNTIL_MUTE)
     }
 
+    /// Sorted by key.
+    pub(crate) fn list(&self) -> Vec<PublicKey> {
+        self.seals_since_vote.keys().filter(|it| self.contains(it)).copied().collect()
+    }
+
     pub(super) fn record_vote(&mut self, voter: &PublicKey) {
         self.seals_since_vote.remove(voter);
     }

@@ -107,7 +107,7 @@ pub(crate) struct ProposalCheck {
 struct CachedCheckpoint {
     checkpoint: Checkpoint,
     /// The new registry from the PoW ledger that the checkpoint includes, if any.
-    new_registry: Option<Vec<Registered>>,
+    new_registry: Option<Rc<Vec<Registered>>>,
     /// `None` once the instance has made its seal.
     state: Option<Rc<SealedState>>,
 }
@@ -214,29 +214,32 @@ impl ProposalCheck {
     fn checkpoint_of(
         &mut self,
         point: &Point,
-        renewed: Option<&[Registered]>,
+        renewed: Option<&Rc<Vec<Registered>>>,
         chain: &Chain,
         db: &dyn Reader,
     ) -> Option<Checkpoint> {
         let index = chain.seals().adopted().index + 1;
         let is_same = |known: &&CachedCheckpoint| {
             let of = &known.checkpoint;
-            of.index == index && of.point() == *point && known.new_registry.as_deref() == renewed
+            of.index == index && of.point() == *point && known.new_registry.as_ref() == renewed
         };
         if let Some(known) = self.computed.iter().find(is_same) {
             return Some(known.checkpoint);
         }
 
-        let state = chain.state_with(point, renewed, db)?;
+        let mut state = chain.state_with(point, renewed.map(|it| it.as_slice()), db)?;
+        // Those who have read the registry keep it anyway, so the state needs no copy of its own.
+        if let Some(shared) = renewed.filter(|it| state.registry == ***it) {
+            state.registry = Rc::clone(shared).into();
+        }
         let checkpoint = state.checkpoint(index, point.height, point.hash);
 
         if self.computed.len() == CACHED_STATES_MAX {
             self.computed.pop_front();
         }
-        let renewed = renewed.map(<[Registered]>::to_vec);
         self.computed.push_back(CachedCheckpoint {
             checkpoint,
-            new_registry: renewed,
+            new_registry: renewed.cloned(),
             state: Some(Rc::new(state)),
         });
         Some(checkpoint)
@@ -275,7 +278,7 @@ impl ProposalCheck {
 
     /// The new registry that one of our recent candidates takes from the PoW ledger.
     pub(crate) fn new_registry_of(&self, checkpoint: &Checkpoint) -> Option<&[Registered]> {
-        self.cached(checkpoint)?.new_registry.as_deref()
+        self.cached(checkpoint)?.new_registry.as_ref().map(|it| it.as_slice())
     }
 
     fn cached(&self, checkpoint: &Checkpoint) -> Option<&CachedCheckpoint> {
@@ -363,17 +366,20 @@ impl ProposalCheck {
 fn find_new_registry(
     checkpoint: &Checkpoint,
     inputs: ProposalCheckInputs,
-) -> Option<Vec<Registered>> {
+) -> Option<Rc<Vec<Registered>>> {
     if checkpoint.is_quick() || checkpoint.registry == inputs.chain.seals().adopted().registry {
         return None;
     }
 
     let look_up = || match inputs.ledger.registry_of(checkpoint.round.next()) {
-        RegistryLookup::Found(registry) => Some(registry.to_vec()),
+        RegistryLookup::Found(registry) => Some(registry),
         RegistryLookup::NotYet => None,
     };
-    let is_right = |registry: &Vec<Registered>| registry_digest(registry) == checkpoint.registry;
-    prepared_registries::find(inputs.db, checkpoint).or_else(|| look_up().filter(is_right))
+    let is_right =
+        |registry: &Rc<Vec<Registered>>| registry_digest(registry) == checkpoint.registry;
+    prepared_registries::find(inputs.db, checkpoint)
+        .map(Rc::new)
+        .or_else(|| look_up().filter(is_right))
 }
 
 /// The last block of our best chain in the finished rounds, with its round. `None` if that round is

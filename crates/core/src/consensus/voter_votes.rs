@@ -57,6 +57,40 @@ pub(crate) struct VoterVotes {
     pub highest_view: Option<u32>,
 }
 
+/// The votes of all voters, by their positions. They take no memory until the first one comes, since
+/// an instance is open for a whole round before that.
+#[derive(Debug, Clone)]
+pub(crate) struct VotesByVoter {
+    count: usize,
+    /// Empty, or with `count` entries.
+    entries: Vec<VoterVotes>,
+    blank: VoterVotes,
+}
+
+impl VotesByVoter {
+    pub(crate) fn new(count: usize) -> VotesByVoter {
+        VotesByVoter { count, entries: Vec::new(), blank: VoterVotes::default() }
+    }
+
+    pub(crate) fn get(&self, at: usize) -> Option<&VoterVotes> {
+        (at < self.count).then(|| self.entries.get(at).unwrap_or(&self.blank))
+    }
+
+    pub(crate) fn get_mut(&mut self, at: usize) -> Option<&mut VoterVotes> {
+        self.entries.resize_with(self.count, VoterVotes::default);
+        self.entries.get_mut(at)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &VoterVotes> + Clone {
+        self.entries.iter().chain(std::iter::repeat(&self.blank)).take(self.count)
+    }
+
+    /// All entries, unless no voter was heard yet.
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut VoterVotes> {
+        self.entries.iter_mut()
+    }
+}
+
 impl IndexedVote {
     /// Converts a vote from the wire. Returns `None` if its signer is not in the electorate.
     pub fn of(vote: &Vote, electorate: &Electorate) -> Option<IndexedVote> {

@@ -15,7 +15,7 @@ mod exchange;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use super::voter_votes::{IndexedVote, VoterVotes};
+use super::voter_votes::{IndexedVote, VoterVotes, VotesByVoter};
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::hash::Hash;
@@ -61,7 +61,7 @@ pub struct Votes {
     /// The present view. `None` before the first one has begun: then all views are later ones.
     view: Option<u32>,
     /// The votes of each voter, by its position in the electorate.
-    by_voter: Vec<VoterVotes>,
+    by_voter: VotesByVoter,
     /// Weight behind each value, and behind nil, in the present view.
     prepare_weights: BTreeMap<Option<Hash>, u64>,
     commit_weights: BTreeMap<Option<Hash>, u64>,
@@ -94,7 +94,7 @@ impl Agreement {
 impl Votes {
     /// Creates an empty set of votes, before the first view.
     pub fn new(electorate: Rc<Electorate>) -> Votes {
-        let by_voter = vec![VoterVotes::default(); electorate.voters().len()];
+        let by_voter = VotesByVoter::new(electorate.voters().len());
         Votes {
             electorate,
             view: None,
@@ -206,7 +206,7 @@ impl Votes {
     /// Makes a view the present one.
     pub(crate) fn enter_view(&mut self, view: u32) {
         let before = self.view.replace(view);
-        for of_voter in &mut self.by_voter {
+        for of_voter in self.by_voter.iter_mut() {
             of_voter.enter_view(before, view);
         }
         self.recount(view);
@@ -264,7 +264,7 @@ impl Votes {
 
     /// The votes for a value, by position.
     pub fn collect(&self, view: u32, step: Step, value: Hash) -> Vec<(u16, Signature)> {
-        let all = (0_u16..).zip(&self.by_voter);
+        let all = (0_u16..).zip(self.by_voter.iter());
         let of_value = all.filter_map(|(voter, of_voter)| {
             let (voted, signature) = of_voter.stored_vote(self.view, view, step)?;
             (voted == Some(value)).then_some((voter, signature))
@@ -290,7 +290,7 @@ impl Votes {
     }
 
     fn turnout_without(&self, is_missing: impl Fn(&VoterVotes) -> bool) -> Turnout {
-        let all = (0_u16..).zip(&self.by_voter);
+        let all = (0_u16..).zip(self.by_voter.iter());
         let silent = all.filter(|(_, of_voter)| is_missing(of_voter));
         let missing: Vec<u16> = silent.map(|(voter, _)| voter).collect();
         Turnout { percent: self.percent_without(&missing), missing }
@@ -317,7 +317,7 @@ impl Votes {
         self.commit_weights.clear();
         self.commit_weights_by_view.clear();
         (self.weight_past_prepare, self.weight_past_commit) = (0, 0);
-        for (voter, of_voter) in (0_u16..).zip(&self.by_voter) {
+        for (voter, of_voter) in (0_u16..).zip(self.by_voter.iter()) {
             let weight = self.electorate.weight(voter);
             let (past_prepare, past_commit) =
                 added_step_weights([false; 2], of_voter.prepare_and_commit_done(self.view), weight);

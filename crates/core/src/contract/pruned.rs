@@ -214,11 +214,11 @@ pub(crate) fn seal_and_registry(
     let genesis = || Anchor::genesis(network);
     if index == 0 {
         let genesis = genesis();
-        return Some((genesis.checkpoint, genesis.state.registry));
+        return Some((genesis.checkpoint, genesis.state.registry.to_vec()));
     }
     let whole = tables::seal(db, index).and_then(|stored| {
         let registry = match stored.registry_at {
-            0 => genesis().state.registry,
+            0 => genesis().state.registry.to_vec(),
             at => tables::seal(db, at)?.seal.registry?,
         };
         Some((*stored.checkpoint(), registry))

@@ -298,6 +298,14 @@ impl Presence {
         self.members.iter().map(|(key, member)| (key, member.is_there()))
     }
 
+    /// The members that we miss, or whose heartbeat is missing, each once. Nothing speaks against
+    /// any other member, so a question about thousands need only look at these.
+    pub fn doubtful(&self) -> impl Iterator<Item = &PublicKey> {
+        let missed = self.members.iter().filter(|(_, it)| it.absence.is_some()).map(|(key, _)| key);
+        let only_missed = missed.filter(|key| self.roll_call.unheard_since(key).is_none());
+        only_missed.chain(self.roll_call.unheard())
+    }
+
     /// Whether a member is online by the life signs that others pass on.
     pub(crate) fn is_heard_through_others(&self, member: &PublicKey) -> bool {
         self.is_there(member) && self.members[member].route == Some(Route::Gossip)

@@ -285,8 +285,22 @@ impl Watchers {
 
     /// Whether this node is a reader on which some board relies for its alerts.
     pub fn serves_boards(&self) -> bool {
-        self.readers.as_ref().is_some_and(ReaderWatchers::is_reader_itself)
-            && self.watched.len() > 1
+        self.readers.as_ref().is_some_and(ReaderWatchers::is_reader_itself) && self.watches_others()
+    }
+
+    /// Whether any member has asked this node to watch it.
+    pub fn watches_others(&self) -> bool {
+        self.watched.len() > 1
+    }
+
+    /// Whether some owner should get a message. [`Watchers::call`] says when it is our turn.
+    pub fn has_alerts_to_send(&self, presence: &Presence, now: Timestamp) -> bool {
+        let is_ours = |member: &PublicKey, it: &Watched| {
+            *member == self.own_key || it.request.watchers.contains(&self.own_key)
+        };
+        let mut ours = self.watched.iter().filter(|(member, it)| is_ours(member, it));
+        ours.any(|(member, it)| it.due_notice(member, presence, now).is_some())
+            || self.own_all_clear(now).is_some()
     }
 
     /// Whether the owner of a member was told that it is away, and not yet that it is back.

@@ -7,6 +7,8 @@
 
 mod observer;
 
+use std::collections::BTreeSet;
+
 use super::connections::Connections;
 use super::replica::Replica;
 use super::setup::Setup;
@@ -296,9 +298,21 @@ impl Availability {
     /// voters, so there they count until we miss them or their heartbeat.
     pub(super) fn reaches_quorum(&self, replica: &Replica, now: Monotonic) -> bool {
         let voters = replica.blocks.certificates().electorate();
-        let answers = |voter: &&Voter| self.is_answering(replica, &voter.public_key, now);
-        let weight = voters.voters().iter().filter(answers).map(|it| u64::from(it.weight)).sum();
-        voters.is_quorum(weight) && !self.lacks_online_quorum(replica)
+        let weight_of = |key: &PublicKey| voters.position(key).map_or(0, |at| voters.weight(at));
+        let all = || voters.voters().iter().map(|it| it.public_key).collect();
+        let doubtful = self.doubtful_members(replica).unwrap_or_else(all);
+
+        let silent = doubtful.iter().filter(|key| !self.is_answering(replica, key, now));
+        let silent_weight: u64 = silent.map(weight_of).sum();
+        voters.is_quorum(voters.total() - silent_weight) && !self.lacks_online_quorum(replica)
+    }
+
+    /// The only members that may fail to answer, or whose state may be unknown. `None` if any may,
+    /// because the network is small or we are cut off.
+    pub(super) fn doubtful_members(&self, replica: &Replica) -> Option<BTreeSet<PublicKey>> {
+        let peers = replica.peers.ready().filter_map(|peer| peer.key);
+        let is_any_doubtful = replica.peers.is_small_network() || self.presence.cut_off().is_some();
+        (!is_any_doubtful).then(|| self.presence.doubtful().copied().chain(peers).collect())
     }
 
     /// Whether a member answers now, as far as this node can tell.
@@ -315,16 +329,26 @@ impl Availability {
     /// Whether so many voters are known to be missing that the others could not seal.
     pub(super) fn lacks_online_quorum(&self, replica: &Replica) -> bool {
         let is_connected = |key| replica.peers.ready().any(|peer| peer.key == Some(key));
-        let (mut here, mut all) = (0, 0);
-        for &Voter { public_key: key, weight } in &replica.sealed_state().voters {
-            let is_missing = self.presence.is_down(&key)
-                || self.presence.has_no_way_to_reach_us(&key)
+        let is_missing = |key: &PublicKey| {
+            self.presence.is_down(key)
+                || self.presence.has_no_way_to_reach_us(key)
                 || self.presence.cut_off().is_some()
-                    && key != replica.key.public()
-                    && !is_connected(key);
-            all += u64::from(weight);
-            here += u64::from(weight) * u64::from(!is_missing);
+                    && *key != replica.key.public()
+                    && !is_connected(*key)
+        };
+        let voters = &replica.sealed_state().voters;
+        let weight = |voter: &Voter| u64::from(voter.weight);
+        let all: u64 = voters.iter().map(weight).sum();
+
+        // As a rule, so few are in doubt that it does not matter who they are.
+        let heaviest = voters.iter().map(weight).max().unwrap_or(0);
+        let doubtful_weight_max = heaviest * self.presence.doubtful().count() as u64;
+        let has_enough = is_two_thirds(all.saturating_sub(doubtful_weight_max), all);
+        if has_enough && self.presence.cut_off().is_none() {
+            return false;
         }
+
+        let here = voters.iter().filter(|it| !is_missing(&it.public_key)).map(weight).sum();
         !is_two_thirds(here, all)
     }
 

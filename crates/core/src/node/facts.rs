@@ -95,7 +95,9 @@ impl Node {
             network: &replica.network,
             address: replica.own_address,
             status,
+            seal: replica.chain().sealed().seal,
             state: replica.sealed_state(),
+            counts: &self.holder_counts,
             presence: availability.presence(),
             is_back: &|voter| {
                 let has_heartbeat = status.round.is_some_and(|it| replica.has_heartbeat(voter, it));
@@ -103,7 +105,7 @@ impl Node {
                     || replica.peers.member(voter).is_some()
                     || has_heartbeat
             },
-            is_mute: &|voter| self.signing.consensus().mute_voters.contains(voter),
+            mute: &self.signing.consensus().mute_voters.list(),
             is_refused: &|entry| self.signing.earning().refuses(entry, inquiry.intended(), replica),
             are_heartbeats_lost: self.signing.earning().are_heartbeats_lost(replica),
             is_chain_full: replica.chain().is_full(),

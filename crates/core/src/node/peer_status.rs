@@ -1,6 +1,8 @@
 //! The status of this node's peers: who is connected and how, who is missing, and who is banned.
 //! It answers `hypernode peers`. What we tell a peer about ourselves is in `greet` in `node.rs`.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::Node;
@@ -197,8 +199,17 @@ impl Node {
         self.replica.is_masternode().then_some(own).into_iter().chain(others)
     }
 
+    /// The names of the heard members that are in doubt and meant, in the order of their addresses.
     fn member_names_where(&self, is_meant: impl Fn(&PublicKey) -> bool) -> Vec<String> {
-        let keys = self.replica.sealed_state().heard.iter().map(|heard| &heard.public_key);
-        keys.filter(|key| is_meant(key)).map(|key| self.replica.display_name(key)).collect()
+        let (replica, heard) = (&self.replica, &self.replica.sealed_state().heard);
+        let all = || heard.iter().map(|it| it.public_key).collect();
+        let doubtful = self.availability.doubtful_members(replica).unwrap_or_else(all);
+
+        let position = |key: &PublicKey| {
+            heard.binary_search_by_key(&replica.network.address_of(key), |it| it.address).ok()
+        };
+        let meant =
+            BTreeSet::from_iter(doubtful.iter().filter(|it| is_meant(it)).filter_map(position));
+        meant.into_iter().map(|at| replica.display_name(&heard[at].public_key)).collect()
     }
 }

@@ -17,6 +17,7 @@ mod outlook;
 mod registry;
 mod stage;
 mod transaction;
+mod turnout;
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
@@ -34,6 +35,7 @@ use crate::types::checkpoint::{REGISTRY_MAX, Registered};
 use crate::types::key::PublicKey;
 use crate::types::message::inquiry::Facts;
 use crate::types::network::Network;
+use crate::types::point::SealRef;
 use crate::types::pow::coin::Coin;
 use crate::types::pow::{LedgerTip, PowAddress};
 pub use ledger_facts::LedgerFacts;
@@ -43,6 +45,7 @@ pub use transaction::{
     LeaveTransaction, NETWORK_IS_FULL, RegisterTransaction, Warning, read_registration,
     registration_fee,
 };
+pub(crate) use turnout::KeptCounts;
 
 const READER_NOTE: &str = " A node that is only to be a reader needs no registration.";
 
@@ -90,13 +93,15 @@ pub(crate) struct HolderInputs<'a> {
     pub network: &'a Network,
     pub address: Address,
     pub status: &'a Status,
+    pub seal: SealRef,
     pub state: &'a SealedState,
+    pub counts: &'a KeptCounts,
     pub presence: &'a Presence,
     /// Whether a voter runs now, which no seal may show yet: it is this node, is connected, or has
     /// sent a heartbeat in this round.
     pub is_back: &'a dyn Fn(&PublicKey) -> bool,
-    /// Whether a voter has been connected for several seals without voting.
-    pub is_mute: &'a dyn Fn(&PublicKey) -> bool,
+    /// The voters that have been connected for several seals without voting, sorted.
+    pub mute: &'a [PublicKey],
     /// Whether we send no heartbeats under an entry, because it pays somebody else.
     pub is_refused: &'a dyn Fn(&Registered) -> bool,
     /// Whether our last heartbeats have not counted, although their rounds are sealed.

@@ -250,7 +250,7 @@ impl PendingSyncBase {
                 db.put(Table::States, tables::index_key(index), state);
                 db.put(Table::Figures, round.0.to_be_bytes().to_vec(), &state.figures);
             }
-            let (registry, voters) = (Some(state.registry.clone()), Some(state.voters.clone()));
+            let (registry, voters) = (Some(state.registry.to_vec()), Some(state.voters.clone()));
             let genesis = (index == 1).then_some(anchor);
             store_seal(db, Seal { certificate, registry, voters }, genesis);
         }

@@ -33,6 +33,7 @@ use crate::types::network::{
     LATER_PARAMETERS_MAX, Network, Parameter, Parameters, RULES_2_RECORD_BYTES_MAX, RuleSet,
     Setting, Source,
 };
+use crate::types::shared_list::SharedList;
 
 /// How long a vote counts.
 const VOTE_LIFETIME_MS: u64 = 7 * DAY_MS;
@@ -60,7 +61,7 @@ pub type Ballots = BTreeMap<PublicKey, Vec<Choice>>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decided {
     /// The registered members, sorted by address. On a ledger network no decision changes them.
-    pub registry: Vec<Registered>,
+    pub registry: SharedList<Registered>,
     /// The sorted addresses that members have voted to exclude, whatever the PoW ledger says.
     pub voids: Vec<Address>,
     pub parameters: Parameters,

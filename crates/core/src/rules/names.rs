@@ -43,7 +43,7 @@ mod tests {
         let mut state = Anchor::genesis(&network).state;
         let (anna, ben) = (Address([1; 25]), Address([2; 25]));
         let name = |text| Name::parse(text).ok();
-        state.registry = vec![Registered::member(anna, name("anna"), 1)];
+        state.registry = vec![Registered::member(anna, name("anna"), 1)].into();
         state.leaving = vec![Registered::member(ben, name("ben"), 1)];
         let at =
             |state: Option<&SealedState>, address| Names { network: &network, state }.at(&address);

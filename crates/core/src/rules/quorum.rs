@@ -8,7 +8,6 @@
 //! With one order per seal and an even number of voters, each would get only even or only odd
 //! views.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::types::checkpoint::{Voter, voters_digest};
@@ -21,7 +20,8 @@ use crate::types::seal::{Quorum, Step, Vote};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Electorate {
     voters: Vec<Voter>,
-    positions: BTreeMap<PublicKey, u16>,
+    /// The positions in `voters`, sorted by key. A tree would hold each key once more.
+    by_key: Vec<u16>,
     /// The sum of the weights of `voters`.
     total_weight: u64,
 }
@@ -42,9 +42,10 @@ impl Electorate {
     pub fn new(voters: &[Voter]) -> Electorate {
         let voters: Vec<Voter> =
             voters.iter().take(crate::types::checkpoint::REGISTRY_MAX).copied().collect();
-        let positions = (0..).zip(&voters).map(|(at, voter)| (voter.public_key, at)).collect();
+        let mut by_key = Vec::from_iter((0..).take(voters.len()));
+        by_key.sort_by_key(|at| &voters[usize::from(*at)].public_key);
         let total_weight = voters.iter().map(|voter| u64::from(voter.weight)).sum();
-        Electorate { voters, positions, total_weight }
+        Electorate { voters, by_key, total_weight }
     }
 
     /// All voters, by position.
@@ -59,7 +60,9 @@ impl Electorate {
 
     /// The position of a voter.
     pub fn position(&self, key: &PublicKey) -> Option<u16> {
-        self.positions.get(key).copied()
+        let key_at = |at: &u16| &self.voters[usize::from(*at)].public_key;
+        let up_to_key = &self.by_key[..self.by_key.partition_point(|at| key_at(at) <= key)];
+        up_to_key.last().filter(|at| key_at(at) == key).copied()
     }
 
     /// The voter at a position.

@@ -38,6 +38,7 @@ use crate::types::merkle::GrowingTree;
 use crate::types::name::Name;
 use crate::types::network::{LATER_PARAMETERS_MAX, Network, PRIVATE, Parameters, Setting, Source};
 use crate::types::point::SealRef;
+use crate::types::shared_list::SharedList;
 use crate::types::tx::Statement;
 
 /// The longest state, in bytes. 4,096 masternodes with all that is known of them take 2 MiB; the
@@ -90,7 +91,7 @@ pub struct SealedState {
     /// Digest of the voters who decide on this seal.
     pub signers: Hash,
     /// The registered masternodes, sorted by address.
-    pub registry: Vec<Registered>,
+    pub registry: SharedList<Registered>,
     /// Voters that the registry has dropped, with their last entries there. Sorted by address.
     pub leaving: Vec<Registered>,
     /// Masternodes that the members of a ledger network have voided: they count as not registered.

@@ -256,7 +256,7 @@ impl SealedStateBuilder {
         let later_parameters = before.inherited_parameters();
         let mut decided = Decided { later_parameters, ..Decided::from(before) };
         if let Some(renewed) = renewed {
-            decided.registry = renewed.to_vec();
+            decided.registry = renewed.to_vec().into();
         }
         let (decided, ballots) = decisions::decide(
             self.ballots.clone(),
@@ -266,9 +266,10 @@ impl SealedStateBuilder {
             network,
         );
 
-        let is_registered = |entry: &&Registered| decided.is_registered(&entry.address);
-        let registered: Vec<Registered> =
-            decided.registry.iter().filter(is_registered).copied().collect();
+        let mut registered = decided.registry.clone();
+        if !decided.voids.is_empty() {
+            registered.retain(|entry| decided.is_registered(&entry.address));
+        }
 
         let values = &before.parameters;
         let full_seals = self.recent_full_seal_rounds(values.voting_rounds as usize);

@@ -118,8 +118,11 @@ pub(crate) fn missing_weight(
     state: &SealedState,
     is_present: &dyn Fn(&PublicKey) -> bool,
 ) -> Option<u64> {
-    let registered =
-        Vec::from_iter(state.registry.iter().filter(|it| !state.is_void(&it.address)).copied());
+    let mut registered = state.registry.clone();
+    if !state.voids.is_empty() {
+        registered.retain(|it| !state.is_void(&it.address));
+    }
+
     let key_of = |address: &Address| {
         let at = state.heard.binary_search_by(|it| it.address.cmp(address)).ok()?;
         Some(state.heard[at].public_key)

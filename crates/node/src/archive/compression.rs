@@ -3,10 +3,10 @@
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 
-use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
-use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
-use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+use zstd::stream::raw::{Decoder, Operation};
 
+/// Most of a chain is signatures, of which a higher level saves nothing.
+const LEVEL: i32 = 1;
 /// The first bytes of a zstd frame.
 const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
@@ -18,63 +18,52 @@ pub(crate) fn is_compressed(start: &[u8]) -> bool {
 
 /// Compresses `plain` into one zstd frame.
 pub(crate) fn compress_frame(plain: &[u8]) -> Vec<u8> {
-    let packed = compress_to_vec(plain, CompressionLevel::Fastest);
-    // Check the round trip now, or a bug in the compressor would show only at a restore.
-    let mut unpacked = Vec::with_capacity(plain.len());
-    match Decompressor::new(&packed[..]).read_to_end(&mut unpacked) {
-        Ok(_) if unpacked == plain => packed,
-        Ok(_) | Err(_) => compress_to_vec(plain, CompressionLevel::Uncompressed),
-    }
+    zstd::bulk::compress(plain, LEVEL).expect("it fails only without memory")
 }
 
-/// Decompresses a sequence of zstd frames.
+/// Decompresses a sequence of zstd frames. Unlike the library's reader, it tells damage
+/// (`InvalidData`) and a window above 128 MiB (`Unsupported`) from errors of the source.
 pub(crate) struct Decompressor<R> {
     source: BufReader<R>,
-    decoder: FrameDecoder,
+    decoder: Decoder<'static>,
+    is_in_frame: bool,
 }
 
 impl<R: Read> Decompressor<R> {
     /// `source` must be at the beginning of a frame.
     pub(crate) fn new(source: R) -> Decompressor<R> {
-        let mut decoder = FrameDecoder::new();
-        // Only from its second frame on does a decoder refuse a window above 100 MiB.
-        let empty = compress_to_vec(&[][..], CompressionLevel::Uncompressed);
-        decoder.decode_all(&empty, &mut []).expect("it is a frame without content");
-        Decompressor { source: BufReader::new(source), decoder }
-    }
-
-    fn skip(&mut self, bytes: u64) -> io::Result<()> {
-        let skipped = io::copy(&mut self.source.by_ref().take(bytes), &mut io::sink())?;
-        (skipped == bytes).then_some(()).ok_or(ErrorKind::UnexpectedEof.into())
+        let decoder = Decoder::new().expect("it fails only without memory");
+        Decompressor { source: BufReader::new(source), decoder, is_in_frame: false }
     }
 }
 
 impl<R: Read> Read for Decompressor<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let invalid = |error| {
-            let is_large = matches!(error, FrameDecoderError::WindowSizeTooBig { .. });
-            io::Error::new(
-                if is_large { ErrorKind::Unsupported } else { ErrorKind::InvalidData },
-                error,
-            )
-        };
-        while self.decoder.can_collect() == 0 {
-            if !self.decoder.is_finished() {
-                let step = BlockDecodingStrategy::UptoBlocks(1);
-                self.decoder.decode_blocks(&mut self.source, step).map_err(invalid)?;
-            } else if self.source.fill_buf()?.is_empty() {
-                return Ok(0);
-            } else {
-                match self.decoder.reset(&mut self.source) {
-                    Err(FrameDecoderError::ReadFrameHeaderError(
-                        ReadFrameHeaderError::SkipFrame { length, .. },
-                    )) => self.skip(length.into())?,
-                    begun => begun.map_err(invalid)?,
-                }
+        while !buffer.is_empty() {
+            let packed = self.source.fill_buf()?;
+            let is_at_end = packed.is_empty();
+            if is_at_end && !self.is_in_frame {
+                break;
+            }
+
+            let step = self.decoder.run_on_buffers(packed, buffer).map_err(classify)?;
+            self.source.consume(step.bytes_read);
+            self.is_in_frame = step.remaining > 0;
+            if step.bytes_written > 0 {
+                return Ok(step.bytes_written);
+            }
+            if is_at_end && self.is_in_frame {
+                return Err(ErrorKind::UnexpectedEof.into());
             }
         }
-        self.decoder.read(buffer)
+        Ok(0)
     }
+}
+
+/// The library gives its errors only as text.
+fn classify(error: io::Error) -> io::Error {
+    let is_large = error.to_string().contains("too much memory");
+    io::Error::new(if is_large { ErrorKind::Unsupported } else { ErrorKind::InvalidData }, error)
 }
 
 #[cfg(test)]
@@ -105,7 +94,9 @@ mod tests {
         let mut read = Vec::new();
         Decompressor::new(&packed[..]).read_to_end(&mut read).unwrap();
         assert_eq!(read, parts.concat());
-        let terabyte = [&MAGIC[..], &[0, 30 << 3, 1, 0, 0]].concat();
-        assert!(Decompressor::new(&terabyte[..]).read_to_end(&mut read).is_err());
+
+        let gigabyte = [&MAGIC[..], &[0, 20 << 3, 1, 0, 0]].concat();
+        let error = Decompressor::new(&gigabyte[..]).read_to_end(&mut read).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Unsupported);
     }
 }

@@ -15,7 +15,8 @@ use hypernode_core::types::pow::PowAddress;
 use hypernode_rewards::figures::FiguresDocument;
 use hypernode_units::short_form::ShortForm;
 
-use super::members::{MemberDocument, MemberState, MembersDocument};
+use super::attendance::Attendance;
+use super::members::{MemberDocument, MemberState, MembersDocument, few_entries};
 use super::names::MemberNames;
 use super::outages::fraction;
 use super::presence::uptime_fraction;
@@ -81,16 +82,22 @@ impl MemberOrder {
 }
 
 impl MembersDocument {
-    /// All members in the order of the registry, with all that a list shows except their figures.
+    /// The members in the order of the registry, with all that a list shows except their figures. It
+    /// may leave out those that the query does not ask for.
     pub(crate) fn with_details(
         node: &Node,
-        network: &Network,
+        attendance: &Attendance,
         line: &HomeLine,
-        follow: &[String],
+        (query, follow): (&MemberQuery, &[String]),
         now: Now,
     ) -> MembersDocument {
-        let mut list = MembersDocument::new(node, network, now);
-        let public = list.public;
+        let network = &**node.network();
+        let public = network.source == Source::Ledger;
+        let entries = match public && query.only_followed {
+            true => few_entries(node, attendance, follow),
+            false => Vec::from_iter(&node.sealed_state().registry),
+        };
+        let mut list = MembersDocument::of_entries(node, attendance, &entries, now);
 
         // Newcomers are those who have asked to join, and those whose admission somebody has voted for.
         let voted = list.decisions.iter().filter(|it| it.kind == "admit");
@@ -101,7 +108,9 @@ impl MembersDocument {
         let keys: BTreeSet<_> = list.requests.iter().map(|it| it.public_key).chain(voted).collect();
         list.admissions = node.admissions(&Vec::from_iter(keys), now);
 
-        list.leave_warning = list.removal_warning(&list.own, network.source == Source::Members);
+        if !attendance.is_own_node_spare {
+            list.leave_warning = list.warn_of_removal(&list.own, node, attendance, now);
+        }
         list.reach = OutageView::new(node, line).connectivity(now);
         let is_member =
             |who: &str| list.members.iter().any(|it| is_called(it.name, &it.address, who));
@@ -115,7 +124,7 @@ impl MembersDocument {
         }
 
         // Only a member that has registered in the ledger has an owner. A founder's is all zeros.
-        let entries = list.members.iter_mut().zip(&node.sealed_state().registry);
+        let entries = list.members.iter_mut().zip(entries);
         for (member, entry) in entries.filter(|(_, it)| public && it.owner != PowAddress([0; 28])) {
             member.owner = Some(node.ledger().registry().text_of(&entry.owner));
             member.reward = Some(node.ledger().registry().text_of(&entry.reward));

@@ -1,6 +1,6 @@
 //! Who belongs to the network, its parameters, and what its members are deciding.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use hypernode_core::contract::status::RulesStatus;
@@ -25,6 +25,7 @@ use hypernode_core::types::network::{
 use hypernode_core::types::version;
 use serde::{Deserialize, Serialize};
 
+use super::attendance::Attendance;
 use super::vote::WantedDecision;
 
 /// More than this part of the weight must be for a decision, in percent.
@@ -175,23 +176,37 @@ pub struct DecisionDocument {
 
 impl MembersDocument {
     /// Lists the members as of the newest seal, with the node's current view of votes and peers.
-    pub(crate) fn new(node: &Node, network: &Network, now: Now) -> MembersDocument {
-        let state = node.sealed_state();
+    pub(crate) fn new(node: &Node, attendance: &Attendance, now: Now) -> MembersDocument {
+        let all = Vec::from_iter(&node.sealed_state().registry);
+        MembersDocument::of_entries(node, attendance, &all, now)
+    }
+
+    /// Like [`MembersDocument::new`], but lists only this node, its peers, and the members with a name.
+    pub(crate) fn of_few(node: &Node, attendance: &Attendance, now: Now) -> MembersDocument {
+        MembersDocument::of_entries(node, attendance, &few_entries(node, attendance, &[]), now)
+    }
+
+    /// Like [`MembersDocument::new`], but lists only these entries of the registry.
+    pub(super) fn of_entries(
+        node: &Node,
+        attendance: &Attendance,
+        entries: &[&Registered],
+        now: Now,
+    ) -> MembersDocument {
+        let (state, network) = (node.sealed_state(), &**node.network());
         let ballots = node.ballots(now);
         let open = tally(&ballots, &state.voters, &Decided::from(state), network);
 
         let declined = node.declined_applicants(now);
-        let versions = software_versions(node, now);
-        let voters = state.voters.iter().map(|it| network.address_of(&it.public_key)).collect();
-        let listed = |hn| member_document(hn, &versions, &voters, node, network);
+        let describe = |entries: &[&Registered]| describe_members(node, attendance, entries, now);
         let leaving = state.leaving.iter().filter(|hn| !state.is_void(&hn.address));
         let mut document = MembersDocument {
-            members: state.registry.iter().map(listed).collect(),
+            members: describe(entries),
             public: network.source == Source::Ledger,
             total: state.registry.len(),
             matching: state.registry.len(),
             follow_missing: Vec::new(),
-            leaving: leaving.map(listed).collect(),
+            leaving: describe(&Vec::from_iter(leaving)),
             parameters: state.parameters,
             later_parameters: state
                 .later_parameters
@@ -229,11 +244,27 @@ impl MembersDocument {
                     decision.replaces.clone()
                 }
             };
-            decision.warning = removed
-                .and_then(|it| document.removal_warning(&it, network.source == Source::Members));
+            decision.warning =
+                removed.and_then(|it| document.warn_of_removal(&it, node, attendance, now));
             document.decisions.push(decision);
         }
         document
+    }
+
+    /// Like [`MembersDocument::removal_warning`], also for a document that lists only some members.
+    pub(super) fn warn_of_removal(
+        &self,
+        address: &str,
+        node: &Node,
+        attendance: &Attendance,
+        now: Now,
+    ) -> Option<String> {
+        if self.members.len() == self.total {
+            return self.removal_warning(address, !self.public);
+        }
+
+        let all = Vec::from_iter(&node.sealed_state().registry);
+        warn_of_removal(&describe_members(node, attendance, &all, now), address, !self.public)
     }
 
     /// A warning if a cold key could not replace this node at present.
@@ -255,36 +286,59 @@ impl MembersDocument {
     /// A warning, if seals would be at risk without the member of this address. `is_dropped`: the
     /// members drop it, and do not void it.
     pub fn removal_warning(&self, address: &str, is_dropped: bool) -> Option<String> {
-        // This predicts what `crates/core/src/rules/sealed_state_builder.rs` will do.
-        let gone = self.members.iter().find(|it| it.address == address && it.votes)?;
-        let gone = name::title(gone.name, &gone.address);
-        let others = || {
-            let known =
-                |it: &&MemberDocument| matches!(it.state, MemberState::Up | MemberState::Away);
-            self.members.iter().filter(known).filter(|it| it.address != address)
-        };
-        if indispensable_voters(others().collect()).is_some_and(|needed| needed.is_empty()) {
-            return None;
-        }
-        if !others().any(|it| it.votes) {
-            // Nobody can drop the last voter.
-            return None;
-        }
-        Some(
-            match indispensable_voters(others().filter(|it| it.votes).collect())
-                .filter(|_| is_dropped)
-            {
-                Some(needed) if needed.is_empty() => return None,
-                Some(needed) => format!(
-                    "without {gone} no voter is left to spare: no round can be sealed unless these run: {}",
-                    needed.join(", ")
-                ),
-                None => format!(
-                    "{gone} is still needed after this, because too few other voters run: without its node no round can be sealed"
-                ),
-            },
-        )
+        warn_of_removal(&self.members, address, is_dropped)
     }
+}
+
+fn warn_of_removal(members: &[MemberDocument], address: &str, is_dropped: bool) -> Option<String> {
+    // This predicts what `crates/core/src/rules/sealed_state_builder.rs` will do.
+    let gone = members.iter().find(|it| it.address == address && it.votes)?;
+    let gone = name::title(gone.name, &gone.address);
+    let others = || {
+        let known = |it: &&MemberDocument| matches!(it.state, MemberState::Up | MemberState::Away);
+        members.iter().filter(known).filter(|it| it.address != address)
+    };
+    if can_spare_any(&Vec::from_iter(others().map(|it| (it.weight, it.state)))) {
+        return None;
+    }
+    if !others().any(|it| it.votes) {
+        // Nobody can drop the last voter.
+        return None;
+    }
+    Some(
+        match indispensable_voters(others().filter(|it| it.votes).collect()).filter(|_| is_dropped)
+        {
+            Some(needed) if needed.is_empty() => return None,
+            Some(needed) => format!(
+                "without {gone} no voter is left to spare: no round can be sealed unless these run: {}",
+                needed.join(", ")
+            ),
+            None => format!(
+                "{gone} is still needed after this, because too few other voters run: without its node no round can be sealed"
+            ),
+        },
+    )
+}
+
+/// Whether members with these weights and states could seal without any one of them.
+pub(super) fn can_spare_any(members: &[(u8, MemberState)]) -> bool {
+    let weights = |state| members.iter().filter(move |it| it.1 == state).map(|it| u64::from(it.0));
+    let running: u64 = weights(MemberState::Up).sum();
+    let all = running + weights(MemberState::Away).sum::<u64>();
+    is_two_thirds(running - weights(MemberState::Up).max().unwrap_or(0), all)
+}
+
+/// The entries of this node, its peers, the founders, other named members, and these addresses.
+pub(super) fn few_entries<'a>(
+    node: &'a Node,
+    attendance: &Attendance,
+    addresses: &[String],
+) -> Vec<&'a Registered> {
+    let (network, prefix) = (node.network(), node.address().0[0]);
+    let typed = addresses.iter().filter_map(|it| Address::parse(it, prefix).ok());
+    let named = node.sealed_state().registry.iter().filter(|it| it.name.is_some());
+    let founders = network.founders.iter().map(|it| network.address_of(&it.public_key));
+    attendance.entries_with(node, typed.chain(named.map(|it| it.address)).chain(founders))
 }
 
 impl DecisionDocument {
@@ -329,19 +383,45 @@ fn software_versions(node: &Node, now: Now) -> BTreeMap<String, String> {
     peers.chain([own]).collect()
 }
 
-fn member_document(
-    hn: &Registered,
-    versions: &BTreeMap<String, String>,
-    voters: &BTreeSet<Address>,
+pub(super) fn describe_members(
     node: &Node,
-    network: &Network,
-) -> MemberDocument {
-    let state = node.sealed_state();
-    let heard = state.heard.binary_search_by_key(&hn.address, |heard| heard.address);
-    let heard = heard.ok().map(|at| &state.heard[at]);
-    let address = hn.address.to_string();
-    let is_connected = versions.contains_key(&address);
+    attendance: &Attendance,
+    entries: &[&Registered],
+    now: Now,
+) -> Vec<MemberDocument> {
+    let versions = software_versions(node, now);
+    let describe = |hn: &&Registered| {
+        let (state, since) = find_state(hn, attendance.connected.contains(&hn.address), node);
+        let address = hn.address.to_string();
+        MemberDocument {
+            name: hn.name,
+            version: versions.get(&address).cloned(),
+            address,
+            public_key: find_heard(&hn.address, node).map(|heard| heard.public_key),
+            ips: node.ips_of(hn),
+            cold_key: node.cold_key_of(&hn.address).map(|it| ColdKeyDocument {
+                public_key: it.key,
+                orders: it.number,
+                wanted: it.wanted,
+            }),
+            weight: hn.weight,
+            votes: attendance.is_voter(&hn.address),
+            state,
+            since: since.map(|since| since.0 / 1000),
+            ..MemberDocument::default()
+        }
+    };
+    entries.iter().map(describe).collect()
+}
 
+/// A member's state, and since when it is away.
+pub(super) fn find_state(
+    hn: &Registered,
+    is_connected: bool,
+    node: &Node,
+) -> (MemberState, Option<Timestamp>) {
+    let (state, network) = (node.sealed_state(), &**node.network());
+    let heard = find_heard(&hn.address, node);
     let since = match heard {
         Some(heard) => find_absence(heard, is_connected, node, network),
         None => find_absence_of_newcomer(&hn.address, node, network),
@@ -358,24 +438,12 @@ fn member_document(
         Some(_) if is_out_of_sight(is_connected, network) && !was_in_a_block => MemberState::New,
         Some(_) => MemberState::Up,
     };
+    (member_state, since)
+}
 
-    MemberDocument {
-        name: hn.name,
-        version: versions.get(&address).cloned(),
-        address,
-        public_key: heard.map(|heard| heard.public_key),
-        ips: node.ips_of(hn),
-        cold_key: node.cold_key_of(&hn.address).map(|it| ColdKeyDocument {
-            public_key: it.key,
-            orders: it.number,
-            wanted: it.wanted,
-        }),
-        weight: hn.weight,
-        votes: voters.contains(&hn.address),
-        state: member_state,
-        since: since.map(|since| since.0 / 1000),
-        ..MemberDocument::default()
-    }
+fn find_heard<'a>(address: &Address, node: &'a Node) -> Option<&'a Heard> {
+    let heard = &node.sealed_state().heard;
+    heard.get(heard.binary_search_by(|it| it.address.cmp(address)).ok()?)
 }
 
 /// Since when a member that the chain has heard of is away. `None` if it is up.

@@ -10,12 +10,15 @@ use hypernode_core::node::{Node, OutageView};
 use hypernode_core::report::ages::idle_ms_until_next_beat;
 use hypernode_core::report::health::Verdict;
 use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
+use hypernode_core::types::memo::Memo;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Network, Source};
+use hypernode_core::types::point::SealRef;
 use hypernode_core::types::record::{CONTENT_MAX, LONG_CONTENT_MAX};
 use serde::Serialize;
 
-use super::members::{MemberState, MembersDocument};
+use super::attendance::KeptAttendance;
+use super::members::{MemberState, describe_members};
 use super::names::MemberNames;
 use super::round::{RoundDocument, SlotOutcome, SlotState};
 use super::seal::SealDocument;
@@ -50,6 +53,14 @@ pub(crate) struct OverviewDocument {
     /// Who has signed the newest seal.
     signers: Vec<String>,
     traffic: Vec<TrafficView>,
+}
+
+/// What the API keeps of its passes over all members.
+#[derive(Default)]
+pub(crate) struct KeptCounts {
+    pub attendance: KeptAttendance,
+    /// By the index of the signed seal, and the seal whose names they have.
+    signers: Memo<(u64, SealRef), Vec<String>>,
 }
 
 /// A block or a vote that this node has sent or received.
@@ -148,7 +159,7 @@ impl OverviewDocument {
         db: &dyn Reader,
         node: &Node,
         status: &Status,
-        line: &HomeLine,
+        (line, kept): (&HomeLine, &KeptCounts),
         now: Now,
         traffic: &[TrafficEvent],
     ) -> OverviewDocument {
@@ -157,19 +168,23 @@ impl OverviewDocument {
         let names = &MemberNames::of(network);
         let name = names.name_or_start(status.name, &status.address);
 
-        let mut members = MembersDocument::new(node, network, now).members;
-        let member_count = members.len();
+        let (attendance, registry) =
+            (kept.attendance.get(node, now), &node.sealed_state().registry);
+        let first = registry.iter().take(SHOWN_MEMBERS_MAX).map(|it| it.address);
+        let mut members =
+            describe_members(node, &attendance, &attendance.entries_with(node, first), now);
 
         // A member that does not answer is not shown as up, even if we cannot tell whether it runs.
+        let [mut members_up, mut members_away] =
+            [MemberState::Up, MemberState::Away].map(|it| attendance.count_of(it));
         let reach = OutageView::new(node, line).connectivity(now);
         let unknown: BTreeSet<&String> = reach.unknown.iter().collect();
         for member in members.iter_mut().filter(|it| it.state == MemberState::Up) {
             if unknown.contains(&title(member.name, &member.address)) {
                 member.state = MemberState::Away;
+                (members_up, members_away) = (members_up.saturating_sub(1), members_away + 1);
             }
         }
-        let [members_up, members_away] = [MemberState::Up, MemberState::Away]
-            .map(|state| members.iter().filter(|it| it.state == state).count());
 
         // If a member has several connections, the first is shown: reversed, it is inserted last.
         let by_address: BTreeMap<&str, &PeerStatus> =
@@ -178,7 +193,7 @@ impl OverviewDocument {
         // If not all members fit, prefer this node and its peers.
         members.sort_by_key(|it| (it.address != status.address, peer_of(&it.address).is_none()));
         members.truncate(SHOWN_MEMBERS_MAX);
-        members.sort_by_key(|it| names.name_or_start(it.name, &it.address));
+        members.sort_by_cached_key(|it| names.name_or_start(it.name, &it.address));
 
         let members = members.into_iter().map(|member| MemberView {
             name: names.name_or_start(member.name, &member.address),
@@ -193,8 +208,8 @@ impl OverviewDocument {
         });
 
         let index = status.seal.newest_index();
-        let voters = SealDocument::at(db, node.names(), index).map(|seal| seal.voters);
-        let signers = voters.iter().flatten().filter(|voter| voter.signed == Some(true));
+        let signers =
+            kept.signers.get((index, node.newest_seal()), || list_signers(db, node, index));
         let round =
             status.round.map(|round| RoundDocument::describe(db, node, network, now.wall, round));
         let seal = &status.seal;
@@ -209,15 +224,12 @@ impl OverviewDocument {
                 delay_ms: seal.delay_ms.filter(|_| seal.quick.is_none()),
             }),
             idle_ms: idle_ms_until_next_beat(status),
-            member_count,
+            member_count: registry.len(),
             members_up,
             members_away,
             members: members.collect(),
             round: round.map(|it| RoundView::new(it, names)),
-            signers: signers
-                .take(SHOWN_MEMBERS_MAX)
-                .map(|it| names.name_or_start(it.name, &it.address))
-                .collect(),
+            signers: signers.to_vec(),
             traffic: traffic
                 .iter()
                 .filter_map(|it| TrafficView::new(it, &name, &peers, names))
@@ -226,6 +238,14 @@ impl OverviewDocument {
             ..OverviewDocument::without_database(network, now)
         }
     }
+}
+
+/// The first of those who have signed a seal.
+fn list_signers(db: &dyn Reader, node: &Node, index: u64) -> Vec<String> {
+    let names = MemberNames::of(node.network());
+    let voters = SealDocument::at(db, node.names(), index).map(|seal| seal.voters);
+    let signers = voters.iter().flatten().filter(|voter| voter.signed == Some(true));
+    signers.take(SHOWN_MEMBERS_MAX).map(|it| names.name_or_start(it.name, &it.address)).collect()
 }
 
 impl RoundView {

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use hypernode_core::contract::status::Status;
 use hypernode_core::friends::admission::AdmissionProgress;
 use hypernode_core::node::SwitchStatus;
-use hypernode_core::report::health::Verdict;
+use hypernode_core::report::health::{Health, Verdict};
+use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::Name;
 use hypernode_notices::document::NoticeText;
 use serde::de::DeserializeOwned;
@@ -67,6 +68,20 @@ pub struct TaskReport {
     pub restarts: u64,
     /// Why the job is down, or `None` while it works.
     pub down: Option<String>,
+}
+
+/// An event of `/v1/health/stream` (`hypernode.health_event/1`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HealthEvent {
+    pub health: Health,
+    /// Whether the node is a member. Null while its storage has failed.
+    pub masternode: Option<bool>,
+    /// Changes with each seal, with the codes of the reasons, with who is away, and while alerts wait.
+    pub digest: Hash,
+}
+
+impl HealthEvent {
+    pub const SCHEMA: &str = "hypernode.health_event/1";
 }
 
 impl TaskReport {

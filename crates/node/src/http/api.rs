@@ -46,6 +46,7 @@ mod cold_key;
 mod error;
 pub mod exchange;
 mod figures;
+mod health_stream;
 mod history;
 mod invitations;
 pub mod login;

@@ -1,7 +1,7 @@
 //! Connects commands to a node's socket or port. Each request blocks until it is answered.
 
 use std::fmt;
-use std::io::{self, ErrorKind};
+use std::io::{self, BufRead, BufReader, ErrorKind, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -80,6 +80,32 @@ pub fn send_request(
     let deadline = Instant::now() + time;
     let stream = Async::new(connect(socket, time)?)?;
     exchange(stream, Request::builder().header("host", "hypernode"), path, key, body, deadline)
+}
+
+/// Follows server-sent events on a node's socket, and passes the data of each to `handle` until that
+/// returns a value. Fails if the node refuses, ends the stream, or is silent for `silence_max`.
+pub fn follow_events<T>(
+    socket: &Path,
+    path: &str,
+    silence_max: Duration,
+    mut handle: impl FnMut(&str) -> Option<T>,
+) -> Result<T, ClientError> {
+    // With hyper, each event would also wake the thread of smol's reactor. That doubles the cost of
+    // a process that does nothing else all day.
+    let mut stream = connect(socket, silence_max)?;
+    stream.set_read_timeout(Some(silence_max))?;
+    stream.write_all(format!("GET {path} HTTP/1.1\r\nhost: hypernode\r\n\r\n").as_bytes())?;
+
+    let mut lines = BufReader::new(stream).lines();
+    if !lines.next().transpose()?.is_some_and(|it| it.starts_with("HTTP/1.1 200")) {
+        return Err(ClientError::Malformed);
+    }
+    for line in lines {
+        if let Some(value) = line?.strip_prefix("data: ").and_then(&mut handle) {
+            return Ok(value);
+        }
+    }
+    Err(ClientError::NotRunning)
 }
 
 /// The HTTP port of a node.

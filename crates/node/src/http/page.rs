@@ -1,8 +1,17 @@
 //! The files of the front end in `crates/node/page`, which are compiled into the program.
 
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::io::Write;
 use std::sync::LazyLock;
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use hyper::HeaderMap;
 use hyper::body::Bytes;
+use hyper::header::ACCEPT_ENCODING;
+use hypernode_core::types::hash::hash;
+use hypernode_core::types::hex;
 
 macro_rules! include_files {
     ($($name:literal,)*) => {
@@ -107,9 +116,24 @@ pub struct Screen {
 }
 
 /// The files of the page, with those of the applications.
+///
+/// A page loads them from a directory that is named after their hash. So a browser may keep them for
+/// ever, and still gets the new ones after an update.
 #[derive(Default)]
 pub struct PageFiles {
     added: Vec<(&'static str, Bytes)>,
+    directory: OnceCell<String>,
+    /// The files that have been asked for with compression, by name.
+    compressed: RefCell<BTreeMap<String, Bytes>>,
+}
+
+/// A file as it is sent to one client.
+pub struct PageFile {
+    pub(crate) media_type: &'static str,
+    pub(crate) bytes: Bytes,
+    pub(crate) is_compressed: bool,
+    /// Whether its path will never lead to other content.
+    pub(crate) is_immutable: bool,
 }
 
 impl PageFiles {
@@ -124,24 +148,54 @@ impl PageFiles {
 
         let script = format!("{imports}export const SCREENS = [{}];\n", names.join(", "));
         added.push(("screens.js", script.into()));
-        PageFiles { added }
+        PageFiles { added, ..PageFiles::default() }
     }
 
-    /// The media type and the content of the file at a path.
-    pub fn find(&self, path: &str) -> Option<(&'static str, Bytes)> {
+    /// The file at a path, for a request with these headers.
+    pub fn find(&self, path: &str, headers: &HeaderMap) -> Option<PageFile> {
+        let hashed = path.strip_prefix('/').and_then(|it| it.strip_prefix(self.directory()));
         let name = match path {
             "/" => "index.html",
             PUBLIC_LIST_PATH => "list.html",
-            _ => match path.strip_prefix("/page/") {
+            _ => match hashed.or(path.strip_prefix("/page/")) {
                 Some(name) => name,
                 None => &format!("{}.html", path.strip_prefix('/')?),
             },
         };
 
-        let added = self.added.iter().find(|(it, _)| *it == name).map(|(_, bytes)| bytes.clone());
+        let mut bytes = self.content(name)?;
+        let is_compressed = accepts_gzip(headers);
+        if is_compressed {
+            let mut compressed = self.compressed.borrow_mut();
+            bytes = compressed.entry(name.to_owned()).or_insert_with(|| gzip(&bytes)).clone();
+        }
+        let (media_type, is_immutable) = (media_type(name), hashed.is_some());
+        Some(PageFile { media_type, bytes, is_compressed, is_immutable })
+    }
+
+    fn content(&self, name: &str) -> Option<Bytes> {
+        let bytes = self.all().find(|(it, _)| *it == name)?.1;
+        if !name.ends_with(".html") {
+            return Some(bytes);
+        }
+
+        let html = String::from_utf8_lossy(&bytes);
+        Some(html.replace("\"page/", &format!("\"{}", self.directory())).into())
+    }
+
+    /// Each file with its name. Those of applications come first, since they replace ours.
+    fn all(&self) -> impl Iterator<Item = (&'static str, Bytes)> {
         let pages = PAGES.iter().map(|(name, html)| (*name, html.as_str()));
-        let own = FILES.iter().copied().chain(pages).find(|(it, _)| *it == name);
-        Some((media_type(name), added.or(own.map(|(_, text)| text.into()))?))
+        let own = FILES.iter().copied().chain(pages).map(|(name, text)| (name, text.into()));
+        self.added.iter().cloned().chain(own)
+    }
+
+    fn directory(&self) -> &str {
+        self.directory.get_or_init(|| {
+            let digests = self.all().flat_map(|(name, bytes)| hash(name, &[&bytes]).0);
+            let digest = hash("page", &[&Vec::from_iter(digests)]);
+            format!("page/{}/", hex::encode(&digest.0[..8]))
+        })
     }
 
     /// Where to send a browser that asks for a page with a slash at the end. The page cannot be
@@ -153,6 +207,17 @@ impl PageFiles {
         let is_added = self.added.iter().any(|(it, _)| it.strip_suffix(".html") == Some(name));
         (is_added || page == PUBLIC_LIST_PATH).then(|| format!("../{name}"))
     }
+}
+
+fn accepts_gzip(headers: &HeaderMap) -> bool {
+    let accepted = headers.get(ACCEPT_ENCODING).and_then(|it| it.to_str().ok());
+    accepted.is_some_and(|it| it.split(',').any(|coding| coding.trim() == "gzip"))
+}
+
+fn gzip(bytes: &[u8]) -> Bytes {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
+    let compressed = encoder.write_all(bytes).and_then(|()| encoder.finish());
+    compressed.expect("it writes to memory").into_boxed_slice().into()
 }
 
 fn media_type(name: &str) -> &'static str {
@@ -167,10 +232,12 @@ fn media_type(name: &str) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use flate2::read::GzDecoder;
+
     use super::*;
 
     fn text(files: &PageFiles, path: &str) -> Option<String> {
-        files.find(path).map(|(_, bytes)| String::from_utf8(bytes.to_vec()).unwrap())
+        files.find(path, &HeaderMap::new()).map(|it| String::from_utf8(it.bytes.to_vec()).unwrap())
     }
 
     #[test]
@@ -183,6 +250,39 @@ mod tests {
         assert_eq!(text(&files, "/page/a.js").unwrap(), "script");
         assert_eq!(text(&files, "/b").unwrap(), "page");
         assert_eq!(files.find_redirect("/b/").unwrap(), "../b");
+    }
+
+    #[test]
+    fn browser_keeps_the_files_until_one_of_them_changes() {
+        let with = |text: &'static str| {
+            PageFiles::with_screens([Screen { files: vec![("a.js", text.into())] }].into_iter())
+        };
+        let (old, new) = (with("old"), with("new"));
+        let script = format!("{}main.js", old.directory());
+        let is_kept = |files: &PageFiles, path: &str| {
+            files.find(path, &HeaderMap::new()).map(|it| it.is_immutable)
+        };
+
+        assert!(text(&old, "/").unwrap().contains(&format!("src=\"{script}\"")));
+        assert_eq!(is_kept(&old, &format!("/{script}")), Some(true));
+        assert_eq!(
+            (is_kept(&old, "/"), is_kept(&old, "/page/main.js")),
+            (Some(false), Some(false))
+        );
+        assert_eq!(is_kept(&new, &format!("/{script}")), None);
+    }
+
+    #[test]
+    fn file_is_compressed_only_for_a_client_that_accepts_it() {
+        let files = PageFiles::default();
+        let find = |accepted: &str| {
+            let headers = HeaderMap::from_iter([(ACCEPT_ENCODING, accepted.parse().unwrap())]);
+            files.find("/page/main.js", &headers).unwrap()
+        };
+
+        let unpacked = std::io::read_to_string(GzDecoder::new(&*find("br, gzip").bytes)).unwrap();
+        assert_eq!(Some(unpacked), text(&files, "/page/main.js"));
+        assert!(!find("identity").is_compressed && !find("gzip;q=0").is_compressed);
     }
 
     #[test]

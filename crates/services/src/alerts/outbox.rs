@@ -96,6 +96,10 @@ impl Outbox {
         self.waiting.iter().any(|it| it.condition.is_some() && events.contains(&it.message.event))
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }

@@ -17,7 +17,7 @@
 //! - `HN_ADDRESS`: the IP address to use, if the contact is a web address.
 //! - `HN_PROGRAM`: the path of the running `hypernode`, which `tell` starts.
 //!
-//! With `--check-program`, it is also started as `PROGRAM --check`, and exits with 0 for yes. Once
+//! With `--check-program`, it is also started as `PROGRAM --check`, and exits with 0 for yes. Up to once
 //! a minute, `HN_TO` is `mailto:` or `https://`, and asks whether it can send there. With
 //! `HN_CONNECT=1` and a whole contact, it must try to connect to that server. Without this check, a
 //! node that is cut off and cannot test its own line writes to no other owner.

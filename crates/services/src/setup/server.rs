@@ -57,13 +57,15 @@ pub(crate) struct Server<'a, R> {
     data_dir: &'a Path,
     clock: Rc<SystemClock>,
     login: Login,
+    page: PageFiles,
     routes: &'a R,
 }
 
 impl<'a, R: Routes> Server<'a, R> {
     pub(crate) fn new(port: &'a HttpPortConfig, data_dir: &'a Path, routes: &'a R) -> Self {
         let clock = Rc::new(SystemClock::start());
-        Server { port, data_dir, login: Login::new(data_dir, Rc::clone(&clock)), clock, routes }
+        let login = Login::new(data_dir, Rc::clone(&clock));
+        Server { port, data_dir, login, page: PageFiles::default(), clock, routes }
     }
 
     /// Answers on `listener` until `work` ends, and then closes all connections.
@@ -134,12 +136,12 @@ impl<'a, R: Routes> Server<'a, R> {
 
         let is_get = [Method::GET, Method::HEAD].contains(&head.method);
         let file = match head.uri.path() {
-            "/" => PageFiles::default().find(R::FRONT_PAGE),
-            path if path.starts_with("/page/") => PageFiles::default().find(path),
+            "/" => self.page.find(R::FRONT_PAGE, &head.headers),
+            path if path.starts_with("/page/") => self.page.find(path, &head.headers),
             _ => None,
         };
-        if let Some((media_type, text)) = file.filter(|_| is_get) {
-            return Ok(exchange::response(StatusCode::OK, media_type, text.into()));
+        if let Some(file) = file.filter(|_| is_get) {
+            return Ok(exchange::file_response(StatusCode::OK, file));
         }
 
         match (head.uri.path(), head.method == Method::POST) {

@@ -155,11 +155,6 @@ impl Condition {
         self.event == Event::Trouble && self.subject.as_deref().is_some_and(is_unsteady)
     }
 
-    /// Whether the condition is told once and has no all-clear, so that nobody waits for its end.
-    pub(super) fn is_only_news(&self) -> bool {
-        matches!(self.event, Event::Update | Event::DecisionOpen | Event::Over)
-    }
-
     /// Whether the condition can come from members being out of reach.
     pub(super) fn needs_members(&self) -> bool {
         let kind = ReasonKind::of(self.subject.as_deref().unwrap_or_default());

@@ -29,7 +29,7 @@ use crate::alerts::quota::Quota;
 use crate::alerts::wording::{Board, PastOutage, Wording, test_text};
 
 /// Problems that may end by themselves are reported only after this many seconds.
-const ALERT_GRACE_SECONDS: u64 = 120;
+pub(super) const ALERT_GRACE_SECONDS: u64 = 120;
 /// Being cut off is reported only if no member's absence has explained it by then. One that was
 /// switched off is away after six minutes.
 const CUT_OFF_GRACE_SECONDS: u64 = 480;

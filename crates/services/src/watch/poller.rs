@@ -12,7 +12,7 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::watch::Occasion;
 use hypernode_node::documents::{WatchDocument, WatchOrder};
 
-use super::condition::{Condition, IsolationLevel, PollFindings};
+use super::condition::{IsolationLevel, PollFindings};
 use super::side_alerts::ChangePoll;
 use crate::alerts::message::Message;
 use crate::alerts::queue::describe_failure;
@@ -21,10 +21,8 @@ use crate::alerts::uplink::Uplink;
 
 /// Seconds between two checks of what this machine can send.
 const SELF_CHECK_INTERVAL_SECONDS: u64 = 60;
-/// Seconds between two requests for the status during a [`Lull`].
-const LULL_SECONDS: u64 = 30;
-/// With shorter rounds, a coin's network has no lulls.
-const LULL_ROUND_SECONDS_MIN: u64 = 600;
+/// The same during a rest, unless our owner cannot be reached. A check starts other programs.
+const RESTING_SELF_CHECK_INTERVAL_SECONDS: u64 = 3_600;
 
 /// What is kept from one poll to the next.
 pub(super) struct Poller {
@@ -40,16 +38,8 @@ pub(super) struct Poller {
     isolation: IsolationLevel,
     /// Why this machine cannot send mail, and why it cannot call webhooks.
     obstacles: [Option<String>; 2],
-    next_self_check_at: u64,
-    lull: Option<Lull>,
-}
-
-/// A time in which all is well on a coin's network, and polls only ask who is away. Among thousands of
-/// members, a status every few seconds would take more CPU time than all other work of the node.
-struct Lull {
-    /// What the node has said about absences. The lull ends as soon as it says anything else.
-    answer: String,
-    until: u64,
+    is_owner_unreachable: bool,
+    self_checked_at: Option<u64>,
 }
 
 /// What the service knows when it begins a poll.
@@ -61,26 +51,11 @@ pub(super) struct PollRequest {
     pub own_contacts: Vec<Contact>,
     /// Whether our own owner has yet to be told of an absence.
     pub has_untold_absence: bool,
-    /// Whether any message waits to be sent, or to be reported to the node.
-    pub has_messages: bool,
+    pub is_resting: bool,
 }
 
-/// The findings of a poll, and the messages of side products that are only printed. `None` during a
-/// lull.
-pub(super) type PollResult = Result<Option<(PollFindings, Vec<Message>)>, Failure>;
-
-impl Lull {
-    fn after(now: u64, answer: String, facts: &PollFindings) -> Option<Lull> {
-        let has_only_news = facts.conditions.iter().all(Condition::is_only_news);
-        let is_all_well = facts.is_settled && has_only_news && facts.notices.is_empty();
-        let has_long_rounds = facts.coin_round_seconds >= LULL_ROUND_SECONDS_MIN;
-        (is_all_well && has_long_rounds).then_some(Lull { answer, until: now + LULL_SECONDS })
-    }
-
-    fn lasts(&self, now: u64, answer: &str) -> bool {
-        now < self.until && answer == self.answer
-    }
-}
+/// The findings of a poll, and the messages of side products that are only printed.
+pub(super) type PollResult = Result<(PollFindings, Vec<Message>), Failure>;
 
 impl Poller {
     pub(super) fn new(api: ApiClient, config: Option<PathBuf>) -> Poller {
@@ -93,8 +68,8 @@ impl Poller {
             has_answered: None,
             isolation: IsolationLevel::None,
             obstacles: Default::default(),
-            next_self_check_at: 0,
-            lull: None,
+            is_owner_unreachable: false,
+            self_checked_at: None,
         }
     }
 
@@ -102,13 +77,6 @@ impl Poller {
     pub(super) fn poll(&mut self, mut request: PollRequest) -> PollResult {
         self.report_obstacles(&mut request);
         let text = self.api.post("/v1/watch", &request.order);
-        if let (Some(lull), Ok(text)) = (&self.lull, &text) {
-            if lull.lasts(request.now, text) && !request.has_messages {
-                return Ok(None);
-            }
-        }
-
-        let answer_text = text.as_ref().ok().cloned();
         let answer = text.and_then(|text| api::parse::<WatchDocument>(&text));
         let answer = match (self.has_answered.replace(answer.is_ok()), answer) {
             // At the first poll, only a node that is down or whose storage has failed is waited for.
@@ -135,21 +103,25 @@ impl Poller {
         self.isolation = facts.isolation;
         facts.doubts_own_line = !facts.node_answered
             || (isolation != IsolationLevel::None && !self.does_line_work(&request, &facts));
-        self.lull = answer_text.and_then(|text| Lull::after(request.now, text, &facts));
 
         let poll_changes = self.poll_changes.as_mut().filter(|_| facts.node_answered);
         let messages = poll_changes.map(|poll| poll(&self.api, facts.time.0 / 1000));
-        Ok(Some((facts, messages.unwrap_or_default())))
+        Ok((facts, messages.unwrap_or_default()))
     }
 
     fn report_obstacles(&mut self, request: &mut PollRequest) {
         let (Some(sender), Some(report)) = (&request.sender, &mut request.order.sending) else {
             return;
         };
-        if request.now >= self.next_self_check_at {
+        let interval = match request.is_resting && !self.is_owner_unreachable {
+            true => RESTING_SELF_CHECK_INTERVAL_SECONDS,
+            false => SELF_CHECK_INTERVAL_SECONDS,
+        };
+        if self.self_checked_at.is_none_or(|at| request.now >= at + interval) {
             self.obstacles = ["mailto:", "https://"].map(|it| sender.why_unable(it));
-            self.next_self_check_at = request.now + SELF_CHECK_INTERVAL_SECONDS;
+            self.self_checked_at = Some(request.now);
         }
+
         let [mail, pages] = &self.obstacles;
         (report.mail, report.pages) = (mail.is_none(), pages.is_none());
         let own_contacts = &request.own_contacts;
@@ -158,6 +130,7 @@ impl Poller {
             why.as_deref().map(|why| describe_failure(why, Some(to), own_contacts))
         };
         report.error = own_contacts.iter().find_map(obstacle).or(report.error.take());
+        self.is_owner_unreachable = report.error.is_some();
     }
 
     /// The node's verdict counts. Where it has none, as with mail alone, we try the server that
@@ -175,44 +148,6 @@ impl Poller {
                     && self.uplink.is_steady(request.now, to, connect)
             }
             _ => facts.isolation != IsolationLevel::CutOff,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::alerts::message::Event;
-
-    fn all_is_well() -> PollFindings {
-        PollFindings { is_settled: true, coin_round_seconds: 3_600, ..PollFindings::default() }
-    }
-
-    #[test]
-    fn lull_ends_after_half_a_minute_or_with_news_of_an_absence() {
-        let lull = Lull::after(100, "nobody".to_owned(), &all_is_well()).unwrap();
-        assert!(lull.lasts(129, "nobody"));
-        assert!(!lull.lasts(130, "nobody"));
-        assert!(!lull.lasts(105, "anna"));
-    }
-
-    #[test]
-    fn notice_that_stands_for_weeks_does_not_keep_the_lull_from_beginning() {
-        let conditions = vec![Condition::new(Event::Update, None, String::new())];
-        assert!(
-            Lull::after(0, String::new(), &PollFindings { conditions, ..all_is_well() }).is_some()
-        );
-    }
-
-    #[test]
-    fn no_lull_begins_among_friends_after_a_start_or_with_trouble() {
-        let trouble = Condition::new(Event::Trouble, None, String::new());
-        for facts in [
-            PollFindings { coin_round_seconds: 0, ..all_is_well() },
-            PollFindings { is_settled: false, ..all_is_well() },
-            PollFindings { conditions: vec![trouble], ..all_is_well() },
-        ] {
-            assert!(Lull::after(0, String::new(), &facts).is_none(), "{facts:?}");
         }
     }
 }

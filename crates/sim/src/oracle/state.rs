@@ -129,7 +129,7 @@ pub(crate) fn state_after(
         voters,
         leaving,
         ballots,
-        registry: decided.registry,
+        registry: decided.registry.into(),
         writers: count_records_by_writer(chain),
         figures,
     }

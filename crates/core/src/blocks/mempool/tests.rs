@@ -322,8 +322,7 @@ fn round_holds_a_short_record_of_every_member_and_loses_no_heartbeat() {
     let key_of = |number: usize| SecretKey::from_seed(hash("member", &[&number.to_be_bytes()]).0);
     let keys = Vec::from_iter((0..REGISTRY_MAX).map(key_of));
     let mut network = (*fixture::coin_network(1, &[])).clone();
-    let founder =
-        |key: &SecretKey| Founder { public_key: key.public(), ..network.founders[0].clone() };
+    let founder = |key: &SecretKey| Founder { public_key: key.public(), ..network.founders[0] };
     network.founders = keys.iter().map(founder).collect();
     let builder = ChainBuilder::with_keys(network.into(), keys.iter().cloned());
 

@@ -363,7 +363,7 @@ impl<'a> StoredSeals<'a> {
     fn registry_in_force(&self, index: u64) -> Option<Rc<Vec<Registered>>> {
         let at = self.registry_seal_index(index)?;
         self.registries.get(at, || match at {
-            0 => Some(genesis_state(self.network).registry),
+            0 => Some(genesis_state(self.network).registry.to_vec()),
             _ => self.seal(at)?.seal.registry.clone(),
         })
     }
@@ -447,9 +447,9 @@ impl Work {
 }
 
 fn counters_at_genesis(network: &Network) -> Figures {
-    let founders = genesis_state(network).registry.into_iter();
-    let zero = |hn: Registered| MemberFigures::new(hn.address, network.first_round);
-    Figures { rounds: 0, members: founders.map(zero).collect() }
+    let founders = genesis_state(network).registry;
+    let zero = |hn: &Registered| MemberFigures::new(hn.address, network.first_round);
+    Figures { rounds: 0, members: founders.iter().map(zero).collect() }
 }
 
 fn last_seal_index(db: &dyn Reader) -> Option<u64> {
@@ -508,7 +508,7 @@ pub fn of_pruned_period(
     let mut period = Period::default();
     let (mut earlier_round, mut earlier) = (start, Figures::default());
     if begins_at_genesis {
-        period.entries.extend(by_address(genesis_state(network).registry));
+        period.entries.extend(by_address(genesis_state(network).registry.to_vec()));
         earlier = counters_at_genesis(network);
     }
 

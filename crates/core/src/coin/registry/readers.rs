@@ -164,7 +164,7 @@ impl Readers {
                 continue;
             }
             let is_sealed = digest == sealed.checkpoint.registry;
-            let from_seal = || is_sealed.then(|| Rc::new(sealed.state.registry.clone()));
+            let from_seal = || is_sealed.then(|| sealed.state.registry.shared());
             match own.registry(&digest).cloned().or_else(from_seal) {
                 Some(registry) => self.add_registry(digest, registry),
                 None => missing.push(digest),

@@ -56,7 +56,7 @@ impl Votes {
             of_voter.newest(self.view).is_some_and(|(view, _)| view > previous)
         };
 
-        let left = (0_u16..).zip(&self.by_voter).filter(|(_, of_voter)| has_left(of_voter));
+        let left = (0_u16..).zip(self.by_voter.iter()).filter(|(_, of_voter)| has_left(of_voter));
         let weight = left.map(|(voter, _)| self.electorate.weight(voter)).sum();
         (!self.electorate.exceeds_one_third(weight)).then_some(previous)
     }
@@ -68,7 +68,7 @@ impl Votes {
         let next_prepare = (held.view.saturating_add(1), Step::Prepare);
 
         let mut lacked = LackedVotes::default();
-        for (voter, of_voter) in (0_u16..).zip(&self.by_voter) {
+        for (voter, of_voter) in (0_u16..).zip(self.by_voter.iter()) {
             let has_prepare = has_position(held.prepares, voter);
             let has_commit = has_position(held.commits, voter);
 

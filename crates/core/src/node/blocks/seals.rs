@@ -88,7 +88,7 @@ impl Blocks {
                 };
                 let Some(state) = state.or_else(computed) else { return false };
                 (
-                    (checkpoint.registry != before.registry).then(|| state.registry.clone()),
+                    (checkpoint.registry != before.registry).then(|| state.registry.to_vec()),
                     (checkpoint.voters != before.voters).then(|| state.voters.clone()),
                 )
             };

@@ -1,19 +1,12 @@
 //! The node's next turn, the age of the ledger, and how near the network is to a standstill.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 
 use super::{AnswerSource, HolderInputs};
 use crate::contract::status::LedgerState;
 use crate::report::ages::{SEAL_OVERDUE_ROUNDS, seal_age};
-use crate::report::held_back::is_held_back;
-use crate::rules::beats::Beats;
-use crate::rules::voters;
 use crate::types::address::Address;
-use crate::types::checkpoint::Voter;
 use crate::types::clock::{Round, Slot, Timestamp, words};
-use crate::types::key::PublicKey;
 
 /// The margin is thin when less than this part of the voters' weight may still fail.
 const THIN_MARGIN_PERCENT: u64 = 10;
@@ -92,7 +85,8 @@ impl HolderInputs<'_> {
             let entry = state.member(it).filter(|_| draws && !state.is_void(it));
             entry.map_or(0, |entry| u64::from(entry.weight))
         };
-        let all: u64 = state.active().map(|it| tickets(&it.address)).sum();
+        let count_all = || state.active().map(|it| tickets(&it.address)).sum();
+        let all = *self.counts.tickets.get((self.seal, round), count_all);
         let every_ms =
             (all * clock.round_ms()).checked_div(tickets(address) * u64::from(clock.slots));
 
@@ -196,9 +190,8 @@ impl HolderInputs<'_> {
 
     pub(super) fn quorum_margin(&self) -> QuorumMargin {
         let (status, voters) = (self.status, &self.state.voters);
-        let weight: u64 = voters.iter().map(|voter| u64::from(voter.weight)).sum();
-        let present = self.heard_lately();
-        let missing_weight = self.missing_weight(&present);
+        let turnout = self.turnout();
+        let (weight, missing_weight) = (turnout.weight, turnout.missing_weight);
         let margin = |state, message: &str| QuorumMargin {
             state,
             weight,
@@ -223,16 +216,11 @@ impl HolderInputs<'_> {
             return margin(QuorumState::Unknown, "No round is sealed yet.");
         }
 
-        let is_back = |key| (self.is_back)(key) && !self.presence.is_down(key);
-        let running =
-            voters.iter().filter(|it| present.contains(&it.public_key) || is_back(&it.public_key));
-        let (mute, voting): (Vec<&Voter>, Vec<&Voter>) =
-            running.partition(|it| self.would_not_vote(&it.public_key));
-        let heard_weight: u64 = voting.iter().map(|it| u64::from(it.weight)).sum();
-
+        let running = self.running_voters(&turnout);
+        let heard_weight = running.weight;
         let needed_weight = 2 * weight / 3 + 1;
         let spare = heard_weight.saturating_sub(needed_weight);
-        let can_one_stop_seals = voting.iter().any(|it| u64::from(it.weight) > spare);
+        let can_one_stop_seals = running.heaviest > spare;
         let is_thin = can_one_stop_seals || 100 * spare < THIN_MARGIN_PERCENT * weight;
 
         let outlook = match spare {
@@ -241,14 +229,14 @@ impl HolderInputs<'_> {
                 "Seals need a weight of {needed_weight}, and those voters have {heard_weight}."
             ),
         };
-        let mute = match mute.len() {
+        let mute = match running.mute {
             0 => String::new(),
             1 => " One more runs, but does not vote.".to_owned(),
             count => format!(" {count} more run, but do not vote."),
         };
         let message = format!(
             "{} of {} voters were heard lately.{mute} {outlook}{}",
-            voting.len(),
+            running.count,
             voters.len(),
             describe_missing_weight(missing_weight)
         );
@@ -256,43 +244,13 @@ impl HolderInputs<'_> {
         QuorumMargin {
             heard_weight: Some(heard_weight),
             spare_weight: Some(spare),
-            heard_voters: Some(voting.len() as u64),
+            heard_voters: Some(running.count),
             ..margin(if is_thin { QuorumState::Thin } else { QuorumState::Safe }, &message)
         }
     }
 
-    fn missing_weight(&self, present: &BTreeSet<PublicKey>) -> Option<u64> {
-        voters::missing_weight(self.network, self.state, &|key| present.contains(key))
-    }
-
     pub(super) fn missing_weight_text(&self) -> String {
-        describe_missing_weight(self.missing_weight(&self.heard_lately()))
-    }
-
-    fn would_not_vote(&self, voter: &PublicKey) -> bool {
-        match *voter == self.status.public_key {
-            true => is_held_back(self.status) || self.seals_until_vote.is_some(),
-            false => (self.is_mute)(voter),
-        }
-    }
-
-    /// The members that have shown lately that they run. In a large network we are connected with
-    /// few of them, but the chain has the heartbeats of all. One may slip into the next round.
-    fn heard_lately(&self) -> BTreeSet<PublicKey> {
-        let HolderInputs { state, presence, .. } = self;
-        // Between beats, nobody has to send a heartbeat.
-        let last_beat =
-            Round(state.round.0 - state.round.0 % Beats::of(state, self.network).rounds());
-        let since = last_beat.min(state.round.previous());
-        // Founders count as heard at genesis, whether or not they have ever run.
-        let has_run = |address| state.figures.of(address).is_some_and(|it| it.rounds > 0);
-        let heard = state.heard.iter().filter(|it| match state.is_void(&it.address) {
-            // Blocks take no heartbeats of a voided voter.
-            true => it.address == self.address || presence.is_there(&it.public_key),
-            false => it.last_round >= since && has_run(&it.address),
-        });
-        // Among thousands, sorting them first is several times as fast as inserting each.
-        heard.map(|it| it.public_key).filter(|key| !presence.is_down(key)).collect()
+        describe_missing_weight(self.turnout().missing_weight)
     }
 }
 

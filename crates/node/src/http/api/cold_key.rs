@@ -42,7 +42,9 @@ pub(crate) async fn create(request: &ApiRequest<'_>) -> ApiResult {
         return Err(ApiError::unprocessable("ballot", message, "your PoW key is your cold key"));
     }
 
-    let members = MembersDocument::new(engine.node()?, network, request.now());
+    let (node, now) = (engine.node()?, request.now());
+    let members =
+        MembersDocument::new(node, &request.service.counts.attendance.get(node, now), now);
     let own = members.members.iter().find(|it| it.address == members.own).ok_or_else(|| {
         ApiError::unprocessable("no_member", "this node is no member", "wait until it is admitted")
     })?;

@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use hyper::body::{Body, Bytes, Incoming};
 use hyper::header::{
-    ALLOW, CONTENT_ENCODING, HeaderMap, HeaderValue, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
+    ALLOW, CACHE_CONTROL, CONTENT_ENCODING, HeaderMap, HeaderValue, LOCATION, RETRY_AFTER, VARY,
+    WWW_AUTHENTICATE,
 };
+use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use hypernode_core::types::clock::Monotonic;
 use hypernode_http::server::{self, Connection, FullResponse};
@@ -22,13 +24,14 @@ use smol::lock::{Semaphore, SemaphoreGuard};
 use super::access::{Access, Listener};
 use super::answer::ApiResult;
 use super::error::ApiError;
+use super::health_stream::HealthStream;
 use super::node_handle::NodeHandle;
 use super::request::{ApiRequest, Query};
 use super::route::{self, Handler, JSON};
 use super::service::ApiState;
 use super::stream::{self, RecordStream};
 use super::{public_list, writing};
-use crate::http::page;
+use crate::http::page::{self, PageFile};
 
 /// The longest head of a request.
 pub(crate) const HEAD_BYTES_MAX: usize = 16 * 1024;
@@ -40,7 +43,7 @@ pub(crate) const LONG_BODY_BYTES_MAX: usize = 512 * 1024;
 pub const CONNECTION_TIMEOUT_MS: u64 = 10_000;
 /// How long the owner may wait for work on a file. A slow board needs many seconds for a backup.
 const SLOW_WORK_TIMEOUT_MS: u64 = 60_000;
-/// The headers of every answer. Browsers must not cache or frame it, guess its type, or let another
+/// The headers of every answer. Browsers must not keep or frame it, guess its type, or let another
 /// site load it. The page loads only its own files.
 const SECURITY_HEADERS: [(&str, &str); 5] = [
     (
@@ -66,9 +69,17 @@ pub struct HttpExchange<'a> {
 enum Reply {
     /// The status, the media type and the complete body.
     Whole(StatusCode, &'static str, Bytes),
-    Stream(Box<RecordStream>),
+    Stream(Box<EventStream>),
+    /// A file of the page, and the status of the answer.
+    File(StatusCode, PageFile),
     /// The address at which the page is.
     Redirect(String),
+}
+
+#[allow(clippy::large_enum_variant, reason = "it is boxed as a whole")]
+enum EventStream {
+    Records(RecordStream),
+    Health(HealthStream),
 }
 
 /// Answers one request on a stream, and closes it. `may_send` is asked whether there is memory for
@@ -87,8 +98,8 @@ pub(crate) async fn serve_connection(
 
     let serving = async {
         // The future is boxed, so that its memory is free while a stream runs.
-        if let Some(records) = Box::pin(exchange.serve(&mut stream, may_send)).await {
-            exchange.send_events(stream, records).await;
+        if let Some(events) = Box::pin(exchange.serve(&mut stream, may_send)).await {
+            exchange.send_events(stream, events).await;
         }
     };
     let expired = async {
@@ -109,22 +120,25 @@ impl HttpExchange<'_> {
         self.deadline.set(self.handle.now().mono.plus(ms));
     }
 
-    /// Reads the request and answers it. If it asks for a stream of records, this returns the
+    /// Reads the request and answers it. If it asks for a stream of events, this returns the
     /// stream, and writes nothing.
     async fn serve(
         &self,
         stream: impl AsyncRead + AsyncWrite + Unpin,
         may_send: impl Fn(usize) -> bool,
-    ) -> Option<RecordStream> {
+    ) -> Option<EventStream> {
         let (hand_over, handed) = smol::channel::bounded(1);
         let respond = async |request| match self.dispatch(request).await {
-            Ok(Reply::Whole(_, _, bytes)) if !may_send(bytes.len()) => {
+            Ok(Reply::Whole(_, _, bytes) | Reply::File(_, PageFile { bytes, .. }))
+                if !may_send(bytes.len()) =>
+            {
                 error_response(&busy_error())
             }
             Ok(Reply::Whole(status, media_type, bytes)) => response(status, media_type, bytes),
-            Ok(Reply::Stream(records)) => {
+            Ok(Reply::File(status, file)) => file_response(status, file),
+            Ok(Reply::Stream(events)) => {
                 // hyper must not answer. The `or` below takes the stream, and drops hyper's future.
-                hand_over.try_send(*records).unwrap_or_default();
+                hand_over.try_send(*events).unwrap_or_default();
                 smol::future::pending().await
             }
             Ok(Reply::Redirect(location)) => redirect_response(&location),
@@ -200,7 +214,15 @@ impl HttpExchange<'_> {
             Handler::Stream => {
                 let records = RecordStream::open(&request(Bytes::new())?, header("last-event-id"))?;
                 service.mark_long_lived(connection)?;
-                return Ok(Reply::Stream(Box::new(records)));
+                return Ok(Reply::Stream(Box::new(EventStream::Records(records))));
+            }
+            Handler::HealthStream => {
+                let health = HealthStream::open(&request(Bytes::new())?)?;
+                if head.method == Method::GET {
+                    service.mark_long_lived(connection)?;
+                    return Ok(Reply::Stream(Box::new(EventStream::Health(health))));
+                }
+                (StatusCode::OK, Vec::new())
             }
             Handler::Raw(handler) => {
                 let (status, media_type, answer) = handler(self, &head, incoming).await?;
@@ -210,7 +232,7 @@ impl HttpExchange<'_> {
                 }
                 return Ok(Reply::Whole(status, media_type, answer));
             }
-            Handler::PageFile => return self.serve_page_file(head.uri.path()).await,
+            Handler::PageFile => return self.serve_page_file(&head).await,
         };
 
         if !head.method.is_safe() {
@@ -219,15 +241,16 @@ impl HttpExchange<'_> {
         Ok(Reply::Whole(status, route.media_type, body.into()))
     }
 
-    async fn serve_page_file(&self, path: &str) -> Result<Reply, ApiError> {
+    async fn serve_page_file(&self, head: &Parts) -> Result<Reply, ApiError> {
+        let path = head.uri.path();
+
         // A visitor gets the list's page also while the list is off. The page then says so.
         let is_off = path == page::PUBLIC_LIST_PATH && !public_list::is_on(self.service);
         let status = if is_off { StatusCode::NOT_FOUND } else { StatusCode::OK };
 
-        let file = self.throttle(|| self.service.page.find(path)).await;
-        let (media_type, bytes) =
-            file.ok_or_else(|| ApiError::not_found("there is nothing of this name"))?;
-        Ok(Reply::Whole(status, media_type, bytes))
+        let file = self.throttle(|| self.service.page.find(path, &head.headers)).await;
+        let file = file.ok_or_else(|| ApiError::not_found("there is nothing of this name"))?;
+        Ok(Reply::File(status, file))
     }
 
     /// Runs a read: at once for the socket, and in turn with other clients for the port.
@@ -311,12 +334,12 @@ impl HttpExchange<'_> {
         Ok(())
     }
 
-    /// Writes a stream of records without hyper, which would hold 40 KiB for each. The next piece
+    /// Writes a stream of events without hyper, which would hold 40 KiB for each. The next piece
     /// is made when the kernel has taken the last, so a slow reader costs one piece and no work.
     async fn send_events(
         &self,
         stream: impl AsyncRead + AsyncWrite + Unpin,
-        mut records: RecordStream,
+        mut events: EventStream,
     ) {
         let (mut reader, mut writer) = smol::io::split(stream);
         // Without `x-accel-buffering`, nginx would hold the events back.
@@ -336,8 +359,16 @@ impl HttpExchange<'_> {
             loop {
                 self.close_after(stream::CLIENT_STALL_TIMEOUT_MS);
                 writer.write_all(&std::mem::take(&mut piece)).await.ok()?;
-                self.close_after(stream::CLIENT_STALL_TIMEOUT_MS);
-                piece = records.next(self.service).await?;
+                piece = match &mut events {
+                    EventStream::Records(records) => {
+                        self.close_after(stream::CLIENT_STALL_TIMEOUT_MS);
+                        records.next(self.service).await?
+                    }
+                    EventStream::Health(health) => {
+                        self.close_after(health.silence_ms_max + stream::CLIENT_STALL_TIMEOUT_MS);
+                        health.next(self.service).await?
+                    }
+                };
             }
         };
         // The client sends nothing after its request, so any read that returns ends the stream.
@@ -411,6 +442,20 @@ pub fn response(status: StatusCode, media_type: &'static str, body: Bytes) -> Fu
     let mut response = server::response(status, media_type, body);
     for (name, value) in SECURITY_HEADERS {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+/// The answer with a file of the page.
+pub fn file_response(status: StatusCode, file: PageFile) -> FullResponse {
+    let mut response = response(status, file.media_type, file.bytes);
+    let headers = response.headers_mut();
+    headers.insert(VARY, HeaderValue::from_static("accept-encoding"));
+    if file.is_compressed {
+        headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    }
+    if file.is_immutable {
+        headers.insert(CACHE_CONTROL, HeaderValue::from_static("max-age=31536000, immutable"));
     }
     response
 }

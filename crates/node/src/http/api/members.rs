@@ -32,7 +32,10 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     let now = request.now();
     let network = engine.network();
     let follow = request.handle.settings.in_force().follow.clone();
-    let mut members = MembersDocument::with_details(node, network, &engine.line, &follow, now);
+    let attendance = request.service.counts.attendance.get(node, now);
+
+    let mut members =
+        MembersDocument::with_details(node, &attendance, &engine.line, (&query, &follow), now);
     if request.query.number("figures") != Some(0) {
         engine.read(|db| members.add_figures(db, node, network, &engine.line, now))?;
     }

@@ -22,7 +22,7 @@ use super::request::ApiRequest;
 use super::service::ApiState;
 use crate::archive::state::ArchiveState;
 use crate::documents::{
-    MasternodeDocument, MemberDocument, MemberNames, MemberState, MembersDocument,
+    Attendance, MasternodeDocument, MemberDocument, MemberNames, MemberState, MembersDocument,
 };
 use crate::host::process;
 use crate::net::byte_count;
@@ -75,8 +75,9 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
         metrics.write_node(status);
         metrics.write_turns(engine.tally.sealed);
         metrics.write_storage(status);
+        let attendance = service.counts.attendance.get(node, now);
         metrics.write_members(
-            &MembersDocument::new(node, engine.network(), now),
+            (&MembersDocument::of_few(node, &attendance, now), &attendance),
             &OutageView::new(node, &engine.line).connectivity(now).unknown,
             &names,
         );
@@ -260,7 +261,7 @@ impl MetricsWriter {
     /// `unknown` names the members of which this node cannot tell whether they run.
     fn write_members(
         &mut self,
-        document: &MembersDocument,
+        (document, attendance): (&MembersDocument, &Attendance),
         unknown: &[String],
         names: &MemberNames,
     ) {
@@ -268,6 +269,14 @@ impl MetricsWriter {
         let is_known = |it: &&MemberDocument| !unknown.contains(&title(it.name, &it.address));
         let members: Vec<&MemberDocument> = document.members.iter().filter(is_known).collect();
 
+        // A member of unknown state that is not listed has no connection, so it counts as away.
+        let hidden = || document.members.iter().filter(|it| !is_known(it));
+        let listed = hidden().count() + document.leaving.iter().filter(|it| !is_known(it)).count();
+        let unknown_in = |state| {
+            let unlisted = unknown.len().saturating_sub(listed);
+            hidden().filter(|it| it.state == state).count()
+                + if state == MemberState::Away { unlisted } else { 0 }
+        };
         let states = [
             ("up", MemberState::Up),
             ("away", MemberState::Away),
@@ -275,7 +284,7 @@ impl MetricsWriter {
             ("void", MemberState::Void),
         ];
         let counts = states.map(|(name, state)| {
-            (label("state", name), members.iter().filter(|it| it.state == state).count())
+            (label("state", name), attendance.count_of(state).saturating_sub(unknown_in(state)))
         });
         let unknown = (label("state", "unknown"), unknown.len());
         self.write_family(

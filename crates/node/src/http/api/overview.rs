@@ -96,7 +96,7 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
                 db,
                 node,
                 &facts.status,
-                &engine.line,
+                (&engine.line, &request.service.counts),
                 now,
                 &traffic.events_after(after),
             )

@@ -23,7 +23,7 @@ use super::{
     updates,
 };
 use crate::http::page;
-use Handler::{Async, LongBody, PageFile, Raw, Stream, Sync, WriteRecords};
+use Handler::{Async, HealthStream, LongBody, PageFile, Raw, Stream, Sync, WriteRecords};
 
 pub const JSON: &str = "application/json";
 
@@ -55,6 +55,10 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("The network file with which anybody checks a proof"),
         get("/health", Access::None, Sync(overview::serve_health))
             .summary("Whether the node is well"),
+        get("/v1/health/stream", Read, HealthStream)
+            .summary("The node's health as server-sent events, so that nobody needs to poll")
+            .numeric_options(&["every"])
+            .media_type(stream::MEDIA_TYPE),
         get("/metrics", Access::None, Sync(metrics::render))
             .summary("Metrics for Prometheus")
             .media_type(metrics::MEDIA_TYPE),
@@ -245,6 +249,7 @@ pub enum Handler {
     LongBody(AsyncHandler),
     WriteRecords,
     Stream,
+    HealthStream,
     /// A file of the page. The query is ignored, since chat programs add options to links.
     PageFile,
     /// Gets the request as it came, once access is checked. It reads the query and the body itself.

@@ -17,6 +17,7 @@ use smol::lock::Semaphore;
 
 use super::change_state::NodeChange;
 use super::error::ApiError;
+use super::health_stream::SharedEvent;
 use super::history::StatusHistory;
 use super::login::Login;
 use super::{ApiContext, MountedApp, NodeHandle};
@@ -25,8 +26,8 @@ use crate::disk::lmdb::StoreError;
 use crate::disk::restore_file::PendingRestore;
 use crate::disk::tokens::TokenFile;
 use crate::disk::{ledger, update_status};
-use crate::documents::SharesDocument;
 use crate::documents::public_list::PublicList;
+use crate::documents::{KeptCounts, SharesDocument};
 use crate::engine::Engine;
 use crate::health;
 use crate::health::machine::MachineHealth;
@@ -83,6 +84,8 @@ pub struct ApiState {
     sealed_height: Cell<Height>,
     last_round_seal_index: Cell<u64>,
     seal_signal: Signal,
+    pub(super) counts: KeptCounts,
+    pub(super) health_event: Cell<SharedEvent>,
     /// When the problems in the health reports were last looked for.
     health_checked_at: Cell<Monotonic>,
 }
@@ -121,6 +124,8 @@ impl ApiState {
             sealed_height: Cell::default(),
             last_round_seal_index: Cell::default(),
             seal_signal: Signal::default(),
+            counts: KeptCounts::default(),
+            health_event: Cell::default(),
             health_checked_at: Cell::default(),
             handle: Rc::new(handle),
         }

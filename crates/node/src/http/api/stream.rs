@@ -74,6 +74,12 @@ struct StreamPosition {
     records_passed: usize,
 }
 
+/// Whether the token of a stream's client has not been revoked since the stream was opened.
+pub(super) fn may_still_read(service: &ApiState, client: AuthorizedClient) -> bool {
+    let may_read = |token| access::token_access(service, token).is_ok_and(|it| it >= Access::Read);
+    client.token.is_none_or(may_read)
+}
+
 impl RecordStream {
     /// Begins after the event `last_id`, or where the query says, or with the next seal.
     pub(crate) fn open(request: &ApiRequest<'_>, last_id: Option<&[u8]>) -> Result<Self, ApiError> {
@@ -177,10 +183,7 @@ impl RecordStream {
     /// Reads the next piece of events, and says whether the stream has reached the sealed height.
     /// Returns `None` if the stream must end.
     fn read_chunk(&mut self, service: &ApiState) -> Option<(Vec<u8>, bool)> {
-        // The token may have been revoked since the stream was opened.
-        let may_read =
-            |token| access::token_access(service, token).is_ok_and(|it| it >= Access::Read);
-        if !self.client.token.is_none_or(may_read) {
+        if !may_still_read(service, self.client) {
             return None;
         }
 

@@ -1,0 +1,109 @@
+//! The node's health as server-sent events, so that a card's light and the alert service need not
+//! poll. An event comes when something has changed, and otherwise as a sign of life.
+//!
+//! A stream has no timer. It looks at the node in the ticks that an idle node has anyway.
+
+use hypernode_core::node::Node;
+use hypernode_core::report::health::Verdict;
+use hypernode_core::types::clock::{Monotonic, Now};
+use hypernode_core::types::hash::{Hash, hash};
+
+use super::access::AuthorizedClient;
+use super::error::ApiError;
+use super::request::ApiRequest;
+use super::service::ApiState;
+use super::stream;
+use crate::documents::{Document, HealthEvent, OwnerDocument};
+use crate::host::idle_pace::IdlePace;
+use crate::host::ticker::period_end;
+
+/// The default and the largest value of `every`, in seconds.
+const SILENCE_SECONDS_DEFAULT: u64 = 10;
+const SILENCE_SECONDS_MAX: u64 = 300;
+
+/// One client's stream.
+pub(crate) struct HealthStream {
+    client: AuthorizedClient,
+    pub silence_ms_max: u64,
+    /// The last event, and when it is to be repeated.
+    sent: Option<(HealthEvent, Monotonic)>,
+}
+
+/// The newest event, which all streams share, and until when it holds.
+pub(super) type SharedEvent = Option<(HealthEvent, Monotonic)>;
+
+impl HealthStream {
+    pub(crate) fn open(request: &ApiRequest<'_>) -> Result<HealthStream, ApiError> {
+        let query = &request.query;
+        let seconds =
+            query.bounded_number("every", SILENCE_SECONDS_DEFAULT, SILENCE_SECONDS_MAX)?;
+        Ok(HealthStream { client: request.client, silence_ms_max: seconds * 1_000, sent: None })
+    }
+
+    /// Waits for the next event. `None` if the client's token has been revoked.
+    pub(crate) async fn next(&mut self, service: &ApiState) -> Option<Vec<u8>> {
+        let handle = &service.handle;
+        loop {
+            if !stream::may_still_read(service, self.client) {
+                return None;
+            }
+
+            let now = handle.now();
+            let (event, holds_until) = present_event(service, now);
+            if self.sent.is_none_or(|(sent, repeat_at)| sent != event || now.mono >= repeat_at) {
+                self.sent = Some((event, period_end(now.mono, self.silence_ms_max)));
+                let json = serde_json::to_string(&Document::new(HealthEvent::SCHEMA, event));
+                return Some(format!("data: {}\n\n", json.expect("it is plain data")).into_bytes());
+            }
+
+            // The tick comes within a second after the time that is asked for.
+            handle.ticker.request_at(now.mono, Monotonic(holds_until.0 - 1));
+            handle.ticker.next().await;
+        }
+    }
+}
+
+fn present_event(service: &ApiState, now: Now) -> (HealthEvent, Monotonic) {
+    if let Some(shared) = service.health_event.get().filter(|(_, until)| now.mono < *until) {
+        return shared;
+    }
+
+    service.refresh_stale_health_problems(now.mono);
+    let engine = service.handle.engine();
+    let (verdict, facts) = engine.judge(now);
+    let node = engine.node().ok();
+    let event = HealthEvent {
+        health: verdict.health,
+        masternode: facts.map(|it| it.status.masternode),
+        digest: digest_situation(service, &verdict, node, now),
+    };
+
+    // An owner who is told of a dead board should not wait for our idle pace.
+    let is_watcher = node.is_some_and(|it| it.watchers().watches_others());
+    let pace = if is_watcher { IdlePace::BRISK } else { IdlePace::of(engine.network()) };
+    let shared = (event, period_end(now.mono, pace.tick_ms));
+    service.health_event.set(Some(shared));
+    shared
+}
+
+/// A hash of what the alert service acts on. The texts of reasons are left out, since many of them
+/// count the time.
+fn digest_situation(service: &ApiState, verdict: &Verdict, node: Option<&Node>, now: Now) -> Hash {
+    let codes = Vec::from_iter(verdict.reasons.iter().map(|it| &it.code));
+    let of_node = node.map(|node| {
+        let (presence, watchers, own) = (node.presence(), node.watchers(), node.public_key());
+        let settings = &service.handle.settings;
+        let preferences = settings.preferences_of(node, &own);
+        let owner = OwnerDocument::new(node, &own, preferences, settings.board_name_of(node, &own));
+        let known = presence.known_members().map(|(key, _)| key);
+        let away = Vec::from_iter(known.filter(|key| presence.away(key).is_some()));
+
+        // Whose turn it is to send an alert depends on the time, so the digest does too.
+        let alerts_wait_at = watchers.has_alerts_to_send(presence, now.wall).then_some(now.mono.0);
+        let wishes = (watchers.own_request(), settings.in_force().follow.clone());
+        (node.newest_seal().index, owner, wishes, away, presence.cut_off(), alerts_wait_at)
+    });
+
+    let json = serde_json::to_vec(&(verdict.health, codes, of_node)).expect("it is plain data");
+    hash("situation", &[&json])
+}
