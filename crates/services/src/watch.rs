@@ -142,6 +142,7 @@ impl WatchService {
         let (mut poller, mut changes) = (Poller::new(api.clone(), config), None);
         poller.has_unreported_loss = self.memory.was_lost;
         poller.poll_changes = self.poll_changes.take();
+        let sends_alerts = self.queue.is_some() && !self.is_fallback;
 
         loop {
             // The poll blocks, so it runs on another thread while this one goes on sending alerts.
@@ -163,7 +164,10 @@ impl WatchService {
             messages.iter().chain(&side_messages).try_for_each(&mut *print)?;
 
             let mut pause = match self.rest.is_on(self.uptime()) {
-                true => changes.get_or_insert_with(|| Changes::follow(api.clone())).next().boxed(),
+                true => changes
+                    .get_or_insert_with(|| Changes::follow(api.clone(), sends_alerts))
+                    .next()
+                    .boxed(),
                 false => async { _ = Timer::after(POLL_INTERVAL).await }.boxed(),
             };
             loop {

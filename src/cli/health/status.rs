@@ -174,7 +174,7 @@ impl StatusCommand {
 }
 
 fn follow(api: &ApiClient, json: bool, out: &mut Output) -> Failure {
-    let failure = api.follow_health(FOLLOW_SECONDS, |event| {
+    let failure = api.follow_health(FOLLOW_SECONDS, false, |event| {
         match json {
             true => out.json("health_event", &event)?,
             false => out.line(event.health.name())?,

@@ -107,7 +107,7 @@ def count_page_files(node: Any) -> tuple[int, int]:
         body = get(node, path, {"Accept-Encoding": "gzip"})[1]
         size += len(body)
         text = (gzip.decompress(body) if body.startswith(b"\x1f\x8b") else body).decode()
-        found = [f"/{it}" for it in re.findall(r'(?:src|href)="(page/[^"]+)"', text)]
+        found = [f"/{it}" for it in re.findall(r'(?:src|href)="(page/[^"]+\.(?:js|css|svg))"', text)]
         found += [f"{path.rpartition('/')[0]}/{it}" for it in re.findall(r'^(?:import .*|\}) from "\./([^"]+)"', text, re.M)]
         paths += [it for it in dict.fromkeys(found) if it not in paths]
     return len(paths), size

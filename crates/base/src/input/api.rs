@@ -140,17 +140,20 @@ impl ApiClient {
     }
 
     /// Passes each change of a local node's health to `handle`, and repeats the last one every so many
-    /// seconds. It ends only with a failure, which a node that hangs causes too.
+    /// seconds. It ends only with a failure, which a node that hangs causes too. While a client
+    /// that `sends_alerts` listens, the node starts no alert service of its own.
     pub fn follow_health(
         &self,
         every_seconds: u64,
+        sends_alerts: bool,
         mut handle: impl FnMut(HealthEvent) -> Result<(), Failure>,
     ) -> Failure {
         if let Err(failure) = self.require_local() {
             return failure;
         }
 
-        let path = format!("/v1/health/stream?every={every_seconds}");
+        let sends = u8::from(sends_alerts);
+        let path = format!("/v1/health/stream?every={every_seconds}&sends={sends}");
         let silence_max = Duration::from_secs(every_seconds) + EVENT_DELAY_MAX;
         let failure_of = |data: &str| parse(data).and_then(&mut handle).err();
         client::follow_events(&self.socket, &path, silence_max, failure_of)

@@ -332,6 +332,13 @@ impl Mempool {
         first.copied().chain(self.records.round_robin())
     }
 
+    /// The earliest round of the messages that [`Mempool::waiting`] lists.
+    pub(crate) fn oldest_waiting_round(&self) -> Option<Round> {
+        let groups = [&self.waiting_heartbeats, &self.waiting_others];
+        let statements = groups.into_iter().filter_map(|it| Some(it.ids.first_key_value()?.0.0));
+        statements.chain(self.records.rounds()).min()
+    }
+
     /// Number and bytes of the waiting messages in this group and all more important ones.
     fn waiting_size(&self, group: Priority) -> (usize, usize) {
         let (heartbeats, others) = (&self.waiting_heartbeats, &self.waiting_others);

@@ -76,7 +76,7 @@ impl VotesByVoter {
         (at < self.count).then(|| self.entries.get(at).unwrap_or(&self.blank))
     }
 
-    pub(crate) fn get_mut(&mut self, at: usize) -> Option<&mut VoterVotes> {
+    pub(crate) fn entry(&mut self, at: usize) -> Option<&mut VoterVotes> {
         self.entries.resize_with(self.count, VoterVotes::default);
         self.entries.get_mut(at)
     }

@@ -111,7 +111,7 @@ impl Votes {
     /// Takes in a prepare or a commit.
     pub fn add(&mut self, vote: &IndexedVote) -> Added {
         self.note_view(vote.voter, vote.view);
-        let of_voter = self.by_voter.get_mut(usize::from(vote.voter));
+        let of_voter = self.by_voter.entry(usize::from(vote.voter));
         let Some(of_voter) = of_voter.filter(|_| vote.step != Step::Propose) else {
             return Added::Ignored;
         };
@@ -188,7 +188,7 @@ impl Votes {
     /// A voter has signed something in a view, so it has come that far.
     pub(crate) fn note_view(&mut self, voter: u16, view: u32) {
         let weight = self.electorate.weight(voter);
-        let Some(of_voter) = self.by_voter.get_mut(usize::from(voter)) else { return };
+        let Some(of_voter) = self.by_voter.entry(usize::from(voter)) else { return };
         if of_voter.highest_view >= Some(view) {
             return;
         }

@@ -25,6 +25,7 @@ use crate::homes::watchers::Watchers;
 use crate::p2p::address_book::AddressBook;
 use crate::p2p::peers::{ClosedPeer, Peer, Peers};
 use crate::rules::quorum::is_two_thirds;
+use crate::rules::registry::WEIGHT_MAX;
 use crate::types::address::Address;
 use crate::types::checkpoint::{Registered, Voter};
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
@@ -336,20 +337,19 @@ impl Availability {
                     && *key != replica.key.public()
                     && !is_connected(*key)
         };
-        let voters = &replica.sealed_state().voters;
-        let weight = |voter: &Voter| u64::from(voter.weight);
-        let all: u64 = voters.iter().map(weight).sum();
 
-        // As a rule, so few are in doubt that it does not matter who they are.
-        let heaviest = voters.iter().map(weight).max().unwrap_or(0);
-        let doubtful_weight_max = heaviest * self.presence.doubtful().count() as u64;
-        let has_enough = is_two_thirds(all.saturating_sub(doubtful_weight_max), all);
+        // As a rule, so few are in doubt that their weights do not matter.
+        let voters = &replica.sealed_state().voters;
+        let weight_min = voters.len() as u64;
+        let doubtful_max = u64::from(WEIGHT_MAX) * self.presence.doubtful().count() as u64;
+        let has_enough = is_two_thirds(weight_min.saturating_sub(doubtful_max), weight_min);
         if has_enough && self.presence.cut_off().is_none() {
             return false;
         }
 
+        let weight = |voter: &Voter| u64::from(voter.weight);
         let here = voters.iter().filter(|it| !is_missing(&it.public_key)).map(weight).sum();
-        !is_two_thirds(here, all)
+        !is_two_thirds(here, voters.iter().map(weight).sum())
     }
 
     pub(super) fn on_outage_message(

@@ -1,6 +1,9 @@
 //! Gathers from the parts of the node all that its health depends on.
 
+use std::rc::Rc;
+
 use super::Node;
+use crate::coin::registry::payees::LargePayee;
 use crate::contract::status::Status;
 use crate::report::facts::{BoardFacts, Facts, SpaceFacts};
 use crate::report::holder::{HolderInputs, HolderStatus};
@@ -56,6 +59,14 @@ impl Node {
             && replica.member_peers().next().is_none()
             && replica.sealed_state().registry.iter().all(|it| it.address == replica.own_address)
             && (vote.index > adopted + 1 || is_stuck())
+    }
+
+    /// The reward addresses behind which the newest seal has too much of the weight.
+    pub fn large_payees(&self) -> Rc<Vec<LargePayee>> {
+        let sealed = self.replica.chain().sealed();
+        self.holder_counts
+            .large_payees
+            .get(sealed.seal, || LargePayee::find(&sealed.state.registry))
     }
 
     /// Whether too few voters answer for a seal, at the moment of a status.

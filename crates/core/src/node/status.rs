@@ -214,13 +214,9 @@ impl Node {
     fn beat_status(&self, now: Monotonic) -> Option<BeatStatus> {
         let Node { replica, signing, availability, .. } = self;
         let beat_rounds = Beats::decided(replica.sealed_state(), &replica.network)?.rounds();
-        let waiting = replica
-            .blocks
-            .mempool()
-            .waiting()
-            .filter_map(|id| Some(replica.blocks.mempool().get(&id)?.round));
+        let waiting = replica.blocks.mempool().oldest_waiting_round();
         let unsealed = availability.progress().unsealed_since;
-        let waiting_since = waiting.chain(unsealed).min();
+        let waiting_since = waiting.into_iter().chain(unsealed).min();
         Some(BeatStatus {
             beat_rounds,
             waiting_since,

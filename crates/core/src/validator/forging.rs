@@ -220,5 +220,7 @@ pub(super) fn is_awaited(inputs: &ForgeInputs, at: (Round, Slot), db: &dyn Reade
 pub(crate) fn has_quorum_alone(state: &SealedState, key: &PublicKey) -> bool {
     let weight = |voter: &Voter| u64::from(voter.weight);
     let own = state.voters.iter().filter(|voter| voter.public_key == *key).map(weight);
-    is_two_thirds(own.sum(), state.voters.iter().map(weight).sum())
+    // Nobody outweighs more voters than a weight can count.
+    state.voters.len() <= u8::MAX.into()
+        && is_two_thirds(own.sum(), state.voters.iter().map(weight).sum())
 }

@@ -3,7 +3,8 @@
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 
-use zstd::stream::raw::{Decoder, Operation};
+use zstd::zstd_safe::zstd_sys::ZSTD_ErrorCode::ZSTD_error_frameParameter_windowTooLarge;
+use zstd::zstd_safe::{DCtx, ErrorCode, InBuffer, OutBuffer, is_error_kind};
 
 /// Most of a chain is signatures, of which a higher level saves nothing.
 const LEVEL: i32 = 1;
@@ -25,15 +26,14 @@ pub(crate) fn compress_frame(plain: &[u8]) -> Vec<u8> {
 /// (`InvalidData`) and a window above 128 MiB (`Unsupported`) from errors of the source.
 pub(crate) struct Decompressor<R> {
     source: BufReader<R>,
-    decoder: Decoder<'static>,
+    decoder: DCtx<'static>,
     is_in_frame: bool,
 }
 
 impl<R: Read> Decompressor<R> {
     /// `source` must be at the beginning of a frame.
     pub(crate) fn new(source: R) -> Decompressor<R> {
-        let decoder = Decoder::new().expect("it fails only without memory");
-        Decompressor { source: BufReader::new(source), decoder, is_in_frame: false }
+        Decompressor { source: BufReader::new(source), decoder: DCtx::create(), is_in_frame: false }
     }
 }
 
@@ -46,11 +46,16 @@ impl<R: Read> Read for Decompressor<R> {
                 break;
             }
 
-            let step = self.decoder.run_on_buffers(packed, buffer).map_err(classify)?;
-            self.source.consume(step.bytes_read);
-            self.is_in_frame = step.remaining > 0;
-            if step.bytes_written > 0 {
-                return Ok(step.bytes_written);
+            let (mut input, mut output) =
+                (InBuffer::around(packed), OutBuffer::around(&mut *buffer));
+            let wanted =
+                self.decoder.decompress_stream(&mut output, &mut input).map_err(classify)?;
+            let (read, written) = (input.pos(), output.pos());
+            self.source.consume(read);
+            self.is_in_frame = wanted > 0;
+
+            if written > 0 {
+                return Ok(written);
             }
             if is_at_end && self.is_in_frame {
                 return Err(ErrorKind::UnexpectedEof.into());
@@ -60,10 +65,11 @@ impl<R: Read> Read for Decompressor<R> {
     }
 }
 
-/// The library gives its errors only as text.
-fn classify(error: io::Error) -> io::Error {
-    let is_large = error.to_string().contains("too much memory");
-    io::Error::new(if is_large { ErrorKind::Unsupported } else { ErrorKind::InvalidData }, error)
+fn classify(code: ErrorCode) -> ErrorKind {
+    match is_error_kind(code, ZSTD_error_frameParameter_windowTooLarge) {
+        true => ErrorKind::Unsupported,
+        false => ErrorKind::InvalidData,
+    }
 }
 
 #[cfg(test)]

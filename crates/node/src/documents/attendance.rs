@@ -14,7 +14,7 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::memo::Memo;
 use hypernode_core::types::point::SealRef;
 
-use super::members::{MemberState, can_spare_any, find_state};
+use super::member_state::{MemberState, can_spare_any, find_state};
 
 /// With up to so many members, a count is cheaper than finding out whether the last one still holds.
 const COUNTED_ANEW_MAX: usize = 64;

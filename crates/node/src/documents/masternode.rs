@@ -144,7 +144,7 @@ impl MasternodeDocument {
 
         MasternodeDocument {
             wallet: WalletDocument::new(network, &node.address(), &status, reward),
-            large_payees: describe_large_payees(network, &node.sealed_state().registry, ledger),
+            large_payees: describe_large_payees(network, &node.large_payees(), ledger),
             link: register.or(leave),
             change: None,
             old_boards: Vec::new(),

@@ -16,7 +16,8 @@ use hypernode_rewards::figures::FiguresDocument;
 use hypernode_units::short_form::ShortForm;
 
 use super::attendance::Attendance;
-use super::members::{MemberDocument, MemberState, MembersDocument, few_entries};
+use super::member_state::MemberState;
+use super::members::{MemberDocument, MembersDocument, few_entries};
 use super::names::MemberNames;
 use super::outages::fraction;
 use super::presence::uptime_fraction;
@@ -106,7 +107,9 @@ impl MembersDocument {
             _ => None,
         });
         let keys: BTreeSet<_> = list.requests.iter().map(|it| it.public_key).chain(voted).collect();
-        list.admissions = node.admissions(&Vec::from_iter(keys), now);
+        if !keys.is_empty() {
+            list.admissions = node.admissions(&Vec::from_iter(keys), now);
+        }
 
         if !attendance.is_own_node_spare {
             list.leave_warning = list.warn_of_removal(&list.own, node, attendance, now);

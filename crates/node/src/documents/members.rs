@@ -7,13 +7,12 @@ use hypernode_core::contract::status::RulesStatus;
 use hypernode_core::friends::admission::AdmissionProgress;
 use hypernode_core::friends::join_requests::Invited;
 use hypernode_core::node::{MemberConnectivity, Node};
-use hypernode_core::rules::beats::Beats;
 use hypernode_core::rules::decisions::{Ballots, Decided, Tally, tally};
 use hypernode_core::rules::quorum::is_two_thirds;
-use hypernode_core::rules::sealed::{Heard, SealedState};
+use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::clock::{Now, Round, Timestamp};
+use hypernode_core::types::clock::Now;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::INVITATION_MS;
@@ -26,13 +25,11 @@ use hypernode_core::types::version;
 use serde::{Deserialize, Serialize};
 
 use super::attendance::Attendance;
+use super::member_state::{MemberState, can_spare_any, find_heard, find_state};
 use super::vote::WantedDecision;
 
 /// More than this part of the weight must be for a decision, in percent.
 const DECISION_THRESHOLD_PERCENT: u64 = 67;
-/// The chain shows a member as up if it was heard within this many rounds before the newest seal,
-/// since a heartbeat may be late. So a lack of new seals makes nobody count as away.
-const ONLINE_WINDOW_ROUNDS: u64 = 2;
 
 /// The members that a client has asked for, and what all are deciding (`hypernode.members/1`).
 ///
@@ -131,20 +128,6 @@ pub struct RequestDocument {
     pub until: u64,
     /// Whether this node has voted to admit the applicant.
     pub voted: bool,
-}
-
-/// Whether a member is online.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum MemberState {
-    /// The member has never been heard from.
-    #[default]
-    New,
-    Up,
-    /// The member is offline, or this node cannot tell. `reach.unknown` lists the latter.
-    Away,
-    /// The other members have voted to void this member's registration.
-    Void,
 }
 
 /// An open decision that has some votes, but is not carried out yet.
@@ -320,14 +303,6 @@ fn warn_of_removal(members: &[MemberDocument], address: &str, is_dropped: bool) 
     )
 }
 
-/// Whether members with these weights and states could seal without any one of them.
-pub(super) fn can_spare_any(members: &[(u8, MemberState)]) -> bool {
-    let weights = |state| members.iter().filter(move |it| it.1 == state).map(|it| u64::from(it.0));
-    let running: u64 = weights(MemberState::Up).sum();
-    let all = running + weights(MemberState::Away).sum::<u64>();
-    is_two_thirds(running - weights(MemberState::Up).max().unwrap_or(0), all)
-}
-
 /// The entries of this node, its peers, the founders, other named members, and these addresses.
 pub(super) fn few_entries<'a>(
     node: &'a Node,
@@ -412,100 +387,6 @@ pub(super) fn describe_members(
         }
     };
     entries.iter().map(describe).collect()
-}
-
-/// A member's state, and since when it is away.
-pub(super) fn find_state(
-    hn: &Registered,
-    is_connected: bool,
-    node: &Node,
-) -> (MemberState, Option<Timestamp>) {
-    let (state, network) = (node.sealed_state(), &**node.network());
-    let heard = find_heard(&hn.address, node);
-    let since = match heard {
-        Some(heard) => find_absence(heard, is_connected, node, network),
-        None => find_absence_of_newcomer(&hn.address, node, network),
-    };
-
-    let was_in_a_block = state.figures.of(&hn.address).is_some_and(|it| it.rounds > 0);
-    let member_state = match heard {
-        _ if state.is_void(&hn.address) => MemberState::Void,
-        _ if since.is_some() => MemberState::Away,
-        // The state drops `heard` for members long away, or removed by a listed checkpoint.
-        None if was_in_a_block => MemberState::Away,
-        None => MemberState::New,
-        // A founder counts as heard from the beginning, even if it never ran.
-        Some(_) if is_out_of_sight(is_connected, network) && !was_in_a_block => MemberState::New,
-        Some(_) => MemberState::Up,
-    };
-    (member_state, since)
-}
-
-fn find_heard<'a>(address: &Address, node: &'a Node) -> Option<&'a Heard> {
-    let heard = &node.sealed_state().heard;
-    heard.get(heard.binary_search_by(|it| it.address.cmp(address)).ok()?)
-}
-
-/// Since when a member that the chain has heard of is away. `None` if it is up.
-fn find_absence(
-    heard: &Heard,
-    is_connected: bool,
-    node: &Node,
-    network: &Network,
-) -> Option<Timestamp> {
-    // This node knows that it is up itself. After a power cut, the chain of a public network may take
-    // an hour to show that.
-    if network.source == Source::Ledger && heard.address == node.address() {
-        return None;
-    }
-
-    // Connections show an absence sooner than blocks, unless it began before this node started.
-    let presence = node.presence();
-    if let Some(since) = presence.not_up_since(&heard.public_key) {
-        return Some(since);
-    }
-
-    let state = node.sealed_state();
-    // The chain misses the member once its next heartbeat is overdue.
-    let next_beat = Beats::of(state, network).from(heard.last_round.next());
-    let is_silent = next_beat.0 + ONLINE_WINDOW_ROUNDS - 1 <= state.round.0;
-
-    // This node may have seen the member after the chain last heard of it. That counts for as many
-    // rounds as a block would, or for as long as the connection lasts.
-    let heard_at = network.clock.end_of_forging(heard.last_round);
-    let window_start = Round(state.round.0.saturating_sub(ONLINE_WINDOW_ROUNDS - 1));
-    let lately = network.clock.end_of_forging(window_start);
-    let is_seen = match presence.seen_at(&heard.public_key) {
-        Some(at) => at > heard_at && (is_connected || at > lately),
-        None => false,
-    };
-    if is_silent && !is_seen {
-        return Some(heard_at);
-    }
-
-    // While this node is cut off, nothing shows that a stranger without a connection is still up.
-    if is_out_of_sight(is_connected, network) { presence.cut_off() } else { None }
-}
-
-/// Like [`find_absence`], for a friend who has not been in a block yet. The sealed state lacks the
-/// key of such a member.
-fn find_absence_of_newcomer(
-    address: &Address,
-    node: &Node,
-    network: &Network,
-) -> Option<Timestamp> {
-    if network.source != Source::Members {
-        return None;
-    }
-
-    let presence = node.presence();
-    let (key, _) = presence.known_members().find(|(key, _)| network.address_of(key) == *address)?;
-    presence.not_up_since(key)
-}
-
-/// Among friends, this node soon misses whoever is not connected. Among strangers it does not.
-fn is_out_of_sight(is_connected: bool, network: &Network) -> bool {
-    network.source == Source::Ledger && !is_connected
 }
 
 fn decision_document(

@@ -13,18 +13,21 @@ use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
 use hypernode_core::types::memo::Memo;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Network, Source};
-use hypernode_core::types::point::SealRef;
+use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::record::{CONTENT_MAX, LONG_CONTENT_MAX};
 use serde::Serialize;
 
 use super::attendance::KeptAttendance;
-use super::members::{MemberState, describe_members};
+use super::member_state::MemberState;
+use super::members::describe_members;
 use super::names::MemberNames;
 use super::round::{RoundDocument, SlotOutcome, SlotState};
 use super::seal::SealDocument;
 
 /// The most members that are shown.
 pub(super) const SHOWN_MEMBERS_MAX: usize = 64;
+/// In a large network, the round is described anew after this time, also without a block or a seal.
+const ROUND_VIEW_AGE_MS_MAX: u64 = 10_000;
 /// A longer word in a text is taken for an address or a key, and hidden from the public.
 const UNREDACTED_WORD_LENGTH_MAX: usize = 24;
 
@@ -61,6 +64,8 @@ pub(crate) struct KeptCounts {
     pub attendance: KeptAttendance,
     /// By the index of the signed seal, and the seal whose names they have.
     signers: Memo<(u64, SealRef), Vec<String>>,
+    /// By the tip, the index of the newest seal, the slot, and a period of time.
+    round: Memo<(Point, u64, Option<Slot>, u64), RoundView>,
 }
 
 /// A block or a vote that this node has sent or received.
@@ -105,7 +110,7 @@ struct MemberView {
     round_trip_ms: Option<u64>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 struct RoundView {
     round: Round,
     starts_at: Timestamp,
@@ -118,7 +123,7 @@ struct RoundView {
     slots: Vec<SlotView>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 struct SlotView {
     slot: Slot,
     starts_at: Timestamp,
@@ -210,8 +215,7 @@ impl OverviewDocument {
         let index = status.seal.newest_index();
         let signers =
             kept.signers.get((index, node.newest_seal()), || list_signers(db, node, index));
-        let round =
-            status.round.map(|round| RoundDocument::describe(db, node, network, now.wall, round));
+        let round = status.round.map(|it| kept.round_view(db, node, (status, it), now));
         let seal = &status.seal;
 
         OverviewDocument {
@@ -228,7 +232,7 @@ impl OverviewDocument {
             members_up,
             members_away,
             members: members.collect(),
-            round: round.map(|it| RoundView::new(it, names)),
+            round,
             signers: signers.to_vec(),
             traffic: traffic
                 .iter()
@@ -237,6 +241,30 @@ impl OverviewDocument {
             name,
             ..OverviewDocument::without_database(network, now)
         }
+    }
+}
+
+impl KeptCounts {
+    /// Describing a round reads its blocks, which hold a message of each member.
+    fn round_view(
+        &self,
+        db: &dyn Reader,
+        node: &Node,
+        (status, round): (&Status, Round),
+        now: Now,
+    ) -> RoundView {
+        let network = node.network();
+        let describe = || {
+            let judged = RoundDocument::describe(db, node, network, now.wall, round);
+            RoundView::new(judged, &MemberNames::of(network))
+        };
+        if node.sealed_state().registry.len() <= SHOWN_MEMBERS_MAX {
+            return describe();
+        }
+
+        let period = now.wall.0 / ROUND_VIEW_AGE_MS_MAX;
+        let key = (status.tip.point, status.seal.newest_index(), status.slot, period);
+        RoundView::clone(&self.round.get(key, describe))
     }
 }
 

@@ -7,7 +7,6 @@ use hypernode_core::report::facts::Facts;
 use hypernode_core::report::holder::{HolderStatus, RegisterTransaction};
 use hypernode_core::rules::registry::{Registry, WEIGHT_MAX};
 use hypernode_core::types::address::Address;
-use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Now;
 use hypernode_core::types::hex;
 use hypernode_core::types::network::Network;
@@ -146,16 +145,16 @@ impl<'a> AddressBook<'a> {
 /// the ledger does not know how the address is written, one of its nodes is named.
 pub fn describe_large_payees(
     network: &Network,
-    registered: &[Registered],
+    payees: &[LargePayee],
     ledger: &Registry,
 ) -> Vec<String> {
-    let describe = |payee: LargePayee| {
+    let describe = |payee: &LargePayee| {
         let text = wallet_text(network, ledger, &payee.reward, &[]);
         payee.describe(
             &text.unwrap_or_else(|| format!("the reward address of {}", payee.first_node)),
         )
     };
-    LargePayee::find(registered).into_iter().map(describe).collect()
+    payees.iter().map(describe).collect()
 }
 
 /// Reads an owner or a reward address, also in the form of the network's coin.

@@ -1,8 +1,7 @@
 //! The node's health for those who ask all day: the status line and the hourly history.
 //!
-//! Judging it takes several passes over the members, and they ask 18 times a minute. Among
-//! hundreds, that would cost several times the CPU time of all blocks and seals. So a large
-//! network's verdict is used again for a while, until a block comes. Requests of clients always get a new one.
+//! They ask 18 times a minute, which would be a large part of what a coin's idle board does. So a
+//! large network's verdict is used again for a while, until a block comes. Clients always get a new one.
 
 use std::cell::RefCell;
 use std::rc::Rc;

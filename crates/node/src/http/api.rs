@@ -107,6 +107,7 @@ pub const MEMORY_BYTES: usize = 2
     + hypernode_core::coin::registry::leavers::DEPARTURES_BYTES
     + crate::documents::public_list::MEMORY_BYTES
     + service::notices::MEMORY_BYTES
+    + super::page::COMPRESSED_BYTES_MAX
     + APPS_MEMORY_BYTES
     + login::MEMORY_BYTES;
 /// The part of [`MEMORY_BYTES`] that all applications share.

@@ -21,6 +21,9 @@ macro_rules! include_files {
 
 pub(crate) const PUBLIC_LIST_PATH: &str = "/masternodes";
 
+/// The memory of all files once they are compressed, which leaves less than half of each.
+pub(crate) const COMPRESSED_BYTES_MAX: usize = 192 * 1024;
+
 /// The name and the content of each file that is served.
 static FILES: &[(&str, &str)] = include_files![
     "advice.js",

@@ -62,12 +62,12 @@ impl Changes {
     /// Follows the node's health until the process ends. A stream that breaks counts as a change, so
     /// the service polls as usual while the node is down.
     #[allow(clippy::disallowed_methods, reason = "the client of the API blocks")]
-    pub(super) fn follow(api: ApiClient) -> Changes {
+    pub(super) fn follow(api: ApiClient, sends_alerts: bool) -> Changes {
         let (wake, changes) = channel::bounded(1);
         let listen = move || {
             while !wake.is_closed() {
                 let mut last = None;
-                let _: Failure = api.follow_health(REST_SECONDS, |event| {
+                let _: Failure = api.follow_health(REST_SECONDS, sends_alerts, |event| {
                     if last.replace(event.digest) != Some(event.digest) {
                         // A full channel wakes the service already.
                         let _ = wake.try_send(());

@@ -9,6 +9,7 @@ use hypernode_base::text::output::{escape_path, shell_quote};
 use hypernode_base::text::progress::Progress;
 use hypernode_core::coin::registry::leavers::find_entry;
 use hypernode_core::coin::registry::ledger::LedgerFollower;
+use hypernode_core::coin::registry::payees::LargePayee;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Timestamp;
@@ -131,7 +132,11 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
     let mut registered = Vec::from_iter(follower.registry().by_owner().copied());
     registered.sort_by_key(|entry| entry.address);
     Ok(Ledger {
-        large_payees: describe_large_payees(network, &registered, follower.registry()),
+        large_payees: describe_large_payees(
+            network,
+            &LargePayee::find(&registered),
+            follower.registry(),
+        ),
         registered,
         height,
         newest_mined_at: newest,

@@ -100,6 +100,11 @@ impl WaitingRecords {
         turns.into_iter().map(|(_, id)| id).collect()
     }
 
+    /// The rounds of the records that wait, apart from those of refused writers.
+    pub(crate) fn rounds(&self) -> impl Iterator<Item = Round> {
+        self.unrefused_queues().flat_map(|(_, queue)| queue.records.values().map(|it| it.0))
+    }
+
     /// The records that no block of this round or the next can hold.
     pub(crate) fn expired_or_early(&self, now: Round) -> impl Iterator<Item = TxId> + '_ {
         let all = self.senders.values().flat_map(|queue| queue.records.values());

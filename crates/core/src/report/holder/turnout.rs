@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use super::HolderInputs;
+use crate::coin::registry::payees::LargePayee;
 use crate::report::held_back::is_held_back;
 use crate::rules::beats::Beats;
 use crate::rules::voters;
@@ -22,6 +23,7 @@ pub(crate) struct KeptCounts {
     turnout: Memo<Exceptions, Turnout>,
     /// The tickets of all members in a round.
     pub(super) tickets: Memo<(SealRef, Round), u64>,
+    pub large_payees: Memo<SealRef, Vec<LargePayee>>,
 }
 
 /// A seal, and all that this node knows better than it.

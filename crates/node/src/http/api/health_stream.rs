@@ -8,7 +8,7 @@ use hypernode_core::report::health::Verdict;
 use hypernode_core::types::clock::{Monotonic, Now};
 use hypernode_core::types::hash::{Hash, hash};
 
-use super::access::AuthorizedClient;
+use super::access::{Access, AuthorizedClient};
 use super::error::ApiError;
 use super::request::ApiRequest;
 use super::service::ApiState;
@@ -25,19 +25,20 @@ const SILENCE_SECONDS_MAX: u64 = 300;
 pub(crate) struct HealthStream {
     client: AuthorizedClient,
     pub silence_ms_max: u64,
+    /// Whether the client is the owner's alert service, which polls only rarely while it listens.
+    is_alert_service: bool,
     /// The last event, and when it is to be repeated.
     sent: Option<(HealthEvent, Monotonic)>,
 }
-
-/// The newest event, which all streams share, and until when it holds.
-pub(super) type SharedEvent = Option<(HealthEvent, Monotonic)>;
 
 impl HealthStream {
     pub(crate) fn open(request: &ApiRequest<'_>) -> Result<HealthStream, ApiError> {
         let query = &request.query;
         let seconds =
             query.bounded_number("every", SILENCE_SECONDS_DEFAULT, SILENCE_SECONDS_MAX)?;
-        Ok(HealthStream { client: request.client, silence_ms_max: seconds * 1_000, sent: None })
+        let client = request.client;
+        let is_alert_service = query.number("sends") > Some(0) && client.access == Access::Owner;
+        Ok(HealthStream { client, silence_ms_max: seconds * 1_000, is_alert_service, sent: None })
     }
 
     /// Waits for the next event. `None` if the client's token has been revoked.
@@ -50,6 +51,11 @@ impl HealthStream {
 
             let now = handle.now();
             let (event, holds_until) = present_event(service, now);
+            let has_polled = |node: &Node| node.watchers().has_client(now.mono);
+            if self.is_alert_service && handle.engine().node().is_ok_and(has_polled) {
+                handle.alert_service.on_poll(holds_until);
+            }
+
             if self.sent.is_none_or(|(sent, repeat_at)| sent != event || now.mono >= repeat_at) {
                 self.sent = Some((event, period_end(now.mono, self.silence_ms_max)));
                 let json = serde_json::to_string(&Document::new(HealthEvent::SCHEMA, event));

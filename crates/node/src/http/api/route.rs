@@ -57,7 +57,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("Whether the node is well"),
         get("/v1/health/stream", Read, HealthStream)
             .summary("The node's health as server-sent events, so that nobody needs to poll")
-            .numeric_options(&["every"])
+            .numeric_options(&["every", "sends"])
             .media_type(stream::MEDIA_TYPE),
         get("/metrics", Access::None, Sync(metrics::render))
             .summary("Metrics for Prometheus")

@@ -17,7 +17,6 @@ use smol::lock::Semaphore;
 
 use super::change_state::NodeChange;
 use super::error::ApiError;
-use super::health_stream::SharedEvent;
 use super::history::StatusHistory;
 use super::login::Login;
 use super::{ApiContext, MountedApp, NodeHandle};
@@ -27,7 +26,7 @@ use crate::disk::restore_file::PendingRestore;
 use crate::disk::tokens::TokenFile;
 use crate::disk::{ledger, update_status};
 use crate::documents::public_list::PublicList;
-use crate::documents::{KeptCounts, SharesDocument};
+use crate::documents::{HealthEvent, KeptCounts, SharesDocument};
 use crate::engine::Engine;
 use crate::health;
 use crate::health::machine::MachineHealth;
@@ -49,7 +48,7 @@ mod traffic;
 /// The most long-lived connections, such as streams and writers that wait for a seal.
 pub(crate) const LONG_LIVED_CONNECTIONS_MAX: usize = 256;
 /// The most long bodies with records that are read at the same time. Further writers wait.
-pub(crate) const CONCURRENT_LONG_BODIES_MAX: usize = 4;
+pub(crate) const CONCURRENT_LONG_BODIES_MAX: usize = 3;
 /// No client gets a health report whose problems were looked for longer ago than this.
 const HEALTH_AGE_MS_MAX: u64 = 2_000;
 
@@ -85,7 +84,8 @@ pub struct ApiState {
     last_round_seal_index: Cell<u64>,
     seal_signal: Signal,
     pub(super) counts: KeptCounts,
-    pub(super) health_event: Cell<SharedEvent>,
+    /// The newest event of the streams of health, and until when it holds.
+    pub(super) health_event: Cell<Option<(HealthEvent, Monotonic)>>,
     /// When the problems in the health reports were last looked for.
     health_checked_at: Cell<Monotonic>,
 }

@@ -28,9 +28,9 @@ impl AlertServiceLink {
         }
     }
 
-    /// Notes a poll of the owner's service.
+    /// Notes that the owner's service has polled, or listens until this time.
     pub(crate) fn on_poll(&self, now: Monotonic) {
-        self.present_until.set(now.plus(GONE_AFTER_MS));
+        self.present_until.set(self.gone_at().max(now.plus(GONE_AFTER_MS)));
     }
 
     /// When the owner's service counts as gone, unless it polls again.
