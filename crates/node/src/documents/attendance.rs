@@ -3,7 +3,8 @@
 //! It is kept until a seal comes, or until this node learns something about a member that the seal
 //! does not say. So such an answer costs the same in a network of any size.
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use hypernode_core::node::Node;
@@ -43,6 +44,9 @@ pub(crate) struct Attendance {
     counts: [usize; 4],
     /// Whether the others could seal without this node, and still spare any one of them.
     pub is_own_node_spare: bool,
+    /// What the removal of a member would mean, by its address, once somebody has asked. That is this
+    /// node, and those about whom a decision is open.
+    pub(super) removal_warnings: RefCell<BTreeMap<String, Option<String>>>,
 }
 
 impl KeptAttendance {
@@ -82,7 +86,8 @@ impl Attendance {
             }
         }
 
-        Attendance { connected, voters, counts, is_own_node_spare: can_spare_any(&others) }
+        let (is_own_node_spare, removal_warnings) = (can_spare_any(&others), RefCell::default());
+        Attendance { connected, voters, counts, is_own_node_spare, removal_warnings }
     }
 
     pub(crate) fn count_of(&self, state: MemberState) -> usize {

@@ -246,8 +246,16 @@ impl MembersDocument {
             return self.removal_warning(address, !self.public);
         }
 
-        let all = Vec::from_iter(&node.sealed_state().registry);
-        warn_of_removal(&describe_members(node, attendance, &all, now), address, !self.public)
+        let find = || {
+            let all = Vec::from_iter(&node.sealed_state().registry);
+            warn_of_removal(&describe_members(node, attendance, &all, now), address, !self.public)
+        };
+        attendance
+            .removal_warnings
+            .borrow_mut()
+            .entry(address.to_owned())
+            .or_insert_with(find)
+            .clone()
     }
 
     /// A warning if a cold key could not replace this node at present.
