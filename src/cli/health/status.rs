@@ -27,6 +27,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::text::plain;
 use hypernode_node::documents::{MemberNames, StatusDocument, TurnsDocument};
+use hypernode_node::host::clock::SystemClock;
 use hypernode_units::date;
 use hypernode_units::duration::{format_precise, words};
 use hypernode_units::number::format_count;
@@ -49,7 +50,7 @@ const DUTIES_SHOWN: usize = 4;
 const MISSING_SHOWN: usize = 4;
 /// The most offences that are listed.
 const OFFENCES_SHOWN_MAX: usize = 5;
-/// How often `--follow` repeats itself.
+/// How often `--follow` wants a sign of life.
 const FOLLOW_SECONDS: u64 = 10;
 const HOUR_MS: u64 = 3_600_000;
 /// The width of the text after the labels.
@@ -63,7 +64,8 @@ pub(crate) struct StatusCommand {
     #[argh(switch)]
     pub watch: bool,
 
-    /// print a line with the health when it changes, and every 10 s. Ends if the node stops or hangs
+    /// print the health whenever it changes, and end if the node stops or hangs. With --json, print each
+    /// event of /v1/health/stream
     #[argh(switch)]
     pub follow: bool,
 
@@ -151,7 +153,9 @@ impl StatusCommand {
         let api = global.client()?;
         if self.follow {
             if self.watch || self.all || self.history || self.last.is_some() {
-                return Err(Failure::usage("--follow goes only with --json"));
+                return Err(Failure::usage(
+                    "--follow excludes --watch, --all, --history and --last",
+                ));
             }
             return Err(follow(&api, global.json, out));
         }
@@ -174,10 +178,13 @@ impl StatusCommand {
 }
 
 fn follow(api: &ApiClient, json: bool, out: &mut Output) -> Failure {
+    let mut last = None;
     let failure = api.follow_health(FOLLOW_SECONDS, false, |event| {
-        match json {
-            true => out.json("health_event", &event)?,
-            false => out.line(event.health.name())?,
+        if json {
+            out.json("health_event", &event)?;
+        } else if last.replace(event.health) != Some(event.health) {
+            let time = date::format_to_second(SystemClock::start().now().wall);
+            out.line(format_args!("{time}  {}", event.health.name()))?;
         }
         out.flush()
     });

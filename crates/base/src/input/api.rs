@@ -148,16 +148,23 @@ impl ApiClient {
         sends_alerts: bool,
         mut handle: impl FnMut(HealthEvent) -> Result<(), Failure>,
     ) -> Failure {
-        if let Err(failure) = self.require_local() {
-            return failure;
+        if self.remote.is_some() {
+            return Failure::usage("--follow needs the node's socket")
+                .action("over HTTP, read GET /v1/health/stream, for example with curl");
         }
 
         let sends = u8::from(sends_alerts);
         let path = format!("/v1/health/stream?every={every_seconds}&sends={sends}");
         let silence_max = Duration::from_secs(every_seconds) + EVENT_DELAY_MAX;
         let failure_of = |data: &str| parse(data).and_then(&mut handle).err();
-        client::follow_events(&self.socket, &path, silence_max, failure_of)
-            .unwrap_or_else(|error| self.unreachable_failure(&error))
+        match client::follow_events(&self.socket, &path, silence_max, failure_of) {
+            Ok(Some(failure)) => failure,
+            Ok(None) => {
+                Failure::new(Exit::Failed, "not_found", "this node is too old to be followed")
+                    .action("update it, or ask `hypernode status` from time to time")
+            }
+            Err(error) => self.unreachable_failure(&error),
+        }
     }
 
     /// Why no seal can be expected at present, if the node says so.

@@ -3,6 +3,7 @@
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 
+use zstd::bulk::Compressor;
 use zstd::zstd_safe::zstd_sys::ZSTD_ErrorCode::ZSTD_error_frameParameter_windowTooLarge;
 use zstd::zstd_safe::{DCtx, ErrorCode, InBuffer, OutBuffer, is_error_kind};
 
@@ -19,7 +20,13 @@ pub(crate) fn is_compressed(start: &[u8]) -> bool {
 
 /// Compresses `plain` into one zstd frame.
 pub(crate) fn compress_frame(plain: &[u8]) -> Vec<u8> {
-    zstd::bulk::compress(plain, LEVEL).expect("it fails only without memory")
+    let compress = || {
+        let mut compressor = Compressor::new(LEVEL)?;
+        // With it, `zstd -t` finds damage too.
+        compressor.include_checksum(true)?;
+        compressor.compress(plain)
+    };
+    compress().expect("it fails only without memory")
 }
 
 /// Decompresses a sequence of zstd frames. Unlike the library's reader, it tells damage

@@ -83,13 +83,14 @@ pub fn send_request(
 }
 
 /// Follows server-sent events on a node's socket, and passes the data of each to `handle` until that
-/// returns a value. Fails if the node refuses, ends the stream, or is silent for `silence_max`.
+/// returns a value. `None` if the node has no such stream. Fails if the stream ends, or is silent for
+/// `silence_max`.
 pub fn follow_events<T>(
     socket: &Path,
     path: &str,
     silence_max: Duration,
     mut handle: impl FnMut(&str) -> Option<T>,
-) -> Result<T, ClientError> {
+) -> Result<Option<T>, ClientError> {
     // With hyper, each event would also wake the thread of smol's reactor. That doubles the cost of
     // a process that does nothing else all day.
     let mut stream = connect(socket, silence_max)?;
@@ -97,12 +98,15 @@ pub fn follow_events<T>(
     stream.write_all(format!("GET {path} HTTP/1.1\r\nhost: hypernode\r\n\r\n").as_bytes())?;
 
     let mut lines = BufReader::new(stream).lines();
-    if !lines.next().transpose()?.is_some_and(|it| it.starts_with("HTTP/1.1 200")) {
-        return Err(ClientError::Malformed);
+    match lines.next().transpose()?.unwrap_or_default().split(' ').nth(1) {
+        Some("200") => {}
+        Some("404") => return Ok(None),
+        Some(_) | None => return Err(ClientError::Malformed),
     }
+
     for line in lines {
         if let Some(value) = line?.strip_prefix("data: ").and_then(&mut handle) {
-            return Ok(value);
+            return Ok(Some(value));
         }
     }
     Err(ClientError::NotRunning)
