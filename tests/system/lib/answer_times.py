@@ -21,8 +21,9 @@ from .commands import REPOSITORY
 # The streams never end. The others wait for a key-value store, which a coin's network does not have.
 SKIPPED_ROUTES = ("/v1/stream", "/v1/health/stream", "/v1/fresh", "/v1/snapshots", "/v1/kv")
 FOLLOWED = "/v1/members?followed=1&figures=0"
-COMMANDS = """status; duties; peers; members; members --search {start}; outages; payouts; rewards; notice; registry; read;
-round; seal; seal {index}; block {height}; blocks; headers; heights; tx {id}; mempool; address {address}; db check"""
+COMMANDS = """status; duties; peers; members; members --search {start}; outages; payouts; rewards; notice;
+registry; read; round; seal; seal {index}; block {height}; blocks; headers; heights; tx {id}; mempool;
+address {address}; db check"""
 # How often an open page asks for each of these on a coin's network, in seconds: see `useFacts` in home.js.
 PAGE_POLLS = {"/overview": 1, "/v1/status": 3, "/v1/backup": 10, "/v1/notices": 30, "/v1/update": 60, FOLLOWED: 60}
 REPEATS = 5
@@ -108,7 +109,8 @@ def count_page_files(node: Any) -> tuple[int, int]:
         size += len(body)
         text = (gzip.decompress(body) if body.startswith(b"\x1f\x8b") else body).decode()
         found = [f"/{it}" for it in re.findall(r'(?:src|href)="(page/[^"]+\.(?:js|css|svg))"', text)]
-        found += [f"{path.rpartition('/')[0]}/{it}" for it in re.findall(r'^(?:import .*|\}) from "\./([^"]+)"', text, re.M)]
+        imported = re.findall(r'^(?:import .*|\}) from "\./([^"]+)"', text, re.MULTILINE)
+        found += [f"{path.rpartition('/')[0]}/{it}" for it in imported]
         paths += [it for it in dict.fromkeys(found) if it not in paths]
     return len(paths), size
 
