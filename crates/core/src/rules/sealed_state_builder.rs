@@ -311,11 +311,7 @@ impl SealedStateBuilder {
             heard: Vec::new(),
             active_since,
             full_seals,
-            beacon: if self.has_only_non_beat_blocks() {
-                before.beacon
-            } else {
-                self.beacon.finish()
-            },
+            beacon: self.next_beacon(),
             commitments: commitments.map(|(key, value)| Commitment::from((*key, *value))).collect(),
             statements: statements.copied().collect(),
             offences: self.offences.iter().filter(provable).copied().collect(),
@@ -334,6 +330,15 @@ impl SealedStateBuilder {
         let weight_of = weight_lookup(&self.previous_seal, network);
         state.figures = self.figures.current_figures(network, weight_of, members);
         without_spare_room(state)
+    }
+
+    /// Only a beat renews the beacon.
+    fn next_beacon(&self) -> Hash {
+        if self.has_only_non_beat_blocks() {
+            self.previous_seal.state.beacon
+        } else {
+            self.beacon.finish()
+        }
     }
 
     /// Whether blocks were added, and none of them is in a round that is a beat.

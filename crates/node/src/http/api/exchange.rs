@@ -179,11 +179,8 @@ impl HttpExchange<'_> {
             if !body.is_empty() {
                 refuse_compressed(&head.headers)?;
             }
-            let query = Query::parse(
-                head.uri.query().unwrap_or(""),
-                &route.numeric_query_options,
-                &route.text_query_options,
-            )?;
+            let (numeric, text) = (&route.numeric_query_options, &route.text_query_options);
+            let query = Query::parse(head.uri.query().unwrap_or(""), numeric, text)?;
             let path_parameter = head.uri.path().rsplit('/').next().unwrap_or("");
             Ok(ApiRequest { service, handle, connection, client, path_parameter, query, body })
         };
@@ -213,16 +210,15 @@ impl HttpExchange<'_> {
             }
             Handler::Stream => {
                 let records = RecordStream::open(&request(Bytes::new())?, header("last-event-id"))?;
-                service.mark_long_lived(connection)?;
-                return Ok(Reply::Stream(Box::new(EventStream::Records(records))));
+                return self.start_stream(EventStream::Records(records));
+            }
+            Handler::HealthStream if head.method == Method::HEAD => {
+                HealthStream::open(&request(Bytes::new())?)?;
+                (StatusCode::OK, Vec::new())
             }
             Handler::HealthStream => {
                 let health = HealthStream::open(&request(Bytes::new())?)?;
-                if head.method == Method::GET {
-                    service.mark_long_lived(connection)?;
-                    return Ok(Reply::Stream(Box::new(EventStream::Health(health))));
-                }
-                (StatusCode::OK, Vec::new())
+                return self.start_stream(EventStream::Health(health));
             }
             Handler::Raw(handler) => {
                 let (status, media_type, answer) = handler(self, &head, incoming).await?;
@@ -239,6 +235,11 @@ impl HttpExchange<'_> {
             handle.request_tick();
         }
         Ok(Reply::Whole(status, route.media_type, body.into()))
+    }
+
+    fn start_stream(&self, events: EventStream) -> Result<Reply, ApiError> {
+        self.service.mark_long_lived(self.connection)?;
+        Ok(Reply::Stream(Box::new(events)))
     }
 
     async fn serve_page_file(&self, head: &Parts) -> Result<Reply, ApiError> {
