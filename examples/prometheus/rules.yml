@@ -175,7 +175,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Other blocks have replaced {{ $value }} blocks of the coin"
-          description: Run `hypernode maintainer` on a reader for the heights. See docs/operate/maintainer.md.
+          description: Run `hypernode maintainer` on a reader for the heights. See docs/maintainer/look-after.md.
 
       - alert: HypernodeReleaseExpiring
         # The latest date counts, since a reader may not have fetched a renewal yet.
@@ -192,7 +192,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} and other nodes trust different keys: {{ $labels.code }}"
-          description: Keep it running, and run `hypernode status` on it. See docs/operate/trust.md.
+          description: Keep it running, and run `hypernode status` on it. See docs/maintainer/trust.md.
 
       - alert: HypernodeMonitorDown
         # The homes have confirmed the failure already, so the rule need not wait. One alert for each monitor, however

@@ -11,7 +11,7 @@ mod usage;
 /// The code of the error and of the health reason.
 const CODE: &str = "left_out";
 const ADVICE: &str = "run a second node with the full build, which is hypernode's own package. See \
-    \"A coin's build\" in docs/start/install.md";
+    \"A coin's build\" in docs/operate/install.md";
 
 /// The failure of a command or an option that needs a side product.
 pub(crate) fn failure(what: &str) -> Failure {

@@ -143,8 +143,8 @@ fn reference_names_each_route() {
 
 #[test]
 fn each_route_needs_the_access_that_the_manual_names() {
-    let text = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/access.md"));
-    let section = text.split("# Who may ask what").nth(1).unwrap();
+    let text = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/access.md"));
+    let section = text.split("## Routes").nth(1).unwrap();
     let rows = section.lines().filter(|it| it.starts_with("| ")).skip(1);
     let rows = Vec::from_iter(rows.zip([Access::None, Read, WriteData, Write, Owner]));
 

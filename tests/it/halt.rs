@@ -95,7 +95,10 @@ fn halt_evidence_of_stopped_node_is_shown_and_can_be_cleared() {
     }
     assert!(shown.contains("2023-11-14 22:13:20Z, "), "{shown}");
     let advice = shown.lines().last().unwrap();
-    assert!(advice.ends_with("docs/operating.md#halt") && !advice.contains("clear"), "{advice}");
+    assert!(
+        advice.ends_with("docs/operate/sign-state.md#halt") && !advice.contains("clear"),
+        "{advice}"
+    );
     let json: Value = serde_json::from_str(&good(dir.path(), &["show", "--json"])).unwrap();
     assert_eq!((&json["schema"], &json["halted"]), (&"hypernode.halt/1".into(), &true.into()));
     let evidence = &json["evidence"];

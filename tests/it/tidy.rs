@@ -20,7 +20,7 @@ use source::{Source, repository};
 
 type Rule = fn(&[Source]) -> Vec<String>;
 
-const RULES: [(&str, Rule); 17] = [
+const RULES: [(&str, Rule); 18] = [
     ("circles", circle::circles),
     ("layers", layer::layers),
     ("core_words", core_word::core_words),
@@ -35,6 +35,7 @@ const RULES: [(&str, Rule); 17] = [
     ("sections", document::sections),
     ("links", document::links),
     ("cited_pages", document::cited_pages),
+    ("printed_links", document::printed_links),
     ("page_lines", document::page_lines),
     ("history", document::history),
     ("stops", document::stops),
@@ -120,10 +121,15 @@ fn document_samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
         ("links", "docs/x.md", "[a](../README.md#nowhere)", "[a](../README.md)"),
         ("cited_pages", "docs/x.md", "See docs/y.md.", "See docs/x.md."),
         ("page_lines", "docs/x.md", long, "# X"),
-        ("history", "docs/use/x.md", "It needs 0.2.0.", "0.2 ms to 10.0.2.0, with Imager 2.0.11"),
-        ("history", "docs/start/x.md", "hypernode_0.3.0-1.deb", env!("CARGO_PKG_VERSION")),
-        ("history", "docs/use/x.md", "the rules of version 0.3", "the rules of registration"),
-        ("history", "docs/use/x.md", "Rules\n2 allow it.", "It rules out 2."),
+        (
+            "history",
+            "docs/holder/x.md",
+            "It needs 0.2.0.",
+            "0.2 ms to 10.0.2.0, with Imager 2.0.11",
+        ),
+        ("history", "docs/friends/x.md", "hypernode_0.3.0-1.deb", env!("CARGO_PKG_VERSION")),
+        ("history", "docs/holder/x.md", "the rules of version 0.3", "the rules of registration"),
+        ("history", "docs/holder/x.md", "Rules\n2 allow it.", "It rules out 2."),
         ("history", "README.md", "after *the switch*", "after you switch it on"),
         (
             "stops",
@@ -137,7 +143,7 @@ fn document_samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
 #[test]
 fn each_rule_fails_on_a_bad_sample_and_only_on_it() {
     let long = "x();\n".repeat(LINES_MAX + 1);
-    let mut shown = BTreeSet::from(["circles", "dependencies", "sections"]);
+    let mut shown = BTreeSet::from(["circles", "dependencies", "printed_links", "sections"]);
     for (name, path, bad, good) in [samples(&long), document_samples(&long)].concat() {
         let (_, rule) = RULES.iter().find(|(rule, _)| *rule == name).expect("a rule");
         let run = |text: &str| rule(&[Source::new(path, text)]);

@@ -159,7 +159,7 @@ def test_coin_takes_only_the_keys_that_its_address_serves(maintainer):
 
 
 def test_holder_checks_the_wallet_tool_as_the_manual_says(maintainer):
-    manual = (Path(__file__).parents[2] / "docs/use/pow-ledger.md").read_text()
+    manual = (Path(__file__).parents[2] / "docs/holder/wallet.md").read_text()
     commands = re.findall(r"```sh\n(minisign.*?)```", manual, re.DOTALL)[0]
     signed = maintainer.read("www/1/release.toml")["wallet_sha256"]
     first, second, stranger = (f"set -e; cd www/1; {commands.replace('KEY', it)}" for it in maintainer.keys("abd"))

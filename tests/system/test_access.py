@@ -210,7 +210,7 @@ def start_nginx(network, servers):
 
 @needs_etcd
 def test_nginx_serves_tls_as_the_manual_says(network):
-    manual = dict(re.findall(r"(?s)```(\w+)\n(.*?)```", (REPOSITORY / "docs/use/tls.md").read_text()))
+    manual = dict(re.findall(r"(?s)```(\w+)\n(.*?)```", (REPOSITORY / "docs/programs/tls.md").read_text()))
     node = found_alone(network, **{key: tomllib.loads(manual["toml"])[key] for key in ("http", "etcd")})
     (node.directory / "conf.d").mkdir(exist_ok=True)
     (node.directory / "conf.d/tls.toml").write_text(manual["toml"])

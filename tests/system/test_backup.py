@@ -1,4 +1,4 @@
-"""All boards are lost, and the network comes back from one archive, by the steps of `docs/operate/backup.md`.
+"""All boards are lost, and the network comes back from one archive, by the steps of `docs/friends/recovery.md`.
 
 HYPERNODE_EVM names a `hypernode-evm` that is built already.
 """

@@ -1,4 +1,4 @@
-"""What docs/use/backup.md says about cold keys, with four real members.
+"""What docs/friends/backup.md says about cold keys, with four real members.
 
 A thief has ben's board, and later the card of his new board dies. Both times ben comes back with his cold key.
 """

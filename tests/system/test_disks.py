@@ -142,7 +142,7 @@ def test_node_loses_nothing_on_a_read_only_disk(network, net):
     run("mount", "-o", "remount,abort", disk)
     wait("the failure", 90, lambda: "Read-only" in failure(node))
     node.stop()
-    assert node.ask("sign-state", "show")["block"], "docs/operate/backup.md advises to take the sign state along"
+    assert node.ask("sign-state", "show")["block"], "docs/operate/move.md advises to take the sign state along"
     assert_makes_no_node(net, disk)
     assert_fails(IO_ERROR, *node.command("run"))
 

@@ -1,6 +1,6 @@
 """Sends the same bytes to the store's JSON API and to etcd 3.5, and compares the bytes that come back.
 
-The differences that the test allows are those in docs/use/key-value.md.
+The differences that the test allows are those in docs/programs/key-value.md.
 """
 
 import http.client

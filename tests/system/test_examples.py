@@ -1,4 +1,4 @@
-"""Runs the commands of docs/reference/api.md and the programs in examples/ against a node.
+"""Runs the commands of the API's two pages and the programs in examples/ against a node.
 
 Each answer must have just the fields that the page shows. With BLESS=1, the page's answers are written anew.
 """
@@ -16,6 +16,7 @@ from lib.commands import REPOSITORY, attempt, run
 from lib.waiting import wait
 
 PAGE, EXAMPLES = REPOSITORY / "docs/reference/api.md", REPOSITORY / "examples"
+DATA_PAGE = REPOSITORY / "docs/programs/api.md"
 COMMAND_AND_ANSWER = re.compile(r"```sh\n(.*?)\n```\n(?:\n```json\n(.*?)\n```\n)?", re.DOTALL)
 
 
@@ -67,10 +68,11 @@ def test_node_answers_as_the_page_shows(node):
         assert is_blessing or shown and has_same_shape(json.loads(shown), answer), f"{command} answers\n{fields}"
         return f"```sh\n{command}\n```\n\n```json\n{{\n{fields}\n}}\n```\n"
 
-    text, count = COMMAND_AND_ANSWER.subn(renew, PAGE.read_text())
-    assert count
-    if is_blessing:
-        PAGE.write_text(text)
+    for page in PAGE, DATA_PAGE:
+        text, count = COMMAND_AND_ANSWER.subn(renew, page.read_text())
+        assert count
+        if is_blessing:
+            page.write_text(text)
 
 
 def test_programs_append_records_and_verify_proofs(node):

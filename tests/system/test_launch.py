@@ -1,4 +1,4 @@
-"""The launch kit, as `docs/start/launch-by-hand.md` uses it: `network new`, `network check` and payout files."""
+"""The launch kit, as `docs/operate/launch-by-hand.md` uses it: `network new`, `network check` and payout files."""
 
 import json
 import os

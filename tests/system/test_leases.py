@@ -1,4 +1,4 @@
-"""A lease is renewed while other writes want more than its member's quota (`docs/use/key-value.md`)."""
+"""A lease is renewed while other writes want more than its member's quota (`docs/programs/key-value.md`)."""
 
 import contextlib
 from concurrent.futures import ThreadPoolExecutor

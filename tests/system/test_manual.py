@@ -1,4 +1,4 @@
-"""Follows the README and the pages of `docs/start/`, and types their shell examples as they stand there.
+"""Follows the README and the pages that set something up, and types their shell examples as they stand there.
 
 A page's story says who types which example, and does what the text between them asks for. It replaces only what a
 reader has to replace, such as `KEY`. An example that is neither in its page's story nor in `EXEMPT` fails the test.
@@ -16,7 +16,6 @@ from lib.manual import Example, Page, hypernode_arguments
 from lib.namespaces import PORT
 from lib.waiting import wait
 
-PAGES = ["README.md", *sorted(f"docs/start/{it.name}" for it in REPOSITORY.glob("docs/start/*.md"))]
 NEEDS_DOCKER = "needs Docker; tests/package/container runs the image's files"
 NEEDS_APT = "needs Debian's servers and an arm64 board; boards/boot-test installs the package"
 # For each page, the examples that cannot run here, and why.
@@ -24,12 +23,7 @@ EXEMPT = {
     "README.md": {
         "cargo test": "is a step of .ci/run",
     },
-    "docs/start/card.md": {
-        "scp hypernode_": "needs a board with Raspberry Pi OS",
-        "ssh anna@anna.local": "needs a board with Raspberry Pi OS",
-        "apt install": NEEDS_APT,
-    },
-    "docs/start/container.md": {
+    "docs/operate/container.md": {
         "docker load": NEEDS_DOCKER,
         "compose up": NEEDS_DOCKER,
         "hypernode status": NEEDS_DOCKER,
@@ -42,7 +36,7 @@ EXEMPT = {
         "hypernode db check": NEEDS_DOCKER,
         "compose start": NEEDS_DOCKER,
     },
-    "docs/start/install.md": {
+    "docs/operate/install.md": {
         "cargo install": "builds for ten minutes; tests/package/install installs with cargo",
         "apt full-upgrade": NEEDS_APT,
         "apt install": NEEDS_APT,
@@ -51,11 +45,15 @@ EXEMPT = {
         "timedatectl set-ntp": "needs systemd and a time server",
     },
 }
-# These need systemd and a coin. tests/package/booted-launch types them, and fails if it leaves an example out.
-BOOTED_PAGES = ["docs/start/launch.md", "docs/start/rehearse.md"]
+# tests/package/booted-launch and booted-payouts type the maintainers' pages, which need systemd and a coin.
+MANUAL = sorted(
+    f"docs/{part}/{it.name}"
+    for part in ("holder", "maintainer", "operate")
+    for it in REPOSITORY.glob(f"docs/{part}/*.md")
+)
 INVITATION, PUBLIC_KEY = r"hn1\S+", r"\b[0-9a-f]{64}\b"
 NETWORK_FILE, LEDGER = "/etc/hypernode/network.toml", "/srv/coin/ledger.db"
-OLD_NODE = "BrSKrY3mUyf9Cd9KYZqJmTgBnuT4Pt8xfn"
+OWNER, OLD_NODE = "b" * 56, "BrSKrY3mUyf9Cd9KYZqJmTgBnuT4Pt8xfn"
 BISMUTH_PYTHON = REPOSITORY / "target/bismuthclient/bin/python"
 DECODE_LINK = (
     "import json, sys; from bismuthclient.bismuthutil import BismuthUtil as B;"
@@ -81,7 +79,7 @@ class Computers:
     def with_package(self, name):
         computer = self.bare(name)
         computer.install_package()
-        computer.type(Page("docs/start/install.md").take("usermod"))
+        computer.type(Page("docs/operate/install.md").take("usermod"))
         return computer
 
 
@@ -161,27 +159,26 @@ def friends(page, computers):
     anna.type(page.take("members admit"))
     assert re.search(INVITATION, anna.type(page.take("invite --address")))
 
-    pc = computers.with_program("pc")
-    pc.start(page.take("--dir")).wait_for("until Ctrl-C")
-    pc.wait_for("anna", "cd village; hypernode members")
-
     def is_ben_a_member():
         return "ben" in [it["name"] for it in json.loads(ben.sh("hypernode members --json"))["members"]]
 
     wait("ben to be in", 240, is_ben_a_member, pause=5)
 
 
-def card(page, computers):
-    friend, board = computers.with_package("friend"), computers.bare("board")
-    friend.sh("sudo hypernode network new --for friends --name village --as ben")
-    board.install_package()
+def boards(page, computers):
+    board = computers.with_package("board")
     # No node is set up yet. The check calls that critical, and writes the report all the same.
     board.type(page.take("check --report"), ("ssh anna@anna.local ", ""), exit_code=2)
     assert "hypernode" in board.sh("cat report.txt")
 
-    board.type(page.take("usermod"))
-    board.type(page.take("hypernode join"), (INVITATION, re.search(INVITATION, friend.sh("hypernode invite"))[0]))
-    friend.wait_for(" anna", "hypernode members")
+
+def holder(page, computers):
+    server, board = computers.with_package("server"), computers.with_package("board")
+    line = launch_lone_founder(server)
+
+    assert "coin" in board.type(page.take("join --check"), ("LINE", line))
+    board.type(page.take("sudo hypernode join"), ("LINE", line))
+    register(page, server, board)
 
 
 def install(page, computers):
@@ -255,23 +252,22 @@ def launch_by_hand(page, computers):
         return json.loads(rewards)["to"]
 
     wait("rewards", 180, sealed_round, pause=3)
-    one.type(page.take("--from 0"))
+    pay = Page("docs/maintainer/payouts.md").take("--from 0")
+    one.type(pay)
     paid = sealed_round()
     wait("further seals", 180, lambda: sealed_round() > paid + 2, pause=3)
-    one.type(page.take("--payout"))
+    one.type(pay, (" --from 0", ""))
     assert len(list(one.home.glob("payouts/payout-*.csv"))) == 2
 
 
-def from_python(page, computers):
-    """The old node keeps its port and its registration, which is from before the network began."""
-    server, old = computers.with_package("server"), computers.with_package("old")
-    founder, owner, now = "a" * 56, "b" * 56, int(time.time())
-    old.start(Example(f"exec python3 -m http.server {PORT}"))
+def launch_lone_founder(server, *old_registrations):
+    """Starts a coin's network on whose ledger OWNER has the collateral, and returns its join line."""
+    founder, now = "a" * 56, int(time.time())
     for words in (
         f"new --at {now - 700}",
-        *(f"pay --to {it} --amount 10001" for it in (founder, owner)),
+        *(f"pay --to {it} --amount 10001" for it in (founder, OWNER)),
         f"mine --at {now - 650}",
-        f"register --owner {owner} --data 203.0.113.2:{PORT}:{OLD_NODE},source={owner}",
+        *(f"register --owner {OWNER} --data {it}" for it in old_registrations),
         f"mine --blocks 20 --at {now - 600} --spacing 1s",
     ):
         write_ledgers([server], words)
@@ -281,7 +277,30 @@ def from_python(page, computers):
     write_ledgers([server], f"register --owner {founder} --data {re.search(r'register, data (.+)', made)[1]}")
     server.start(Example(f"while sleep 1; do sudo hypernode pow-ledger mine {LEDGER}; done"))
     server.sh("test -e /run/service.pid || sudo systemctl start hypernode")
-    line = re.search(r"hnet1\w+", server.sh("hypernode network line"))[0]
+    return re.search(r"hnet1\w+", server.sh("hypernode network line"))[0]
+
+
+def register(page, server, board):
+    """Registers a board that has joined, and waits until it earns."""
+    board.wait_for("Not registered", "hypernode status || true")
+    command = page.take("registry register")
+    # The old dates make the ledger stale until a new block has come.
+    wait("a fresh ledger", 60, lambda: "would be accepted" in board.type(command, ("POW-ADDRESS", OWNER)))
+    shown = board.type(command, ("POW-ADDRESS", OWNER))
+    assert "refused" not in board.sh("hypernode status || true").lower()
+
+    sent = json.loads(run(BISMUTH_PYTHON, "-c", DECODE_LINK, re.search(r"bis://\S+", shown)[0]))
+    data = re.search(r"data +(\S+)", shown)[1]
+    assert sent == {"recipient": OWNER, "amount": "0", "operation": "hypernode:register", "openfield": data}
+    write_ledgers([server], f"register --owner {OWNER} --data {data}")
+    board.wait_for("Active", "hypernode status || true")
+
+
+def from_python(page, computers):
+    """The old node keeps its port and its registration, which is from before the network began."""
+    server, old = computers.with_package("server"), computers.with_package("old")
+    old.start(Example(f"exec python3 -m http.server {PORT}"))
+    line = launch_lone_founder(server, f"203.0.113.2:{PORT}:{OLD_NODE},source={OWNER}")
 
     (old.home / "config.txt").write_text("POW_LEDGER_DB=../../Bismuth/static/ledger.db\n")
     (old.home / "poswallet.json").write_text(json.dumps({"address": OLD_NODE, "privkey": "c2VjcmV0", "pubkey": "AA=="}))
@@ -292,17 +311,7 @@ def from_python(page, computers):
     assert "--listen" in old.sh(f"! sudo hypernode join {line}")
 
     old.type(page.take("hypernode join"), ("LINE", line))
-    old.wait_for("Not registered", "hypernode status || true")
-    register = page.take("registry register")
-    # The old dates make the ledger stale until a new block has come.
-    wait("a fresh ledger", 60, lambda: "would be accepted" in old.type(register, ("POW-ADDRESS", owner)))
-    shown = old.type(register, ("POW-ADDRESS", owner))
-    assert "refused" not in old.sh("hypernode status || true").lower()
-    sent = json.loads(run(BISMUTH_PYTHON, "-c", DECODE_LINK, re.search(r"bis://\S+", shown)[0]))
-    data = re.search(r"data +(\S+)", shown)[1]
-    assert sent == {"recipient": owner, "amount": "0", "operation": "hypernode:register", "openfield": data}
-    write_ledgers([server], f"register --owner {owner} --data {data}")
-    old.wait_for("Active", "hypernode status || true")
+    register(page, server, old)
     type_tables(page, server, old)
 
 
@@ -338,16 +347,18 @@ def write_ledgers(servers, words):
 
 STORIES = {
     "README.md": readme,
-    "docs/start/card.md": card,
-    "docs/start/devnet.md": devnet,
-    "docs/start/friends.md": friends,
-    "docs/start/from-python.md": from_python,
-    "docs/start/install.md": install,
-    "docs/start/launch-by-hand.md": launch_by_hand,
+    "docs/holder/boards.md": boards,
+    "docs/holder/start.md": holder,
+    "docs/devnet.md": devnet,
+    "docs/friends/start.md": friends,
+    "docs/holder/from-python.md": from_python,
+    "docs/operate/install.md": install,
+    "docs/operate/launch-by-hand.md": launch_by_hand,
 }
+PAGES = sorted({*STORIES, *EXEMPT})
 
 
-@pytest.mark.parametrize("path", [it for it in PAGES if it not in BOOTED_PAGES])
+@pytest.mark.parametrize("path", PAGES)
 def test_each_example_runs_or_is_exempt(path, computers):
     page = Page(path)
     for words in EXEMPT.get(path, {}):
@@ -366,7 +377,7 @@ def test_program_knows_all_commands_and_flags():
         return done.stderr if done.returncode else None
 
     assert refusal("status", "--wach") and refusal("db", "chek") and refusal("staus")
-    for page in map(Page, PAGES):
+    for page in map(Page, {*PAGES, *MANUAL}):
         commands = [it.command for it in page.examples] + page.quoted_in_prose()
         calls = [call for it in commands for call in hypernode_arguments(it.replace("KEY", "11" * 32))]
         assert not [(call, why) for call in calls if (why := refusal(*call))], page.path

@@ -20,7 +20,7 @@ def test_holder_answers_the_poll_of_the_manual_and_the_public_list_shows_it(netw
     def on(node, *words):
         return run(network.program, *words, "--config", network.directory / "devnet" / node)
 
-    manual = (REPOSITORY / "docs/use/notices.md").read_text()
+    manual = (REPOSITORY / "docs/maintainer/look-after.md").read_text()
     for command in re.findall(r"^hypernode (notice post .*)", manual, re.MULTILINE):
         confirm = re.search(r"notice confirm \w+", on("node-2", *shlex.split(command)))[0]
         wait("the other reader", 60, lambda confirm=confirm: confirm in on("node-3", "notice"))

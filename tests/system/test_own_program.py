@@ -1,4 +1,4 @@
-"""The Python example of docs/use/own-program.md, beside two members of a devnet."""
+"""The Python example of docs/programs/own-program.md, beside two members of a devnet."""
 
 import json
 import re
@@ -33,7 +33,7 @@ class Names:
 
 
 def test_page_shows_the_whole_file():
-    assert f"```python\n{EXAMPLE.read_text()}```" in (REPOSITORY / "docs/use/own-program.md").read_text()
+    assert f"```python\n{EXAMPLE.read_text()}```" in (REPOSITORY / "docs/programs/own-program.md").read_text()
 
 
 def test_two_members_agree_on_who_has_claimed_a_name(network):

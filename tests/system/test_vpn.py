@@ -1,4 +1,4 @@
-"""A network runs over WireGuard with no TCP port open, as `docs/operate/connectivity.md` says.
+"""A network runs over WireGuard with no TCP port open, as `docs/friends/addresses.md` says.
 
 Tailscale is WireGuard, too. It is not run here, but its addresses are used, and names like those of its MagicDNS.
 """

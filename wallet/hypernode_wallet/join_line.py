@@ -1,4 +1,4 @@
-"""Finds a join line in a text, and reads the network from it (docs/reference/join-line.md)."""
+"""Finds a join line in a text, and reads the network from it (docs/protocol/join-line.md)."""
 
 import hashlib
 import re

@@ -1,4 +1,4 @@
-"""The ledger file, which turns the coin's blocks into the rows that hypernode reads (docs/reference/ledger.md)."""
+"""The ledger file, which turns the coin's blocks into the rows that hypernode reads (docs/protocol/ledger.md)."""
 
 import sqlite3
 from decimal import Decimal

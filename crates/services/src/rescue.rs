@@ -1,4 +1,4 @@
-//! Starts a node whose files may be damaged (`docs/operate/damaged-card.md`).
+//! Starts a node whose files may be damaged (`docs/operate/repair.md`).
 //!
 //! The owner of a board may have only a phone, and may be away. So with `run --rescue`, a start that
 //! fails or dies does not end in an exit code. `examine` gathers the `facts` about each file, and

@@ -211,7 +211,7 @@ impl Server {
 pub fn require_package() -> Result<(), Failure> {
     if !is_service_config(Path::new(config::FILE)) {
         return Err(Failure::new(Exit::Missing, "no_package", "this needs the Debian package")
-            .action("install it, or see docs/start/launch-by-hand.md"));
+            .action("install it, or see docs/operate/launch-by-hand.md"));
     }
     if !rustix::process::geteuid().is_root() {
         return Err(Failure::new(Exit::Permission, "permission", "only root can set up a server")

@@ -1,5 +1,5 @@
 //! etcd's API v3 for a key space of the store: gRPC and the JSON gateway on one port
-//! (`docs/use/key-value.md`).
+//! (`docs/programs/key-value.md`).
 //!
 //! `server.rs` takes connections, `wire.rs` knows the two encodings, and `dispatch.rs` finds the
 //! code of each method. `plain.rs` has our own routes, and `backend.rs` the key space behind all of them.

@@ -1,5 +1,5 @@
 //! `hypernode-evm`: Ethereum's virtual machine on the order that the members of a network agree on
-//! (`docs/use/evm.md`).
+//! (`docs/programs/evm.md`).
 //!
 //! `chain.rs` is the program. It runs a transaction in `machine.rs`, on the accounts of `world.rs`,
 //! and adds it to `blocks.rs`. `rpc.rs` answers wallets.

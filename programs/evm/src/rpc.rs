@@ -1,5 +1,5 @@
 //! Ethereum's JSON-RPC: requests, batches, and which part answers each method
-//! (`docs/use/evm.md`). `reader.rs` explains which requests need a quorum.
+//! (`docs/programs/evm.md`). `reader.rs` explains which requests need a quorum.
 //!
 //! Answers follow the schemas of `ethereum/execution-apis`. An unknown block or transaction gets
 //! `null`, and so does a pruned one that is asked for by its hash. The tag `earliest` names the

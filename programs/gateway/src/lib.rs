@@ -1,5 +1,5 @@
 //! Writes to the key-value store exactly once and in order, from a machine that is no member
-//! (`docs/use/gateway.md`).
+//! (`docs/programs/gateway.md`).
 //!
 //! A [`Gateway`] gives each call the next number of its range, stores it on its own disk, and hands
 //! it to any member that answers. The key space runs each number once (`ranges.rs` in the runner),

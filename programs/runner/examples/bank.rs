@@ -1,4 +1,4 @@
-//! A bank: the smallest useful program (`docs/use/own-program.md`).
+//! A bank: the smallest useful program (`docs/programs/own-program.md`).
 //!
 //! `bank SOCKET` runs it beside the node with that socket, and answers each line of its input with
 //! one line:

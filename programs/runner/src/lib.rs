@@ -70,7 +70,7 @@
 //!
 //! # Further reading
 //!
-//! `docs/use/own-program.md` has the rules for programs, and `examples/bank.rs` is a complete one.
+//! `docs/programs/own-program.md` has the rules for programs, and `examples/bank.rs` is a complete one.
 //! *The switch* is the height at which a network adopts the rules of version 0.3, such as fuel.
 //! In the source, start with `space.rs`.
 

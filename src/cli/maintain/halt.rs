@@ -1,4 +1,4 @@
-//! `halt show|clear`: what stopped a node for good, and letting it go on (`docs/operate/halt.md`).
+//! `halt show|clear`: what stopped a node for good, and letting it go on (`docs/operate/sign-state.md`).
 
 use std::path::Path;
 
@@ -77,7 +77,7 @@ impl Show {
             Some(evidence) => print(evidence, out)?,
             None if document.unreadable => {
                 out.line("halted, and the record of it cannot be read: the node does not start.")?;
-                out.line("What to do: docs/operating.md#halt")?;
+                out.line("What to do: docs/operate/sign-state.md#halt")?;
             }
             None => out.line("not halted")?,
         }
@@ -135,7 +135,9 @@ fn print(evidence: &Evidence, out: &mut Output) -> Result<(), Failure> {
     }
 
     out.line("The node forges and votes no more. `halt show --json` has all the evidence: give it to the operators of")?;
-    out.line("the other members before you do anything. What to do: docs/operating.md#halt")
+    out.line(
+        "the other members before you do anything. What to do: docs/operate/sign-state.md#halt",
+    )
 }
 
 /// The node's data directory, if it has a database.

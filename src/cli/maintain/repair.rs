@@ -1,4 +1,4 @@
-//! `repair`: the page of a node that cannot start, as a command (`docs/operate/damaged-card.md`).
+//! `repair`: the page of a node that cannot start, as a command (`docs/operate/repair.md`).
 
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
@@ -21,8 +21,8 @@ use serde_json::json;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "repair")]
 pub(crate) struct Repair {
-    /// the backup file that the way `backup` reads, or that `download` writes. Its password is asked
-    /// for, or read from standard input
+    /// the backup file that the repair `backup` reads, or that `download` writes. Its password is
+    /// asked for, or read from standard input
     #[argh(option)]
     pub file: Option<PathBuf>,
 
@@ -31,7 +31,7 @@ pub(crate) struct Repair {
     pub yes: bool,
 
     /// the repair to make, such as fetch-chain; without it, they are only listed
-    #[argh(positional, from_str_fn(parse_way))]
+    #[argh(positional, arg_name = "repair", from_str_fn(parse_way))]
     pub way: Option<Way>,
 }
 

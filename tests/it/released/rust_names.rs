@@ -2,7 +2,7 @@
 
 #![allow(unused_imports, reason = "the check is that this file compiles")]
 
-// `docs/use/gateway.md`, and its example `count.rs`.
+// `docs/programs/gateway.md`, and its example `count.rs`.
 use hypernode_gateway::{Gateway, Options, Refusal, Server};
-// `docs/use/own-program.md`, and its example `bank.rs`.
+// `docs/programs/own-program.md`, and its example `bank.rs`.
 use hypernode_runner::{Call, Error, Fault, Node, Program, Space, State, topic};

@@ -125,6 +125,24 @@ pub fn cited_pages(files: &[Source]) -> Vec<String> {
     complaints
 }
 
+/// The pages and headings that the messages and units of 0.7.0 name are there.
+pub fn printed_links(files: &[Source]) -> Vec<String> {
+    const PAGES: &str = "[](operating.md#halt) [](start/from-python.md) [](use/evm.md) \
+        [](use/members.md#replace-a-lost-key) [](use/other-coins.md) [](use/payouts.md) \
+        [](operate/status.md) [](operate/storage.md) [](operate/trust.md) [](operate/updates.md) \
+        [](internals/releases.md#change-the-keys-or-the-address)";
+    const HEADINGS: &str = "a-cold-key after-a-clock-that-was-ahead if-all-databases-are-lost \
+        list-a-checkpoint log-in moving-a-node register-on-a-pow-ledger snapshots-of-programs";
+
+    let pages = files.iter().filter(|it| it.path.starts_with("docs/") && it.path.ends_with(".md"));
+    let headings: BTreeSet<String> = pages.flat_map(|page| anchors(&page.text)).collect();
+    let lost = HEADINGS.split(' ').filter(|heading| !headings.contains(*heading));
+
+    let mut complaints = links(&[Source::new("docs/released.md", PAGES)]);
+    complaints.extend(lost.map(|heading| format!("docs: no page has the heading {heading}")));
+    complaints
+}
+
 /// A page has one topic. Only the reference of the API and the changelog are long.
 pub fn page_lines(files: &[Source]) -> Vec<String> {
     let may_be_long = |path: &str| path.ends_with("/api.md") || path == "CHANGELOG.md";
@@ -139,9 +157,13 @@ const PAGE_LINES_MAX: usize = 400;
 /// The pages for newcomers describe today's product. They name no other release than this one, and
 /// no set of rules.
 pub fn history(files: &[Source]) -> Vec<String> {
-    const PLACES: [&str; 3] = ["README.md", "docs/start/", "docs/use/"];
+    const PLACES: [&str; 5] =
+        ["README.md", "docs/holder/", "docs/maintainer/", "docs/friends/", "docs/programs/"];
+    let is_for_newcomers = |page: &&Source| {
+        PLACES.iter().any(|it| page.path.starts_with(it)) && !page.path.ends_with("/upgrading.md")
+    };
     let mut complaints = Vec::new();
-    for page in files.iter().filter(|it| PLACES.iter().any(|place| it.path.starts_with(place))) {
+    for page in files.iter().filter(is_for_newcomers) {
         let text = page.text.to_lowercase();
         let words = text.split(|it: char| !it.is_alphanumeric() && it != '.');
         let mut previous = "";

@@ -32,7 +32,7 @@ def fill_in(example, *replacements):
 class Story:
     def __init__(self, work):
         self.work, self.machines, self.count, self.began = work, [], 0, time.monotonic()
-        self.rehearsal = Page("docs/start/rehearse.md")
+        self.rehearsal = Page("docs/maintainer/rehearse.md")
         self.coin_conf, options = re.findall(r"(?s)```text\n(.*?)```", self.rehearsal.text)
         # A script needs no ten minutes.
         self.regtest_options = " ".join(options.split()).replace("--start 10m", "--start 45s")
@@ -77,7 +77,7 @@ class Story:
         self.check_slips_and_own_ledger(new)
 
     def launch(self, *servers):
-        page, computer = Page("docs/start/launch.md"), self.computer
+        page, computer = Page("docs/maintainer/launch.md"), self.computer
         one, *others = servers
         server_key, restart_key = page.take("key new"), page.take("restart.pem")
         printed = [self.type(server, server_key) for server in others]
@@ -137,7 +137,7 @@ class Story:
 
     def replace(self, old):
         """The server dies just after a payout, which the new one must not pay again."""
-        page, computer = Page("docs/operate/servers.md"), self.computer
+        page, computer = Page("docs/maintainer/servers.md"), self.computer
         self.wait_for_payout(old, self.list_payouts()[-1][1] + 1)
         old.switch_off()
         [new] = self.boot(new=old.ip)

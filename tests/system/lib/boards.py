@@ -1,4 +1,4 @@
-"""Friends' boards in their homes, set up with the commands of `docs/start/friends.md`.
+"""Friends' boards in their homes, set up with the commands of `docs/friends/start.md`.
 
 Each board is a network namespace behind a home router of `internet.py`, which lets no connection in. It runs what the
 package runs: the node, and `hypernode watch`, which sends its alerts. A test gets a `Network` from the fixture:

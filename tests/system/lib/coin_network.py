@@ -1,4 +1,4 @@
-"""Makes a coin's network with `hypernode network new`, as `docs/start/launch-by-hand.md` says.
+"""Makes a coin's network with `hypernode network new`, as `docs/operate/launch-by-hand.md` says.
 
 A test that takes its network file from here gets the form that maintainers get today.
 """

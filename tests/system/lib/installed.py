@@ -300,7 +300,7 @@ class Installed:
             self.network.log(f"{self}: {self.trials[-1][2]}")
 
     def run_payer(self, options, python=sys.executable):
-        """The timer of `docs/use/payouts.md`, with these options."""
+        """The timer of `docs/maintainer/payouts.md`, with these options."""
         words = read_command("hypernode-pay@.service")
         words = [*words[words.index("autopay") : words.index("$OPTIONS")], *options]
         yield self.clock.now + MINUTE

@@ -1,4 +1,4 @@
-"""Launches a coin on the fast clock, as `docs/start/launch-by-hand.md` says and with every default."""
+"""Launches a coin on the fast clock, as `docs/operate/launch-by-hand.md` says and with every default."""
 
 import json
 import re

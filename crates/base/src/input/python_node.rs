@@ -11,7 +11,7 @@ const SETTINGS: [&str; 6] = [
     "MAX_CONNECT_TO",
     "AUTO_UPDATE",
 ];
-const GUIDE: &str = "docs/start/from-python.md says how to move over";
+const GUIDE: &str = "docs/holder/from-python.md says how to move over";
 
 /// What a text is and what to do, if it is one of those files. It may hold a key, so nothing of it is
 /// repeated.

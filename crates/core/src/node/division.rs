@@ -1,4 +1,4 @@
-//! Finds the way out when nodes follow different restarts (`docs/operate/restart.md`).
+//! Finds the way out when nodes follow different restarts (`docs/maintainer/restart.md`).
 //!
 //! A restart can come late, when the old voters have sealed on. Two can be sent for one seal, and a
 //! trust list can void one that some nodes follow. Each time there are two chains, and no node can

@@ -1,4 +1,4 @@
-//! The backup file: what it holds, and how a password protects it (`docs/internals/backup-file.md`).
+//! The backup file: what it holds, and how a password protects it (`docs/protocol/backup-file.md`).
 //!
 //! [`Backup`] is the one list of what it holds. The node and the rescue page both fill in each field,
 //! and `restore_file::unpack` takes each one for all ways of restoring. None of them uses `..`, so a

@@ -1,5 +1,5 @@
 //! The join line: the file of a public network as one word, for a web site or a chat
-//! (`docs/reference/join-line.md`).
+//! (`docs/protocol/join-line.md`).
 //!
 //! An invitation only names a network, and a member has to supply the rest. A join line must also
 //! work before the launch, and years after its author has left. So it holds the network itself.

@@ -189,7 +189,7 @@ pub fn tool_options(coin: &Coin, line_or_file: &str) -> String {
     format!("{node}--network {line_or_file}")
 }
 
-/// The payload of a registration (`docs/reference/ledger.md`).
+/// The payload of a registration (`docs/protocol/ledger.md`).
 fn encode_payload(
     network: &Network,
     node: &Address,

@@ -1,4 +1,4 @@
-//! The old database, written out whole as JSON lines (`docs/operate/upgrading.md`).
+//! The old database, written out whole as JSON lines (`docs/friends/upgrading.md`).
 //!
 //! It has one tree. A key begins with its area; in the area of the chain follow the height, the
 //! kind of row, and the hash of the block. So the rows of one height come together: which block is

@@ -1,5 +1,5 @@
 //! Tries every short sequence of what can go wrong around a restart, and checks that each has a way
-//! out (`docs/operate/restart.md`).
+//! out (`docs/maintainer/restart.md`).
 //!
 //! Four members run the shipped core. A cut has divided them into two pairs, and seals have stopped.
 //! Then come three [`Step`]s. Afterwards the cut ends, a keeper does what the command says, and

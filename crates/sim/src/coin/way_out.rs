@@ -1,4 +1,4 @@
-//! What a keeper does who has read `docs/operate/restart.md`: runs `network restart` when a node
+//! What a keeper does who has read `docs/maintainer/restart.md`: runs `network restart` when a node
 //! advises it, and does what the command says. The keeper knows nothing else, apart from what
 //! anybody can see by asking other nodes for their status.
 

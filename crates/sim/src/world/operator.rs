@@ -1,4 +1,4 @@
-//! What operators do after faults that no node can recover from alone (`docs/operate/recovery.md`).
+//! What operators do after faults that no node can recover from alone (`docs/friends/recovery.md`).
 //!
 //! Voters sign a seal and keep its block; then the databases of all who had both are replaced by
 //! older copies. Their votes bind them to a block that nobody has any more, so this index is never

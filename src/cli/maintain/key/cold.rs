@@ -194,7 +194,7 @@ fn own_cold_key(known: &MembersDocument) -> Result<Option<ColdKeyDocument>, Fail
 
 fn cold_key_mismatch_failure(present: &ColdKeyDocument) -> Failure {
     failed("has_cold_key", format!("this member has the cold key {}", present.public_key)).action(
-        "only that key can name another: give its file with --old. If it is lost or not yours, see docs/use/members.md#replace-a-lost-key",
+        "only that key can name another: give its file with --old. If it is lost or not yours, see docs/friends/members.md#replace-a-lost-key",
     )
 }
 

@@ -1,4 +1,4 @@
-//! `members gone`: goes on without voters that will never come back (`docs/operate/recovery.md`).
+//! `members gone`: goes on without voters that will never come back (`docs/friends/recovery.md`).
 //!
 //! No seal can come then, so nothing can be decided by votes. Each owner who stays tells the own
 //! node instead. The node computes a checkpoint that brings new voters, the same one on every node,

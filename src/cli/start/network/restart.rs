@@ -1,5 +1,5 @@
 //! `network restart`: names new voters for all nodes at once, with the restart keys
-//! (`docs/operate/restart.md`).
+//! (`docs/maintainer/restart.md`).
 //!
 //! A running node drafts the restart, and the keys sign it. They may be with several people, so a
 //! file can carry it from one to the next. A signed restart halts every node that has sealed since,

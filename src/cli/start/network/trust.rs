@@ -1,5 +1,5 @@
 //! `network trust`: replaces readers, restart keys and hosts on all nodes at once
-//! (`docs/operate/trust.md`).
+//! (`docs/maintainer/trust.md`).
 //!
 //! A node gives the next list without changes, the options edit it, and the keys sign it. As with a
 //! restart, a file can carry it from one keeper to the next, and each one's node checks it.

@@ -47,11 +47,11 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .check(checks::observer_hint)
         .follows_from_restore(),
     task("applicants", "Somebody wants to join")
-        .when("a [request to join](../use/members.md) waits for your vote")
+        .when("a [request to join](../friends/members.md) waits for your vote")
         .shown_as(Silent)
         .check(checks::applicants_hint),
     task("upgrade_ready", "The network can switch to newer rules")
-        .when("the members could [upgrade the network](../operate/upgrading.md#upgrade-to-rules-2)")
+        .when("the members could [upgrade the network](../friends/upgrading.md#upgrade-to-rules-2)")
         .advice(
             "With them, writes are final sooner and cards last longer. The change is for good, \
              and the members vote on it.",
@@ -79,7 +79,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
     starting("join_unknown", "Looking for your friends")
         .when(
             "no member has said [where the request \
-             stands](../use/members.md#where-a-request-stands). All `join_` codes are only hints \
+             stands](../friends/members.md#where-a-request-stands). All `join_` codes are only hints \
              on a network that anybody may read",
         )
         .advice(

@@ -26,7 +26,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
     task("bare_address", "A new internet address would split the network")
         .when(
             "the homes have neither [a name nor a common \
-             mailbox](../operate/connectivity.md#when-an-address-changes)",
+             mailbox](../friends/addresses.md#when-an-address-changes)",
         )
         .link("Choose how they find each other", "#/settings/reconnect")
         .alerts()

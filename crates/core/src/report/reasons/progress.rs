@@ -66,13 +66,13 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .while_starting("It is looking for the other members.")
         .stops_seals(),
     degraded("line_down", "Your internet is down")
-        .when("the node has [tested its line](../use/outages.md#a-board-tests-its-own-line), and no server answers")
+        .when("the node has [tested its connection](../friends/outages.md#a-board-tests-its-own-connection), and no server answers")
         .advice(
             "Check your router, and the cable of this board. It goes on by itself when the \
              internet is back.",
         ),
     degraded("members_unreachable", "No other home answers")
-        .when("no other member is connected, although the node's own line works")
+        .when("no other member is connected, although the node's own internet works")
         .advice(
             "Your board and your internet work. The power or the internet may be off at the other \
              end, or an address has changed. This board keeps trying.",
@@ -89,7 +89,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
         ),
     degraded("sealed_ahead", "A future round is sealed")
         .when(
-            "[a clock was ahead](../operate/recovery.md#after-a-clock-that-was-ahead), or ours is \
+            "[a clock was ahead](../friends/recovery.md#after-a-clock-that-was-ahead), or ours is \
              behind",
         )
         .event(SealLate)
@@ -97,7 +97,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .stops_seals(),
     degraded("prepared_ahead", "A future round is partly sealed")
         .when(
-            "[a clock was ahead](../operate/recovery.md#after-a-clock-that-was-ahead), or ours is \
+            "[a clock was ahead](../friends/recovery.md#after-a-clock-that-was-ahead), or ours is \
              behind",
         )
         .event(SealLate)

@@ -5,7 +5,7 @@ use crate::report::facts::Facts;
 
 pub(super) const ROWS: &[ReasonKind] = &[
     warning("registration_refused", "The registration was refused")
-        .when("the ledger has [refused](../use/pow-ledger.md#if-it-is-refused) its registration")
+        .when("the ledger has [refused](../holder/start.md#if-it-does-not-count) its registration")
         .alerts_at_once(),
     warning("registration_ended", "The registration has ended")
         .when("the collateral was spent, or the node was unregistered, removed or voided")
@@ -14,10 +14,10 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .when("the registered owner or reward address is not the one that you have given")
         .alerts_at_once(),
     warning("registry_full", "This board waits for a place")
-        .when("the node is registered, but [the network is full](../use/pow-ledger.md#if-the-network-is-full)")
+        .when("the node is registered, but [the network is full](../holder/start.md#if-it-does-not-count)")
         .alerts(),
     warning("not_heard", "This board earns nothing")
-        .when("two heartbeats in a row have not [counted](../use/pow-ledger.md#turns-and-shares)")
+        .when("two heartbeats in a row have not [counted](../holder/earnings.md#shares)")
         .alerts(),
     suggestion("registration_moved", "This board has another IP than it has registered")
         .when("on a network of the older form, the registered IP is no longer the node's. It earns all the same")
@@ -34,7 +34,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
     warning("coin_reorganised", "The coin's chain was reorganised")
         .when(
             "on a reader, for a day: other blocks have [replaced at least \
-             six](../operate/maintainer.md#a-deep-reorganisation), which took at least ten minutes to mine",
+             six](../maintainer/look-after.md#a-deep-reorganisation), which took at least ten minutes to mine",
         )
         .check(reorganisation_hint)
         .alerts_at_once()
@@ -61,7 +61,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .when("the readers or a seal contradict the registry that this node knows")
         .alerts(),
     warning("quorum_thin", "The network is near a standstill")
-        .when("some voters are silent, and [few more may fail](../use/pow-ledger.md#the-quorum)")
+        .when("some voters are silent, and [few more may fail](../concepts.md#why-more-than-two-thirds)")
         .alerts()
         .about_network()
         .after_rounds(6)

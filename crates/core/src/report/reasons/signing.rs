@@ -6,7 +6,7 @@ use crate::report::health::Health::Halted;
 
 pub(super) const ROWS: &[ReasonKind] = &[
     row(Halted, "halted", "This board has halted")
-        .when("the node saw a contradiction, and [waits for you](../operate/halt.md)")
+        .when("the node saw a contradiction, and [waits for you](../operate/sign-state.md#halt)")
         .advice(
             "It saw the network contradict itself, and has stopped to be safe. Tell the other \
              members, and keep its card as it is.",
@@ -29,7 +29,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
         )
         .follows_from_restore(),
     starting("restoring", "This board is taking its place again").when(
-        "the node comes from [a backup](../use/backup.md), and does not sign yet or lacks \
+        "the node comes from [a backup](../holder/dead-card.md), and does not sign yet or lacks \
              monitors. It is `degraded` if it still waits for somebody after half an hour",
     ),
     degraded("vote_needed", "The network may be waiting for this board")

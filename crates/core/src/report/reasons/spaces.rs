@@ -6,7 +6,7 @@ use super::kind::{ReasonKind, warning};
 pub(super) const ROWS: &[ReasonKind] = &[
     warning("space_down", "A key space is down")
         .when(
-            "the program of [a key space](../operate/status.md#key-spaces) does not run. If it \
+            "the program of [a key space](../programs/snapshots.md) does not run. If it \
              is the node's own store, the node is `degraded`",
         )
         .advice(
@@ -38,12 +38,12 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .alerts()
         .local(),
     warning("journal_damaged", "The disk of this board has damaged some data")
-        .when("the node has found [damage in its journal](../operate/storage.md#a-damaged-journal)")
+        .when("the node has found [damage in its journal](../operate/repair.md#the-database)")
         .advice("If this happens again, replace the card or the disk.")
         .alerts()
         .local(),
     warning("archive_failing", "The backup of this board fails")
-        .when("the last push to [the archive](../operate/backup.md#push-and-restore) has failed")
+        .when("the last push to [the archive](../operate/move.md#exports-and-archives) has failed")
         .alerts()
         .local(),
 ];

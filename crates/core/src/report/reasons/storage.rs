@@ -21,7 +21,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .alerts_at_once(),
     warning("database_damaged", "The database of this board is damaged")
         .when(
-            "a node with `--rescue` has [met damage](../operate/damaged-card.md) while it ran. It is \
+            "a node with `--rescue` has [met damage](../operate/repair.md) while it ran. It is \
              `storage_failed` while the damage stops its work",
         )
         .advice("Restart the board on its page, which then offers the repair.")
@@ -30,14 +30,14 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .alerts_at_once(),
     warning("file_damaged", "The card or disk of this board may be wearing out")
         .when(
-            "a [small file was damaged](../operate/storage.md#when-a-small-file-is-damaged), or the \
-             board has [repaired itself](../operate/damaged-card.md)",
+            "a [small file was damaged](../operate/repair.md), or the \
+             board has [repaired itself](../operate/repair.md)",
         )
         .event(Disk)
         .alerts_at_once(),
     warning("configuration_cut", "A part of this board's configuration is missing")
         .when(
-            "a file of a node with `--rescue` has [vanished or lost its end](../operate/damaged-card.md#damage-or-edit)",
+            "a file of a node with `--rescue` has [vanished or lost its end](../operate/repair.md#damage-or-edit)",
         )
         .advice("That may be damage, or an edit. Restart the board on its page, and choose.")
         .link("Restart and choose", "#/settings/restart")

@@ -5,7 +5,7 @@ use crate::report::{signing, trust};
 
 pub(super) const ROWS: &[ReasonKind] = &[
     warning("trust_divided", "The network's nodes are divided")
-        .when("nodes follow different [restarts](../operate/restart.md), or different trust lists. It is `degraded` if seals have stopped because of that")
+        .when("nodes follow different [restarts](../maintainer/restart.md), or different trust lists. It is `degraded` if seals have stopped because of that")
         .advice("Keep this board running. The network's maintainers can end this for everybody.")
         .alerts()
         .about_network()
@@ -13,7 +13,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .check(trust::division),
     degraded("restart_voided", "The network has gone on without this board")
         .when(
-            "the node is on [the losing side](../operate/restart.md#boards-on-the-losing-side) of a \
+            "the node is on [the losing side](../maintainer/restart.md#boards-on-the-losing-side) of a \
              restart, and must fetch the chain again. It is `halted` if the node has halted",
         )
         .alerts_at_once()
@@ -21,12 +21,12 @@ pub(super) const ROWS: &[ReasonKind] = &[
     warning("vote_ahead", "This board earns again later")
         .when(
             "the node has voted on seals that [a restart has \
-             undone](../operate/restart.md#boards-on-the-losing-side), and sends no heartbeats until \
+             undone](../maintainer/restart.md#boards-on-the-losing-side), and sends no heartbeats until \
              the network has as many again",
         )
         .check(signing::vote_ahead),
     warning("trust_differs", "This board may need a newer join line")
-        .when("most connected members [trust other keys](../operate/trust.md#if-most-keys-are-lost), and no trust list leads there")
+        .when("most connected members [trust other keys](../maintainer/trust.md#if-most-keys-are-lost), and no trust list leads there")
         .advice("Take the line only from the coin's own site. The board keeps its registration.")
         .link("Paste a join line", "#/settings/line")
         .alerts()

@@ -59,7 +59,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
     task("left_out", "This build leaves out something that you have used")
         .when(
             "for two weeks, if the owner has used monitors or the key-value store, and the node \
-             now runs [a coin's build](../start/install.md#a-coins-build)",
+             now runs [a coin's build](../operate/install.md#a-coins-build)",
         )
         .event(Update)
         .alerts()
@@ -76,7 +76,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
     warning("release_expiring", "The release must be renewed")
         .when(
             "on a coin's reader, the publishers' newest release \
-             [expires](../internals/releases.md#renew-it) within 30 days",
+             [expires](../maintainer/releases.md#renew-it) within 30 days",
         )
         .event(Update)
         .alerts()
@@ -155,7 +155,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .alerts()
         .local(),
     warning("payouts_stopped", "The payouts have stopped")
-        .when("[unattended payouts](../use/payouts.md#pay-unattended) wait for a person, or no longer run")
+        .when("[unattended payouts](../maintainer/payouts.md#pay-unattended) wait for a person, or no longer run")
         .alerts()
         .local(),
     warning("payouts_overdue", "A payout is overdue")

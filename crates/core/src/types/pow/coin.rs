@@ -1,4 +1,4 @@
-//! The addresses of Bitcoin's relatives (`docs/use/other-coins.md`).
+//! The addresses of Bitcoin's relatives (`docs/maintainer/coins.md`).
 //!
 //! A registry's entry has 28 bytes each for the owner and the reward address. On such a coin they
 //! are hashes: of the collateral's outpoint, and of the script that is paid. No wallet knows these

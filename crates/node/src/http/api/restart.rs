@@ -1,5 +1,5 @@
 //! The routes with which the holders of the restart keys let a stalled network go on
-//! (`docs/operate/restart.md`).
+//! (`docs/maintainer/restart.md`).
 
 use hypernode_core::contract::event::{Input, Request};
 use hypernode_core::node::{Node, RestartRefusal, Sealing, Standstill};

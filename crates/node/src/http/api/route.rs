@@ -2,7 +2,7 @@
 //! paths in `docs/reference/openapi.json` all follow from it, and from the applications' tables.
 //!
 //! To add a route, write its handler, add a row, and name it in `docs/reference/api.md` and
-//! `docs/access.md`. Then run `BLESS=1 cargo test --lib openapi`, and fill in the new operation's
+//! `docs/reference/access.md`. Then run `BLESS=1 cargo test --lib openapi`, and fill in the new operation's
 //! examples and `$ref`s. Its types get their schemas from `tests/it/shapes/schemas.toml`.
 
 use std::pin::Pin;

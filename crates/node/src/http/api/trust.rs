@@ -1,5 +1,5 @@
 //! The routes with which the keepers of the restart keys replace readers, keys and hosts
-//! (`docs/operate/trust.md`).
+//! (`docs/maintainer/trust.md`).
 
 use hypernode_core::contract::event::Input;
 use hypernode_core::node::Consent;

@@ -1,4 +1,4 @@
-//! Operators list a checkpoint after a history that the seed draws (`docs/operate/recovery.md`,
+//! Operators list a checkpoint after a history that the seed draws (`docs/friends/recovery.md`,
 //! "When voters are gone for good").
 //!
 //! `recovery.rs` goes through these steps once, in a network that is otherwise well. But operators
