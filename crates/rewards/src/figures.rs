@@ -317,8 +317,11 @@ impl<'a> CountedRounds<'a> {
             if until == last { self.rounds } else { self.between(from.previous(), from, until) };
         // An admission takes effect after its round, and the next round is already planned by then.
         let admitted = member.since.next().next();
-        let is_founder =
-            || self.founders.get_or_init(|| founders(self.network)).contains(&member.address);
+        // A founder that has left and come back is admitted like anybody else.
+        let is_founder = || {
+            member.since <= self.network.first_round
+                && self.founders.get_or_init(|| founders(self.network)).contains(&member.address)
+        };
         let first = if admitted > from && is_founder() { member.since } else { admitted };
         let since_start =
             if first <= from { self.rounds } else { self.between(member.since, first, until) };
@@ -676,6 +679,9 @@ mod tests {
             |member| counted.of_member(&MemberFigures::new(address(member), Round(0)), Round(9));
 
         assert_eq!([ANNA, BEN].map(rounds), [10, 8]);
+
+        let returned = MemberFigures::new(address(ANNA), Round(3));
+        assert_eq!(counted.of_member(&returned, Round(9)), 5);
     }
 
     #[test]
