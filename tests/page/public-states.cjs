@@ -114,6 +114,7 @@ function earning(node) {
     decisions: [],
   };
   node["v1/payouts"] = payoutsOf(52);
+  node["v1/notices"] = { notices: [], postings: [] };
   node["v1/settings"] = {
     contact: "https://ntfy.sh/x",
     system_time_zone: "UTC",
