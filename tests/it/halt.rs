@@ -140,7 +140,7 @@ fn unreadable_halt_record_can_be_cleared() {
     let dir = directory();
     write_halt_record(dir.path(), vec![1, 2, 3]);
     let shown = good(dir.path(), &["show"]);
-    assert!(shown.contains("cannot be read") && shown.contains("operating.md#halt"), "{shown}");
+    assert!(shown.contains("cannot be read") && shown.contains("sign-state.md#halt"), "{shown}");
     let unreadable: Value = serde_json::from_str(&good(dir.path(), &["show", "--json"])).unwrap();
     assert_eq!((&unreadable["halted"], &unreadable["unreadable"]), (&true.into(), &true.into()));
     assert_eq!(unreadable["evidence"], Value::Null);

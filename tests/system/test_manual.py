@@ -377,7 +377,9 @@ def test_program_knows_all_commands_and_flags():
         return done.stderr if done.returncode else None
 
     assert refusal("status", "--wach") and refusal("db", "chek") and refusal("staus")
+    refused = []
     for page in map(Page, {*PAGES, *MANUAL}):
         commands = [it.command for it in page.examples] + page.quoted_in_prose()
-        calls = [call for it in commands for call in hypernode_arguments(it.replace("KEY", "11" * 32))]
-        assert not [(call, why) for call in calls if (why := refusal(*call))], page.path
+        calls = [call for it in commands for call in hypernode_arguments(re.sub(r"(\w+-)?KEY", "11" * 32, it))]
+        refused += [f"{page.path}: {why}" for call in calls if (why := refusal(*call))]
+    assert not refused, "".join(refused)

@@ -11,7 +11,7 @@ FENCED_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.DOTALL | re.MULTILINE
 NOT_SHELL = {"json", "text", "toml", "yaml"}
 # `hypernode` as the program of a command, and not as the name of a user, a service or a container.
 INVOCATION = re.compile(
-    r"(?:^|[&|;(] *)(?:sudo (?:-u \w+ )?|docker compose (?:exec|run --rm) \w+ )?hypernode ([^&|;)#]+)"
+    r"(?:^|[&|;(] *)(?:sudo (?:-u \w+ )?|docker compose (?:exec|run --rm) \w+ )?hypernode ([^&|;)#<>]+)"
 )
 
 
