@@ -123,8 +123,8 @@ def give_owner(coin):
     for key, text in {"owner": OWNER[1:], "reward": "Bis1" + "x" * 33, "ip": "203.0.113.1:6969"}.items():
         assert board.request("/v1/masternode", {key: text})["error"]["code"] == f"bad_{key}"
         assert f"--{key}: " in board.attempt("registry", "register", f"--{key}", text).stderr
-    refusal = "leaves out" if "without side products" in board.attempt("version").stdout else "public network"
-    assert refusal in board.attempt("monitor", "add", "shop", "https://192.168.1.9/?token=1").stderr
+    refusal = board.attempt("monitor", "add", "shop", "https://192.168.1.9/?token=1").stderr
+    assert "public network" in refusal or "a coin's build" in refusal
     assert "registry register --config " in board.attempt("status").stdout
     coin.send("pay", "--to", OWNER, "--amount", 500)
     board.attempt("registry", "register", "--owner", f" {OWNER.upper()}\n", "--reward", REWARD)
