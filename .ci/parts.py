@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 # These variables change what a part checks, so its result counts only for a run with the same values.
-SETTINGS = ("PERCENT", "TEST_SEED", "HYPERNODE", "HYPERNODE_EVM")
+SETTINGS = ("PERCENT", "TEST_SEED", "HYPERNODE", "HYPERNODE_EVM", "SIDE_PRODUCTS")
 CLEANUP_SECONDS = 20
 POLL_SECONDS = 0.05
 

@@ -76,6 +76,7 @@ def test_holder_is_paid_by_the_page_alone(network, size, open_phone):
         coin.fund(board.name, 1)
         operation, data = holder.copy_transaction(phone)
         assert data == f"0.0.0.0:0:{stage.facts[board].address}"
+        stage.facts[board].registers_ip = False
         stage.note_registered(board, Registration(owner, owner, coin.send(board.name, operation, data)))
         # Turns are drawn. One of twelve gets none in 50 rounds less than once in a million times.
         holder.see_first_block(phone, network.rounds(55))

@@ -42,6 +42,8 @@ class Facts:
     stage: str = "not_sent"
     cause: str | None = None
     registration: Registration | None = None
+    # The page registers no IP address unless the holder asks for it.
+    registers_ip: bool = True
     weight: int = 1
     runs: bool = False
     # Whether it has ever run as a member.

@@ -35,7 +35,8 @@ def registration(board, stage):
     assert (answer["transaction"] is None) == facts.is_member, answer["transaction"]
     if facts.is_member:
         entry = [shown["entry"][key] for key in ("owner", "reward", "ip", "weight")]
-        assert entry == [facts.registration.owner, facts.registration.reward, board.router.ip, facts.weight]
+        ip = board.router.ip if facts.registers_ip else "0.0.0.0"
+        assert entry == [facts.registration.owner, facts.registration.reward, ip, facts.weight]
     else:
         assert answer["turn"]["at"] is None, answer["turn"]
     assert answer["warnings"] == []
