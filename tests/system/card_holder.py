@@ -117,7 +117,7 @@ def main(cleanup):
     say(f"the card has joined by a line of {len(line)} characters")
     holder.enter_owner(phone, owner, STEP_SECONDS)
     operation, data = holder.copy_transaction(phone, "ok", STEP_SECONDS)
-    assert data.startswith(f"{HOME_IP}:"), data
+    assert data.startswith("0.0.0.0:0:"), data
     coin.send("holder", operation, data)
     say("the holder has sent the transaction that the page shows")
     holder.see_first_block(phone, STEP_SECONDS)

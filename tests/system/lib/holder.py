@@ -33,12 +33,6 @@ def enter_owner(phone, address, seconds=60):
     phone.sees("[data-step=owner].done", address, seconds)
 
 
-def enter_ip(phone, ip):
-    """For a board whose peers do not tell it its public address."""
-    phone.type("#ip input", ip)
-    phone.tap("#ip button")
-
-
 def copy_transaction(phone, verdict="ok", seconds=60):
     """Waits until the page judges the transaction so, and returns its operation and data."""
     phone.sees(f"#transaction[data-verdict={verdict}]", seconds=seconds)
