@@ -27,6 +27,9 @@ ALARM_SECONDS_MAX = 5 * MINUTE
 GAP_SECONDS = 20 * MINUTE
 # After a boot or a new address, a node is healthy again within this time.
 RECOVERY_SECONDS = BOOT_SECONDS + TIME_SERVER_SECONDS + 2 * MINUTE
+TRIAL_ROUNDS_MAX = 4
+# A turn also has the trial's first half hour, and waits for the updater's timer and for machines that reboot.
+TURN_SLACK_SECONDS = 2 * HOUR
 
 
 @dataclass
@@ -86,6 +89,7 @@ class Story:
 
         clock.run_until(launch.origin + 16 * HOUR + self.draw.randrange(HOUR))
         self.world.publish(self.world.make_package(self.network.program, RELEASE))
+        self.released_at = clock.now
         clock.run_until(self.end)
 
     def start_payer(self):
@@ -233,7 +237,12 @@ class Story:
             assert Decimal(shown["received"]) in self.coin.received(holder.name)
 
     def check_release(self):
-        for machine in self.machines:
+        """So few members update one after another, so with long rounds the story ends before the last one's turn."""
+        turn_seconds = TRIAL_ROUNDS_MAX * self.launch.round_seconds + TURN_SLACK_SECONDS
+        updated = [it for it in self.machines if it.trials]
+        assert len(updated) >= min(len(self.machines), (self.end - self.released_at) // turn_seconds), updated
+
+        for machine in updated:
             assert [code for _, code, _ in machine.trials] == [0], machine.trials
             assert machine.installed_version() == RELEASE
 

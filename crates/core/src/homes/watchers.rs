@@ -51,6 +51,7 @@ use crate::types::version::FIRST_WATCHED_BY_READERS;
 use crate::types::watch::{Entrusted, Notice, Occasion, Sending, SendingReport, Told, WatchCall};
 use exposure::Exposure;
 use readers::ReaderWatchers;
+use statements::EarlyStatement;
 
 /// How much longer each watcher waits than the one before it.
 const WATCHER_STAGGER_MS: u64 = 60_000;
@@ -116,6 +117,8 @@ pub struct Watchers {
     /// The latest statements of each member, and when we received them. With this list each
     /// statement is passed on once, and nobody can make too many.
     recent_alert_reports: BTreeMap<PublicKey, Vec<(Monotonic, Told)>>,
+    /// Statements that were dated in our future when they came, by member and occasion.
+    early_statements: BTreeMap<(PublicKey, Occasion), EarlyStatement>,
     /// Members whose entries have changed. They are written to the database at the next check, so
     /// that no peer can cause a write with each of its messages.
     unsaved_members: BTreeSet<PublicKey>,
@@ -237,6 +240,7 @@ impl Watchers {
             has_heard_of_alarm: false,
             alerts_pending_since: BTreeMap::new(),
             recent_alert_reports: BTreeMap::new(),
+            early_statements: BTreeMap::new(),
             unsaved_members: BTreeSet::new(),
             client_expires_at: None,
             client_expected_by: now.plus(CLIENT_START_MS),
@@ -527,6 +531,7 @@ impl Watchers {
         self.recent_alert_reports.retain(|key, _| is_member(key));
         self.member_alert_channels.retain(|key, _| is_member(key));
         self.self_reliant.retain(|key| self.watched.contains_key(key));
+        self.early_statements.retain(|(key, _), _| self.watched.contains_key(key));
 
         let own = self.watched.entry(self.own_key).or_default();
         own.request.watchers.retain(is_member);
@@ -560,6 +565,7 @@ impl Watchers {
 
     /// Replaces watchers that are away. Returns whether a client that can send messages is running.
     pub fn tick(&mut self, ctx: &mut EventContext, presence: &Presence, peers: &Peers) -> bool {
+        self.accept_early_statements(ctx.now);
         if let Some(readers) = &mut self.readers {
             readers.track_isolation(ctx.now.mono, presence.is_alone());
         }

@@ -3,6 +3,10 @@
 //! Among friends a statement goes to everybody, since two watchers may not be connected. On a coin's
 //! network that would send each alarm to thousands. So there the readers stay connected and tell
 //! each other directly, and a board hears of its own statements when it visits.
+//!
+//! A board has no clock chip. After a power cut it often connects before a time server has answered,
+//! and all that was said meanwhile is dated in its future. It keeps those statements aside until its
+//! clock is set.
 
 use super::{TEST_ALERT_TIMEOUT_MS, Watched, Watchers};
 use crate::contract::event::PeerId;
@@ -11,7 +15,7 @@ use crate::contract::tables::Table;
 use crate::homes::presence::{AHEAD_MS, Identity, Presence, send, send_to_all};
 use crate::p2p::peers::{Peer, Peers};
 use crate::rules::sealed::SealedState;
-use crate::types::clock::DAY_MS;
+use crate::types::clock::{DAY_MS, Monotonic, Now};
 use crate::types::key::PublicKey;
 use crate::types::watch::{Occasion, Told, WatchMessage};
 
@@ -21,6 +25,22 @@ const ALERT_REPORTS_PER_WINDOW_MAX: usize = 32;
 const ALERT_REPORT_WINDOW_MS: u64 = 10 * 60_000;
 /// The most statements in a greeting, which must stay far below the peer's budget.
 const STATEMENTS_IN_GREETING_MAX: usize = 512;
+
+/// A statement that was dated in our future when it came.
+pub(super) struct EarlyStatement {
+    told: Told,
+    received_at: Monotonic,
+    /// Whether it came from a reader that stays connected, and so would also tell us of a later one.
+    is_from_connected_reader: bool,
+}
+
+impl EarlyStatement {
+    /// Whether our clock was behind, and has been set. Waiting alone never makes this true, or a
+    /// statement of a watcher whose clock was ahead would count when it is long out of date.
+    fn was_on_time(&self, now: Now) -> bool {
+        self.told.at.plus(now.mono.since(self.received_at)) <= now.wall.plus(AHEAD_MS)
+    }
+}
 
 impl Watchers {
     /// Records that our client has notified a member's owner, and tells the other watchers, so that
@@ -117,21 +137,20 @@ impl Watchers {
     ) -> bool {
         let now = ctx.now;
         let is_member = |key: &PublicKey| state.member(&network.address_of(key)).is_some();
-        if told.at > now.wall.plus(AHEAD_MS) || !is_member(&told.by) || !is_member(&told.member) {
+        if !is_member(&told.by) || !is_member(&told.member) {
             return true;
         }
 
-        let sender = peers.get(from).and_then(|peer| peer.key);
-        let is_from_reader =
-            sender.zip(self.readers.as_ref()).is_some_and(|(key, it)| it.is_reader(&key));
-        self.has_heard_of_alarm |=
-            is_from_reader && told.member == self.own_key && told.occasion == Occasion::Away;
+        let sender = peers.get(from);
+        let is_from_reader = sender.and_then(|it| it.key).is_some_and(|key| self.is_reader(&key));
+        let is_early = told.at > now.wall.plus(AHEAD_MS);
+        self.has_heard_of_alarm |= is_from_reader && !is_early && self.is_own_alarm(told);
 
         // What a reader says about one of ours is addressed to us. So is a board's own all-clear.
         let is_ours = told.member == self.own_key || self.request_of(&told.member).is_some();
         let is_own_word = self.readers.is_some() && told.by == told.member;
         let is_for_us_alone = is_from_reader && is_ours || is_own_word;
-        let is_skipped = match is_for_us_alone {
+        let is_skipped = match is_for_us_alone || is_early {
             true => !self.is_news(told),
             false => self.is_known_or_too_many(told, ctx),
         };
@@ -143,14 +162,15 @@ impl Watchers {
         if !told.is_signed(network, verifier) {
             return false;
         }
-        if self.is_news(told) {
-            let watched = self.watched.entry(told.member).or_default();
-            watched.told.insert(told.occasion, *told);
-            if told.member == self.own_key {
-                watched.forget_answered_test();
-            }
-            self.unsaved_members.insert(told.member);
+        if is_early {
+            let is_from_connected_reader = is_from_reader && sender.is_some_and(|it| !it.is_visit);
+            let early =
+                EarlyStatement { told: *told, received_at: now.mono, is_from_connected_reader };
+            self.early_statements.insert((told.member, told.occasion), early);
+            return true;
         }
+
+        self.store_if_news(told);
         if is_for_us_alone {
             return true;
         }
@@ -162,6 +182,40 @@ impl Watchers {
             send_to_all(ctx, peers, Some(from), WatchMessage::Told(*told));
         }
         true
+    }
+
+    /// Takes in the statements that came while our clock was behind.
+    pub(super) fn accept_early_statements(&mut self, now: Now) {
+        for (key, early) in std::mem::take(&mut self.early_statements) {
+            if !early.was_on_time(now) {
+                self.early_statements.insert(key, early);
+                continue;
+            }
+
+            self.store_if_news(&early.told);
+            if self.is_own_alarm(&early.told) {
+                // A reader may have ended the alarm since our visit, so we ask again.
+                self.has_heard_of_alarm |= early.is_from_connected_reader;
+                self.readers.iter_mut().for_each(|it| it.on_request_changed(now.mono));
+            }
+        }
+    }
+
+    fn store_if_news(&mut self, told: &Told) {
+        if !self.is_news(told) {
+            return;
+        }
+
+        let watched = self.watched.entry(told.member).or_default();
+        watched.told.insert(told.occasion, *told);
+        if told.member == self.own_key {
+            watched.forget_answered_test();
+        }
+        self.unsaved_members.insert(told.member);
+    }
+
+    fn is_own_alarm(&self, told: &Told) -> bool {
+        told.member == self.own_key && told.occasion == Occasion::Away
     }
 
     fn is_known_or_too_many(&mut self, told: &Told, ctx: &EventContext) -> bool {

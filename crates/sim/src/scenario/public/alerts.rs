@@ -73,6 +73,12 @@ impl Stage {
         self.run_for(2_000);
     }
 
+    /// Starts a host as a board without a clock chip starts after a power cut of this length.
+    fn start_with_clock_behind(&mut self, host: usize, ms: u64) {
+        self.world.step_clock(host, -(ms as i64));
+        self.world.start_at(host, self.world.now);
+    }
+
     fn alert_status(&self, host: usize) -> AlertStatus {
         self.world.status(host).and_then(|it| it.alerts).expect("it runs")
     }
@@ -172,6 +178,47 @@ fn owner_gets_one_alarm_from_a_reader_and_one_all_clear_from_the_board() {
         let [Sent { after_ms, by, occasion: Back, .. }] = sent[..] else { panic!("{sent:?}") };
         assert!(after_ms <= MINUTE_MS && by == board, "{sent:?}");
     }
+}
+
+#[test]
+fn owner_gets_one_all_clear_when_the_board_connects_before_its_clock_is_set() {
+    let mut stage = watched_crowd("late clock", 20, 5);
+    for board in [15, READERS[0]] {
+        stage.use_web_contact(board);
+        for clock_wait_ms in [MINUTE_MS, 6 * MINUTE_MS] {
+            stage.world.switch_off(board);
+            assert_eq!(events(&stage.watch(0..20, 10 * MINUTE_MS)), [(board, Away)]);
+
+            stage.start_with_clock_behind(board, 10 * MINUTE_MS);
+            let mut sent = stage.watch(0..20, clock_wait_ms);
+            stage.world.step_clock(board, 10 * MINUTE_MS as i64);
+            sent.extend(stage.watch(0..20, 10 * MINUTE_MS));
+
+            assert_eq!(events(&sent), [(board, Back)]);
+            assert_eq!(sent[0].by == board, clock_wait_ms == MINUTE_MS, "{sent:?}");
+            let key = stage.world.hosts[board].public_key();
+            let told_at = |occasion| stage.node(board).watchers().notified_at(&key, occasion);
+            assert!(told_at(Back) > told_at(Away), "the board would report the outage again");
+        }
+    }
+}
+
+#[test]
+fn reader_that_connects_before_its_clock_is_set_repeats_no_alarm() {
+    let (mut stage, reader, board) = (watched_crowd("late reader", 20, 5), READERS[0], 15);
+    stage.world.switch_off(reader);
+    assert_eq!(events(&stage.watch(0..20, 5 * MINUTE_MS)), [(reader, Away)]);
+    stage.world.switch_off(board);
+    assert_eq!(events(&stage.watch(0..20, 5 * MINUTE_MS)), [(board, Away)]);
+
+    stage.start_with_clock_behind(reader, 10 * MINUTE_MS);
+    let mut sent = stage.watch(0..20, MINUTE_MS);
+    stage.world.step_clock(reader, 10 * MINUTE_MS as i64);
+    sent.extend(stage.watch(0..20, 45 * MINUTE_MS));
+
+    assert_eq!(events(&sent), [(reader, Back)]);
+    let key = stage.world.hosts[board].public_key();
+    assert!(stage.node(reader).watchers().notified_at(&key, Away).is_some());
 }
 
 #[test]
