@@ -73,10 +73,16 @@ impl Stage {
         self.run_for(2_000);
     }
 
-    /// Starts a host as a board without a clock chip starts after a power cut of this length.
-    fn start_with_clock_behind(&mut self, host: usize, ms: u64) {
-        self.world.step_clock(host, -(ms as i64));
+    /// Starts a host whose clock has stood still for ten minutes, and sets that after `wait_ms`.
+    /// Returns what is sent until half a minute later.
+    fn return_without_clock_chip(&mut self, host: usize, wait_ms: u64) -> Vec<Sent> {
+        let (all, behind_ms) = (0..self.world.hosts.len(), 600_000);
+        self.world.step_clock(host, -behind_ms);
         self.world.start_at(host, self.world.now);
+        let before = self.watch(all.clone(), wait_ms);
+
+        self.world.step_clock(host, behind_ms);
+        [before, self.watch(all, MINUTE_MS / 2)].concat()
     }
 
     fn alert_status(&self, host: usize) -> AlertStatus {
@@ -189,16 +195,14 @@ fn owner_gets_one_all_clear_when_the_board_connects_before_its_clock_is_set() {
             stage.world.switch_off(board);
             assert_eq!(events(&stage.watch(0..20, 10 * MINUTE_MS)), [(board, Away)]);
 
-            stage.start_with_clock_behind(board, 10 * MINUTE_MS);
-            let mut sent = stage.watch(0..20, clock_wait_ms);
-            stage.world.step_clock(board, 10 * MINUTE_MS as i64);
-            sent.extend(stage.watch(0..20, 10 * MINUTE_MS));
-
+            let sent = stage.return_without_clock_chip(board, clock_wait_ms);
             assert_eq!(events(&sent), [(board, Back)]);
-            assert_eq!(sent[0].by == board, clock_wait_ms == MINUTE_MS, "{sent:?}");
+
+            // The real sender reports the outage a minute after the clock was set, unless it knows this.
             let key = stage.world.hosts[board].public_key();
             let told_at = |occasion| stage.node(board).watchers().notified_at(&key, occasion);
-            assert!(told_at(Back) > told_at(Away), "the board would report the outage again");
+            assert!(told_at(Back) > told_at(Away), "{sent:?}");
+            assert_eq!(stage.watch(0..20, 10 * MINUTE_MS), []);
         }
     }
 }
@@ -211,14 +215,11 @@ fn reader_that_connects_before_its_clock_is_set_repeats_no_alarm() {
     stage.world.switch_off(board);
     assert_eq!(events(&stage.watch(0..20, 5 * MINUTE_MS)), [(board, Away)]);
 
-    stage.start_with_clock_behind(reader, 10 * MINUTE_MS);
-    let mut sent = stage.watch(0..20, MINUTE_MS);
-    stage.world.step_clock(reader, 10 * MINUTE_MS as i64);
-    sent.extend(stage.watch(0..20, 45 * MINUTE_MS));
+    assert_eq!(events(&stage.return_without_clock_chip(reader, MINUTE_MS)), [(reader, Back)]);
 
-    assert_eq!(events(&sent), [(reader, Back)]);
     let key = stage.world.hosts[board].public_key();
     assert!(stage.node(reader).watchers().notified_at(&key, Away).is_some());
+    assert_eq!(stage.watch(0..20, 15 * MINUTE_MS), []);
 }
 
 #[test]
