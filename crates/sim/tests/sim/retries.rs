@@ -8,7 +8,7 @@ use hypernode_sim::{Options, run_retries};
 #[test]
 fn writes_happen_once_although_databases_are_lost_and_clocks_are_set() {
     let (mut sizes, mut seen) = (BTreeSet::new(), BTreeSet::new());
-    for seed in seeds(1..13) {
+    for seed in seeds(1..31) {
         let run = run_retries(&Options::drawn_for_retries(seed.to_string()));
         assert_eq!(run.report.violations, [], "replay: {}", run.command());
         sizes.insert(run.report.options.nodes);
