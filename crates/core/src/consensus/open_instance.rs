@@ -398,8 +398,7 @@ impl OpenInstance {
     /// and the clock may have been set while the prepare waited.
     fn has_stale_prepare(&self, now: Now, inputs: &VoterInputs) -> bool {
         inputs.may_sign
-            && self.outgoing.has_unsigned()
-            && self.instance.stage() == Step::Prepare
+            && self.outgoing.has_unsigned_prepare()
             && now.wall.0.abs_diff(self.judged_at.0) > VERDICT_AGE_MS_MAX
     }
 

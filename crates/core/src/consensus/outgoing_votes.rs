@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use super::votes::Agreement;
 use crate::types::clock::Monotonic;
-use crate::types::seal::{Proposal, Vote};
+use crate::types::seal::{Proposal, Step, Vote};
 use crate::types::sign::VoteRecord;
 
 /// The most votes that wait to be signed. An instance produces at most three in a view.
@@ -46,6 +46,11 @@ impl OutgoingVotes {
 
     pub(crate) fn has_unsigned(&self) -> bool {
         !self.unsigned.is_empty()
+    }
+
+    /// This can hold in the commit step too, since the others' votes move the algorithm on.
+    pub(crate) fn has_unsigned_prepare(&self) -> bool {
+        self.unsigned.iter().any(|it| it.record.step == Step::Prepare)
     }
 
     pub(crate) fn pop_unsigned(&mut self) -> Option<UnsignedVote> {

@@ -11,18 +11,19 @@ use crate::consensus::instance::Input;
 use crate::consensus::proposals::Verdict;
 use crate::consensus::voter_votes::IndexedVote;
 use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
 use crate::finality::certificates::Certificates;
 use crate::fixture::{self, ChainBuilder, Disk};
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::Round;
+use crate::types::clock::{Now, Round};
 use crate::types::key::{Signature, Verifier};
 use crate::types::seal::{Proposal, Step, Vote};
 use crate::types::sign::{ProtectionState, SignState, VoteRecord};
 
-/// Founder 1 of four wants to prepare a proposal, but may not sign yet. Meanwhile it comes to
-/// another verdict on the proposal. Returns what it signs then. `before` is the vote that its sign
-/// state has from before a restart.
-fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
+/// Runs `test` on founder 1 of four, who wants to prepare a proposal, but has not signed that yet.
+fn with_waiting_prepare<T>(
+    test: impl FnOnce(&mut OpenInstance, &mut EventContext, &VoterInputs) -> T,
+) -> T {
     let network = fixture::network(4, &[]);
     let builder = ChainBuilder::new(network.clone());
     let (disk, verifier) = (Disk::default(), builder.verifier.clone());
@@ -44,7 +45,6 @@ fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
     let proposal = Input::Proposal { vote: indexed, prepared: None, verdict: Verdict::Acceptable };
     open.feed_input(now, proposal, &mut outcomes);
     assert!(open.outgoing.has_unsigned());
-    open.feed_input(now, Input::Judged { value, verdict }, &mut outcomes);
 
     let ledger = RegistrySources {
         ledger: &LedgerFollower::new(Rc::new(chain.network().clone())),
@@ -60,14 +60,42 @@ fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
         certificates: &certificates,
         may_sign: true,
     };
-    let mut signed =
-        SignState { protection: ProtectionState::Proven, vote: before, ..SignState::default() };
-    open.sign_and_send_next_vote(&mut ctx, &inputs, &key, &verifier, &mut signed, &mut outcomes);
-    let record = signed.vote.expect("it has signed");
-    let (_, sent) = open.outgoing.sent();
-    let sent: Vec<_> = sent.iter().map(|vote| (vote.view, vote.step, vote.value)).collect();
-    assert_eq!(sent, [(record.view, record.step, record.value)], "as guarded");
-    record
+    test(&mut open, &mut ctx, &inputs)
+}
+
+/// What a voter signs that comes to another verdict while its prepare waits. `before` is the vote
+/// that its sign state has from before a restart.
+fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
+    with_waiting_prepare(|open, ctx, inputs| {
+        let (value, mut outcomes) = (fixture::checkpoint(1, 7).id(), Vec::new());
+        open.feed_input(ctx.now, Input::Judged { value, verdict }, &mut outcomes);
+
+        let (key, verifier) = (fixture::key(1), Verifier::default());
+        let mut signed =
+            SignState { protection: ProtectionState::Proven, vote: before, ..SignState::default() };
+        open.sign_and_send_next_vote(ctx, inputs, &key, &verifier, &mut signed, &mut outcomes);
+
+        let record = signed.vote.expect("it has signed");
+        let (_, sent) = open.outgoing.sent();
+        let sent: Vec<_> = sent.iter().map(|vote| (vote.view, vote.step, vote.value)).collect();
+        assert_eq!(sent, [(record.view, record.step, record.value)], "as guarded");
+        record
+    })
+}
+
+#[test]
+fn waiting_prepare_is_judged_again_although_the_others_have_ended_its_step() {
+    with_waiting_prepare(|open, ctx, inputs| {
+        let signature = Signature([1; 64]);
+        for voter in 0..3 {
+            let nil = IndexedVote { view: 0, step: Step::Prepare, value: None, voter, signature };
+            open.feed_input(ctx.now, Input::Vote(nil), &mut Vec::new());
+        }
+        assert_eq!(open.instance.stage(), Step::Commit);
+
+        let later = Now { wall: ctx.now.wall.plus(1_000), ..ctx.now };
+        assert!(open.has_stale_prepare(later, inputs));
+    });
 }
 
 #[test]
