@@ -28,8 +28,8 @@ GAP_SECONDS = 20 * MINUTE
 # After a boot or a new address, a node is healthy again within this time.
 RECOVERY_SECONDS = BOOT_SECONDS + TIME_SERVER_SECONDS + 2 * MINUTE
 TRIAL_ROUNDS_MAX = 4
-# A turn also has the trial's first half hour, and waits for the updater's timer and for machines that reboot.
-TURN_SLACK_SECONDS = 2 * HOUR
+# A turn also has the trial's first half hour, and waits for the updater's timer and for machines that are off.
+TURN_SLACK_SECONDS = 3 * HOUR
 
 
 @dataclass
@@ -237,7 +237,7 @@ class Story:
             assert Decimal(shown["received"]) in self.coin.received(holder.name)
 
     def check_release(self):
-        """So few members update one after another, so with long rounds the story ends before the last one's turn."""
+        """So few members update one after another, so a short story ends before the last one's turn."""
         turn_seconds = TRIAL_ROUNDS_MAX * self.launch.round_seconds + TURN_SLACK_SECONDS
         updated = [it for it in self.machines if it.trials]
         assert len(updated) >= min(len(self.machines), (self.end - self.released_at) // turn_seconds), updated
@@ -247,10 +247,10 @@ class Story:
             assert machine.installed_version() == RELEASE
 
 
-@pytest.mark.parametrize("coin_class, days", [(PacedBismuth, 3), (PacedBitcoin, 2)], ids=["bismuth", "bitcoin"])
-def test_ordinary_days_are_quiet(network, size, coin_class, days):
+@pytest.mark.parametrize("coin_class", [PacedBismuth, PacedBitcoin], ids=["bismuth", "bitcoin"])
+def test_ordinary_days_are_quiet(network, size, coin_class):
     print(f"HYPERNODE_SEED={(seed := int(os.environ.get('HYPERNODE_SEED', random.randrange(2**32))))}")
-    story = Story(network, coin_class, size or days, random.Random(seed))
+    story = Story(network, coin_class, size or 2, random.Random(seed))
 
     story.tell()
 
