@@ -67,6 +67,9 @@ class Bounds(unittest.TestCase):
         self.assertEqual(self.choose(Notes(ID, settled=[rounds(14, 15), rounds(30, 31)])), (10, 13, 13))
         self.assertEqual(self.choose(Notes(ID, settled=[rounds(10, 12), rounds(30, 31)])), (13, 17, 29))
 
+    def test_last_round_of_a_closed_period_is_not_paid_again(self):
+        self.assertEqual(self.choose(Notes(ID, settled=[rounds(10, 12)]), start=12), (13, 17, None))
+
     def test_payout_that_began_before_the_plan_is_left_alone_to_its_end(self):
         self.assertEqual(self.choose(Notes(ID), self.transfer(8, 10, Progress.MINED)), (11, 17, None))
         self.assertEqual(self.choose(Notes(ID), self.transfer(8, 12, Progress.SIGNED)), (10, 17, None))
