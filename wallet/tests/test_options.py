@@ -10,11 +10,12 @@ from io import StringIO
 from pathlib import Path
 from unittest.mock import patch
 
-from hypernode_wallet.cli import parse_command_line, read_autopay, read_set_up
+from hypernode_wallet.cli import parse_command_line
 from hypernode_wallet.coins import locate_node, require_same_coin
 from hypernode_wallet.common import Failure
 from hypernode_wallet.fees import Fees
 from hypernode_wallet.network import Network
+from hypernode_wallet.payout_commands import read_autopay, read_set_up
 from hypernode_wallet.plan import Basis, Change, Plan, Price
 from hypernode_wallet.timer_setup import PAYOUTS_DIRECTORY, adapt_to_service, list_autopay_words
 from model import released

@@ -282,7 +282,7 @@ class TimerOf070(TimerOf060):
 
     def test_options_of_the_service_give_the_same_plan(self) -> None:
         words = shlex.split((self.directory / "hypernode-pay.env").read_text().removeprefix("OPTIONS="))
-        with patch("hypernode_wallet.cli.autopay", return_value={}) as autopay:
+        with patch("hypernode_wallet.payout_commands.autopay", return_value={}) as autopay:
             run_command(parse_command_line(["autopay", "--payouts", str(self.payouts), *words]))
 
         [options] = autopay.call_args.args

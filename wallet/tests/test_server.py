@@ -5,11 +5,12 @@ import unittest
 from pathlib import Path
 from unittest.mock import patch
 
-from hypernode_wallet.cli import fill_in_from_server, parse_command_line
+from hypernode_wallet.cli import parse_command_line
 from hypernode_wallet.coins import NodeAccess
 from hypernode_wallet.common import Failure
 from hypernode_wallet.ledger import Ledger
 from hypernode_wallet.network import Network
+from hypernode_wallet.payout_commands import fill_in_from_server
 from hypernode_wallet.server import FOLLOW_LEDGER, find_node
 from samples import FakeNode
 
