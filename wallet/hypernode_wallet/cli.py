@@ -100,7 +100,7 @@ def read_holder(given: argparse.Namespace) -> HolderOptions:
 
 
 def read_registration(given: argparse.Namespace) -> HolderOptions:
-    options = replace(read_holder(given), lock_at_start=given.lock_at_start)
+    options = replace(read_holder(given), lock_at_start=given.lock_at_start, temporary_lock=given.temporary_lock)
     return replace(options, weight=given.weight, reward=given.reward, change=given.change)
 
 

@@ -100,10 +100,11 @@ def add_registration_flags(command: argparse.ArgumentParser, weight_help: str) -
     add("--weight", type=int, choices=range(1, WEIGHT_MAX + 1), help=weight_help)
     add("--change", type=str.strip, metavar="ADDRESS", help="where change goes, if the wallet cannot say")
     add_start_flag(command)
+    add("--temporary-lock", action="store_true", help="go on although a restart of the wallet opens the lock")
 
 
 def add_start_flag(command: argparse.ArgumentParser) -> None:
-    meaning = "if the wallet forgets its locks, add a line to the coin's .conf without asking"
+    meaning = "if the wallet forgets its locks, add lines to the coin's .conf without asking"
     command.add_argument("--lock-at-start", action="store_true", help=meaning)
 
 

@@ -22,8 +22,10 @@ class HolderOptions:
     to: str | None = None
     psbt: Path | None = None
     dry_run: bool = False
-    # The holder agrees to a line in the coin's .conf, and is not asked.
+    # The holder agrees to lines in the coin's .conf, and is not asked.
     lock_at_start: bool = False
+    # The holder accepts a lock that does not last.
+    temporary_lock: bool = False
 
     # For `register` and `change`. The last is the address for the transaction's change.
     weight: int | None = None
