@@ -3,8 +3,8 @@
 A run has four nodes, Litecoin Core in regtest mode, a treasury that lives on block rewards, and at least ten payouts.
 `lib/payouts/events.py` has the troubles, and `lib/payouts/judge.py` what must be true in the end.
 
---size is the number of runs. Their seeds count up from TEST_SEED. If BITCOIN_PROGRAMS names a folder with `bitcoind`,
-each also runs on Bitcoin Core or Knots. HYPERNODE_STORY can name the events of a run, in place of the drawn ones.
+--size is the number of runs. Their seeds count up from TEST_SEED. Each also runs on the coins whose folders
+DOGECOIN_PROGRAMS and BITCOIN_PROGRAMS name. HYPERNODE_STORY can name the events of a run, in place of the drawn ones.
 """
 
 import os
@@ -12,8 +12,8 @@ import random
 
 import pytest
 from lib.commands import REPOSITORY, run
-from lib.payouts.coin import list_coins_to_try
 from lib.payouts.events import NODE_EVENTS, WALLET_EVENTS
+from lib.payouts.families import list_coins_to_try
 from lib.payouts.judge import check_never, check_way_out
 from lib.payouts.maintainer import send_next_payout
 from lib.payouts.world import World

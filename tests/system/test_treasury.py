@@ -8,7 +8,7 @@ things are scaled down:
 - --size is the number of weeks, from 3 on, and 52 makes a year. The halving comes within the middle one.
 - `lib/payouts/stand_in.py` answers for the network.
 
-If BITCOIN_PROGRAMS names a folder with `bitcoind`, the test also runs on Bitcoin Core or Knots.
+The test also runs on the coins whose folders DOGECOIN_PROGRAMS and BITCOIN_PROGRAMS name.
 """
 
 import hashlib
@@ -24,7 +24,7 @@ from lib.commands import REPOSITORY, attempt
 from lib.litecoin import COLLATERAL
 from lib.payouts import stand_in
 from lib.payouts.blocks import build_passing_on, subsidy_at
-from lib.payouts.coin import TreasuryCoin, list_coins_to_try
+from lib.payouts.families import list_coins_to_try
 from lib.payouts.marks import find_marked_rounds
 from lib.payouts.plan import REWARD_LAG, Plan, sum_income
 
@@ -38,34 +38,32 @@ MEDIAN_LAG = 5
 HOURS_TO_PAY_MAX = 24
 
 
-class HourlyBlocks(TreasuryCoin):
+class HourlyBlocks:
     """Regtest's own reward is gone after some hundred blocks. So each block has a transaction whose fee replaces it."""
 
     def __init__(self, network, weeks):
         self.origin = int(time.time()) - (weeks + 1) * WEEK_ROUNDS * HOUR
+        self.wallet_birth = self.origin - (FIRST_HEIGHT + REWARD_LAG) * HOUR
         super().__init__(network)
         self.halving_height = FIRST_HEIGHT + weeks // 2 * WEEK_ROUNDS + WEEK_ROUNDS // 3
         # The output that pays those fees, and its coins.
         self.fund = None
 
-    def wallet(self, name):
-        """A wallet skips the blocks that are dated before it was made."""
-        self.call("setmocktime", self.origin - (FIRST_HEIGHT + REWARD_LAG) * HOUR)
-        super().wallet(name)
-        self.call("setmocktime", 0)
-        return name
-
     def share_reward(self, height):
         if height < FIRST_HEIGHT:
-            return [(self.miner_script, subsidy_at(height))]
-        return [(self.treasury_script, FIRST_REWARD / (1 + (height >= self.halving_height)))] * COINS_IN_A_BLOCK
+            return [(self.miner_script, self.scaled(subsidy_at(height)))]
+        reward = self.scaled(FIRST_REWARD)
+        if height >= self.halving_height:
+            reward /= 2
+        return [(self.treasury_script, reward)] * COINS_IN_A_BLOCK
 
     def pass_hours(self, hours):
         """Each block is dated at the start of a round."""
         for _ in range(hours):
             transactions = self.list_waiting()
             if self.fund:
-                transactions.append(build_passing_on(self.fund[0], self.fund[1] - COINS_IN_A_BLOCK * FIRST_REWARD))
+                fee = COINS_IN_A_BLOCK * self.scaled(FIRST_REWARD)
+                transactions.append(build_passing_on(self.fund[0], self.fund[1] - fee))
                 self.fund = (transactions[-1].txid, 0), transactions[-1].outputs[0][1]
             self.mine(transactions=transactions, at=self.origin + (self.present_round + 1) * HOUR)
 
@@ -92,7 +90,7 @@ def launch(coin):
     coin.pay("miner", {coin.call("getnewaddress", wallet=wallet): sum(WEIGHTS) * COLLATERAL + 1}, coin.mining_address)
     coin.open_fund()
     for number, weight in enumerate(WEIGHTS, 1):
-        sent = coin.ask("register", coin.make_node(number), "--weight", weight, wallet=wallet)
+        sent = coin.ask("register", coin.make_node(number), "--weight", weight, *coin.lock_options, wallet=wallet)
         weights[coin.script_of(sent["rewards_to"])] = weight
     return weights
 
@@ -148,7 +146,7 @@ def test_weekly_share_of_block_rewards_needs_no_person_across_a_halving(network,
         live_through_week(coin, plan, weights, week)
 
     amounts = check_payouts(coin, plan, weights, weeks)
-    assert amounts[0] == Decimal("0.9") * 4032 * FIRST_REWARD == 2 * amounts[-1]
+    assert amounts[0] == Decimal("0.9") * 4032 * coin.scaled(FIRST_REWARD) == 2 * amounts[-1]
     assert (coin.directory / "node.told").read_text().count("--announce") == weeks
     assert coin.list_coins(coin.restore_backup()) == coin.list_coins("treasury")
     # Only the mature rewards of the next week are left to merge, so later weeks cost no more than these.

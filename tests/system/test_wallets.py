@@ -24,9 +24,10 @@ import pytest
 from lib import holder
 from lib.coin_confs import ConfTrial, draw_conf
 from lib.commands import REPOSITORY, attempt, run
-from lib.litecoin import COLLATERAL, MWEB_HEIGHT, RPC_PORT, Bitcoin, Litecoin, download_tool
+from lib.litecoin import COLLATERAL, MWEB_HEIGHT, RPC_PORT, Litecoin, download_tool
 from lib.phone import Phone
 from lib.public import Stage
+from lib.real_coins import Bitcoin
 from lib.waiting import wait
 
 PASSWORD, PAYMENTS, CONFS, NO_ENDPOINT = "correct horse", 200, 400, "0.0.0.0:0"

@@ -1,42 +1,56 @@
 """A real PoW coin for the public stage: `litecoind -regtest`, connected by `examples/bitcoin_ledger.py`.
 
 It runs in the test's own namespace, without peers. Each holder has a wallet, and each server a follower and a ledger.
+`real_coins.py` has the other coins, which offer the same methods.
 """
 
 import json
-import os
 import sys
 import threading
 import time
-from decimal import Decimal
-from pathlib import Path
 
 from .coin import Registration
+from .coin_node import RPC_PORT as RPC_PORT
+from .coin_node import CoinNode
 from .commands import REPOSITORY, run
-from .waiting import wait
 
-COLLATERAL, RPC_PORT = 25, 19443
+COLLATERAL = 25
 # Regtest switches Litecoin's extension blocks on at this height. From there on, blocks look like those of today.
 MWEB_HEIGHT = 432
 # Median times lag by six blocks, which must fit into a round.
 BLOCK_SECONDS = 0.7
 
 
-class Litecoin:
+class Litecoin(CoinNode):
     ledger_options = ("--collateral", str(COLLATERAL), "--depth", "2", "--step", "1")
     ledger_options += ("--first-height", str(MWEB_HEIGHT))
     options = (*ledger_options, "--register-with", "python3 hypernode-wallet register --network coin.toml")
-    daemon, client, tool = "litecoind", "litecoin-cli", REPOSITORY / "examples/bitcoin_ledger.py"
+    tool = REPOSITORY / "examples/bitcoin_ledger.py"
+    # The first block that the network of `with_network_file` reads.
+    first_height = MWEB_HEIGHT
+    # What `register` and `change` need on this coin, if the story does not care whether the lock lasts.
+    lock_options = ("--temporary-lock",)
 
     def __init__(self, network):
-        self.network, self.directory, self.file = network, network.directory / "litecoin", None
+        super().__init__(network, network.directory / self.name)
+        self.file = None
         self.ledgers, self.registered = set(), {}
         self.lock, self.is_over = threading.RLock(), threading.Event()
         self.miner = threading.Thread(target=self._keep_mining, daemon=True)
         self.directory.mkdir()
+        self.write_conf()
         self.start_node()
         self.mining_address = self.call("getnewaddress", wallet=self.wallet("miner"))
         self.mine_first_blocks()
+
+    def write_conf(self):
+        """Litecoin needs none, since RPC_PORT is its default."""
+
+    def mine_in_the_past(self, blocks):
+        """Blocks that are mined in a burst would be dated in the future."""
+        self.call("setmocktime", int(time.time()) - 600)
+        self.mine(blocks)
+        self.call("setmocktime", 0)
 
     def mine_first_blocks(self):
         # Blocks that are mined in a burst would be dated in the future.
@@ -48,30 +62,17 @@ class Litecoin:
         self.call("setmocktime", 0)
         self.mine()
 
-    def start_node(self, *options):
-        words = ["-listen=0", "-connect=0", "-dnsseed=0", "-fallbackfee=0.001", "-keypool=5", "-dbcache=16"]
-        words += ["-regtest", f"-datadir={self.directory}", *options]
-        # Debian's wrapper writes into the home directory.
-        environment = self.network.environment | {"HOME": str(self.directory)}
-        self.node = self.network.spawn_here("litecoind", self.daemon, *words, env=environment)
-        wait("litecoind", 120, lambda: self.call("getblockchaininfo"), pause=0.2)
-
-    def stop_node(self):
-        self.node.terminate()
-        self.node.wait(120)
-
-    def call(self, *words, wallet=None):
-        command = [self.client, "-regtest", f"-datadir={self.directory}", *([f"-rpcwallet={wallet}"] * bool(wallet))]
-        text = run(*command, *(it if isinstance(it, str) else json.dumps(it) for it in words))
-        try:
-            return json.loads(text, parse_float=Decimal)
-        except ValueError:
-            return text.strip()
-
     def wallet(self, name):
         if name not in self.call("listwallets"):
             self.call("-named", "createwallet", f"wallet_name={name}", "load_on_startup=true")
         return name
+
+    def node_of(self, wallet):
+        """The `CoinNode` that has this wallet."""
+        return self
+
+    def url_of(self, wallet):
+        return f"127.0.0.1:{self.rpc_port}/wallet/{wallet}"
 
     def spendable(self, wallet):
         """A wallet's balance includes its locked coins."""
@@ -82,7 +83,7 @@ class Litecoin:
     def with_network_file(self, *, has_rules=True):
         """For a test of the tool alone, in which no node runs."""
         self.file = self.network.directory / "coin.toml"
-        text = (REPOSITORY / "config/main.toml").read_text().replace("773801", str(MWEB_HEIGHT))
+        text = (REPOSITORY / "config/main.toml").read_text().replace("773801", str(self.first_height))
         rules = "[rules]\nbeat_rounds = 1\npace_ms = 0\nprivate = false\n" if has_rules else ""
         self.file.write_text(text.replace('"main"', '"coin"') + f"collateral = {COLLATERAL}\n{rules}")
         return self
@@ -96,7 +97,7 @@ class Litecoin:
         return f"{endpoint or f'203.0.113.{number}:6969'}:{self.ask_hypernode('address', public_key)['address']}"
 
     def command(self, name, *words, wallet="miner"):
-        options = ["--rpc", f"127.0.0.1:{RPC_PORT}/wallet/{wallet}", "--cookie", self.directory / "regtest/.cookie"]
+        options = ["--rpc", self.url_of(wallet), "--cookie", self.node_of(wallet).cookie]
         return [sys.executable, self.tool, name, "--network", self.file, "--json", *options, *map(str, words)]
 
     def ask(self, *words, answer="", **options):
@@ -132,7 +133,8 @@ class Litecoin:
 
     def register(self, name, data, weight=1):
         self.fund(name, weight * COLLATERAL + 1)
-        sent = self.registered[name] = self.ask("register", data, "--weight", weight, wallet=name)
+        sent = self.ask("register", data, "--weight", weight, *self.lock_options, wallet=name)
+        self.registered[name] = sent
         return Registration(sent["owner"], sent["reward"], self.confirm(sent["transaction"], name))
 
     def sell(self, name):
@@ -151,7 +153,8 @@ class Litecoin:
     def confirm(self, txid, wallet):
         """Mines a transaction, and returns the height of its block."""
         self.mine()
-        return self.call("gettransaction", txid, wallet=wallet)["blockheight"]
+        block_hash = self.call("gettransaction", txid, wallet=wallet)["blockhash"]
+        return self.call("getblockheader", block_hash)["height"]
 
     def reorganise(self, height):
         """Replaces the blocks from this height on by more blocks, which have none of their transactions."""
@@ -176,19 +179,3 @@ def download_tool(folder):
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "hypernode-wallet").write_text(run(REPOSITORY / "wallet/bundle"))
     return folder / "hypernode-wallet"
-
-
-class Bitcoin(Litecoin):
-    """Bitcoin Core or Knots, from the folder that BITCOIN_PROGRAMS names. It stores its locks."""
-
-    def __init__(self, network):
-        folder = Path(os.environ["BITCOIN_PROGRAMS"])
-        self.daemon, self.client = folder / "bitcoind", folder / "bitcoin-cli"
-        super().__init__(network)
-
-    def start_node(self, *options):
-        (self.directory / "bitcoin.conf").write_text(f"regtest.rpcport={RPC_PORT}\n")
-        super().start_node(*options)
-
-    def mine_first_blocks(self):
-        self.mine(130)

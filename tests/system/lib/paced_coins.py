@@ -135,7 +135,8 @@ class PacedBitcoin(PacedCoin):
         self.node.call("sendtoaddress", self.new_address(name), weight * COLLATERAL + 1, wallet="miner")
 
     def register(self, name, data, weight):
-        self.node.registered[name] = self.ask("register", data, "--weight", weight, wallet=name)
+        words = ["register", data, "--weight", weight, *self.node.lock_options]
+        self.node.registered[name] = self.ask(*words, wallet=name)
 
     def received(self, name):
         entries = self.node.call("listtransactions", wallet=name)

@@ -1,39 +1,47 @@
 """A real coin whose blocks give a part of their reward to a treasury. The test is its only miner.
 
 So `chain` is all of the node's best chain, and the judge reads it there. Each `mine` checks that the node agrees.
+`families.py` has the other coins.
 """
 
-import base64
 import compileall
-import http.client
-import json
-import os
 import shutil
 import time
-from contextlib import closing
+from contextlib import contextmanager
 from decimal import Decimal
 from pathlib import Path
 
+from ..coin_node import CoinNode
 from ..commands import REPOSITORY
-from ..litecoin import RPC_PORT, Litecoin
-from ..waiting import wait
-from .blocks import UNITS, Block, Transaction, build_block, hash_twice, scrypt, subsidy_at
+from ..litecoin import Litecoin
+from .blocks import UNITS, Block, BlockFormat, Transaction, build_block, scrypt, subsidy_at
+from .node import QuickNode
 
 FINAL_DEPTH = 6
-# A backup knows only this many addresses beyond those that were used.
-KEY_POOL = 3
 BLOCK_VBYTES_MAX, INPUT_FEE = 900_000, Decimal("0.00005")
+# Regtest has no history from which a wallet could estimate fees.
+FALLBACK_FEE = "-fallbackfee=0.0001"
 
 
-class TreasuryCoin(Litecoin):
+class TreasuryCoin(QuickNode, Litecoin):
     """Litecoin Core. Its extension blocks are off, since only its own miner can build them."""
 
-    node_options, proof_of_work = ("-vbparams=mweb:-2:0",), staticmethod(scrypt)
+    node_options = ("-vbparams=mweb:-2:0", FALLBACK_FEE)
+    block_format = BlockFormat(scrypt)
     # The first bytes of its addresses in regtest, as `network new --coin` takes them.
     prefixes = "111,58,rltc"
+    signing_call = "signrawtransactionwithwallet"
+    # A wallet spends no reward of the newest so many blocks.
+    maturity = 100
+    # A story's amounts are multiplied by this, so that they keep their proportion to the coin's fees.
+    scale = 1
+    # The Unix time at which wallets are made, or 0 for the present. A wallet skips the blocks before that.
+    wallet_birth = 0
 
     def __init__(self, network):
-        self.network, self.directory, self.file = network, network.directory / "coin", None
+        # Litecoin's own constructor would mine.
+        CoinNode.__init__(self, network, network.directory / "coin")
+        self.file = None
         network.mount_tmpfs(self.directory, 4096)
         self.tool = copy_tool(self.directory / "tool")
         self.start_node()
@@ -46,46 +54,42 @@ class TreasuryCoin(Litecoin):
         self.backup = self.directory / "day-one.dat"
         self.call("backupwallet", str(self.backup), wallet="treasury")
 
+    def scaled(self, coins):
+        return Decimal(coins) * self.scale
+
     # The node
-
-    def start_node(self, *options):
-        words = ["-regtest", f"-datadir={self.directory}", f"-rpcport={RPC_PORT}", f"-keypool={KEY_POOL}"]
-        words += ["-listen=0", "-connect=0", "-dnsseed=0", "-fallbackfee=0.0001", "-dbcache=16", "-par=1"]
-        # Regtest would check its whole index again for each block.
-        words += ["-checkblockindex=0", "-checkmempool=0", "-checkblocks=1"]
-        # A story may lie in the past, and the node would then think that it is still downloading.
-        words += [f"-maxtipage={10**9}", *self.node_options, *options]
-
-        # Debian's wrapper writes into the home directory.
-        environment = self.network.environment | {"HOME": str(self.directory)}
-        self.node = self.network.spawn_here("coin", "nice", self.daemon, *words, env=environment)
-        wait("the coin's node", 120, lambda: self.call("getmempoolinfo")["loaded"], pause=0.2)
 
     def evict_all(self):
         """Empties the mempool. The wallets send nothing again by themselves until the node's next start."""
         self.stop_node()
-        self.start_node("-persistmempool=0", "-walletbroadcast=0")
+        (self.directory / "regtest/mempool.dat").unlink()
+        self.start_node("-walletbroadcast=0")
 
-    def call(self, method, *params, wallet=None, **named):
-        """A story makes thousands of calls, so they start no process."""
-        request = json.dumps({"id": 0, "method": method, "params": named or params}, default="{:.8f}".format)
-        path = f"/wallet/{wallet}" if wallet else "/"
-        try:
-            login = base64.b64encode((self.directory / "regtest/.cookie").read_bytes()).decode()
-            with closing(http.client.HTTPConnection("127.0.0.1", RPC_PORT, timeout=600)) as node:
-                node.request("POST", path, request, {"Authorization": f"Basic {login}"})
-                answer = json.loads(node.getresponse().read(), parse_float=Decimal)
-        except (OSError, ValueError) as error:
-            raise AssertionError(f"{method}: {error}") from None
+    def set_wallet_rate(self, wallet, rate):
+        """In coins for 1,000 bytes. With 0, the wallet chooses again."""
+        self.call("settxfee", rate, wallet=wallet)
 
-        assert not answer.get("error"), f"{method}: {answer['error']}"
-        return answer["result"]
+    @contextmanager
+    def fees_above(self, transaction, wallet):
+        """The node refuses an evicted transaction for its fee, and the wallet offers more meanwhile."""
+        self.set_wallet_rate(wallet, self.scaled("0.0005"))
+        self.call("prioritisetransaction", transaction.txid, 0, -(10**8))
+        yield
+        self.set_wallet_rate(wallet, 0)
 
     # Wallets
 
     def wallet(self, name):
+        self.call("setmocktime", self.wallet_birth)
         self.call("createwallet", wallet_name=name, load_on_startup=True)
+        self.call("setmocktime", 0)
         return name
+
+    def load_wallet(self, name):
+        self.call("loadwallet", name, False)
+
+    def unload_wallet(self, name):
+        self.call("unloadwallet", name, False)
 
     def restore_backup(self):
         """Loads a copy of the treasury's wallet of day one, and returns its name."""
@@ -99,7 +103,7 @@ class TreasuryCoin(Litecoin):
         return self.call("validateaddress", address)["scriptPubKey"]
 
     def sign(self, wallet, raw, spent=None):
-        signed = self.call("signrawtransactionwithwallet", raw, spent, wallet=wallet)
+        signed = self.call(self.signing_call, raw, spent, wallet=wallet)
         assert signed["complete"], signed["errors"]
         return signed["hex"]
 
@@ -107,13 +111,16 @@ class TreasuryCoin(Litecoin):
         """Sends an ordinary payment, and returns its id."""
         raw = self.call("createrawtransaction", [], outputs)
         funded = self.call("fundrawtransaction", raw, {"changeAddress": change}, wallet=wallet)
-        return self.call("sendrawtransaction", self.sign(wallet, funded["hex"]))
+        return self.send(wallet, self.sign(wallet, funded["hex"]))
+
+    def send(self, wallet, signed):
+        return self.call("sendrawtransaction", signed, wallet=wallet)
 
     def sign_sweep(self, wallet, coins, to):
         """A transaction that moves these coins to one address. They may be spent already."""
         outputs = self.list_outputs()
         inputs = [dict(zip(("txid", "vout", "scriptPubKey", "amount"), it + outputs[it], strict=True)) for it in coins]
-        rest = sum(it["amount"] - INPUT_FEE for it in inputs)
+        rest = sum(spent["amount"] - self.scaled(INPUT_FEE) for spent in inputs)
         return self.decode(self.sign(wallet, self.call("createrawtransaction", inputs, {to: rest}), inputs))
 
     def list_coins(self, wallet):
@@ -131,7 +138,8 @@ class TreasuryCoin(Litecoin):
         """As much of the mempool as fits into a block, with parents before their children."""
         entries, waiting, vbytes = self.call("getrawmempool", True), [], 0
         for txid in sorted(entries, key=lambda it: entries[it]["ancestorcount"]):
-            if (vbytes := vbytes + entries[txid]["vsize"]) < BLOCK_VBYTES_MAX:
+            vbytes += entries[txid].get("vsize") or entries[txid]["size"]
+            if vbytes < BLOCK_VBYTES_MAX:
                 waiting.append(self.decode(self.call("getrawtransaction", txid)))
         return waiting
 
@@ -151,8 +159,9 @@ class TreasuryCoin(Litecoin):
 
     def share_reward(self, height):
         """The treasury gets a tenth. Regtest halves the reward every 150 blocks."""
-        tenth = Decimal(int(subsidy_at(height) * UNITS) // 10) / UNITS
-        return [(self.miner_script, subsidy_at(height) - tenth), (self.treasury_script, tenth)]
+        reward = self.scaled(subsidy_at(height))
+        tenth = Decimal(int(reward * UNITS) // 10) / UNITS
+        return [(self.miner_script, reward - tenth), (self.treasury_script, tenth)]
 
     def mine(self, blocks=1, *, transactions=None, at=None):
         """The first block takes the mempool, or else `transactions`. None is dated before `at`, by default now."""
@@ -178,21 +187,14 @@ class TreasuryCoin(Litecoin):
 
     def add_block(self, moment, transactions):
         rewards = self.share_reward(len(self.chain))
-        block, raw = build_block(self.chain, moment, rewards, transactions, self.proof_of_work)
-        # The node judges the blocks of a branch only when that is the longest.
-        assert self.call("submitblock", raw) in (None, "inconclusive")
+        block, raw = build_block(self.chain, moment, rewards, transactions, self.block_format)
+        self.submit_block(raw)
         self.chain.append(block)
 
-
-class TreasuryBitcoin(TreasuryCoin):
-    """Bitcoin Core or Knots, from the folder that BITCOIN_PROGRAMS names."""
-
-    node_options, proof_of_work = (), staticmethod(hash_twice)
-    prefixes = "111,196,bcrt"
-
-    def __init__(self, network):
-        self.daemon = Path(os.environ["BITCOIN_PROGRAMS"]) / "bitcoind"
-        super().__init__(network)
+    def submit_block(self, raw):
+        # The node judges the blocks of a branch only when that is the longest.
+        verdict = self.call("submitblock", raw)
+        assert verdict in (None, "inconclusive"), verdict
 
 
 def copy_tool(folder):
@@ -201,7 +203,3 @@ def copy_tool(folder):
     assert compileall.compile_dir(folder, quiet=1)
     (folder / "examples").mkdir()
     return Path(shutil.copy(Litecoin.tool, folder / "examples"))
-
-
-def list_coins_to_try():
-    return {"litecoin": TreasuryCoin} | ({"bitcoin": TreasuryBitcoin} if os.environ.get("BITCOIN_PROGRAMS") else {})

@@ -12,14 +12,14 @@ from decimal import Decimal
 from ..commands import attempt, run
 from ..waiting import wait
 from . import judge
-from .coin import FINAL_DEPTH, KEY_POOL
+from .coin import FINAL_DEPTH
 from .maintainer import STEPS_MAX, follow_advice, pay_all, send_next_payout, wait_for_period, wait_until_payable
 from .marks import encode_mark, show
+from .node import KEY_POOL
 from .plan import Plan
-from .world import MAX_FEE, STATE, Gift, Server, Signing
+from .world import STATE, Gift, Server, Signing
 
 WALLET_EVENTS, NODE_EVENTS = {}, {}
-REORGANISATION_MAX = 100
 
 
 def wallet_event(function):
@@ -52,10 +52,8 @@ def eviction(world):
 def eviction_for_good(world):
     """Fees have risen, so the node no longer takes the payout."""
     payout = evict_payout(world)
-    world.coin.call("prioritisetransaction", payout.txid, 0, -(10**8))
-    world.coin.call("settxfee", 0.0005, wallet=world.server.wallet)
-    assert world.run_timer().payouts, "the timer does not sign its evicted payout anew"
-    world.coin.call("settxfee", 0, wallet=world.server.wallet)
+    with world.coin.fees_above(payout, world.server.wallet):
+        assert world.run_timer().payouts, "the timer does not sign its evicted payout anew"
 
 
 @wallet_event
@@ -78,7 +76,7 @@ def fees_rise_after_sending(world):
 def fees_above_the_limit(world):
     """It lasts for more runs than the wallet's backup has spare addresses."""
     pay_all(world)
-    world.coin.call("settxfee", 0.09, wallet=world.server.wallet)
+    world.coin.set_wallet_rate(world.server.wallet, world.coin.scaled("0.09"))
 
     def is_refused():
         wait_until_payable(world, world.members.present_round())
@@ -91,7 +89,7 @@ def fees_above_the_limit(world):
     wait("the node to name the stop", 120, lambda: "fee" in judge.read_stop(world))
     for _ in range(KEY_POOL + 1):
         assert world.run_timer().sent == []
-    world.coin.call("settxfee", 0, wallet=world.server.wallet)
+    world.coin.set_wallet_rate(world.server.wallet, 0)
 
 
 @wallet_event
@@ -119,7 +117,8 @@ def undo_closed_payouts(world, *, has_conflict):
     pay_all(world)
     coin, spends = world.coin, judge.list_spends(world)
     newest = max(height for height, it in spends if world.rounds_of(it))
-    depth = world.draw.choice([REORGANISATION_MAX, world.draw.randint(1, REORGANISATION_MAX)])
+    # A deeper one would undo rewards that are spent already.
+    depth = world.draw.choice([coin.maturity, world.draw.randint(1, coin.maturity)])
     depth = max(depth, coin.height - newest + 1)
 
     kept_up_to = max([coin.height - depth, *(height for height, it in spends if it.txid in world.unmarked)])
@@ -196,7 +195,7 @@ def directory_lost(world):
 
 
 def restore_wallet(world):
-    world.coin.call("unloadwallet", world.server.wallet, False)
+    world.coin.unload_wallet(world.server.wallet)
     return world.coin.restore_backup()
 
 
@@ -212,8 +211,7 @@ def server_lost(world):
 @wallet_event
 def wallet_restarted(world):
     send_next_payout(world)
-    world.coin.stop_node()
-    world.coin.start_node()
+    world.coin.restart_node()
 
 
 @wallet_event
@@ -259,7 +257,7 @@ def halving_entered(world):
     """It is entered ahead, and may also change between coins and a share of the rewards."""
     plan = world.server.plan
     first = max([world.members.present_round(), *(it for it, _ in plan.dates)]) + world.draw.randint(1, 4)
-    values = [scale(plan.value, Decimal("0.5")), *["45%", "2"] * (not plan.is_per_round)]
+    values = [scale(plan.value, Decimal("0.5")), *["45%", str(world.coin.scaled(2))] * (not plan.is_per_round)]
     change_plan(world, dates=(*plan.dates, (first, world.draw.choice(values))))
 
 
@@ -273,8 +271,9 @@ def write_payout(world, rounds, coins):
 
 
 def pay_with_tool(world, rounds, coins):
+    coins = str(world.coin.scaled(coins))
     file, rounds = write_payout(world, rounds, coins)
-    words = ["pay", "--ledger", world.members.ledger, "--max-fee", MAX_FEE, "--send", file]
+    words = ["pay", "--ledger", world.members.ledger, "--max-fee", world.max_fee, "--send", file]
 
     for _ in range(STEPS_MAX):
         outcome = world.run_tool(words, world.server.wallet, Plan(rounds[0], len(rounds), coins))
@@ -336,7 +335,7 @@ def payout_without_mark(world):
     send_next_payout(world)
     pay_all(world)
     rounds = wait_for_unpaid_rounds(world)
-    signing = Signing(rounds, Plan(rounds[0], len(rounds), "2"), gifts=())
+    signing = Signing(rounds, Plan(rounds[0], len(rounds), str(world.coin.scaled(2))), gifts=())
 
     parts = judge.work_out_parts(world, signing)
     amounts = {it.address: f"{float(parts[it.script]):.8f}" for it in world.members if parts[it.script]}
@@ -347,7 +346,7 @@ def payout_without_mark(world):
 def present_without_mark(world):
     """It pays no round, and the timer cannot know that."""
     pay_all(world)
-    pay_without_mark(world, {it.address: "0.01" for it in world.members}, range(0))
+    pay_without_mark(world, {node.address: world.coin.scaled("0.01") for node in world.members}, range(0))
 
 
 # A stranger
@@ -355,6 +354,7 @@ def present_without_mark(world):
 
 def give(world, rounds, coins):
     coin, node = world.coin, world.draw.choice(list(world.members))
+    coins = coin.scaled(coins)
     outputs = {node.address: coins, "data": encode_mark(world.members.network_id, rounds)}
     world.gifts.append(Gift(coin.pay("miner", outputs, coin.mining_address), rounds, node.script, coins))
     coin.make_final()
@@ -470,7 +470,7 @@ def server_returns(world):
     reader_replaced(world)
     members, old = world.members, world.old_server
     pay_all(world)
-    world.coin.call("loadwallet", old.wallet, False)
+    world.coin.load_wallet(old.wallet)
     world.run_timer(old)
     world.coin.make_final()
 
@@ -478,7 +478,7 @@ def server_returns(world):
     outcome = world.run_timer(old)
     assert (outcome.code, outcome.sent) == (1, []), "the old server goes on paying beside the new one"
     assert "timer-off" in outcome.text and "--take-over" in outcome.text
-    world.coin.call("unloadwallet", old.wallet, False)
+    world.coin.unload_wallet(old.wallet)
 
 
 def lose_quorum(world):

@@ -5,7 +5,6 @@ The sums come from the plan, the coinbases, and the figures of a node that does 
 
 from collections import Counter
 from dataclasses import replace
-from decimal import Decimal
 from fractions import Fraction
 
 from ..waiting import wait
@@ -13,7 +12,6 @@ from .maintainer import STEPS_MAX, pay_all, send_next_payout
 from .marks import UPKEEP, find_marked_rounds, show
 from .members import LEDGER_DEPTH
 from .plan import sum_income
-from .world import MAX_FEE
 
 PAYOUTS_MIN = 10
 # The amount, a member's part and each gift are rounded, each by less than the smallest unit.
@@ -92,7 +90,7 @@ def check_never(world):
 
     for _, it, fee in follow_coins(world)[1]:
         if it.txid not in world.unmarked:
-            assert fee <= Decimal(MAX_FEE), f"{it.txid} has a fee above the limit"
+            assert fee <= world.max_fee, f"{it.txid} has a fee above the limit"
         if it.txid not in world.unmarked and not world.rounds_of(it):
             assert find_marked_rounds(it, world.members.network_id, UPKEEP), f"{it.txid} of the tool has no mark"
             assert not sum_payments(world, it), f"{it.txid} is no payout, but pays a holder"
@@ -155,7 +153,7 @@ def find_mistakes(world, signing, paid):
     mistakes = []
     for script, part in work_out_parts(world, signing).items():
         owed = max(0, part - credit_gifts(signing.gifts, script, signing.rounds))
-        if not owed - ROUNDING <= paid[script] <= max(owed + ROUNDING, DUST_MAX if owed else 0):
+        if not owed - ROUNDING <= paid[script] <= max(owed + ROUNDING, DUST_MAX * world.coin.scale if owed else 0):
             mistakes.append(f"{script[-6:]} has got {float(paid[script]):.8f}, and not {float(owed):.8f}")
     return mistakes
 
@@ -177,7 +175,7 @@ def check_amounts(world):
 def check_backup(world):
     """A wallet lists a block's reward only once that is mature."""
     coin = world.coin
-    immature = {block.transactions[0].txid for block in coin.chain[-100:]}
+    immature = {block.transactions[0].txid for block in coin.chain[-coin.maturity :]}
     expected = {source: coins for source, coins in follow_coins(world)[0].items() if source[0] not in immature}
     seen = coin.list_coins(coin.restore_backup())
     assert seen == expected, f"the backup of day one sees {sum(seen.values())} of {sum(expected.values())} coins"

@@ -26,8 +26,9 @@ def wait_for_period(world):
 
 def add_coins(world):
     world.log("    the maintainer adds coins")
-    world.coin.pay("miner", {world.coin.treasury_address: ADDED_COINS}, world.coin.mining_address)
-    world.coin.mine(at=0)
+    coin = world.coin
+    coin.pay("miner", {coin.treasury_address: coin.scaled(ADDED_COINS)}, coin.mining_address)
+    coin.mine(at=0)
 
 
 def follow_advice(world, outcome):

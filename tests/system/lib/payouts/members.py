@@ -99,7 +99,7 @@ class Members:
         coin.make_final()
 
         for node, weight in zip(self, WEIGHTS.values(), strict=True):
-            sent = coin.ask("register", data[node.name], "--weight", weight, wallet=wallet)
+            sent = coin.ask("register", data[node.name], "--weight", weight, *coin.lock_options, wallet=wallet)
             txid, vout = sent["output"].split(":")
             node.collateral, node.address = [(txid, int(vout))], sent["rewards_to"]
             node.script = coin.script_of(node.address)

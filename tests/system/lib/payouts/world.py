@@ -8,7 +8,6 @@ from contextlib import nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from ..litecoin import RPC_PORT
 from ..rpc_proxy import rpc_proxy
 from ..waiting import wait
 from .marks import find_marked_rounds, show
@@ -69,11 +68,14 @@ class World:
         self.network, self.log, self.draw = network, network.log, draw
         network.mount_tmpfs(STATE.parent, 16)
         self.coin = family(network)
+        self.max_fee = self.coin.scaled(MAX_FEE)
         self.coin.mine(FIRST_BLOCKS, at=int(time.time()) - 600)
         self.members = Members(network, self.coin)
 
         first_round = self.members.launch()
         value, is_per_round = draw.choice([("3", False), ("1.5", True), ("90%", False), ("33.3%", False)])
+        if "%" not in value:
+            value = str(self.coin.scaled(value))
         self.server = Server(self.members.payer, "treasury", Plan(first_round, 3, value, is_per_round))
         # The server that was the payer before its reader was replaced.
         self.old_server = None
@@ -93,13 +95,14 @@ class World:
 
     def run_timer(self, server=None, kill_at=None):
         server = server or self.server
-        words = ["autopay", "--ledger", self.members.ledger, "--max-fee", MAX_FEE, *server.plan.list_options()]
+        words = ["autopay", "--ledger", self.members.ledger, "--max-fee", self.max_fee, *server.plan.list_options()]
         words += ["--payouts", server.state / "payouts", "--store", server.state / "signed.db"]
         words += ["--hypernode", self.network.program, "--config", server.node.directory]
         return self.run_tool(words, server.wallet, server.plan, kill_at)
 
     def run_tool(self, words, wallet, plan, kill_at=None):
         """`kill_at` is "before" or "after", and ends the command at that moment of sending its first payout."""
+        node = self.coin.node_of(wallet)
         self.members.wait_for_ledger()
         before, requests, unsent = set(self.coin.call("getrawmempool")), [], []
 
@@ -112,8 +115,10 @@ class World:
                 process.kill()
             return bool(unsent)
 
-        with rpc_proxy(RPC_PORT, kill_at_payout, requests=requests) if kill_at else nullcontext() as proxy:
-            command = self.coin.command(*words, *["--rpc", f"{proxy}/wallet/{wallet}"] * bool(proxy), wallet=wallet)
+        with rpc_proxy(node.rpc_port, kill_at_payout, requests=requests) if kill_at else nullcontext() as proxy:
+            if proxy:
+                words = [*words, "--rpc", self.coin.url_of(wallet).replace(f"127.0.0.1:{node.rpc_port}", proxy)]
+            command = self.coin.command(*words, wallet=wallet)
             process = self.spawn(command)
             outcome = Outcome(text=process.communicate(timeout=600)[0], code=process.returncode)
 
