@@ -27,6 +27,8 @@ RPC_ADVICE = {
     "wallet passphrase": "unlock the wallet with `walletpassphrase PASSPHRASE 60` in its console, and try again",
     "method not found": "if this is a wallet's call, see whether the node has a wallet",
     "scriptpubkey": "the node relays no OP_RETURN of this size; set datacarriersize=83 in its .conf, and restart it",
+    # Forks of Bitcoin 0.14, such as Dogecoin, say this of any fee that they would not relay.
+    "too large for fee policy": "that means that the fee is too low; give a higher --fee-rate, or raise its maxtxfee",
     "transaction too large": "merge the wallet's small coins by sending some of them to yourself, and try again",
     "tx-size": "merge the wallet's small coins by sending some of them to yourself, and try again",
     "fee estimation failed": "name a fee with --fee-rate",

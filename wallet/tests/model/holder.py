@@ -206,6 +206,9 @@ class CoinNode(Rpc):
     def getmempoolinfo(self) -> Json:
         return {}
 
+    def getnetworkinfo(self) -> Json:
+        return {"relayfee": 0}
+
     def getrawmempool(self) -> list[str]:
         return list(set(self.computer.sent) - self.computer.mined - self.computer.evicted)
 
