@@ -9,15 +9,16 @@ from decimal import Decimal
 
 from .collateral import list_free_coins
 from .common import Json, log
-from .fees import Fees, count_blocks_waited, give_up, raise_fee
+from .fees import Child, Fees, give_up, make_child
 from .history import Progress, total_of
+from .mempool import has_waited, wait_until_shown
 from .merging import CHILD, INPUTS_MAX, MERGE, MERGES_PER_RUN_MAX, Merger, Purse
 from .network import Network
 from .owed import Account
 from .payees import Payees
 from .payer import MustWait
 from .payout import UPKEEP_PREFIX, Mark
-from .payout_funding import AFTER_NEXT_BLOCK
+from .payout_funding import AFTER_NEXT_BLOCK, send_and_see
 from .payout_history import Attempt, PayoutHistory
 from .rpc import Rpc
 from .wallet import CoinId, broadcast
@@ -116,7 +117,7 @@ class Upkeep:
         for txid, _ in sorted(self.wallet.inputs_of(attempt.signed)):
             if txid in self.wallet.upkeep and self.wallet.is_dropped(txid):
                 self.send_again_before(self.wallet.upkeep[txid])
-                broadcast(self.rpc, self.wallet.upkeep[txid].signed)
+                send_and_see(self.rpc, self.wallet.upkeep[txid].signed)
 
     def raise_fees(self, *, only_late: bool) -> list[str]:
         waiting = [it.txid for it in self.account.ours if it.progress == Progress.IN_MEMPOOL]
@@ -128,21 +129,29 @@ class Upkeep:
         children: list[str] = []
         for txid in waiting + self.list_waiting_merges():
             family = {txid, *self.rpc.call("getmempooldescendants", txid)}
-            is_early = only_late and count_blocks_waited(self.rpc, txid) < RAISE_AFTER_BLOCKS
+            is_early = only_late and not has_waited(self.rpc, txid, RAISE_AFTER_BLOCKS)
             if is_early or not family.isdisjoint(children):
                 continue
 
             # A child counts what its own ancestors in the mempool have paid.
             family |= set(self.rpc.call("getmempoolancestors", txid))
-            children.append(self.send_child(txid, sum((paid[it] for it in paid.keys() - family), Decimal(0))))
-            paid[children[-1]] = -self.rpc.call("gettransaction", children[-1])["fee"]
+            spent = sum((paid[other] for other in paid.keys() - family), Decimal(0))
+            child = self.make_child(txid, spent)
+            children.append(broadcast(self.rpc, child.signed))
+            paid[children[-1]] = child.fee
+
+            # The next child could spend the same coin.
+            if not wait_until_shown(self.rpc, children[-1:]):
+                break
         return children
 
-    def send_child(self, txid: str, spent: Decimal) -> str:
-        free, fees = list_free_coins(self.network, self.rpc), replace(self.fees, spent=spent)
-        amount, mark = total_of(self.account.bill.parts), Mark(self.account.period, CHILD).encode(UPKEEP_PREFIX)
+    def make_child(self, txid: str, spent: Decimal) -> Child:
+        free = list_free_coins(self.network, self.rpc)
+        fees = replace(self.fees, spent=spent)
+        amount = total_of(self.account.bill.parts)
+        mark = Mark(self.account.period, CHILD).encode(UPKEEP_PREFIX)
         address = self.payees.change_address
-        return raise_fee(self.network, self.rpc, txid, free, fees, amount, address=address, mark=mark)
+        return make_child(self.network, self.rpc, txid, free, fees, amount, address=address, mark=mark)
 
 
 def waiting_for_merges() -> MustWait:

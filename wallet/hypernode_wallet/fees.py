@@ -8,8 +8,9 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 
 from .common import UNIT, Failure, Json, log
+from .mempool import find_dust, find_relay_rate, has_waited, read_package
 from .network import Network
-from .rpc import Rpc
+from .rpc import RPC_INVALID_ADDRESS_OR_KEY, Rpc, RpcFailure
 from .wallet import CoinId, broadcast, outpoint_of, sign, size_of
 
 # A fee above both this part of the amount and this many coins is paid only if --max-fee allows it.
@@ -17,6 +18,8 @@ USUAL_SHARE_MAX, SMALL_FEE = Decimal("0.2"), Decimal("0.001")
 # One satoshi for each byte, in coins for 1,000 bytes.
 SATOSHI_PER_BYTE = 1000 * UNIT
 RAISE_ADVICE = "to raise its fee, run this again with --raise-fee"
+# The id of a transaction that no node has.
+UNKNOWN_TXID = "00" * 32
 
 
 @dataclass(frozen=True)
@@ -43,9 +46,12 @@ class Fees:
         """The timer offers no rate that the node would refuse."""
         if not self.is_unattended:
             return self
-        mempool = rpc.call("getmempoolinfo")
-        is_too_low = mempool.get("mempoolminfee", 0) > (self.rate or mempool.get("minrelaytxfee", 0))
-        return replace(self, rate=estimate_rate(rpc)) if is_too_low else self
+        relay_rate = find_relay_rate(rpc)
+        least_rate = max(relay_rate, rpc.call("getmempoolinfo").get("mempoolminfee", 0))
+        # A wallet that chooses the rate offers at least the one for relaying.
+        if (self.rate or relay_rate) < least_rate:
+            return replace(self, rate=estimate_rate(rpc))
+        return self
 
     def approve(self, network: Network, fee: Decimal, amount: Decimal) -> None:
         """Shows a fee before anything is sent, and refuses one that is too high."""
@@ -57,14 +63,16 @@ class Fees:
         log(f"The fee is {network.show(fee)}, for an amount of {network.show(amount)}.")
 
 
+@dataclass(frozen=True)
+class Child:
+    """A signed transaction that pays for its ancestors in the mempool."""
+
+    signed: str
+    fee: Decimal
+
+
 def is_in_mempool(rpc: Rpc, txid: str) -> bool:
     return txid in rpc.call("getrawmempool")
-
-
-def count_blocks_waited(rpc: Rpc, txid: str) -> int:
-    """For how many blocks a transaction has been in the mempool since its fee was last raised."""
-    family = [txid, *rpc.call("getmempooldescendants", txid)]
-    return int(rpc.call("getblockcount") - max(rpc.call("getmempoolentry", it)["height"] for it in family))
 
 
 def give_up(rpc: Rpc, txid: str) -> None:
@@ -73,7 +81,12 @@ def give_up(rpc: Rpc, txid: str) -> None:
     rpc.call("abandontransaction", txid)
 
 
-def raise_fee(
+def raise_fee(network: Network, rpc: Rpc, txid: str, free: dict[CoinId, Decimal], fees: Fees, amount: Decimal) -> str:
+    """Sends a child for a transaction in the mempool, and returns its id."""
+    return broadcast(rpc, make_child(network, rpc, txid, free, fees, amount).signed)
+
+
+def make_child(
     network: Network,
     rpc: Rpc,
     txid: str,
@@ -83,42 +96,75 @@ def raise_fee(
     *,
     address: str | None = None,
     mark: bytes = b"",
-) -> str:
-    """Sends a child for a transaction in the mempool, and returns its id. It spends only coins from `free`, and pays
-    them to `address`, or to a new one."""
+) -> Child:
+    """It spends only coins from `free`, and pays them to `address`, or to a new one."""
     family = {txid, *rpc.call("getmempooldescendants", txid)}
-    by_size = sorted(free, key=lambda it: -free[it])
-    change = next((it for it in by_size if it[0] in family), None)
+    by_size = sorted(free, key=lambda coin: -free[coin])
+    change = next((coin for coin in by_size if coin[0] in family), None)
     if not change:
         raise Failure(f"transaction {txid} has no change in this wallet, so its fee cannot be raised; wait for it")
-    entry = rpc.call("getmempoolentry", change[0])
-    # The node's own sum includes what `prioritisetransaction` has pretended.
-    chain = [entry, *rpc.call("getmempoolancestors", change[0], True).values()]
-    paid = sum(Decimal(it["fees"]["base"] if "fees" in it else it["fee"]) for it in chain)
-    named_rate = None if fees.is_unattended else fees.rate
-    rate = named_rate or max(2 * paid * 1000 / entry["ancestorsize"], estimate_rate(rpc))
 
-    to, data = address or rpc.call("getrawchangeaddress"), {"data": mark.hex()} if mark else {}
-    others = [it for it in by_size if it != change]
+    package = read_package(rpc, change[0])
+    if fees.rate and not fees.is_unattended:
+        rate = fees.rate
+    else:
+        rate = max(2 * package.fee * 1000 / package.size, estimate_rate(rpc))
+    relay_rate = find_relay_rate(rpc)
+    # What is left must be relayed, and be worth more than it costs to spend.
+    least_output = max(find_dust(network, rpc), rate / 2)
 
-    def make_child(coins: list[CoinId], fee: Decimal) -> str:
-        outputs = {to: sum(free[it] for it in coins) - fee} | data
+    to = address or rpc.call("getrawchangeaddress")
+    data = {"data": mark.hex()} if mark else {}
+    others = [coin for coin in by_size if coin != change]
+
+    def sign_child(coins: list[CoinId], fee: Decimal) -> str:
+        outputs = {to: sum(free[coin] for coin in coins) - fee} | data
         return sign(rpc, rpc.call("createrawtransaction", list(map(outpoint_of, coins)), outputs))
 
     for coins in [change], [change, *others[:1]]:
-        size = size_of(rpc.call("decoderawtransaction", make_child(coins, Decimal(0))))
-        fee = (rate * (entry["ancestorsize"] + size + 2) / 1000 - paid).quantize(UNIT)
-        if fee < size * UNIT:
+        # A signature's size varies by a byte.
+        size = size_of(rpc.call("decoderawtransaction", sign_child(coins, Decimal(0)))) + 2
+        fee = (rate * (package.size + size) / 1000 - package.fee).quantize(UNIT)
+        # Dogecoin takes a cheaper child from its own user, but its peers do not.
+        if fee < relay_rate * size / 1000:
             raise Failure(f"transaction {txid} pays that much already; give a higher --fee-rate")
-        # What is left must be worth more than it costs to spend.
-        if sum(free[it] for it in coins) > fee + rate / 2:
-            fees.approve(network, paid + fee, amount)
-            return broadcast(rpc, make_child(coins, fee))
+        if sum(free[coin] for coin in coins) > fee + least_output:
+            fees.approve(network, package.fee + fee, amount)
+            return Child(sign_child(coins, fee), fee)
     raise Failure(f"the wallet lacks the {network.show(fee)} to raise the fee of transaction {txid}; add coins first")
 
 
 def estimate_rate(rpc: Rpc) -> Decimal:
     """The highest of the rates that the wallet, the last blocks and the mempool suggest."""
     estimate = rpc.call_optional("estimatesmartfee", 2) or {}
-    rates = estimate.get("feerate"), rpc.call("getwalletinfo").get("paytxfee")
-    return Decimal(max(it or 0 for it in (*rates, rpc.call("getmempoolinfo").get("mempoolminfee"))))
+    rates = [
+        estimate.get("feerate", 0),
+        rpc.call("getwalletinfo").get("paytxfee", 0),
+        rpc.call("getmempoolinfo").get("mempoolminfee", 0),
+        find_relay_rate(rpc),
+    ]
+    return Decimal(max(rates))
+
+
+def try_raising_fee(network: Network, rpc: Rpc) -> str:
+    """For `check`: makes the calls that raising a fee needs, and sends nothing. Returns its verdict, or fails."""
+    estimate_rate(rpc)
+    find_dust(network, rpc)
+    for method in "getmempoolentry", "getmempoolancestors", "getmempooldescendants", "abandontransaction":
+        try:
+            rpc.call(method, UNKNOWN_TXID)
+        except RpcFailure as failure:
+            # A node that has the call complains about the id.
+            if failure.code != RPC_INVALID_ADDRESS_OR_KEY:
+                raise
+
+    for txid in rpc.call("getrawmempool"):
+        try:
+            read_package(rpc, txid)
+            has_waited(rpc, txid, 1)
+            return "works"
+        except RpcFailure as failure:
+            # A block may have taken it meanwhile.
+            if failure.code != RPC_INVALID_ADDRESS_OR_KEY:
+                raise
+    return "works as far as it was tried; the node has the calls, but its mempool has no transaction to read"

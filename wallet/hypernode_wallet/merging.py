@@ -9,7 +9,7 @@ from decimal import Decimal
 
 from .common import Json
 from .payout import UPKEEP_PREFIX, Mark, Period
-from .payout_funding import choose_coins, explain_refusal
+from .payout_funding import choose_coins, explain_refusal, require_shown
 from .rpc import Rpc, RpcFailure
 from .wallet import CoinId, broadcast, fund, outpoint_of, sign, size_of
 
@@ -89,14 +89,16 @@ class Merger:
     def send(self, groups: list[dict[CoinId, Decimal]], sample: Json) -> None:
         """The wallet does not fund each merge, since it would go through all of its coins each time."""
         rate = sample["fee"] / self.measure(sample["hex"])
+        txids = []
         for coins in groups:
             # A signature's size varies by a byte.
             size = self.measure(self.rpc.call("createrawtransaction", *self.draft(coins))) + 2
             unsigned = self.rpc.call("createrawtransaction", *self.draft(coins, round(rate * size, 8)))
             try:
-                broadcast(self.rpc, sign(self.rpc, unsigned))
+                txids.append(broadcast(self.rpc, sign(self.rpc, unsigned)))
             except RpcFailure as failure:
                 raise explain_refusal(failure) from None
+        require_shown(self.rpc, txids)
 
     def measure(self, unsigned: str) -> int:
         return size_of(self.rpc.call("decoderawtransaction", sign(self.rpc, unsigned)))

@@ -1,14 +1,18 @@
-"""Chooses the coins for a part of a payout, and explains why a wallet or a node refuses one."""
+"""Chooses the coins for a part of a payout, sends it, and explains why a wallet or a node refuses one."""
 
+from collections.abc import Collection
 from decimal import Decimal
 
 from .common import Failure, Json
+from .mempool import wait_until_shown
 from .payer import LacksCoins, MustWait
 from .payout import Part
 from .rpc import Rpc, RpcFailure
-from .wallet import CoinId, coins_spent_by, fund, outpoint_of
+from .wallet import CoinId, broadcast, coins_spent_by, fund, outpoint_of
 
 AFTER_NEXT_BLOCK = "run the same command again after the next block"
+# How nodes refuse a transaction that pays too little. The last is Dogecoin's.
+LOW_FEE_WORDS = ("fee not met", "insufficient fee", "mempool full", "insufficient priority")
 
 
 def choose_coins(free: dict[CoinId, Decimal], required: set[CoinId], total: Decimal) -> set[CoinId]:
@@ -54,8 +58,20 @@ def fund_part(rpc: Rpc, part: Part, free: dict[CoinId, Decimal], required: set[C
     return transaction
 
 
+def send_and_see(rpc: Rpc, signed: str) -> None:
+    """Returns once the wallet knows that the transaction's coins are spent."""
+    require_shown(rpc, [broadcast(rpc, signed)])
+
+
+def require_shown(rpc: Rpc, txids: Collection[str]) -> None:
+    """Whatever was signed next would spend the same coins, and only one of the two could be mined."""
+    if not wait_until_shown(rpc, txids):
+        reason = "the coin's node has taken a transaction, and still holds it back from its mempool"
+        raise MustWait(reason, "see whether the node has peers, and run the same command again")
+
+
 def is_about_fee(failure: RpcFailure) -> bool:
-    return "fee not met" in str(failure) or "insufficient fee" in str(failure)
+    return any(words in str(failure) for words in LOW_FEE_WORDS)
 
 
 def is_about_mempool_chain(failure: RpcFailure) -> bool:
@@ -69,6 +85,7 @@ def explain_refusal(failure: RpcFailure) -> Failure:
     if "too small" in reason or "dust" in reason:
         advice = "round small amounts up with --at-least, such as --at-least 0.01"
     elif "too large" in reason or "tx-size" in reason:
+        # These have their advice already.
         return failure
     elif is_about_mempool_chain(failure):
         return MustWait(reason, AFTER_NEXT_BLOCK)

@@ -61,6 +61,11 @@ class RecordedNode(FakeNode):
             hashes |= {block["height"] - 1: block["previousblockhash"], block["height"]: block["hash"]}
         decoded = {it["hex"]: it for it in self.transactions.values()}
         self.scripts = {output_script(it): it["scriptPubKey"] for each in decoded.values() for it in each["vout"]}
+
+        def send(signed):
+            self.sent.append(signed)
+            return decoded[signed]["txid"]
+
         self.methods |= {
             "getblockchaininfo": lambda: {"blocks": max(hashes), "headers": max(hashes)},
             "getblockhash": lambda height: hashes.get(height, f"not recorded {height}"),
@@ -69,8 +74,8 @@ class RecordedNode(FakeNode):
             "decodescript": self.scripts.__getitem__,
             "gettransaction": self.transactions.__getitem__,
             "gettxout": lambda *_: {"value": 50},
-            "getrawmempool": list,
-            "sendrawtransaction": self.sent.append,
+            "getrawmempool": lambda: [decoded[signed]["txid"] for signed in self.sent],
+            "sendrawtransaction": send,
             "getwalletinfo": dict,
             "listunspent": lambda *_: [],
             "listlockunspent": list,

@@ -9,6 +9,8 @@ import sqlite3
 from contextlib import closing
 from dataclasses import dataclass, field
 from decimal import Decimal
+from types import SimpleNamespace
+from unittest.mock import patch
 
 from hypernode_wallet.ledger import Ledger
 from hypernode_wallet.payout import Mark
@@ -91,6 +93,11 @@ class Bitcoin:
         self.wallet_rate, self.miners_rate, self.mempool_rate = USUAL_RATE, 0, 0
         # What the first block of each round pays to the wallet, and a reason for which the node refuses all payouts.
         self.reward, self.refusal = 0, None
+        # Whose node this is, where relatives differ: "bitcoin", "dogecoin" or "bitcoin cash".
+        self.dialect = "bitcoin"
+        # For how many seconds the node keeps a new transaction out of its mempool, and each such one with its time.
+        self.hold_seconds, self.held_back = 0, {}
+        world.enter_context(patch("hypernode_wallet.mempool.time", SimpleNamespace(sleep=self.pass_seconds)))
 
         self.wallet = self.make_wallet()
         # The wallet's oldest coin is a collateral, so a payout would take that first.
@@ -210,6 +217,15 @@ class Bitcoin:
         self.too_cheap |= {it.txid for it in dropped if is_too_cheap}
         self.elsewhere += dropped
         self.mempool = [it for it in self.mempool if not it.signer]
+
+    def pass_seconds(self, seconds):
+        """Transactions that were held back return to our node. The first of two rivals wins."""
+        self.world.now += seconds
+        for txid, due in list(self.held_back.items()):
+            if due <= self.world.now:
+                del self.held_back[txid]
+                if self.can_spend(self.known[txid], self.mempool):
+                    self.connect().enter_mempool(self.known[txid])
 
     def mine_dropped(self):
         self.mine(first=self.elsewhere)

@@ -1,12 +1,16 @@
-"""The node of the coin in `bitcoin.py`, with wallets that answer as Bitcoin Core's do."""
+"""The node of the coin in `bitcoin.py`, with wallets that answer as Bitcoin Core's do.
+
+The coin's `dialect` makes it answer as Dogecoin 1.14 or Bitcoin Cash Node does, where those differ.
+"""
 
 from decimal import Decimal
 
-from hypernode_wallet.rpc import RPC_INVALID_ADDRESS_OR_KEY, Rpc, RpcFailure
+from hypernode_wallet.rpc import RPC_INVALID_ADDRESS_OR_KEY, RPC_METHOD_NOT_FOUND, Rpc, RpcFailure
 
 # A node relays no larger transaction, and holds no larger one together with its ancestors.
 BYTES_MAX, CHAIN_BYTES_MAX = 1200, 1500
 RELAY_RATE = Decimal("0.00001")
+DOGECOIN_RELAY_RATE, DOGECOIN_DUST = Decimal("0.001"), Decimal("0.01")
 
 
 class Node(Rpc):
@@ -44,23 +48,46 @@ class Node(Rpc):
     def getrawmempool(self):
         return [it.txid for it in self.coin.mempool]
 
+    @property
+    def is_dogecoin(self):
+        return self.coin.dialect == "dogecoin"
+
     def getmempoolinfo(self):
+        if self.is_dogecoin:
+            return {"mempoolminfee": self.coin.mempool_rate}
         return {"mempoolminfee": max(RELAY_RATE, self.coin.mempool_rate), "minrelaytxfee": RELAY_RATE}
 
+    def getnetworkinfo(self):
+        if self.is_dogecoin:
+            return {"relayfee": DOGECOIN_RELAY_RATE, "softdustlimit": DOGECOIN_DUST}
+        return {"relayfee": RELAY_RATE}
+
     def estimatesmartfee(self, _blocks):
-        return {}
+        if self.coin.dialect == "bitcoin cash":
+            raise self.failure("Method not found", RPC_METHOD_NOT_FOUND)
+        return {"feerate": -1} if self.is_dogecoin else {}
+
+    def find_waiting(self, txid):
+        if txid not in self.getrawmempool():
+            raise self.failure("Transaction not in mempool", RPC_INVALID_ADDRESS_OR_KEY)
+        return self.coin.known[txid]
 
     def getmempooldescendants(self, txid):
+        self.find_waiting(txid)
         return [it.txid for it in self.coin.mempool if txid in self.coin.list_ancestors(it)]
 
     def getmempoolancestors(self, txid, is_verbose=False):
-        ancestors = self.coin.list_ancestors(self.coin.known[txid])
+        ancestors = self.coin.list_ancestors(self.find_waiting(txid))
         return {it: self.getmempoolentry(it) for it in ancestors} if is_verbose else list(ancestors)
 
     def getmempoolentry(self, txid):
-        it = self.coin.known[txid]
-        assert it in self.coin.mempool
-        return {"height": it.entered_at, "fees": {"base": it.fee}, "ancestorsize": self.size_with_ancestors(it)}
+        waiting = self.find_waiting(txid)
+        if self.coin.dialect == "bitcoin cash":
+            return {"time": waiting.entry_time, "size": waiting.size, "fees": {"base": waiting.fee}}
+        entry = {"time": waiting.entry_time, "height": waiting.entry_height}
+        if self.is_dogecoin:
+            return entry | {"size": waiting.size, "fee": waiting.fee}
+        return entry | {"vsize": waiting.size, "fees": {"base": waiting.fee}}
 
     def size_with_ancestors(self, it):
         return it.size + sum(other.size for other in self.coin.list_ancestors(it).values())
@@ -102,11 +129,23 @@ class Node(Rpc):
         }
         return next((reason for reason, applies in objections.items() if reason and applies), None)
 
-    def accept(self, it):
-        it.entered_at = self.getblockcount()
-        self.coin.mempool.append(it)
-        self.wallet.seen.add(it.txid)
-        self.wallet.abandoned.discard(it.txid)
+    def accept(self, transaction):
+        if self.is_dogecoin:
+            # The node takes these from its own user, but no peer takes them from the node.
+            assert 1000 * transaction.fee >= DOGECOIN_RELAY_RATE * transaction.size, "peers refuse its fee"
+            assert all(coins >= DOGECOIN_DUST for _, coins in transaction.outputs if coins), "peers refuse its dust"
+
+        if self.coin.hold_seconds:
+            self.coin.held_back.setdefault(transaction.txid, self.coin.world.now + self.coin.hold_seconds)
+        else:
+            self.enter_mempool(transaction)
+
+    def enter_mempool(self, transaction):
+        transaction.entry_height = self.getblockcount()
+        transaction.entry_time = self.coin.world.now
+        self.coin.mempool.append(transaction)
+        self.wallet.seen.add(transaction.txid)
+        self.wallet.abandoned.discard(transaction.txid)
 
     # The wallet
 
@@ -171,7 +210,8 @@ class Node(Rpc):
     def gettransaction(self, txid, _watched=False):
         if txid not in self.list_known() or not self.is_own(it := self.coin.known[txid]):
             raise self.failure("Invalid or non-wallet transaction id", RPC_INVALID_ADDRESS_OR_KEY)
-        return {"hex": txid, "fee": -it.fee, "details": self.list_entries(it, self.count_confirmations(it))}
+        depth = self.count_confirmations(it)
+        return {"hex": txid, "fee": -it.fee, "confirmations": depth, "details": self.list_entries(it, depth)}
 
     def listunspent(self, least=0, most=10**7, addresses=(), with_unsafe=True):
         assert least == 0 and most >= 10**7 and len(addresses) == 0
@@ -189,7 +229,8 @@ class Node(Rpc):
         ]
 
     def abandontransaction(self, txid):
-        assert txid not in self.getrawmempool()
+        self.gettransaction(txid)
+        assert txid not in self.getrawmempool() and txid not in self.coin.held_back
         self.wallet.abandoned.add(txid)
         for child in [it for it, depth in self.list_own() if not depth and any(c[0] == txid for c in it.inputs)]:
             self.abandontransaction(child.txid)
@@ -205,6 +246,8 @@ class Node(Rpc):
             size = 100 * len(inputs) + 50 * (len(outputs) + (not is_subtracted))
             fee = round(options.get("feeRate", self.coin.wallet_rate) * size / 1000, 8)
             change = sum(free[it] for it in inputs) - sum(coins for _, coins in outputs) - fee
+            if self.is_dogecoin and 1000 * fee < DOGECOIN_RELAY_RATE * size:
+                raise self.failure("Transaction too large for fee policy", -4)
             if size > BYTES_MAX:
                 raise self.failure("Transaction too large", -4)
             if change > 0 or is_subtracted:
