@@ -2,12 +2,15 @@
 
 import sqlite3
 import time
+from contextlib import closing
 from pathlib import Path
 
+from .blocks import fetch_block
 from .common import Json, log
 from .ledger import Ledger
 from .network import Network
 from .rpc import Rpc, RpcFailure, Unavailable
+from .sync import is_syncing
 
 # A refusal can be a race, with a new cookie or with a reorganisation. So many in a row are not.
 REFUSALS_MAX = 5
@@ -15,15 +18,24 @@ REFUSALS_MAX = 5
 
 def follow(network: Network, rpc: Rpc, ledger_file: Path, *, once: bool) -> Json:
     """Keep a ledger file up to date with the coin's chain."""
-    ledger, last_state, refusals = None, "", 0
+    ledger = None
+    last_state = ""
+    refusals = 0
     while True:
         try:
             ledger = ledger or Ledger(ledger_file, network, rpc)
             while not ledger.advance():
                 log(f"at block {ledger.tip()[0]}")
+
+            height, newest_hash = ledger.tip()
+            if newest_hash:
+                state = "following the chain"
+            else:
+                state = f"waiting: the chain has yet to reach block {network.start_height}, the network's first"
+                height = rpc.call("getblockcount")
             if once:
-                return {"height": ledger.tip()[0]}
-            state, refusals = "following the chain", 0
+                return {"height": height}
+            refusals = 0
         except (RpcFailure, sqlite3.OperationalError) as failure:
             refusals = 0 if is_temporary(failure) else refusals + 1
             if once or refusals == REFUSALS_MAX:
@@ -40,3 +52,17 @@ def is_temporary(failure: RpcFailure | sqlite3.OperationalError) -> bool:
     if isinstance(failure, sqlite3.OperationalError):
         return failure.sqlite_errorname.startswith(("SQLITE_BUSY", "SQLITE_FULL"))
     return isinstance(failure, Unavailable)
+
+
+def try_following(network: Network, rpc: Rpc) -> str:
+    """For `check`: writes the first and the newest block into a ledger in memory. Returns its verdict, or fails."""
+    chain = rpc.call("getblockchaininfo")
+    if is_syncing(chain):
+        raise Unavailable("the coin's node is not in sync yet")
+
+    ledger = Ledger(Path(":memory:"), network, rpc)
+    with closing(ledger.db):
+        ledger.check_origin()
+        for height in sorted({min(network.start_height, chain["blocks"]), chain["blocks"]}):
+            ledger.add_block(fetch_block(rpc, height))
+    return "works, until the node prunes a block that is not read yet" if chain.get("pruned") else "works"

@@ -12,6 +12,7 @@ from .common import Failure, Json, log
 from .network import SAMPLE_BLOCKS, Network
 from .registration import PAYABLE_SCRIPT, WEIGHT_MAX, Registration, find_registration, owner_of, reward_address_of
 from .rpc import Rpc, Unavailable
+from .sync import is_syncing
 
 BLOCKS_PER_COMMIT = 100
 
@@ -57,21 +58,27 @@ class Ledger:
         with self.db:
             self.db.execute("BEGIN IMMEDIATE")
             self.check_origin()
-            if chain.get("initialblockdownload"):
+            # Headers alone hold no block back, since a node may keep those of an invalid branch until it restarts.
+            if is_syncing(chain | {"headers": chain["blocks"]}):
                 raise Unavailable("the coin's node is not in sync yet")
             self.remove_orphans(chain["blocks"])
-            height, tip = self.tip()
-            self.begin_marks(height)
-            for next_height in range(height + 1, min(height + BLOCKS_PER_COMMIT, chain["blocks"]) + 1):
-                block = fetch_block(self.rpc, next_height)
-                if tip and block["previousblockhash"] != tip:
-                    return False
-                self.add_block(block)
-                tip = block["hash"]
+            has_all = self.add_blocks(chain["blocks"]) and self.fetch_earlier_marks(chain.get("pruneheight") or 0)
 
-            if self.tip()[0] < chain["blocks"]:
+        if has_all and is_syncing(chain):
+            raise Unavailable("the coin's node is not in sync: it knows of newer blocks than it has")
+        return has_all
+
+    def add_blocks(self, node_height: int) -> bool:
+        """Returns whether the node has no more."""
+        height, tip = self.tip()
+        self.begin_marks(height)
+        for next_height in range(height + 1, min(height + BLOCKS_PER_COMMIT, node_height) + 1):
+            block = fetch_block(self.rpc, next_height)
+            if tip and block["previousblockhash"] != tip:
                 return False
-            return self.fetch_earlier_marks(chain.get("pruneheight") or 0)
+            self.add_block(block)
+            tip = block["hash"]
+        return self.tip()[0] >= node_height
 
     def fetch_earlier_marks(self, pruned_below: int) -> bool:
         """Adds the marks of some blocks that release 0.5.0 has written. Returns whether the node has no more."""
@@ -122,7 +129,8 @@ class Ledger:
             require_same_coin(self.network, self.rpc)
             self.db.execute("INSERT INTO origin VALUES (?)", [origin])
         elif stored[0] != origin:
-            raise Failure(f"{self.path} was made for {stored[0]}; check --network and --rpc, or name a new file")
+            problem = f"{self.path} was made for {stored[0]}, and this is {origin}"
+            raise Failure(f"{problem}; check --network and --rpc, or name a new file")
 
     def add_block(self, block: Json) -> None:
         for transaction in block["tx"]:

@@ -2,13 +2,14 @@
 
 import hashlib
 import itertools
+import time
 import unittest
 from dataclasses import replace
 from unittest.mock import patch
 
 from hypernode_wallet.blocks import decode_block, fetch_block
 from hypernode_wallet.common import Failure
-from hypernode_wallet.follow import follow
+from hypernode_wallet.follow import follow, try_following
 from hypernode_wallet.ledger import Ledger
 from hypernode_wallet.registration import Node, encode_payload
 from hypernode_wallet.rpc import Unavailable
@@ -97,15 +98,16 @@ class Following(unittest.TestCase):
     def setUp(self):
         self.node = FakeNode()
         self.node.mine(count=150)
+        self.node.methods["getblockcount"] = lambda: len(self.node.blocks) - 1
         self.ledger = Ledger(":memory:", NEW_FORM, self.node)
         while not self.ledger.advance():
             pass
 
-    def follow(self, seconds):
+    def follow(self, seconds, network=NEW_FORM):
         """Returns what the command has said, if it still runs after so many seconds."""
         sleep = patch("time.sleep", side_effect=[None] * seconds + [KeyboardInterrupt])
         with sleep, patch("hypernode_wallet.follow.log") as log, self.assertRaises(KeyboardInterrupt):
-            follow(NEW_FORM, self.node, ":memory:", once=False)
+            follow(network, self.node, ":memory:", once=False)
         return [call.args[0] for call in log.call_args_list]
 
     def test_lower_node_orphans_nothing_until_it_has_other_blocks(self):
@@ -124,6 +126,37 @@ class Following(unittest.TestCase):
 
     def test_ledger_that_begins_in_the_future_has_caught_up(self):
         self.assertTrue(Ledger(":memory:", replace(NEW_FORM, start_height=900), self.node).advance())
+
+    def test_chain_below_the_first_height_is_not_called_followed(self):
+        network = replace(NEW_FORM, start_height=900)
+        self.assertEqual(follow(network, self.node, ":memory:", once=True), {"height": 150})
+        self.assertIn("yet to reach block 900", self.follow(1, network)[0])
+
+    def test_node_that_does_not_say_whether_it_syncs_is_judged_by_its_newest_block(self):
+        self.node.mine()
+        chain = {"blocks": 151, "mediantime": int(time.time()) - 2 * 86_400}
+        self.node.methods["getblockchaininfo"] = lambda: chain
+        self.assertRaisesRegex(Unavailable, "not in sync", self.ledger.advance)
+        self.assertEqual(self.ledger.tip()[0], 150)
+
+        chain["mediantime"] = int(time.time())
+        self.assertTrue(self.ledger.advance())
+
+    def test_node_with_newer_headers_gives_its_blocks_and_is_not_called_followed(self):
+        self.node.mine()
+        self.node.methods["getblockchaininfo"] = lambda: {"blocks": 151, "headers": 900, "initialblockdownload": False}
+        self.assertRaisesRegex(Unavailable, "not in sync", self.ledger.advance)
+        self.assertEqual(self.ledger.tip()[0], 151)
+        self.assertRegex(self.follow(60)[-1], "^waiting: .* not in sync")
+
+    def test_ledger_of_another_network_is_refused_with_both_descriptions(self):
+        self.ledger.network = replace(NEW_FORM, name="other")
+        self.assertRaisesRegex(Failure, "made for .*'coin'.* this is .*'other'", self.ledger.advance)
+
+    def test_trial_meets_what_the_ledger_would(self):
+        self.assertEqual(try_following(NEW_FORM, self.node), "works")
+        del self.node.blocks[-1]["tx"][0]["vin"]
+        self.assertRaises(KeyError, try_following, NEW_FORM, self.node)
 
     def test_temporary_trouble_is_waited_out(self):
         full, starting = (500, b"Work queue depth exceeded"), refusal(-28, "Loading block index...")
