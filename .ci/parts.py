@@ -20,7 +20,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 # These variables change what a part checks, so its result counts only for a run with the same values.
-SETTINGS = ("PERCENT", "TEST_SEED", "HYPERNODE", "HYPERNODE_EVM", "SIDE_PRODUCTS")
+COIN_PROGRAMS = ("DOGECOIN_PROGRAMS", "BITCOIN_PROGRAMS", "DASH_PROGRAMS")
+SETTINGS = ("PERCENT", "TEST_SEED", "HYPERNODE", "HYPERNODE_EVM", "SIDE_PRODUCTS", *COIN_PROGRAMS)
 CLEANUP_SECONDS = 20
 POLL_SECONDS = 0.05
 
