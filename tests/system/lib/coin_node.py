@@ -19,6 +19,8 @@ class CoinNode:
     name = "litecoin"
     # Regtest has no history from which a wallet could estimate fees.
     node_options = ("-listen=0", "-fallbackfee=0.001")
+    # What keeps it from looking for peers.
+    isolation = "-connect=0"
 
     def __init__(self, network, directory, rpc_port=RPC_PORT):
         self.network = network
@@ -52,7 +54,7 @@ class CoinNode:
         return self.node is not None and self.node.poll() is None
 
     def start_node(self, *options):
-        words = ["-regtest", f"-datadir={self.directory}", "-connect=0", "-dnsseed=0", "-keypool=5", "-dbcache=16"]
+        words = ["-regtest", f"-datadir={self.directory}", self.isolation, "-dnsseed=0", "-keypool=5", "-dbcache=16"]
         # Debian's wrapper writes into the home directory.
         environment = self.network.environment | {"HOME": str(self.directory)}
         command = [self.daemon, *words, *self.node_options, *options]
@@ -70,5 +72,6 @@ class CoinNode:
         text = run(*command, *(word if isinstance(word, str) else json.dumps(word) for word in words))
         try:
             return json.loads(text, parse_float=Decimal)
-        except ValueError:
+        except (ValueError, ArithmeticError):
+            # A text has no quotes here. A hash may begin like a number with a huge exponent.
             return text.strip()

@@ -62,7 +62,8 @@ class WalletNode(CoinNode):
 
 class Dogecoin(Litecoin):
     name = "dogecoin"
-    node_options = ("-listen=0", *MAIN_CHAIN_RULES)
+    # The miner goes by fees alone. By default, the first transaction of a block may pay anything.
+    node_options = ("-listen=0", "-blockprioritysize=0", *MAIN_CHAIN_RULES)
     first_height = 70
 
     def __init__(self, network):
