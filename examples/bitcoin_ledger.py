@@ -10,6 +10,6 @@ if __name__ == "__main__":
     # Cargo watches the package's folder, and would build the node again after Python has written its cache there.
     sys.dont_write_bytecode = True
     sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "wallet"))
-    from hypernode_wallet.cli import main
+    from hypernode_wallet.main import main
 
     main()

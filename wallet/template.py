@@ -45,4 +45,4 @@ class Importer(Loader):
 
 if __name__ == "__main__":
     sys.meta_path.insert(0, Importer())
-    sys.exit(import_module(PACKAGE + ".cli").main())
+    sys.exit(import_module(PACKAGE + ".main").main())

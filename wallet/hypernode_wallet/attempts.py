@@ -12,8 +12,9 @@ from .common import Failure, Json, log
 from .fees import RAISE_ADVICE, give_up, is_in_mempool, raise_fee
 from .holder_options import HolderOptions
 from .network import Network
+from .registration import Node, output_script
 from .rpc import Rpc, RpcFailure, Unavailable
-from .wallet import CoinId, coins_spent_by, find_transaction, is_sent
+from .wallet import CoinId, coins_spent_by, find_transaction, is_sent, script_of
 
 # A registration has a collateral, a payload and change. Payouts have a payload too, and many more outputs.
 REGISTRATION_OUTPUTS_MAX = 8
@@ -36,7 +37,7 @@ class Sent:
     def describe(self) -> str:
         if self.is_mined:
             return "mined"
-        return "waits for a block" if is_in_mempool(self.wallet, self.txid) else "has left the mempool"
+        return "waits for a block" if is_in_mempool(self.wallet, self.txid) else "is not in the mempool"
 
 
 def find_sent(network: Network, *wallets: Rpc) -> list[Sent]:
@@ -101,6 +102,13 @@ def continue_attempts(options: HolderOptions, network: Network, attempts: list[S
             advice = f"run this again without {'--psbt' if options.psbt else '--dry-run'}; --max-fee limits the cost"
             raise Failure(f"{what} already, and {it.describe()}; {advice}")
 
+        is_replaced = options.fees.may_raise and it.txid not in mempool
+        if not is_replaced and (option := find_unmet_option(options, network, it)):
+            advice = "leave that option out, or give the same as before. Once it is mined, you can change it"
+            if it.is_leaving:
+                advice = "leave that option out, or give the same as before"
+            raise Failure(f"{what} already, with another {option}, and {it.describe()}; {advice}")
+
         if it.txid in mempool:
             if not options.fees.may_raise:
                 raise Failure(f"{what} already, and waits for a block; {RAISE_ADVICE}")
@@ -117,6 +125,26 @@ def continue_attempts(options: HolderOptions, network: Network, attempts: list[S
             raise
         except RpcFailure as failure:
             raise Failure(f"{what}, but is not mined, and cannot be sent again: {failure}; {RAISE_ADVICE}") from None
-        log("An earlier command had signed this transaction, and it is now sent again.")
+        log("An earlier command had signed this transaction, and it is now sent again, with the fee that it has.")
         return {"transaction": it.txid}
+    return None
+
+
+def find_unmet_option(options: HolderOptions, network: Network, attempt: Sent) -> str | None:
+    """An option that asks for something else than an earlier transaction does."""
+    wallet, collateral = attempt.wallet, attempt.collateral
+    scripts = [output_script(output) for output in wallet.call("decoderawtransaction", attempt.signed)["vout"]]
+    if options.to and script_of(wallet, options.to, "--to") not in scripts:
+        return "--to"
+    if attempt.is_leaving:
+        return None
+
+    if options.change and script_of(wallet, options.change, "--change") not in scripts:
+        return "--change"
+    if options.reward and script_of(wallet, options.reward, "--reward") != collateral.reward_script:
+        return "--reward"
+    if options.weight and options.weight * network.collateral != collateral.amount:
+        return "--weight"
+    if Node.parse(network, options.node) != collateral.node:
+        return "IP address or port"
     return None

@@ -14,8 +14,17 @@ from .attempts import continue_attempts, find_sent
 from .collateral import label_for, lock_collaterals, refuse_to_spend
 from .common import Failure, Json
 from .holder_options import HolderOptions, approve, approve_reward, check_options, require_signer
-from .holding import Holding, find_holding, locate_collaterals, price_holding, require_holders_signature
+from .holding import (
+    Holding,
+    find_holding,
+    find_wallet,
+    find_wallet_of,
+    locate_collaterals,
+    price_holding,
+    require_holders_signature,
+)
 from .lock import protect_new_collateral, relocking
+from .mempool import find_dust
 from .network import Network
 from .register import describe_registration, find_new_collateral, refuse_if_registered
 from .registration import WEIGHT_MAX, Node, encode_payload
@@ -28,12 +37,13 @@ from .wallet import (
     find_unused_address,
     fund,
     outpoint_of,
+    refuse_replacement,
     require_coins,
     script_of,
     send_or_export,
 )
 
-# Wallets refuse to fund a tiny amount. This many times the fee of a small transaction is above each coin's limit.
+# Wallets refuse to fund a tiny amount. At a usual rate, this many times the fee of a small transaction is enough.
 DUST_IN_FEES = 5
 
 
@@ -57,10 +67,10 @@ def change(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
     with open_wallets(rpc, options.vault) as wallets, relocking(network, wallets.own):
         sent = [it for it in find_sent(network, *wallets.both) if not it.is_leaving]
         unmined = [it for it in sent if not it.is_mined and it.collateral.node.address == node.address]
-        result = continue_attempts(options, network, unmined, wallets.own)
-        result = result or replace_collateral(options, network, wallets, old_node, node)
-
-    return result if options.dry_run else result | protect_new_collateral(options, network, rpc, result.get("address"))
+        if result := continue_attempts(options, network, unmined, wallets.own):
+            wallet = find_wallet_of(unmined, result, wallets.own)
+            return result | protect_new_collateral(options, network, wallet, result)
+        return replace_collateral(options, network, wallets, old_node, node)
 
 
 def replace_collateral(options: HolderOptions, network: Network, wallets: Wallets, old_node: Node, node: Node) -> Json:
@@ -77,10 +87,12 @@ def replace_collateral(options: HolderOptions, network: Network, wallets: Wallet
     if preview := approve(options, network, rpc, joined, Decimal(wanted.weight * network.collateral)):
         return preview
 
+    new_wallet = find_wallet(address, rpc)
     adds_coins = old.wallet is not rpc and coins_spent_by(joined) != old.coins.keys()
     result = send_or_export(rpc, [old.wallet, rpc] if adds_coins else [old.wallet], joined["hex"], options.psbt)
     result |= describe_registration(result, vout)
-    return result | {"address": address, "weight": wanted.weight, "fee": f"{joined['fee']:.8f}"}
+    result |= {"address": address, "weight": wanted.weight, "fee": f"{joined['fee']:.8f}"}
+    return result | protect_new_collateral(options, network, new_wallet, result)
 
 
 def choose_registration(options: HolderOptions, network: Network, wallets: Wallets, old: Holding, node: Node) -> Wanted:
@@ -121,7 +133,9 @@ def build(options: HolderOptions, network: Network, rpc: Rpc, old: Holding, want
         raise Failure("the collateral and the change would share an address; give two with --to and --change")
 
     fee = price_holding(options, rpc, old, {to: old.amount, "data": payload})
-    freed, least = old.amount - coins, DUST_IN_FEES * fee
+    freed = old.amount - coins
+    dust = find_dust(network, rpc)
+    least = max(DUST_IN_FEES * fee, dust)
     added: dict[CoinId, Decimal] = {}
     if freed > 2 * least:
         fee = price_holding(options, rpc, old, {to: coins, "data": payload, change_address: freed})
@@ -135,8 +149,11 @@ def build(options: HolderOptions, network: Network, rpc: Rpc, old: Holding, want
     if rest < 0:
         raise Failure("the wallet has picked coins in MWEB; send them to an ordinary address of yours first")
 
-    outputs = {to: coins, "data": payload} | ({change_address: rest} if rest else {})
-    unsigned = rpc.call("createrawtransaction", old.inputs + [outpoint_of(it) for it in added], outputs)
+    outputs = {to: coins, "data": payload}
+    if rest >= dust:
+        outputs[change_address] = rest
+    inputs = old.inputs + [outpoint_of(coin) for coin in added]
+    unsigned = rpc.call("createrawtransaction", refuse_replacement(inputs), outputs)
     decoded = rpc.call("decoderawtransaction", unsigned)
     return {**decoded, "hex": unsigned, "fee": total - sum(it["value"] for it in decoded["vout"])}
 

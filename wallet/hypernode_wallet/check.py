@@ -4,15 +4,21 @@ It makes one new address, and signs transactions that pay the wallet itself. Non
 0.14 to 0.16, such as Dogecoin, it cannot tell whether they would be relayed.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from decimal import Decimal
 from functools import cached_property
 
+from .attempts import find_sent
 from .bitcoin_history import require_whole_history
 from .blocks import fetch_block
-from .coins import KNOWN_COINS, ask_address_form, require_same_coin
+from .coins import KNOWN_COINS, ask_address_form, explain_unknown_addresses, require_same_coin
 from .collateral import find_collaterals, list_free_coins, lock_coins
 from .common import Failure, Json
+from .fees import try_raising_fee
+from .holder_options import HolderOptions
+from .holding import Holding, price_holding
+from .lock import Lock
 from .network import Network
 from .payout import Payment, Period, split_payout
 from .payout_funding import fund_part
@@ -20,8 +26,22 @@ from .payout_history import PayoutHistory
 from .payout_store import default_store_path, open_store
 from .registration import PAYLOAD_BYTES_MAX, SHORT_PAYLOAD_BYTES, find_registration
 from .rpc import RPC_DESERIALIZATION_ERROR, RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED, Rpc, RpcFailure, Unavailable
-from .start_lock import StartLock
-from .wallet import address_of, fund, has_address, has_keys, make_psbt, script_of, sign
+from .start_lock import Key, StartLock
+from .sync import is_syncing, require_in_sync
+from .vault import list_vaults
+from .wallet import (
+    address_of,
+    ask_for_final_inputs,
+    find_unused_address,
+    fund,
+    has_address,
+    has_keys,
+    make_psbt,
+    outpoint_of,
+    refuse_replacement,
+    script_of,
+    sign,
+)
 from .wallet_reader import WalletReader
 
 # Stands in before a network is made, since `network new` needs the coin that `check` prints.
@@ -44,9 +64,14 @@ def check(network: Network, rpc: Rpc) -> Json:
     rpc.call("getblockhash", 0)
     require_same_coin(network, rpc)
     trials = Trials(network, rpc)
-    commands = (trials.follow, trials.register, trials.lock, trials.leave, trials.pay)
-    report = {it.__name__: run_trial(it) for it in (trials.coin, *commands, trials.psbt, trials.lasting_lock)}
-    if doubtful := [it.__name__ for it in commands if not report[it.__name__].startswith("works")]:
+    commands = [trials.follow, trials.register, trials.change, trials.holdings, trials.lock, trials.leave]
+    commands += [trials.pay, trials.raise_fee]
+    report = {trial.__name__: run_trial(trial) for trial in [trials.coin, *commands, trials.psbt, trials.lasting_lock]}
+    if trials.last_run:
+        report["last_run"] = trials.last_run
+
+    doubtful = [trial.__name__ for trial in commands if not report[trial.__name__].startswith("works")]
+    if doubtful:
         raise CheckFailure(f"these commands have not been seen to work: {', '.join(doubtful)}", report)
     return report
 
@@ -56,7 +81,7 @@ def run_trial(trial: Callable[[], str]) -> str:
         return trial()
     except (NotTried, Unavailable) as failure:
         return f"not tried: {failure}"
-    except Failure as failure:
+    except (Failure, OSError) as failure:
         if isinstance(failure, RpcFailure) and failure.code in (RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED):
             return "not tried: load a wallet in the coin's node, and name it with --wallet"
         return f"will not work: {failure}"
@@ -68,15 +93,20 @@ class Trials:
     """Each trial returns its verdict, or raises the failure that the command would meet."""
 
     def __init__(self, network: Network, rpc: Rpc) -> None:
-        self.network, self.rpc = network, rpc
+        self.network = network
+        self.rpc = rpc
+        # What the coin's node last did with our lines in its .conf, if it has any.
+        self.last_run: str | None = None
 
     def coin(self) -> str:
         form = ask_address_form(self.rpc)
+        if not form:
+            return f"none: {explain_unknown_addresses(self.rpc)}"
         return next((name for name, coin in KNOWN_COINS.items() if coin.address_form == form), form)
 
     def follow(self) -> str:
         chain = self.rpc.call("getblockchaininfo")
-        if chain.get("initialblockdownload"):
+        if is_syncing(chain):
             raise NotTried("the coin's node is not in sync yet")
         for height in min(self.network.start_height, chain["blocks"]), chain["blocks"]:
             for transaction in fetch_block(self.rpc, height)["tx"]:
@@ -84,31 +114,35 @@ class Trials:
         return "works, until the node prunes a block that is not read yet" if chain.get("pruned") else "works"
 
     def register(self) -> str:
+        self.holdings()
         script_of(self.rpc, self.address, "--to")
         if not has_address(self.rpc, self.address):
             raise Failure("the wallet does not say which addresses are its own")
         self.require_keys()
         return self.try_sending(sign(self.rpc, self.fund_registration()))
 
+    def change(self) -> str:
+        return self.try_moving_collateral({"data": self.payload})
+
+    def holdings(self) -> str:
+        require_in_sync(self.rpc)
+        list_vaults(self.rpc)
+        find_collaterals(self.network, self.rpc)
+        find_sent(self.network, self.rpc)
+        return "works"
+
     def lock(self) -> str:
-        outpoint = {key: self.spare_coin[key] for key in ("txid", "vout")}
-        self.rpc.call("decoderawtransaction", self.rpc.call("gettransaction", outpoint["txid"], True)["hex"])
-        self.rpc.call("gettxout", *outpoint.values())
-        self.rpc.call("lockunspent", False, [outpoint])
-        try:
-            if outpoint not in self.rpc.call("listlockunspent"):
+        txid = self.spare_coin["txid"]
+        self.rpc.call("decoderawtransaction", self.rpc.call("gettransaction", txid, True)["hex"])
+        with self.locking_spare_coin() as outpoint:
+            if not self.rpc.call("gettxout", txid, outpoint["vout"]):
+                raise Failure("the coin's node does not show the wallet's coins")
+            if any(outpoint.items() <= coin.items() for coin in self.rpc.call("listunspent", 0)):
                 raise Failure("the wallet ignores locks")
-        finally:
-            self.rpc.call("lockunspent", True, [outpoint])
         return "works"
 
     def leave(self) -> str:
-        self.require_keys()
-        self.lock()
-        inputs = [{key: self.spare_coin[key] for key in ("txid", "vout")}]
-        options = {"subtractFeeFromOutputs": [0], "changeAddress": self.address}
-        funded = fund(self.rpc, inputs, {self.address: self.spare_coin["amount"]}, options)
-        return self.try_sending(sign(self.rpc, funded["hex"]))
+        return self.try_moving_collateral({})
 
     def pay(self) -> str:
         self.require_keys()
@@ -124,6 +158,9 @@ class Trials:
         funded = fund_part(self.rpc, part, list_free_coins(self.network, self.rpc), set(), {})
         return self.try_sending(sign(self.rpc, funded["hex"]))
 
+    def raise_fee(self) -> str:
+        return try_raising_fee(self.network, self.rpc)
+
     def psbt(self) -> str:
         make_psbt(self.rpc, self.fund_registration())
         return "works"
@@ -131,15 +168,27 @@ class Trials:
     def lasting_lock(self) -> str:
         if lock_coins(self.rpc, []):
             return "works: the wallet stores its locks"
-        return f"works by a line in {StartLock.of_node(self.rpc).conf.file}; none was added"
+
+        lines = StartLock.of_node(self.rpc)
+        lines.require_possible()
+        lock = Lock.AT_START if Key.START in lines.keys else Lock.AFTER_BLOCK
+        if not lines.is_set_up:
+            return f"not tried: lines in {lines.conf_file} would give a lock that is {lock}; none was added"
+
+        self.last_run = lines.describe_last_run()
+        lines.set_up(None)
+        lines.require_obeyed()
+        return f"works by lines in {lines.conf_file}: the lock is {lock}"
 
     @cached_property
     def address(self) -> str:
-        return str(self.rpc.call("getnewaddress", "hypernode check"))
+        """Each check has the same one, since a backup looks only so many addresses ahead."""
+        return find_unused_address(self.rpc, "--to", "hypernode check")
 
     @cached_property
     def spare_coin(self) -> Json:
         """The wallet's largest confirmed coin that is no collateral."""
+        require_in_sync(self.rpc)
         taken = {it.coin for it in find_collaterals(self.network, self.rpc)}
         coins: list[Json] = self.rpc.call("listunspent")
         coins = [it for it in coins if "vout" in it and (it["txid"], it["vout"]) not in taken]
@@ -158,11 +207,36 @@ class Trials:
         if not has_keys(self.rpc) or self.rpc.call("getwalletinfo").get("unlocked_until") == 0:
             raise NotTried("this wallet cannot sign; unlock it, or name one that has keys")
 
+    @property
+    def payload(self) -> str:
+        """It has the largest size, and registers nothing."""
+        return "00" * (PAYLOAD_BYTES_MAX if self.network.has_rules else SHORT_PAYLOAD_BYTES)
+
     def fund_registration(self) -> str:
-        """Its payload has the largest size, and registers nothing."""
-        size = PAYLOAD_BYTES_MAX if self.network.has_rules else SHORT_PAYLOAD_BYTES
-        options = {"changePosition": 2, "includeWatching": not has_keys(self.rpc)}
-        return str(fund(self.rpc, [], {self.address: self.amount, "data": "00" * size}, options)["hex"])
+        options = {"changePosition": 2, "includeWatching": not has_keys(self.rpc), **ask_for_final_inputs(self.rpc)}
+        return str(fund(self.rpc, [], {self.address: self.amount, "data": self.payload}, options)["hex"])
+
+    @contextmanager
+    def locking_spare_coin(self) -> Iterator[Json]:
+        outpoint = outpoint_of((self.spare_coin["txid"], self.spare_coin["vout"]))
+        self.rpc.call("lockunspent", False, [outpoint])
+        try:
+            if outpoint not in self.rpc.call("listlockunspent"):
+                raise Failure("the wallet ignores locks")
+            yield outpoint
+        finally:
+            self.rpc.call("lockunspent", True, [outpoint])
+
+    def try_moving_collateral(self, data: Json) -> str:
+        """A locked coin stands in for it."""
+        self.require_keys()
+        amount = self.spare_coin["amount"]
+        holding = Holding(self.rpc, [], {(self.spare_coin["txid"], self.spare_coin["vout"]): amount})
+        with self.locking_spare_coin():
+            fee = price_holding(HolderOptions(""), self.rpc, holding, {self.address: amount} | data)
+            outputs = {self.address: amount - fee} | data
+            unsigned = self.rpc.call("createrawtransaction", refuse_replacement(holding.inputs), outputs)
+            return self.try_sending(sign(self.rpc, unsigned))
 
     def try_sending(self, signed: str) -> str:
         try:

@@ -18,10 +18,11 @@ from .follow import follow
 from .holder_options import HolderOptions
 from .holdings import holdings
 from .leave import leave
-from .lock import lock, relock
+from .lock import lock
 from .network import Network
 from .payout_commands import PAYOUT_COMMANDS, run_payout_command, tell_node
 from .register import register
+from .relock import RelockOptions, relock
 from .rpc import Rpc
 
 DESCRIPTION = "Connects a hypernode network to a relative of Bitcoin, and pays its rewards there or on Bismuth."
@@ -66,7 +67,7 @@ def run_command(given: argparse.Namespace) -> Json:
     if given.command in PAYOUT_COMMANDS:
         return run_payout_command(given)
     if given.command == "relock":
-        return relock(given.file)
+        return relock(RelockOptions(given.file, given.conf, given.chain, given.folder, given.after_block))
 
     network = PLANNED_NETWORK if given.network is None else Network.read(given.network)
     return run_on_bitcoin(given, network, connect(read_access(given), network))

@@ -2,13 +2,14 @@
 
 import os
 import sys
+from contextlib import suppress
 from dataclasses import dataclass
 from decimal import Decimal
 from pathlib import Path
 
 from .coin_conf import RPC_PORTS, Conf, is_conf
 from .common import Failure
-from .encoding import decode_base58
+from .encoding import decode_base58, encode_segwit_address, has_usual_checksum
 from .network import Network
 from .rpc import Rpc
 from .wallet import address_of
@@ -31,6 +32,11 @@ KNOWN_COINS = {
 }
 # This is above the dust of most forks. For the others there is --at-least.
 USUAL_DUST = Decimal("0.0001")
+
+SAMPLE_HASH = b"\x11" * 20
+SAMPLE_P2PKH = f"76a914{SAMPLE_HASH.hex()}88ac"
+SAMPLE_P2SH = f"a914{SAMPLE_HASH.hex()}87"
+SAMPLE_SEGWIT = f"0014{SAMPLE_HASH.hex()}"
 
 
 @dataclass(frozen=True)
@@ -85,15 +91,35 @@ def find_data_folder(coin: KnownCoin) -> Path:
     return Path.home() / f".{coin.folder.lower()}"
 
 
-def ask_address_form(rpc: Rpc) -> str:
-    """Learns how the coin writes addresses, by letting its node write one of each kind."""
-    scripts = (script.format("11" * 20) for script in ("76a914{}88ac", "a914{}87", "0014{}"))
-    p2pkh, p2sh, segwit = (address_of(rpc, script) or "" for script in scripts)
+def ask_address_form(rpc: Rpc) -> str | None:
+    """Learns how the coin writes addresses, by letting its node write one of each kind.
+
+    None unless hypernode would write each of them in just the same way.
+    """
+    p2pkh = read_first_byte(address_of(rpc, SAMPLE_P2PKH))
+    p2sh = read_first_byte(address_of(rpc, SAMPLE_P2SH))
+    if p2pkh is None or p2sh is None:
+        return None
+
+    segwit = address_of(rpc, SAMPLE_SEGWIT)
+    if not segwit:
+        return f"{p2pkh},{p2sh}"
+    prefix = segwit.rpartition("1")[0]
+    return f"{p2pkh},{p2sh},{prefix}" if segwit == encode_segwit_address(prefix, SAMPLE_HASH) else None
+
+
+def read_first_byte(sample_address: str | None) -> int | None:
+    """None unless the rest is the sample's hash and Bitcoin's checksum."""
     try:
-        [first], [second] = decode_base58(p2pkh)[:-24], decode_base58(p2sh)[:-24]
+        decoded = decode_base58(sample_address or "")
     except ValueError:
-        raise Failure(f"hypernode cannot show addresses such as {p2pkh!r}; make the network without --coin") from None
-    return f"{first},{second},{segwit.rpartition('1')[0]}".rstrip(",")
+        return None
+    return decoded[0] if decoded[1:-4] == SAMPLE_HASH and has_usual_checksum(decoded) else None
+
+
+def explain_unknown_addresses(rpc: Rpc) -> str:
+    problem = f"hypernode cannot write this coin's addresses, such as {address_of(rpc, SAMPLE_P2PKH)}"
+    return f"{problem}; make the network without --coin, and boards show none"
 
 
 def require_same_coin(network: Network, rpc: Rpc) -> None:
@@ -101,7 +127,10 @@ def require_same_coin(network: Network, rpc: Rpc) -> None:
     if not network.coin:
         return
     expected = KNOWN_COINS[network.coin].address_form if network.coin in KNOWN_COINS else network.coin
-    found = ask_address_form(rpc)
-    if found.split(",")[0] != expected.split(",")[0].strip():
-        problem = f"the network's coin is {network.coin}, but this node's is {found}"
-        raise Failure(f"the coin's node runs another chain: {problem}; check --rpc")
+    sample = address_of(rpc, SAMPLE_P2PKH) or ""
+    with suppress(IndexError, ValueError):
+        if decode_base58(sample)[0] == int(expected.split(",")[0]):
+            return
+
+    problem = f"the network's coin is {network.coin}, but this node's is {ask_address_form(rpc) or 'another'}"
+    raise Failure(f"the coin's node runs another chain: {problem}; check --rpc")

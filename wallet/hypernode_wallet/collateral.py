@@ -101,9 +101,19 @@ def lock_coins(rpc: Rpc, coins: list[CoinId]) -> bool:
     except RpcFailure:
         locked = rpc.call("listlockunspent")
 
-    if unlocked := [it for it in outpoints if it not in locked]:
-        rpc.call("lockunspent", False, unlocked)
+    for outpoint in outpoints:
+        if outpoint not in locked:
+            lock_until_restart(rpc, outpoint)
     return False
+
+
+def lock_until_restart(rpc: Rpc, outpoint: Json) -> None:
+    try:
+        rpc.call("lockunspent", False, [outpoint])
+    except RpcFailure as failure:
+        # A run of `relock` may have been quicker.
+        if "already locked" not in str(failure):
+            raise
 
 
 def list_free_coins(network: Network, rpc: Rpc, *, from_strangers: bool = False) -> dict[CoinId, Decimal]:

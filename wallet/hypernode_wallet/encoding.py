@@ -1,6 +1,10 @@
-"""Base58, and a reader for the binary formats of hypernode and of Bitcoin. Bad input raises `ValueError`."""
+"""The forms of addresses, and the binary formats of hypernode and of Bitcoin. Bad input raises `ValueError`."""
+
+import hashlib
 
 BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
+BECH32 = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
+BECH32_GENERATORS = (0x3B6A57B2, 0x26508E6D, 0x1EA119FA, 0x3D4233DD, 0x2A1462B3)
 
 
 def encode_base58(data: bytes) -> str:
@@ -14,6 +18,38 @@ def encode_base58(data: bytes) -> str:
 def decode_base58(text: str) -> bytes:
     number = parse_digits(text, BASE58)
     return bytes(len(text) - len(text.lstrip("1"))) + number.to_bytes((number.bit_length() + 7) // 8)
+
+
+def has_usual_checksum(decoded: bytes) -> bool:
+    """Whether a decoded address ends as Bitcoin's do. Groestlcoin has a hash of its own."""
+    return hashlib.sha256(hashlib.sha256(decoded[:-4]).digest()).digest()[:4] == decoded[-4:]
+
+
+def encode_segwit_address(prefix: str, program: bytes) -> str:
+    """An address of version 0, by BIP 173. The program must have a multiple of five bytes."""
+    number = int.from_bytes(program)
+    digits = [0] + [number >> shift & 31 for shift in range(8 * len(program) - 5, -1, -5)]
+    head = [ord(letter) >> 5 for letter in prefix] + [0] + [ord(letter) & 31 for letter in prefix]
+
+    remainder = 1
+    for digit in head + digits + [0] * 6:
+        top = remainder >> 25
+        remainder = (remainder & 0x1FFFFFF) << 5 ^ digit
+        for bit, generator in enumerate(BECH32_GENERATORS):
+            if top >> bit & 1:
+                remainder ^= generator
+
+    digits += [(remainder ^ 1) >> shift & 31 for shift in range(25, -1, -5)]
+    return prefix + "1" + "".join(BECH32[digit] for digit in digits)
+
+
+def encode_compact_size(number: int) -> bytes:
+    """Bitcoin's integer of variable length, for numbers below 2^32."""
+    if number < 253:
+        return bytes([number])
+    if number < 2**16:
+        return b"\xfd" + number.to_bytes(2, "little")
+    return b"\xfe" + number.to_bytes(4, "little")
 
 
 def parse_digits(text: str, alphabet: str) -> int:

@@ -10,10 +10,12 @@ from .common_flags import add_coin_flags, add_fee_flags
 from .follow import follow
 from .holdings import holdings
 from .leave import leave
-from .lock import lock, relock
+from .lock import lock
+from .lock_runs import AFTER_BLOCK_FLAG, FOLDER_FLAG
 from .payout_flags import add_payout_commands
 from .register import register
 from .registration import WEIGHT_MAX
+from .relock import relock
 
 
 def add_commands(parser: argparse.ArgumentParser) -> None:
@@ -31,7 +33,7 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
     add_change_flags(add_command(change))
     add_holdings_flags(add_command(holdings))
     add_lock_flags(add_command(lock))
-    add_command(relock).add_argument("file", type=Path, help="the list that `lock` has written")
+    add_relock_flags(add_command(relock))
     add_leave_flags(add_command(leave))
 
     add_follow_flags(add_command(follow))
@@ -65,6 +67,15 @@ def add_lock_flags(command: argparse.ArgumentParser) -> None:
     add_start_flag(command)
 
 
+def add_relock_flags(command: argparse.ArgumentParser) -> None:
+    add = command.add_argument
+    add("file", type=Path, help="the list that `lock` has written")
+    add("--conf", type=Path, help="the .conf that has the port and the login of the coin's node")
+    add("--chain", help="the chain that the node runs, such as main")
+    add(FOLDER_FLAG, type=Path, help="the folder of that chain, which gets the trace of this run")
+    add(AFTER_BLOCK_FLAG, action="store_true", help="open no wallet, and end at once if another copy runs")
+
+
 def add_leave_flags(command: argparse.ArgumentParser) -> None:
     add_holder_flags(command)
     add_vault_flag(command)
@@ -88,8 +99,9 @@ def add_holder_flags(command: argparse.ArgumentParser) -> None:
     add_coin_flags(command)
     add = command.add_argument
     add("--to", type=str.strip, metavar="ADDRESS", help="where the collateral goes; a new address by default")
-    add("--psbt", type=Path, metavar="FILE", help="send nothing, and write a PSBT for a cold wallet to sign")
-    add("--dry-run", action="store_true", help="send nothing, and show the fee")
+    add_one_of = command.add_mutually_exclusive_group().add_argument
+    add_one_of("--psbt", type=Path, metavar="FILE", help="send nothing, and write a PSBT for a cold wallet to sign")
+    add_one_of("--dry-run", action="store_true", help="send nothing, and show the fee")
     add_fee_flags(command)
 
 

@@ -10,6 +10,7 @@ from .fees import Fees
 from .network import Network
 from .registration import output_script
 from .rpc import Rpc
+from .sync import require_in_sync
 from .wallet import has_address, has_keys, name_of, script_of
 
 
@@ -38,8 +39,9 @@ class HolderOptions:
 
 
 def check_options(options: HolderOptions, network: Network, rpc: Rpc) -> None:
-    """Fails unless the wallet is of the network's coin, and takes the given addresses."""
+    """Fails unless the wallet is of the network's coin, knows all its coins, and takes the given addresses."""
     require_same_coin(network, rpc)
+    require_in_sync(rpc)
     for option, address in ("--to", options.to), ("--reward", options.reward), ("--change", options.change):
         if address is not None:
             script_of(rpc, address, option)

@@ -6,7 +6,7 @@ It is usually the holder's own. But a collateral may also lie in the vault, or w
 from dataclasses import dataclass, field
 from decimal import Decimal
 
-from .attempts import find_sent
+from .attempts import Sent, find_sent
 from .collateral import Collateral, list_free_coins, lock_collaterals
 from .common import Failure, Json
 from .fees import estimate_rate
@@ -64,6 +64,12 @@ def find_wallet(address: str, *likely: Rpc) -> Rpc | None:
         return found
     loaded = (likely[0].for_wallet(it) for it in likely[0].call_optional("listwallets") or [])
     return next((it for it in loaded if has_address(it, address)), None)
+
+
+def find_wallet_of(attempts: list[Sent], continued: Json, rpc: Rpc) -> Rpc | None:
+    """The loaded wallet with the collateral of the attempt that a command has continued."""
+    attempt = next(sent for sent in attempts if sent.txid == continued["transaction"])
+    return find_wallet(address_of(rpc, attempt.collateral.script) or "", rpc)
 
 
 def find_holding(network: Network, wallets: Wallets, held: dict[Collateral, Rpc | None], node: Node) -> Holding:

@@ -3,19 +3,23 @@
 from decimal import Decimal
 
 from .attempts import find_sent
+from .coins import require_same_coin
 from .collateral import Collateral, list_free_coins
 from .common import Json, log
 from .holding import locate_collaterals
-from .lock import protect
+from .lock import Consent, protect
 from .network import Network
 from .registration import Node
 from .rpc import Rpc
+from .sync import require_in_sync
 from .vault import Wallets, advise_on_other_vaults, open_wallets
 from .wallet import address_of, name_of
 
 
 def holdings(network: Network, rpc: Rpc, vault: str | None, *, lock_at_start: bool, as_json: bool) -> Json:
     """List your collaterals, registrations and unmined transactions. It locks the collaterals, and sends nothing."""
+    require_same_coin(network, rpc)
+    require_in_sync(rpc)
     with open_wallets(rpc, vault) as wallets:
         held = locate_collaterals(network, wallets)
         rows = []
@@ -35,7 +39,9 @@ def holdings(network: Network, rpc: Rpc, vault: str | None, *, lock_at_start: bo
 
     if advice := advise_on_other_vaults(rpc):
         log(f"This may not be all: {advice}")
-    protection = {"lock": protect(network, rpc, is_agreed=lock_at_start)} if has_collateral else {}
+    protection = {}
+    if has_collateral or lock_at_start:
+        protection = protect(network, rpc, Consent.of(lock_at_start=lock_at_start)).to_json()
 
     if as_json:
         return {"holdings": rows} | protection

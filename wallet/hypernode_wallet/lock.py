@@ -1,24 +1,28 @@
-"""Locks a wallet's collaterals for as long as the coin's node allows. The commands `lock` and `relock` are here."""
+"""Locks a wallet's collaterals for as long as the coin's node allows, and says only what it has seen of that.
 
-import time
+`arrange` decides how long a lock lasts. `register` asks it before it sends, and every report comes from it.
+"""
+
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from enum import StrEnum
-from pathlib import Path
+from dataclasses import dataclass
+from enum import Enum, StrEnum, auto
 
-from .attempts import find_sent
+from .coins import require_same_coin
 from .collateral import label_for, lock_coins, lock_collaterals
 from .common import Failure, Json, ask, has_terminal, log
 from .holder_options import HolderOptions
-from .holding import find_wallet
+from .mempool import wait_until_shown
 from .network import Network
+from .relock import lock_all
 from .rpc import Rpc, RpcFailure, Unavailable
-from .start_lock import StartLock, read_jobs
+from .start_lock import Key, StartLock
+from .sync import find_lag
 from .vault import open_wallets
-from .wallet import address_of, has_address, name_of
+from .wallet import CoinId, address_of, outpoint_of
 
-LOADING_POLL_SECONDS = 0.2
 FORGETS = "this wallet forgets its locks when it stops, and a payment could then spend the collateral"
+LOCK_BY_HAND = "Run `lock` before you pay from this wallet."
 
 
 class Lock(StrEnum):
@@ -26,129 +30,193 @@ class Lock(StrEnum):
     STORED = "stored"
     # The coin's node runs `relock` when it starts.
     AT_START = "renewed at each start"
+    # The coin's node runs `relock` only after a block.
+    AFTER_BLOCK = "open from each start until the first block after the sync"
     UNTIL_RESTART = "until the wallet stops"
+    NONE = "none"
+
+    @property
+    def lasts(self) -> bool:
+        return self in (Lock.STORED, Lock.AT_START)
+
+
+class Consent(Enum):
+    """Whether lines may be added to the coin's .conf. Those that are there already are always kept in order."""
+
+    GIVEN = auto()
+    # A person at a terminal is asked.
+    OPEN = auto()
+    REFUSED = auto()
+
+    @staticmethod
+    def of(*, lock_at_start: bool, temporary_lock: bool = False) -> "Consent":
+        if lock_at_start:
+            return Consent.GIVEN
+        return Consent.REFUSED if temporary_lock else Consent.OPEN
+
+
+@dataclass(frozen=True)
+class Protection:
+    lock: Lock
+    # What the coin's node last did with our lines, if it has any.
+    last_run: str | None = None
+    # Whether the lock would last if the holder agreed to the lines.
+    lacks_only_consent: bool = False
+
+    def to_json(self) -> Json:
+        return {"lock": self.lock, "last_run": self.last_run} if self.last_run else {"lock": self.lock}
 
 
 def lock(network: Network, rpc: Rpc, *, lock_at_start: bool) -> Json:
     """List your collaterals, and keep the wallet from spending them."""
+    require_same_coin(network, rpc)
+    # If the sync ended while the wallet was read, the wallet may have been incomplete.
+    lag = find_lag(rpc)
     with open_wallets(rpc) as wallets:
-        found = [it for wallet in wallets.both for it in lock_collaterals(network, wallet)]
-    nodes = {it.txid: str(it.node) for it in found if it.network_name == network.name}
+        found = [collateral for wallet in wallets.both for collateral in lock_collaterals(network, wallet)]
+    nodes = {collateral.txid: str(collateral.node) for collateral in found if collateral.network_name == network.name}
 
+    protection = None
+    if nodes or lock_at_start or lag:
+        protection = protect(network, rpc, Consent.of(lock_at_start=lock_at_start))
+    if protection and protection.lock == Lock.NONE:
+        raise Failure("the collaterals are not locked")
+
+    if lag:
+        advice = "run this again when it has caught up, and pay nothing from this wallet until then"
+        raise Failure(f"{lag}. So the wallet may have collaterals that cannot be locked yet; {advice}")
     log(f"locked collaterals: {len(nodes)}")
-    if nodes or lock_at_start:
-        if protect(network, rpc, is_agreed=lock_at_start) == Lock.UNTIL_RESTART and lock_at_start:
-            raise Failure("the collaterals are locked only until the wallet stops")
+    if protection:
+        log(f"lock: {protection.lock}")
+    if protection and protection.lock == Lock.UNTIL_RESTART and lock_at_start:
+        raise Failure("the collaterals are locked only until the wallet stops")
     return nodes
 
 
-def relock(jobs_file: Path) -> Json:
-    """Lock the collaterals that a file lists. The coin's node runs this when it starts."""
-    problems = []
-    for job in read_jobs(jobs_file):
-        rpc = Rpc(job.url, Path(job.cookie))
-        try:
-            load_wallet(rpc, job.wallet)
-            names = rpc.call("listwallets")
-        except Failure as failure:
-            problems.append(str(failure))
-            continue
-
-        # A backup may have been restored under another name, so the other wallets follow.
-        for name in sorted(names, key=lambda it: it != job.wallet):
-            try:
-                lock_all(job.network, rpc.for_wallet(name))
-            except Failure as failure:
-                problems.append(f"{name}: {failure}")
-
-    if problems:
-        raise Failure("; ".join(problems))
-    return {}
-
-
-def load_wallet(rpc: Rpc, name: str) -> None:
-    """A wallet that is opened later would have no lock. One that is gone needs none."""
-    while name not in rpc.call("listwallets"):
-        try:
-            rpc.call("loadwallet", name, timeout=None)
-        except RpcFailure as failure:
-            # The holder's own script or a desktop wallet may be opening it too.
-            if not any(it in str(failure) for it in ("already loading", "already being load")):
-                return
-            time.sleep(LOADING_POLL_SECONDS)
-
-
-def lock_all(network: Network, rpc: Rpc) -> None:
-    """Also locks the collaterals of registrations that are outside the mempool, as they are just after a start."""
-    collaterals = lock_collaterals(network, rpc)
-    for it in find_sent(network, rpc):
-        is_missed = not it.is_leaving and not it.is_mined and it.collateral not in collaterals
-        if is_missed and has_address(rpc, address_of(rpc, it.collateral.script) or ""):
-            # The wallet refuses if another unmined transaction spends this coin.
-            with suppress(RpcFailure):
-                lock_coins(rpc, [it.collateral.coin])
-
-
-def protect(network: Network, rpc: Rpc, *, is_agreed: bool) -> Lock:
-    """Locks and labels the collaterals, and makes the locks last. It only warns if it cannot, because an error would
-    hide that a transaction was sent."""
+def protect(network: Network, wallet: Rpc, consent: Consent) -> Protection:
+    """Locks the collaterals that a wallet has, and makes the locks last. It only warns if it cannot."""
     try:
-        lock_all(network, rpc)
-        restore_labels(network, rpc)
-        if lock_coins(rpc, []):
-            return Lock.STORED
-        set_up_start_lock(network, rpc, is_agreed=is_agreed)
-        return Lock.AT_START
-    except Unavailable as failure:
-        log(f"warning: {failure}. Run `lock` before you pay from this wallet.")
+        lock_and_label(network, wallet)
+        return arrange(network, wallet, consent)
+    except Failure as failure:
+        log(f"warning: {failure}. {LOCK_BY_HAND}")
+        return Protection(Lock.NONE)
+
+
+def lock_and_label(network: Network, wallet: Rpc) -> None:
+    require_locked(wallet, lock_all(network, wallet))
+
+    # A backup from before the registration lacks the labels.
+    for collateral in lock_collaterals(network, wallet):
+        address = address_of(wallet, collateral.script)
+        facts = wallet.call_optional("getaddressinfo", address)
+        if facts and not any(facts.get("labels", [])):
+            wallet.call("setlabel", address, label_for(network))
+
+
+def require_locked(wallet: Rpc, coins: set[CoinId]) -> None:
+    listed = wallet.call("listlockunspent")
+    for txid, vout in coins:
+        if outpoint_of((txid, vout)) not in listed:
+            raise Failure(f"the wallet has not locked the collateral {txid}:{vout}")
+
+
+def arrange(network: Network, wallet: Rpc, consent: Consent, *, is_dry_run: bool = False) -> Protection:
+    """Makes this wallet's locks last as long as they can. It warns if they will not last."""
+    if lock_coins(wallet, []):
+        return Protection(Lock.STORED)
+
+    last_run = None
+    try:
+        lines = StartLock.of_node(wallet)
+        lines.require_possible()
+        if not lines.is_set_up and not agrees(lines, consent, is_dry_run=is_dry_run):
+            log(f"warning: {FORGETS}.")
+            log(f"With --lock-at-start, {lines.conf_file} gets lines that lock it again {describe_timing(lines)}.")
+            return Protection(Lock.UNTIL_RESTART, lacks_only_consent=Key.START in lines.keys)
+
+        if lines.is_set_up:
+            last_run = lines.describe_last_run()
+        if not is_dry_run:
+            lines.set_up(network)
+            lines.require_obeyed()
+    except Unavailable:
+        raise
     except (Failure, OSError) as failure:
         log(f"warning: {FORGETS}; {failure}.")
         log("Without a lasting lock, run `lock` after each start of the wallet.")
-    return Lock.UNTIL_RESTART
+        return Protection(Lock.UNTIL_RESTART, last_run)
+
+    if Key.START in lines.keys:
+        return Protection(Lock.AT_START, last_run)
+    log(f"warning: the lock is {Lock.AFTER_BLOCK}. To pay sooner than that, first run `lock`.")
+    return Protection(Lock.AFTER_BLOCK, last_run)
 
 
-def restore_labels(network: Network, rpc: Rpc) -> None:
-    """A backup from before the registration lacks them."""
-    for it in lock_collaterals(network, rpc):
-        address = address_of(rpc, it.script)
-        facts = rpc.call_optional("getaddressinfo", address)
-        if facts and not any(facts.get("labels", [])):
-            rpc.call("setlabel", address, label_for(network))
+def agrees(lines: StartLock, consent: Consent, *, is_dry_run: bool) -> bool:
+    if consent != Consent.OPEN or is_dry_run or not has_terminal():
+        return consent == Consent.GIVEN
+    log(f"{FORGETS.capitalize()}.")
+    log(f"Lines in {lines.conf_file} can make the coin's node lock it again {describe_timing(lines)}.")
+    return ask("Add those lines?", by_default=True)
 
 
-def set_up_start_lock(network: Network, rpc: Rpc, *, is_agreed: bool) -> None:
-    start_lock = StartLock.of_node(rpc)
-    if not is_agreed and not start_lock.is_set_up and has_terminal():
-        log(f"{FORGETS.capitalize()}.")
-        log(f"A line in {start_lock.conf.file} lets the coin's node open the wallet and lock it at each start.")
-        is_agreed = ask("Add that line?", by_default=True)
+def describe_timing(lines: StartLock) -> str:
+    return "at each start" if Key.START in lines.keys else "after each block"
 
-    if not is_agreed and not start_lock.is_set_up:
-        raise Failure(f"to prevent that by a line in {start_lock.conf.file}, run `lock` with --lock-at-start")
+
+def read_consent(options: HolderOptions) -> Consent:
+    return Consent.of(lock_at_start=options.lock_at_start, temporary_lock=options.temporary_lock)
+
+
+def require_lasting_lock(options: HolderOptions, network: Network, wallet: Rpc) -> Protection:
+    """Before a registration is sent. Fails unless its lock will last, or the holder says that it need not."""
+    protection = arrange(network, wallet, read_consent(options), is_dry_run=options.dry_run)
+    if protection.lock.lasts or options.temporary_lock:
+        return protection
+
+    advice = "to register all the same, add --temporary-lock"
+    if protection.lacks_only_consent:
+        advice = "add --lock-at-start to make it last, or --temporary-lock to do without"
+    if options.dry_run:
+        log(f"Without --dry-run, you would be asked about that. For a script: {advice}.")
+    elif not has_terminal() or not ask("The lock would not outlast a restart. Register all the same?"):
+        raise Failure(f"nothing is sent, since the lock would not outlast a restart; {advice}")
+    return protection
+
+
+def lock_new_collateral(network: Network, wallet: Rpc, txid: str) -> bool:
+    """Returns whether the collateral that a transaction makes was seen locked.
+
+    It only warns if it was not, because an error would hide that the transaction is sent.
+    """
     try:
-        start_lock.add(network, rpc, name_of(rpc))
-    except PermissionError:
-        folder = start_lock.conf.file.parent
-        raise Failure(f"to prevent that, run `lock` with --lock-at-start as the user who owns {folder}") from None
+        # A wallet can lock only a coin that it has seen.
+        if not wait_until_shown(wallet, [txid]):
+            raise Failure("the wallet has not seen the transaction yet, so it cannot lock the new collateral")
+        lock_and_label(network, wallet)
+        if any(locked.get("txid") == txid for locked in wallet.call("listlockunspent")):
+            return True
+        log(f"warning: the wallet has not locked the new collateral. {LOCK_BY_HAND}")
+    except Failure as failure:
+        log(f"warning: {failure}. {LOCK_BY_HAND}")
+    return False
 
 
-def protect_new_collateral(options: HolderOptions, network: Network, rpc: Rpc, address: str | None) -> Json:
-    """After `register` or `change`. The address is None if an earlier command has chosen it."""
-    try:
-        wallet = find_wallet(address, rpc) if address else rpc
-    except RpcFailure as failure:
-        log(f"warning: {failure}. Run `lock` before you pay from this wallet.")
-        return {}
-
+def protect_new_collateral(
+    options: HolderOptions, network: Network, wallet: Rpc | None, sent: Json, arranged: Protection | None = None
+) -> Json:
+    """After `register` or `change`. `wallet` has the new collateral, and is None if no open wallet has it."""
     if not wallet:
-        log(f"Only the wallet of {address} can lock the collateral. Run `lock` beside it, or freeze the coin there.")
+        log("Only the wallet that has the collateral can lock it. Run `lock` beside it, or freeze the coin there.")
         return {}
 
-    protection = protect(network, wallet, is_agreed=options.lock_at_start)
+    is_locked = not options.psbt and lock_new_collateral(network, wallet, sent["transaction"])
+    protection = arranged or protect(network, wallet, read_consent(options))
     if options.psbt:
         log("A wallet can lock only a coin that it has seen. So run `lock` once the transaction is broadcast.")
         return {}
-    return {"lock": protection}
+    return {"lock": protection.lock if is_locked else Lock.NONE}
 
 
 @contextmanager

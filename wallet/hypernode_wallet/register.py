@@ -6,12 +6,22 @@ from .attempts import continue_attempts, find_sent
 from .collateral import label_for, lock_collaterals, read_collateral, refuse_to_spend
 from .common import Failure, Json, log
 from .holder_options import HolderOptions, approve, approve_reward, check_options, require_signer
-from .lock import protect_new_collateral
+from .holding import find_wallet, find_wallet_of
+from .lock import protect_new_collateral, require_lasting_lock
 from .network import Network
 from .registration import Node, encode_payload, owner_of, reward_address_of
 from .rpc import Rpc
 from .vault import open_wallets
-from .wallet import find_unused_address, fund, outpoint_of, require_coins, script_of, send_or_export
+from .wallet import (
+    ask_for_final_inputs,
+    find_unused_address,
+    fund,
+    outpoint_of,
+    refuse_replacement,
+    require_coins,
+    script_of,
+    send_or_export,
+)
 
 
 def register(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
@@ -29,7 +39,7 @@ def register(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
     earlier = [it for it in find_sent(network, rpc) if not it.is_leaving]
     unmined = [it for it in earlier if not it.is_mined and it.collateral.node.address == node.address]
     if result := continue_attempts(options, network, unmined, rpc):
-        return result | protect_new_collateral(options, network, rpc, None)
+        return result | protect_new_collateral(options, network, find_wallet_of(unmined, result, rpc), result)
 
     registered = collaterals + [it.collateral for it in earlier if it.is_mined]
     refuse_if_registered(network, node, [it.node for it in registered if it.network_name == network.name])
@@ -53,15 +63,23 @@ def register(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
     # A dry run uses up no address for its change.
     change = {"changeAddress": options.change or address} if options.change or options.dry_run else {}
     funding = {"changePosition": 2, "includeWatching": bool(options.psbt), **change, **options.fees.funding_options}
-    funded = fund(rpc, shared, outputs, funding)
+    funded = fund(rpc, refuse_replacement(shared), outputs, funding | ask_for_final_inputs(rpc))
     refuse_to_spend(collaterals, funded)
     vout = find_new_collateral(network, funded, node, script)
 
-    if preview := approve(options, network, rpc, funded, Decimal(coins)):
+    wallet = find_wallet(address, rpc)
+    if not wallet:
+        log(f"No open wallet has {address}, so this command cannot lock the collateral.")
+    preview = approve(options, network, rpc, funded, Decimal(coins))
+    arranged = None
+    if wallet and not options.psbt:
+        arranged = require_lasting_lock(options, network, wallet)
+    if preview:
         return preview
+
     result = send_or_export(rpc, [rpc], funded["hex"], options.psbt) | {"address": address, "rewards_to": reward}
     result |= describe_registration(result, vout) | {"reward": reward_address_of(script), "fee": f"{funded['fee']:.8f}"}
-    return result | protect_new_collateral(options, network, rpc, address)
+    return result | protect_new_collateral(options, network, wallet, result, arranged)
 
 
 def refuse_if_registered(network: Network, node: Node, registered: list[Node]) -> None:

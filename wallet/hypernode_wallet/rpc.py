@@ -5,6 +5,7 @@ import http.client
 import json
 import re
 from collections.abc import Sequence
+from contextlib import closing, suppress
 from decimal import Decimal
 from http import HTTPStatus
 from pathlib import Path
@@ -110,6 +111,13 @@ class Rpc:
                 return None
             raise
 
+    def try_wrong_login(self) -> None:
+        """Makes the node write a line into its log."""
+        connection = http.client.HTTPConnection(self.url.netloc, timeout=TIMEOUT_SECONDS)
+        with closing(connection), suppress(OSError, http.client.HTTPException):
+            connection.request("POST", "/", "", {"Authorization": "Basic Og=="})
+            connection.getresponse()
+
     def post(self, request: str, timeout: float | None) -> tuple[int, bytes]:
         try:
             login, problem = self.read_login(), f"the coin's node refuses the login in {self.cookie}"
@@ -123,7 +131,10 @@ class Rpc:
             response = connection.getresponse()
             if response.status == HTTPStatus.UNAUTHORIZED:
                 raise RpcFailure(f"{problem}; check --cookie, and give the .conf file if that has a password")
-            return response.status, response.read()
+            body = response.read()
+            if response.status == HTTPStatus.NOT_FOUND and not body and self.url.path.startswith("/wallet/"):
+                raise RpcFailure("the coin's node has only one wallet; leave out --wallet, and check --rpc")
+            return response.status, body
         except (OSError, ValueError, http.client.HTTPException) as error:
             # The text of this error is whatever the other side has sent, which may be binary.
             cause = "what listens there does not speak HTTP" if type(error) is http.client.BadStatusLine else error

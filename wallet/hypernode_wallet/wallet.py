@@ -6,6 +6,7 @@ from decimal import Decimal
 from pathlib import Path
 
 from .common import Failure, Json, log
+from .encoding import encode_compact_size
 from .registration import PAYABLE_SCRIPT
 from .rpc import RPC_INVALID_ADDRESS_OR_KEY, RPC_KEYPOOL_RAN_OUT, RPC_WALLET_ERROR, Rpc, RpcFailure, Unavailable
 
@@ -13,6 +14,12 @@ from .rpc import RPC_INVALID_ADDRESS_OR_KEY, RPC_KEYPOOL_RAN_OUT, RPC_WALLET_ERR
 CoinId = tuple[str, int]
 # How nodes of various ages refuse a fee above their own limit.
 FEE_LIMIT_WORDS = ("absurdly-high-fee", "max-fee-exceeded", "Fee exceeds maximum")
+# Coins that are not mined, or that a block has made or taken out of MWEB.
+KEYS_OF_COMING_COINS = ("unconfirmed_balance", "immature_balance", "untrusted_pending", "immature")
+# The highest sequence number of an input that still lets a lock time count.
+FINAL_SEQUENCE = 2**32 - 2
+# How a PSBT of version 0 begins: its magic bytes, and the key of the unsigned transaction.
+PSBT_START = b"psbt\xff\x01\x00"
 
 
 def coins_spent_by(transaction: Json) -> set[CoinId]:
@@ -107,11 +114,22 @@ def require_coins(rpc: Rpc, needed: int | Decimal) -> None:
     """Says what is missing, where the wallet would only say "Insufficient funds" beside a large balance."""
     coins = [coin for coin in rpc.call("listunspent", 0) if coin.get("safe", True)]
     balance = Decimal(sum(coin["amount"] for coin in coins if "vout" in coin))
+    if balance > needed:
+        return
+
+    facts = rpc.call("getwalletinfo")
+    # Newer nodes have moved these sums to a call of their own.
+    sums = facts if "immature_balance" in facts else (rpc.call_optional("getbalances") or {}).get("mine", {})
+    coming = sum(sums.get(key, 0) for key in KEYS_OF_COMING_COINS)
     hidden = sum(coin["amount"] for coin in coins if "vout" not in coin)
-    if balance <= needed:
-        advice = f"{hidden:f} more are in MWEB: send them to an ordinary address of yours" if hidden else "add coins"
-        problem = f"apart from locked coins, the wallet can spend {balance:f}, and needs {needed} and a fee"
-        raise Failure(f"{problem}; {advice} first")
+
+    if balance + coming > needed:
+        advice = f"{coming:f} more can be spent after further blocks, so wait for those"
+    elif hidden:
+        advice = f"{hidden:f} more are in MWEB: send them to an ordinary address of yours, and wait for six blocks"
+    else:
+        advice = "add coins first"
+    raise Failure(f"apart from locked coins, the wallet can spend {balance:f}, and needs {needed} and a fee; {advice}")
 
 
 def fund(rpc: Rpc, inputs: list[Json], outputs: Json, options: Json) -> Json:
@@ -119,6 +137,16 @@ def fund(rpc: Rpc, inputs: list[Json], outputs: Json, options: Json) -> Json:
     # Wallets before Bitcoin 0.17 take the outputs only as one object.
     funded = rpc.call("fundrawtransaction", rpc.call("createrawtransaction", inputs, outputs), options)
     return {**rpc.call("decoderawtransaction", funded["hex"]), **funded}
+
+
+def refuse_replacement(inputs: list[Json]) -> list[Json]:
+    """Marks inputs as final. A desktop wallet's "increase fee" would make a new collateral, which nothing locks."""
+    return [outpoint | {"sequence": FINAL_SEQUENCE} for outpoint in inputs]
+
+
+def ask_for_final_inputs(rpc: Rpc) -> Json:
+    """The option of `fund` that does the same for the inputs that the wallet adds, if it knows such an option."""
+    return {"replaceable": False} if "replaceable" in rpc.call("help", "fundrawtransaction") else {}
 
 
 def sign(rpc: Rpc, unsigned: str) -> str:
@@ -155,10 +183,16 @@ def broadcast(rpc: Rpc, signed: str) -> str:
 
 def make_psbt(rpc: Rpc, unsigned: str) -> str:
     """Adds what an offline signer must know: the coins that are spent, and the paths of their keys."""
-    psbt = rpc.call_optional("converttopsbt", unsigned)
-    if not psbt:
+    # Newer nodes convert a transaction to version 2, which many signers refuse. They keep the version that they get.
+    transaction = bytes.fromhex(unsigned)
+    decoded = rpc.call("decoderawtransaction", unsigned)
+    ends_of_maps = bytes(1 + len(decoded["vin"]) + len(decoded["vout"]))
+    empty = PSBT_START + encode_compact_size(len(transaction)) + transaction + ends_of_maps
+
+    filled = rpc.call_optional("walletprocesspsbt", base64.b64encode(empty).decode(), False)
+    if not filled:
         raise Failure("this coin's node cannot write a PSBT; run this without --psbt, beside the wallet with the keys")
-    return str(rpc.call("walletprocesspsbt", psbt, False)["psbt"])
+    return str(filled["psbt"])
 
 
 def send_or_export(rpc: Rpc, owners: list[Rpc | None], unsigned: str, psbt_file: Path | None) -> Json:

@@ -1,14 +1,17 @@
 """Answers that only some of Bitcoin's relatives give."""
 
+import time
 import unittest
 from unittest.mock import Mock
 
 from hypernode_wallet.blocks import fetch_block
 from hypernode_wallet.check import Trials
+from hypernode_wallet.coins import SAMPLE_P2PKH, SAMPLE_P2SH, SAMPLE_SEGWIT
 from hypernode_wallet.collateral import find_collaterals, lock_collaterals
 from hypernode_wallet.common import Failure
 from hypernode_wallet.registration import Node, encode_payload
 from hypernode_wallet.rpc import Unavailable
+from hypernode_wallet.sync import is_syncing
 from hypernode_wallet.wallet import has_address, outpoint_of, script_of
 from samples import NEW_FORM, NODE, SCRIPT, TXID, FakeNode, refusal, transaction
 
@@ -61,6 +64,24 @@ class Families(unittest.TestCase):
     def test_busy_node_gets_no_temporary_lock_in_place_of_a_stored_one(self):
         self.coins, self.locked, self.lock.side_effect = [COLLATERAL | {"amount": 25}], [], [(503, b""), True]
         self.assertRaises(Unavailable, lock_collaterals, NEW_FORM, self.node)
+
+    def test_node_that_does_not_say_whether_it_syncs_is_judged_by_its_newest_block(self):
+        for age, headers, expected in (600, 7, False), (600, 9, True), (90_000, 7, True):
+            self.assertEqual(is_syncing({"blocks": 7, "headers": headers, "mediantime": time.time() - age}), expected)
+
+    def test_coin_is_named_only_if_we_write_each_whole_address_as_it_does(self):
+        def ask(*addresses):
+            by_script = dict(zip((SAMPLE_P2PKH, SAMPLE_P2SH, SAMPLE_SEGWIT), addresses, strict=True))
+            self.node.methods["decodescript"] = lambda script: {"address": by_script[script]}
+            return Trials(NEW_FORM, self.node).coin()
+
+        p2pkh, p2sh = "12ZEw5Hcv1hTb6YUQJ69y1V7uhcoDz92PH", "33FFrcn4Tv1qgGEuXPkkPdr44DuWp3RzPo"
+        segwit = "bc1qzyg3zyg3zyg3zyg3zyg3zyg3zyg3zyg3h8ffkz"
+        self.assertEqual((ask(p2pkh, p2sh, segwit), ask(p2pkh, p2sh, None)), ("bitcoin", "0,5"))
+
+        # Groestlcoin has another checksum, and Bitcoin Cash another form.
+        for addresses in (p2pkh[:-1] + "J", p2sh, segwit), (p2pkh, p2sh, segwit[:-1] + "q"), ("bitcoincash:q",) * 3:
+            self.assertRegex(ask(*addresses), "^none: .* without --coin")
 
     def test_check_uses_a_watched_coin_only_in_a_wallet_without_keys(self):
         self.coins = [{"txid": TXID, "vout": it, "amount": it, "spendable": it == 2} for it in (2, 3)]

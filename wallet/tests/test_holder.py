@@ -12,7 +12,7 @@ from unittest.mock import patch
 from hypernode_wallet.common import Failure
 from hypernode_wallet.fees import Fees
 from hypernode_wallet.rpc import RpcFailure
-from model.holder import FEE, FIRST, NETWORK, SECOND, STRANGER, VAULT, CoinNode, Computer
+from model.holder import FEE, FIRST, NETWORK, SECOND, STRANGER, VAULT, CoinNode, Computer, unpack_psbt
 
 
 class HolderTest(unittest.TestCase):
@@ -130,6 +130,31 @@ class Registering(HolderTest):
         self.pc.evicted.add(replaced)
         self.assert_refused(f"{raised} has registered .* waits for a block", self.pc.register)
 
+    def test_repeat_with_another_option_does_not_go_on_with_the_old_attempt(self) -> None:
+        first = self.pc.register(weight=2)
+        own = self.pc.connect().getrawchangeaddress()
+        changed = [{"weight": 1}, {"reward": own}, {"to": own}, {"change": own}]
+        for options in changed:
+            self.assert_refused(f"another --{[*options][0]}", self.pc.register, fees=Fees(may_raise=True), **options)
+
+        self.pc.evict()
+        for options in changed:
+            self.assert_refused(f"another --{[*options][0]}", self.pc.register, **options)
+        self.assert_refused("another IP address", self.pc.register, FIRST.replace("0.0.0.0:0", "203.0.113.1:6969"))
+        same = self.pc.register(weight=2, reward=first["rewards_to"], to=first["address"])
+        self.assertEqual(same["transaction"], first["transaction"])
+
+    def test_no_wallet_offers_to_replace_a_registration(self) -> None:
+        sent = [self.pc.register()]
+        self.pc.mine()
+        sent.append(self.pc.change(weight=2))
+        self.assertEqual([self.pc.made[it["transaction"]].is_replaceable for it in sent], [False, False])
+
+    def test_coins_that_only_need_blocks_are_not_called_missing(self) -> None:
+        self.empty_wallet()
+        with patch.object(CoinNode, "getwalletinfo", return_value={"immature_balance": Decimal(26)}):
+            self.assert_refused("26 more can be spent after further blocks", self.pc.register)
+
     def test_mistyped_address_is_refused_with_its_option(self) -> None:
         self.assert_refused("--reward: 'typo' is mistyped", self.pc.register, reward="typo")
 
@@ -228,6 +253,14 @@ class Changing(HolderTest):
         sent = self.pc.change(weight=3)
         self.assertEqual([coins for _, coins in self.pc.made[sent["transaction"]].outputs], [75, 0])
 
+    def test_low_rate_leads_to_no_output_that_the_coin_would_refuse(self) -> None:
+        self.pc.holdings()
+        self.empty_wallet()
+        self.pc.receive(str(25 + 3 * FEE))
+        with patch.object(CoinNode, "getnetworkinfo", return_value={"softdustlimit": 2 * FEE, "subversion": ""}):
+            sent = self.pc.change(weight=3)
+        self.assertEqual([coins for _, coins in self.pc.made[sent["transaction"]].outputs], [75, 0])
+
     def test_coins_that_the_chain_does_not_show_are_refused(self) -> None:
         with patch("hypernode_wallet.change.pick_coins", return_value=({}, FEE)):
             self.assert_refused("picked coins in MWEB", self.pc.change, weight=3)
@@ -302,7 +335,7 @@ class WatchingWallet(HolderTest):
             result = command(weight=weight, psbt=(file := self.pc.folder / f"{number}.psbt"))
             self.assertEqual((result["psbt"], Path(result["psbt_binary"]).name), (str(file), f"{number}-binary.psbt"))
 
-            wallet.has_keys, txid = True, Path(result["psbt_binary"]).read_text()
+            wallet.has_keys, txid = True, unpack_psbt(Path(result["psbt_binary"]).read_bytes())
             node.sendrawtransaction(node.signrawtransactionwithwallet(txid)["hex"])
             self.pc.mine()
             self.assertEqual([it.amount for it in self.pc.list_registered()], [25 * weight] * bool(weight))
@@ -371,7 +404,7 @@ class FromAnotherWallet(HolderTest):
             self.assert_refused("load its wallet .* or add --psbt", command, weight=3)
         self.pc.change(weight=3, psbt=(file := self.pc.folder / "change.psbt"))
 
-        savings, txid = self.pc.connect("savings"), base64.b64decode(file.read_text()).decode()
+        savings, txid = self.pc.connect("savings"), unpack_psbt(base64.b64decode(file.read_text()))
         self.assertRaises(RpcFailure, savings.sendrawtransaction, txid)
         savings.loadwallet("savings")
         savings.sendrawtransaction(savings.signrawtransactionwithwallet(txid)["hex"])
@@ -384,4 +417,4 @@ class FromAnotherWallet(HolderTest):
 
     def test_psbt_is_not_signed_if_all_keys_are_here(self) -> None:
         self.pc.change(weight=3, psbt=(file := self.pc.folder / "change.psbt"))
-        self.assertEqual(self.pc.made[base64.b64decode(file.read_text()).decode()].signed, set())
+        self.assertEqual(self.pc.made[unpack_psbt(base64.b64decode(file.read_text()))].signed, set())

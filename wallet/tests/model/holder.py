@@ -5,10 +5,12 @@ Its wallets pick coins in the worst way. They take a collateral whenever it is n
 
 import base64
 import io
+import os
 import shlex
 import tempfile
+import time
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from decimal import Decimal
 from itertools import count
@@ -17,17 +19,18 @@ from typing import Any
 from unittest.mock import patch
 
 from hypernode_wallet.change import change
+from hypernode_wallet.cli import parse_command_line, run_command
 from hypernode_wallet.coin_conf import Conf
 from hypernode_wallet.collateral import Collateral, read_collateral
-from hypernode_wallet.common import Json
+from hypernode_wallet.common import Failure, Json
 from hypernode_wallet.holder_options import HolderOptions
 from hypernode_wallet.holdings import holdings
 from hypernode_wallet.leave import leave
-from hypernode_wallet.lock import relock
+from hypernode_wallet.lock_runs import TRIAL_VARIABLE
 from hypernode_wallet.network import Network
 from hypernode_wallet.register import register
 from hypernode_wallet.registration import Node
-from hypernode_wallet.rpc import RPC_INVALID_ADDRESS_OR_KEY, RPC_METHOD_NOT_FOUND, Rpc, RpcFailure
+from hypernode_wallet.rpc import RPC_INVALID_ADDRESS_OR_KEY, RPC_METHOD_NOT_FOUND, Rpc, RpcFailure, Unavailable
 from hypernode_wallet.wallet import CoinId, outpoint_of
 
 NETWORK = Network("coin", prefix=0x7F, collateral=25, start_height=1, has_rules=True)
@@ -43,6 +46,8 @@ class Transaction:
     inputs: list[CoinId]
     outputs: list[tuple[str, Decimal]]
     signed: set[CoinId] = field(default_factory=set)
+    # Whether a desktop wallet offers to increase its fee.
+    is_replaceable: bool = False
 
     def decode(self) -> Json:
         outputs = [{"value": coins, "scriptPubKey": {"hex": script}} for script, coins in self.outputs]
@@ -65,10 +70,21 @@ class Wallet:
     needs_passphrase: bool = False
 
 
+def unpack_psbt(psbt: bytes) -> str:
+    """The transaction in a PSBT of version 0."""
+    assert psbt.startswith(b"psbt\xff\x01\x00\x20")
+    return psbt[8:40].hex()
+
+
 class Computer(ExitStack):
     def __init__(self, *, stores_locks: bool = False) -> None:
         super().__init__()
         self.stores_locks, self.ignores_locks, self.has_startupnotify = stores_locks, False, True
+        self.program, self.port, self.is_syncing, self.height = "/LitecoinCore:0.21.4/", 9332, False, 1
+        # Why a command that the node runs would fail before it begins.
+        self.shell_problem: str | None = None
+        # The transactions that the node has passed on and does not show yet. None if it shows each at once.
+        self.held_back: list[str] | None = None
         self.numbers, self.network = count(1), NETWORK
         self.made: dict[str, Transaction] = {}
         # Each transaction that was sent, with its confirmations. Those in `evicted` have left the mempool.
@@ -79,10 +95,15 @@ class Computer(ExitStack):
         memory = "/dev/shm" if Path("/dev/shm").is_dir() else None
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory(dir=memory)))
         self.conf = self.folder / "litecoin.conf"
-        (self.folder / "debug.log").write_text(f"12:00 Config file: {self.conf} (not found, skipping)\n")
+        self.log = self.folder / "debug.log"
+        self.start_node()
         self.said = self.enter_context(patch("sys.stderr", io.StringIO()))
         self.keyboard = self.enter_context(patch("sys.stdin", io.StringIO()))
-        self.enter_context(patch("hypernode_wallet.lock.Rpc", lambda *_: self.connect("")))
+        self.enter_context(patch("hypernode_wallet.relock.Rpc", self.reach))
+        self.enter_context(patch("hypernode_wallet.start_lock.run_as_node", self.try_command))
+        self.enter_context(patch("hypernode_wallet.start_lock.FIRST_RUN_SECONDS_MAX", 0))
+        # What happens while the tool waits.
+        self.meanwhile = self.enter_context(patch("time.sleep"))
         self.add_wallet("holder")
 
     # The tool
@@ -90,7 +111,14 @@ class Computer(ExitStack):
     def connect(self, wallet: str = "holder") -> "CoinNode":
         return CoinNode(self, wallet)
 
+    def reach(self, url: str, cookie: Path) -> "CoinNode":
+        node = self.connect("")
+        node.is_reached = url == f"127.0.0.1:{self.port}" and Rpc(url, cookie).read_login() == self.login
+        return node
+
     def register(self, node: str = FIRST, wallet: str = "holder", **options: Any) -> Json:
+        """Unless the test says otherwise, the holder does without a lasting lock."""
+        options.setdefault("temporary_lock", "lock_at_start" not in options)
         return register(HolderOptions(node, **options), self.network, self.connect(wallet))
 
     def change(self, node: str = FIRST, **options: Any) -> Json:
@@ -132,16 +160,55 @@ class Computer(ExitStack):
     def restart(self) -> None:
         for it in self.wallets.values():
             it.is_loaded, it.locks = it.loads_at_start, it.locks if self.stores_locks else set()
+        self.start_node()
 
         # The node runs the command before it has read its mempool again.
         self.evicted, waiting = set(self.sent) - self.mined, self.evicted
-        if command := Conf.read(self.conf).get("startupnotify"):
-            words = shlex.split(command)
-            relock(Path(words[words.index("relock") + 1]))
+        if self.has_startupnotify:
+            self.notify("startupnotify")
         self.evicted = waiting
 
     def restore_backup(self) -> None:
         self.wallets["holder"] = Wallet(self.wallets["holder"].seed)
+
+    # The node's process
+
+    def start_node(self) -> None:
+        """It reads its .conf only now."""
+        self.read_conf = Conf.read(self.conf)
+        self.port = int(self.read_conf.get("rpcport") or 9332)
+        (cookie := self.folder / ".cookie").write_text(f"__cookie__:{next(self.numbers)}")
+        self.login = f":{password}" if (password := self.read_conf.get("rpcpassword")) else cookie.read_text()
+        if password:
+            cookie.unlink()
+
+        self.write_log(f"Default data directory {self.folder}", f"Using data directory {self.folder}")
+        self.write_log(f"Config file: {self.conf}" + ("" if self.conf.exists() else " (not found, skipping)"))
+        if self.has_startupnotify and self.read_conf.find("startupnotify"):
+            self.write_log('Config file arg: startupnotify="…"')
+
+    def write_log(self, *lines: str) -> None:
+        with self.log.open("a") as log:
+            log.writelines(f"{time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime())} {line}\n" for line in lines)
+
+    def notify(self, key: str) -> None:
+        """Nobody sees whether the command fails."""
+        for command in self.read_conf.get(key).split(" & "):
+            if "relock" in command and not self.shell_problem:
+                with suppress(Failure):
+                    self.run_relock(command)
+
+    def run_relock(self, command: str) -> None:
+        words = shlex.split(command)
+        run_command(parse_command_line(words[words.index("relock") :]))
+
+    def try_command(self, command: str, _folder: Path) -> str | None:
+        with patch.dict(os.environ, {TRIAL_VARIABLE: "1"}):
+            try:
+                self.run_relock(command)
+            except Failure as failure:
+                return str(failure)
+        return None
 
     # The chain
 
@@ -156,6 +223,14 @@ class Computer(ExitStack):
 
     def mine(self) -> None:
         self.sent |= {it: 1 for it in self.sent if it not in self.evicted}
+        self.height += 1
+        self.write_log("UpdateTip: new best=…")
+        if not self.is_syncing:
+            self.notify("blocknotify")
+
+    def show_held_back(self) -> None:
+        self.sent |= dict.fromkeys(self.held_back or [], 0)
+        self.held_back = None
 
     def evict(self) -> None:
         self.evicted = set(self.sent) - self.mined
@@ -180,14 +255,28 @@ class CoinNode(Rpc):
     """The coin's node with one wallet. Each method answers the call of its name."""
 
     def __init__(self, computer: Computer, name: str) -> None:
-        super().__init__("127.0.0.1:1", computer.conf)
-        self.computer, self.name = computer, name
+        super().__init__(f"127.0.0.1:{computer.port}", computer.conf)
+        self.computer, self.name, self.is_reached = computer, name, True
 
     def for_wallet(self, name: str) -> "CoinNode":
         return CoinNode(self.computer, name)
 
     def call(self, method: str, *params: object, timeout: float | None = None) -> Any:
+        if not self.is_reached:
+            raise Unavailable("no answer from the coin's node")
         return getattr(self, method)(*params)
+
+    def try_wrong_login(self) -> None:
+        self.computer.write_log("ThreadRPCServer incorrect password attempt from 127.0.0.1:50000")
+
+    def help(self, method: str) -> str:
+        return f"{method} ... replaceable ..."
+
+    def getnetworkinfo(self) -> Json:
+        return {"subversion": self.computer.program, "relayfee": FEE / 100}
+
+    def getbestblockhash(self) -> str:
+        return f"block {self.computer.height}"
 
     def getindexinfo(self) -> Json:
         if not self.computer.has_startupnotify:
@@ -195,19 +284,17 @@ class CoinNode(Rpc):
         return {}
 
     def getrpcinfo(self) -> Json:
-        return {"logpath": str(self.computer.folder / "debug.log")}
+        return {"logpath": str(self.computer.log)}
 
     def getblockchaininfo(self) -> Json:
-        return {"chain": "main"}
+        tip = {"blocks": self.computer.height, "bestblockhash": self.getbestblockhash()}
+        return {"chain": "main", "initialblockdownload": self.computer.is_syncing} | tip
 
     def estimatesmartfee(self, _blocks: int) -> Json:
         return {"feerate": FEE}
 
     def getmempoolinfo(self) -> Json:
         return {}
-
-    def getnetworkinfo(self) -> Json:
-        return {"relayfee": 0}
 
     def getrawmempool(self) -> list[str]:
         return list(set(self.computer.sent) - self.computer.mined - self.computer.evicted)
@@ -228,10 +315,9 @@ class CoinNode(Rpc):
     def createrawtransaction(self, inputs: list[Json], outputs: Json) -> str:
         scripts = [(f"6a{len(it) // 2:02x}{it}", 0) if to == "data" else (to, it) for to, it in outputs.items()]
         coins = [(it["txid"], it["vout"]) for it in inputs]
-        return self.computer.make(coins, [(script, Decimal(it)) for script, it in scripts]).txid
-
-    def converttopsbt(self, txid: str) -> str:
-        return base64.b64encode(txid.encode()).decode()
+        made = self.computer.make(coins, [(script, Decimal(it)) for script, it in scripts])
+        made.is_replaceable = any(it.get("sequence", 0) < 2**32 - 2 for it in inputs)
+        return made.txid
 
     def sendrawtransaction(self, txid: str) -> str:
         computer, it = self.computer, self.computer.made[txid]
@@ -240,6 +326,9 @@ class CoinNode(Rpc):
             raise RpcFailure("bad-txns-inputs-missingorspent", -25)
         assert 0 < sum(unspent[coin][1] for coin in it.inputs) - sum(coins for _, coins in it.outputs) < 10 * FEE
 
+        if computer.held_back is not None:
+            computer.held_back.append(txid)
+            return txid
         computer.sent[txid] = 0
         computer.evicted.discard(txid)
         for wallet in computer.wallets.values():
@@ -271,7 +360,7 @@ class CoinNode(Rpc):
         self.wallet.is_loaded = False
 
     def getwalletinfo(self) -> Json:
-        facts = {"walletname": self.name, "private_keys_enabled": self.wallet.has_keys}
+        facts = {"walletname": self.name, "private_keys_enabled": self.wallet.has_keys, "immature_balance": 0}
         return facts | ({"unlocked_until": 0} if self.wallet.needs_passphrase else {})
 
     def getrawchangeaddress(self) -> str:
@@ -334,9 +423,9 @@ class CoinNode(Rpc):
         return {"transactions": [entry for it in sent for entry in self.list_entries(it)]}
 
     def gettransaction(self, txid: str, _watched: bool = False) -> Json:
-        if not any(self.list_entries(self.computer.made[txid])):
+        if txid not in self.computer.sent or not any(self.list_entries(self.computer.made[txid])):
             raise RpcFailure("Invalid or non-wallet transaction id", RPC_INVALID_ADDRESS_OR_KEY)
-        return {"hex": txid}
+        return {"hex": txid, "confirmations": self.computer.sent[txid]}
 
     def abandontransaction(self, txid: str) -> None:
         self.wallet.abandoned.add(txid)
@@ -357,7 +446,9 @@ class CoinNode(Rpc):
             inputs.append(free.pop(0))
 
         outputs += [(options.get("changeAddress") or self.getrawchangeaddress(), rest)] if rest else []
-        return {"hex": self.computer.make(inputs, outputs).txid, "fee": FEE}
+        funded = self.computer.make(inputs, outputs)
+        funded.is_replaceable = made[txid].is_replaceable or options.get("replaceable", True)
+        return {"hex": funded.txid, "fee": FEE}
 
     def signrawtransactionwithwallet(self, txid: str) -> Json:
         if self.wallet.needs_passphrase:
@@ -368,5 +459,5 @@ class CoinNode(Rpc):
 
     def walletprocesspsbt(self, psbt: str, sign: bool) -> Json:
         if sign:
-            self.signrawtransactionwithwallet(base64.b64decode(psbt).decode())
+            self.signrawtransactionwithwallet(unpack_psbt(base64.b64decode(psbt)))
         return {"psbt": psbt}
