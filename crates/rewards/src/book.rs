@@ -49,6 +49,9 @@ pub struct PayoutBook {
     pub(super) ticker: Option<String>,
     /// The round after which this board first earned for its holder. `None` until it is registered.
     pub(super) member_since: Option<Round>,
+    /// The earliest round from which any plan has promised payouts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) planned_from: Option<Round>,
 }
 
 /// One reported payout.
@@ -184,6 +187,21 @@ impl PayoutBook {
         open.last().map(|it| it.to).or(older.unknown_until)
     }
 
+    /// The first and the last of the rounds that were planned before the first reported payout, if
+    /// the holder was a member then. The report about them may be lost.
+    pub(super) fn find_unreported_start(&self) -> Option<(Round, Round)> {
+        if self.older.is_some() {
+            return None;
+        }
+        let first_reported = self.entries.first()?.from;
+        let from = self.planned_from?;
+        let to = first_reported.previous();
+        if from >= first_reported || self.member_since? >= to {
+            return None;
+        }
+        Some((from, to))
+    }
+
     /// A book without `member_since` may have assumed that its holder got nothing of the first
     /// payouts. So those are worked out again.
     pub(super) fn reopen_assumed_zeros(&mut self) {
@@ -303,6 +321,7 @@ impl PayoutBook {
         self.readers.merge(restored.readers);
         self.ticker = self.ticker.take().or(restored.ticker);
         self.member_since = self.member_since.into_iter().chain(restored.member_since).min();
+        self.planned_from = self.planned_from.into_iter().chain(restored.planned_from).min();
     }
 
     fn sum_units_until(&self, round: Round) -> u64 {

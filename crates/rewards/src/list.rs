@@ -162,6 +162,10 @@ fn list_periods(book: &PayoutBook, network: &Network) -> Vec<Period> {
     let unknown = |whole: ReceivedPayout| Period { units: None, rows: vec![whole.clone()], whole };
 
     let mut periods = Vec::new();
+    if let Some((from, to)) = book.find_unreported_start() {
+        periods.push(unknown(ReceivedPayout::unreported(from, to, network)));
+    }
+
     let mut previous: Option<&BookEntry> = None;
     let unknown_until = book.unknown_until();
     for entry in book.entries.iter().filter(|it| Some(it.to) > unknown_until) {
@@ -324,6 +328,19 @@ mod tests {
         for income in [without_part, without_report].map(|it| list(&it).income) {
             assert_eq!((income.is_complete, income.missing), (false, 1));
             assert!(income.message.contains("at least"));
+        }
+    }
+
+    #[test]
+    fn total_says_at_least_if_the_very_first_report_is_missing() {
+        for (planned_from, member_since, missing) in [(0, 3, 1), (10, 3, 0), (0, 9, 0)] {
+            let mut book = book([(10, 19, paid(1))]);
+            book.planned_from = Some(Round(planned_from));
+            book.member_since = Some(Round(member_since));
+
+            let income = list(&book).income;
+            assert_eq!(income.missing, missing, "{planned_from}, {member_since}");
+            assert_eq!(income.message.contains("at least"), missing > 0);
         }
     }
 

@@ -182,6 +182,10 @@ impl PayoutTracker {
         let mut plans = Vec::from_iter(records.iter().filter_map(PlanRecord::parse));
         let ticker = plans.iter().rev().find_map(|it| it.plan.ticker.clone());
         self.book.ticker = ticker.or(self.book.ticker.take());
+
+        let running = plans.iter().filter(|record| record.plan.rounds > 0);
+        let first_rounds = running.map(|record| record.plan.first_round);
+        self.book.planned_from = first_rounds.chain(self.book.planned_from).min();
         self.plan = plans.pop();
 
         let plan = self.plan.as_ref().map(|it| &it.plan);
