@@ -1,7 +1,7 @@
 //! The commands of the group "Health". They say how a node and its peers are, and tell owners when
 //! one is away.
 //!
-//! May import: `maintain`.
+//! May import: `input`, `maintain`.
 
 mod alerts;
 pub(super) mod check;

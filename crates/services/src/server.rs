@@ -100,7 +100,25 @@ impl Server {
         let machine = observe_machine()?;
         let saved_key = options.saved_key.as_ref().map(SecretKey::public);
         let public_key = machine.choose_key(&network, options.ledger.path(), saved_key)?;
+
+        let has_other_contact = options.contact.is_some() && options.contact != read_contact();
+        if machine.node.is_some() && has_other_contact {
+            return Err(Failure::usage(
+                "this server has a node already, whose contact stays as it is",
+            )
+            .action("leave out --contact, and change it with `sudo hypernode watch --contact -`"));
+        }
         Ok(Server { network, options, machine, public_key })
+    }
+
+    /// Whether this machine has no node yet.
+    pub fn is_new(&self) -> bool {
+        self.machine.node.is_none()
+    }
+
+    /// Sets the contact of a node that is yet to be made.
+    pub fn set_contact(&mut self, contact: Option<Contact>) {
+        self.options.contact = contact;
     }
 
     pub fn ledger(&self) -> &Path {
@@ -166,7 +184,7 @@ impl Server {
             network: self.network.name,
             key_restored,
             updates,
-            has_contact: has_contact(),
+            has_contact: read_contact().is_some(),
         })
     }
 
@@ -239,12 +257,14 @@ fn observe_machine() -> Result<Machine, Failure> {
     Ok(Machine { key: key.map(|it| it.public()), node })
 }
 
-fn has_contact() -> bool {
-    let settings = Layers::read(Some(Path::new(config::FILE))).and_then(|it| it.settings());
-    settings.is_ok_and(|settings| {
-        let saved = SettingsFile::in_dir(&settings.data_dir).read();
-        settings.contact.is_some() || saved.is_ok_and(|it| it.contact.is_some())
-    })
+/// Where the installed node sends its alerts.
+fn read_contact() -> Option<Contact> {
+    let layers = Layers::read(Some(Path::new(config::FILE))).ok()?;
+    let settings = layers.settings().ok()?;
+    if settings.contact.is_some() {
+        return settings.contact;
+    }
+    SettingsFile::in_dir(&settings.data_dir).read().ok()?.contact
 }
 
 /// False if the package names no publishers, as one that the maintainer has built may not.

@@ -21,6 +21,7 @@ use hypernode_services::rescue;
 use hypernode_services::watch::{POLL_INTERVAL, WatchService, now};
 use hypernode_units::date;
 
+use crate::cli::input::contact;
 use crate::side_products::SIDE_PRODUCTS;
 
 /// The latest Unix time until which alerts can be muted: the end of the year 9999.
@@ -68,11 +69,12 @@ pub(crate) struct Watch {
     #[argh(option, from_str_fn(parse_mute_time))]
     pub mute: Option<Deadline>,
 
-    /// set where your alerts go; "" for nowhere
+    /// set where your alerts go; - asks for it, which keeps it out of the shell's history; "" for
+    /// nowhere
     #[argh(option)]
     pub contact: Option<String>,
 
-    /// set a second contact, which gets all your alerts too; "" for none
+    /// set a second contact, which gets all your alerts too; - asks for it; "" for none
     #[argh(option)]
     pub second_contact: Option<String>,
 
@@ -163,8 +165,9 @@ impl Watch {
         }
 
         let change = serde_json::json!({
-            "contact": self.contact,
-            "second_contact": self.second_contact,
+            "contact": contact::read_option("--contact", self.contact.as_deref())?,
+            "second_contact":
+                contact::read_option("--second-contact", self.second_contact.as_deref())?,
             "time_zone": self.time_zone,
             "board_name": self.board_name,
         });

@@ -36,6 +36,7 @@ use serde::Serialize;
 
 use super::clock_check;
 use super::review::{self, Finding};
+use crate::cli::input::contact;
 use crate::cli::start::{hints, launch, mailbox_question};
 use public::FounderRegistration;
 
@@ -191,6 +192,9 @@ impl New {
         self.ask_coin_node()?;
 
         self.clock = Some(clock_check::choose(self.clock, !global.json, out)?);
+        if self.contact.is_none() && self.coin_user.is_some() && !global.json {
+            self.contact = contact::ask(out)?;
+        }
         let mut node = NewNode::prepare_unconfigured(NodeOptions {
             dir: self.dir.clone(),
             listen: self.listen,

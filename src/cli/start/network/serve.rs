@@ -23,6 +23,7 @@ use serde::Serialize;
 
 use super::check::{Check, Verdict};
 use super::launch_check::launch_time;
+use crate::cli::input::contact;
 
 /// Make this machine a server of a coin's network: write its ledger, check the launch, switch
 /// updates on, and start the node. It needs the package and sudo, and may be run again.
@@ -47,7 +48,7 @@ pub(crate) struct Serve {
     pub key: Option<PathBuf>,
 
     /// where you are told when this node fails: a mail address, or a page such as
-    /// https://ntfy.sh/a-long-name
+    /// https://ntfy.sh/a-long-name. Without it you are asked, which keeps it out of the history
     #[argh(option, from_str_fn(parse_contact))]
     pub contact: Option<Contact>,
 
@@ -65,7 +66,7 @@ struct ServeDocument {
 }
 
 impl Serve {
-    pub(super) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+    pub(super) fn run(mut self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if global.config.is_some() {
             return Err(Failure::usage("this command sets up the installed node")
                 .action("leave out --config"));
@@ -81,7 +82,11 @@ impl Serve {
             contact: self.contact.clone(),
         };
 
-        let server = Server::plan((*network).clone(), options)?;
+        let mut server = Server::plan((*network).clone(), options)?;
+        if self.contact.is_none() && server.is_new() && !global.json {
+            self.contact = contact::ask(out)?;
+            server.set_contact(self.contact.clone());
+        }
         server.prepare_ledger()?;
         let file = server.write_network_file()?;
 
@@ -149,7 +154,7 @@ impl Serve {
             out.line(warning)?;
         }
         if !outcome.has_contact {
-            out.line("Nobody will tell you when it fails, until you run: sudo hypernode watch --contact ADDRESS")?;
+            out.line("Nobody will tell you when it fails, until you run: sudo hypernode watch --contact -")?;
         }
         Ok(())
     }
