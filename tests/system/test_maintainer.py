@@ -27,7 +27,7 @@ def write_status_files(network):
     wallet = {"balance": BALANCE, "periods": 1, "read_at": now}
     warning = f"the wallet has {BALANCE} coins, and the next two payouts may need 42"
     files = {
-        "hypernode-pay/payouts/.status": {"checked_at": now, "warning": warning, "wallet": wallet},
+        "hypernode-pay/payouts.status": {"checked_at": now, "warning": warning, "wallet": wallet},
         "hypernode-update/status.json": {"checked_at": 1000 * now, "expires_at": 1000 * (now + 90 * DAY)},
     }
     for name, content in files.items():

@@ -8,6 +8,8 @@ from .plan import Basis, Change, Plan, Price
 
 # The options that tell the holders that there is no plan any more.
 NO_PLAN = ["--every", "0"]
+# As in `--then 9000=350coins`.
+COINS_UNIT = "coins"
 KEYS_OF_PRICES = {"amount": Basis.PERIOD, "per_round": Basis.ROUND, "block_share": Basis.BLOCK_SHARE}
 
 
@@ -51,10 +53,17 @@ def read_price(step: Json) -> Price:
     return next(prices, Price(Decimal(0)))
 
 
-def list_price_words(plan: Plan) -> list[str]:
-    """The options for a plan's prices, which the timer and `hypernode rewards` both take."""
-    changes = [word for it in plan.changes for word in ("--then", f"{it.first_round}={it.price}")]
-    return [plan.price.basis.value, f"{plan.price.number:f}", *changes]
+def list_price_words(plan: Plan, *, has_units: bool = True) -> list[str]:
+    """The options for a plan's prices. Beside a percentage, `timer` and `hypernode rewards` want coins to be named.
+
+    The options of the service have no such units, since the `autopay` of release 0.8.0 must be able to read them.
+    """
+    words = [plan.price.basis.value, f"{plan.price.number:f}"]
+    for change in plan.changes:
+        is_unclear = plan.has_block_share and change.price.basis != Basis.BLOCK_SHARE
+        unit = COINS_UNIT if has_units and is_unclear else ""
+        words += ["--then", f"{change.first_round}={change.price}{unit}"]
+    return words
 
 
 def describe_plan(plan: Plan, next_start: int, next_end: int, ticker: str | None) -> list[str]:

@@ -13,6 +13,7 @@ from .notes import Notes
 from .own_node import Refusal
 from .payout import Period
 from .payout_options import TimerOptions
+from .plan_text import describe_differences
 from .timer_files import TimerFiles
 
 
@@ -21,6 +22,21 @@ class Announcer:
         self.options, self.node, self.notes, self.files = options, options.node, notes, files
         self.announced = self.node.read_announced()
         self.warnings: list[str] = []
+
+    def require_agreed_prices(self) -> None:
+        """A new server may have got options from before a change of the plan. `timer` has asked a person already."""
+        is_set_up = self.notes.beginning or self.notes.first_round is not None
+        if is_set_up or self.options.accepts_changes:
+            return
+
+        self.node.require_all_records()
+        announced, plan = self.node.read_announced(), self.options.plan
+        first_open_round = max(plan.first_round, announced.first_unpaid_round or 0)
+        if differences := describe_differences(announced.plan, plan, first_open_round, self.options.payer.network):
+            raise Failure(
+                f"the options of this new server differ from the announced plan: {differences[0]}. Set the timer up "
+                "with `sudo hypernode-wallet timer`, or give `autopay` the announced prices or --accept-changes"
+            )
 
     def require_no_other_payer(self) -> None:
         """Fails if another reader has announced a plan since ours. A first run takes over from any that it finds."""

@@ -110,6 +110,15 @@ class BismuthPayer:
         """A share of the block rewards is refused on Bismuth."""
         return Decimal(0)
 
+    def is_income_final(self, period: Period) -> bool:
+        return True
+
+    def list_income_scripts(self) -> list[str]:
+        return []
+
+    def count_unshared_income(self, first_round: int, scripts: Collection[str]) -> Decimal:
+        return Decimal(0)
+
     def balance(self) -> Decimal:
         return max(Decimal(0), self.node.balance(self.key.address) - self.ledger.collateral())
 

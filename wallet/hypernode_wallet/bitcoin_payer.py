@@ -6,8 +6,8 @@ Coins cannot be called back, so these rules keep a round from being paid twice.
 2. A signed transaction is stored before it is sent, and a repeat sends that same one.
 3. A new transaction shares a coin with each earlier attempt that could still be mined, so the chain takes at most one.
    It also spends the wallet's oldest coin, as does an attempt that we cannot see, such as one on another machine.
-4. The timer's later parts spend the change of its earlier ones. An unseen part that only our first one conflicts with
-   could otherwise be mined beside our second.
+4. A later part spends the change of the earlier ones, and a payout that of the payout before it. An unseen transaction
+   that only our first one conflicts with could otherwise be mined beside our second.
 
 Read `BitcoinPayer.send_some` first.
 """
@@ -25,12 +25,12 @@ from .coins import dust_of
 from .collateral import list_free_coins
 from .common import Failure, Json, log
 from .fees import Fees, give_up
-from .history import Amounts, Block, History, Transfer, total_of
+from .history import Amounts, Block, History, Progress, Transfer, total_of
 from .merging import Merger
 from .network import Network
 from .owed import Account, Batch
 from .payees import Payees
-from .payer import Sent, require_block_after
+from .payer import MustWait, Sent, require_block_after
 from .payout import Part, Period, split_payout
 from .payout_funding import explain_refusal, fund_part, is_about_fee, is_about_mempool_chain, require_funds
 from .payout_history import CONFLICT_DEPTH, PayoutHistory
@@ -52,6 +52,7 @@ class BitcoinPayer:
         # What the last call of `observe` has read.
         self.free: dict[CoinId, Decimal] = {}
         self.wallet: PayoutHistory
+        self.transfers: list[Transfer] = []
 
     @property
     def dust(self) -> Decimal:
@@ -61,9 +62,10 @@ class BitcoinPayer:
         # The coins are read first. If a command with another store pays meanwhile, then either the history shows its
         # transaction, or ours spends the same oldest coin.
         self.free = list_free_coins(self.network, self.rpc)
-        history = BitcoinHistory(self.reader, self.store, self.chain, start)
-        self.wallet = history.wallet
-        return history.read()
+        source = BitcoinHistory(self.reader, self.store, self.chain, start)
+        history = source.read()
+        self.wallet, self.transfers = source.wallet, history.transfers
+        return history
 
     def read_final(self, period: Period) -> History:
         return read_final(self.rpc, self.store, self.chain, period)
@@ -79,6 +81,15 @@ class BitcoinPayer:
 
     def count_income(self, period: Period, *, may_fetch: bool = True) -> Decimal:
         return self.rewards.count(period, may_fetch=may_fetch)
+
+    def is_income_final(self, period: Period) -> bool:
+        return self.rewards.is_final(period)
+
+    def list_income_scripts(self) -> list[str]:
+        return self.rewards.list_newest_own_scripts()
+
+    def count_unshared_income(self, first_round: int, scripts: Collection[str]) -> Decimal:
+        return self.rewards.count_unshared(first_round, scripts)
 
     def balance(self) -> Decimal:
         return sum(list_free_coins(self.network, self.rpc).values(), Decimal(0))
@@ -164,10 +175,7 @@ class BitcoinPayer:
         if upkeep.free_held_coins():
             self.free = list_free_coins(self.network, self.rpc)
         shared = self.find_shared_coins(batch)
-        # By hand, one command could then send fewer parts, since a mempool limits those that depend on each other.
-        if self.fees.is_unattended:
-            earlier_parts = {it.txid for it in account.ours}
-            shared |= {it for it in self.free if it[0] in earlier_parts}
+        shared |= self.find_earlier_change(account)
 
         # A payout that cannot be finished is not begun.
         require_funds(self.free, total_of(account.round_up(account.owed)))
@@ -175,6 +183,25 @@ class BitcoinPayer:
 
         [part, *_] = self.split(account, batch.owed)
         return part, fund_part(self.rpc, part, self.free, shared, upkeep.funding_options)
+
+    def find_earlier_change(self, account: Account) -> set[CoinId]:
+        """The change of this payout's earlier parts, or else of the payout before it."""
+        earlier = account.ours or self.list_previous_payout(account.period)
+        txids = {transfer.txid for transfer in earlier}
+        change = {coin for coin in self.free if coin[0] in txids}
+
+        is_open = any(transfer.progress != Progress.FINAL for transfer in earlier)
+        if is_open and not change and not account.ours and self.fees.is_unattended:
+            raise MustWait("the payout before it has left no change to spend, so that must be final first")
+        return change
+
+    def list_previous_payout(self, period: Period) -> list[Transfer]:
+        """Our accepted transactions for the latest rounds before these."""
+        by_last_round: dict[int, list[Transfer]] = {}
+        for transfer in self.transfers:
+            if transfer.is_ours and transfer.is_accepted and transfer.period and transfer.period.precedes(period):
+                by_last_round.setdefault(transfer.period.last, []).append(transfer)
+        return by_last_round[max(by_last_round)] if by_last_round else []
 
     def refuse_to_sign_again(self, part: Part, funded: Json, refusals: dict[str, RpcFailure]) -> None:
         """The same payments from the same coins would be refused again, unless the fee was the reason."""

@@ -9,16 +9,19 @@ spent, and no reorganisation takes it away.
 """
 
 import json
+import re
 import sqlite3
 from bisect import bisect_left
 from collections import defaultdict
+from collections.abc import Collection
 from decimal import Decimal
 
 from .blocks import fetch_block
 from .chain_marks import ChainMarks, read_amounts
 from .common import Json, log
 from .payout import Period
-from .rpc import Rpc
+from .payout_history import CONFLICT_DEPTH
+from .rpc import RPC_INVALID_ADDRESS_OR_KEY, Rpc, RpcFailure
 from .wallet import has_address, list_addresses
 
 # Rewards mature after 100 blocks on Bitcoin, Litecoin and Dash, and after 240 on Dogecoin. It decides what is owed, so
@@ -27,6 +30,8 @@ LAG_BLOCKS = 250
 # A row counts only with the hash of the ledger's block, since release 0.7.0 replaces blocks and leaves these rows.
 REWARDS_SCHEMA = "CREATE TABLE IF NOT EXISTS block_rewards (height INTEGER PRIMARY KEY, hash TEXT, amounts TEXT);"
 PROGRESS_BLOCKS = 1000
+BARE_KEY = re.compile("(21.{66}|41.{130})ac")
+BARE_MULTISIG = re.compile("(5.|60)(21.{66}|41.{130})+(5.|60)ae")
 
 
 def add_rewards(db: sqlite3.Connection, block: Json) -> None:
@@ -47,19 +52,38 @@ class BlockRewards:
         self.is_own: dict[str, bool] = {}
 
     def count(self, period: Period, *, may_fetch: bool) -> Decimal:
-        first, end = (self.find_first_block(it) - LAG_BLOCKS for it in (period.first, period.last + 1))
-        heights = range(max(1, first), end)
+        first, end = (self.find_first_block(number) - LAG_BLOCKS for number in (period.first, period.last + 1))
+        sums = self.add_up(range(max(1, first), end), may_fetch=may_fetch)
+        return sum((sums[script] for script in self.select_own(sums)), Decimal(0))
+
+    def is_final(self, period: Period) -> bool:
+        """The dates of the newest blocks decide which rewards count in a period, and a reorganisation changes them."""
+        final_height = min(self.chain.ledger_height, self.chain.height + 1 - CONFLICT_DEPTH)
+        return self.find_first_block(period.last + 1) <= final_height
+
+    def list_newest_own_scripts(self) -> list[str]:
+        """Those of the rewards that do not count in any round yet."""
+        heights = range(self.chain.ledger_height - LAG_BLOCKS, self.chain.ledger_height + 1)
+        return self.select_own(self.add_up(heights, may_fetch=False))
+
+    def count_unshared(self, first_round: int, scripts: Collection[str]) -> Decimal:
+        """The rewards from a round on that have gone to those of these scripts which the wallet does not own."""
+        heights = range(self.find_first_block(first_round) - LAG_BLOCKS, self.chain.ledger_height + 1)
+        sums = self.add_up(heights, may_fetch=False)
+        paid = sums.keys() & scripts
+        return sum((sums[script] for script in paid.difference(self.select_own(paid))), Decimal(0))
+
+    def add_up(self, heights: range, *, may_fetch: bool) -> dict[str, Decimal]:
+        """What these blocks have paid to each script."""
         blocks = self.read_stored(heights)
         if may_fetch:
-            blocks |= self.fetch([it for it in heights if it not in blocks])
+            blocks |= self.fetch([height for height in heights if height not in blocks])
 
         sums: dict[str, Decimal] = defaultdict(Decimal)
         for amounts in blocks.values():
             for script, coins in amounts.items():
                 sums[script] += coins
-
-        self.learn_owners([it for it in sums if it not in self.is_own])
-        return sum((coins for script, coins in sums.items() if self.is_own[script]), Decimal(0))
+        return sums
 
     def find_first_block(self, round_number: int) -> int:
         """The first block of the ledger that is dated in this round or later. It may be yet to come."""
@@ -85,6 +109,29 @@ class BlockRewards:
                 log(f"reading the rewards of blocks that the ledger lacks: {count} of {len(heights)}")
         return {it: self.fetched[it] for it in heights}
 
-    def learn_owners(self, scripts: list[str]) -> None:
-        for script, address in zip(scripts, list_addresses(self.rpc, scripts), strict=True):
-            self.is_own[script] = bool(address and has_address(self.rpc, address))
+    def select_own(self, scripts: Collection[str]) -> list[str]:
+        new = [script for script in scripts if script not in self.is_own]
+        for script, address in zip(new, list_addresses(self.rpc, new), strict=True):
+            owner = self.find_owner(script, address)
+            self.is_own[script] = bool(owner and has_address(self.rpc, owner))
+        return [script for script in scripts if self.is_own[script]]
+
+    def find_owner(self, script: str, address: str | None) -> str | None:
+        """The address whose key can spend a script. `address` is what the node's `decodescript` says.
+
+        For a bare public key, old nodes name its address, and new ones name none. For a bare script of several keys,
+        old nodes name the address of the first, whose owner may not be able to spend it.
+        """
+        if BARE_MULTISIG.fullmatch(script):
+            return None
+        if address or not BARE_KEY.fullmatch(script):
+            return address
+
+        try:
+            described = self.rpc.call_optional("getdescriptorinfo", f"pkh({script[2:-2]})")
+        except RpcFailure as failure:
+            # Any miner can write bytes that are no key.
+            if failure.code == RPC_INVALID_ADDRESS_OR_KEY:
+                return None
+            raise
+        return str(self.rpc.call("deriveaddresses", described["descriptor"])[0]) if described else None

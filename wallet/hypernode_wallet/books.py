@@ -14,7 +14,7 @@ from .payout import BY_HAND_EXTENSION, PayoutFile, Period
 from .payout_options import PayerOptions, open_payer
 from .plan import skip_closed
 from .receipts import read_checked_notes
-from .timer_files import STATUS_FILE
+from .timer_status import is_timers
 
 # The wallet is not asked about a payout that more payments than these have followed.
 LATER_PAYMENTS_MAX = 15_000
@@ -32,7 +32,7 @@ def read_books(options: PayerOptions, directory: Path, paid_by_hand: Path | None
     files = PayoutFile.find_all(directory)
     if not files:
         raise Failure(f"{directory} has no payouts; name the directory of `hypernode rewards --payout`")
-    is_by_hand = not (directory / STATUS_FILE).exists()
+    is_by_hand = not is_timers(directory)
 
     entries = []
     with open_payer(options, may_write=bool(paid_by_hand)) as payer:

@@ -104,6 +104,8 @@ class Notes:
     ticker: str | None = None
     # The record of another reader's plan that this timer has taken over from.
     replaced_plan: str | None = None
+    # The scripts by which blocks have lately paid to the timer's wallet, also to an earlier one. The newest is last.
+    reward_scripts: list[str] = field(default_factory=list)
 
     @property
     def closed(self) -> list[Period]:
@@ -163,6 +165,7 @@ class Notes:
             "first_round": self.first_round,
             "ticker": self.ticker,
             "replaced_plan": self.replaced_plan,
+            "reward_scripts": self.reward_scripts,
         }
 
     @staticmethod
@@ -210,4 +213,5 @@ class Notes:
             first_round=optional_number(stored.get("first_round")),
             ticker=stored.get("ticker"),
             replaced_plan=stored.get("replaced_plan"),
+            reward_scripts=[str(script) for script in stored.get("reward_scripts", [])],
         )

@@ -91,6 +91,14 @@ class OwnNode:
     def read_announced(self) -> Announced:
         return Announced.of(self.ask_node("rewards", "--plan"))
 
+    def require_all_records(self) -> None:
+        """Until then, the plan that the node knows may be an old one, or none."""
+        status = self.ask_node("status")
+        codes = [reason["code"] for reason in status.get("reasons", [])]
+        if status.get("state") == "syncing" or "fetching_records" in codes:
+            problem = "the node still fetches its network's chain, so it may not know the announced plan yet"
+            raise Unavailable(f"{problem}; try again when `hypernode status` no longer says so")
+
     def sealed_round(self) -> int | None:
         """None before the first seal."""
         # A node knows of a seal a moment before it has its figures.

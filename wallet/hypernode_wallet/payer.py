@@ -62,6 +62,15 @@ class Payer(Protocol):
     def count_income(self, period: Period, *, may_fetch: bool = True) -> Decimal:
         """The wallet's block rewards that count in these rounds. Without `may_fetch`, only those in the ledger."""
 
+    def is_income_final(self, period: Period) -> bool:
+        """Whether no reorganisation can change what `count_income` gives for these rounds."""
+
+    def list_income_scripts(self) -> list[str]:
+        """The scripts by which the newest blocks have paid to the wallet."""
+
+    def count_unshared_income(self, first_round: int, scripts: Collection[str]) -> Decimal:
+        """The block rewards from a round on that have gone to those of these scripts which the wallet does not own."""
+
     def balance(self) -> Decimal:
         """What the wallet may spend."""
 

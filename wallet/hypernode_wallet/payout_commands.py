@@ -3,28 +3,46 @@
 import argparse
 import sys
 from dataclasses import replace
-from datetime import date
+from decimal import Decimal
 from pathlib import Path
 
-from .autopay import autopay, note_failure
+from .autopay import autopay
 from .bismuth_key import new_key
 from .books import books
-from .coins import NodeAccess
+from .coins import NodeAccess, locate_node
 from .common import Failure, Json
 from .common_flags import read_access, read_fees
-from .fees import Fees
+from .fees import SATOSHI_PER_BYTE, Fees
 from .network import Network
 from .own_node import OwnNode
 from .pay import Order, pay
 from .payout import PayoutFile
-from .payout_flags import find_directory
+from .payout_flags import find_directory, parse_service_words
 from .payout_options import PayerOptions, TimerOptions
-from .plan import Basis, Change, Plan, Price
+from .plan import Plan
+from .plan_flags import amend_plan, check_announced_plan, has_price, read_plan, require_units
 from .questions import Reply, answer
-from .server import FOLLOW_LEDGER, find_node, read_followed
-from .timer_setup import PAYOUTS_DIRECTORY, SetUp, count_rounds_in_week, timer, timer_off
+from .rpc import Rpc
+from .server import FOLLOW_LEDGER, FOLLOW_OPTIONS_FILE, find_node, read_followed
+from .timer_consent import Precedent
+from .timer_options_file import read_words
+from .timer_service import find_present_user, require_package
+from .timer_setup import PAYOUTS_DIRECTORY, SetUp, timer, timer_off
+from .timer_status import note_failure
+from .wallet_backup import restore_wallet, save_wallet
 
-PAYOUT_COMMANDS = ("answer", "autopay", "books", "find-node", "new-key", "pay", "timer", "timer-off")
+PAYOUT_COMMANDS = (
+    "answer",
+    "autopay",
+    "books",
+    "find-node",
+    "new-key",
+    "pay",
+    "restore-wallet",
+    "save-wallet",
+    "timer",
+    "timer-off",
+)
 
 
 def run_payout_command(given: argparse.Namespace) -> Json:
@@ -38,7 +56,15 @@ def run_payout_command(given: argparse.Namespace) -> Json:
             return new_key(given.file)
         case "find-node":
             return find_node(given.coin, given.network, NodeAccess(given.rpc, given.cookie))
-        case "pay" | "books" | "timer":
+        case "save-wallet":
+            return save_wallet(read_local_node(given), given.wallet, given.file)
+        case "restore-wallet":
+            return restore_wallet(read_local_node(given), given.wallet, given.file)
+        case "timer":
+            require_package()
+            return timer(read_set_up(given), as_json=given.json)
+        case "pay" | "books":
+            refuse_unused_on_bismuth(given, given.key)
             fill_in_from_server(given)
 
     # These work on Bismuth too, so they find the coin's node by themselves.
@@ -48,8 +74,6 @@ def run_payout_command(given: argparse.Namespace) -> Json:
             return shorten_for_bismuth(given, pay(read_order(given, network)))
         case "books":
             return books(read_payer(given, network, Fees()), given.payouts, given.paid_by_hand, as_json=given.json)
-        case "timer":
-            return timer(read_set_up(given, network), as_json=given.json)
         case "autopay":
             return shorten_for_bismuth(given, autopay(read_autopay(given, network)))
     raise AssertionError(f"nothing runs the command {given.command}")
@@ -69,8 +93,25 @@ def fill_in_from_server(given: argparse.Namespace) -> None:
         given.rpc, given.cookie = followed.rpc, followed.cookie
 
 
+def refuse_unused_on_bismuth(given: argparse.Namespace, key: Path | None) -> None:
+    for name in "wallet", "cookie", "fee_rate", "raise_fee":
+        if key and getattr(given, name, None) not in (None, False):
+            flag = name.replace("_", "-")
+            raise Failure(f"Bismuth's node has no wallets, no login and a fixed fee; with --key, leave out --{flag}")
+
+
+def read_local_node(given: argparse.Namespace) -> Rpc:
+    if given.rpc and given.cookie:
+        return Rpc(given.rpc, given.cookie)
+    if given.rpc or given.cookie:
+        raise Failure("give both --rpc and --cookie, or neither")
+    followed = read_followed(otherwise="give --rpc and --cookie")
+    return locate_node(Network.read(followed.network), followed.rpc, followed.cookie)
+
+
 def read_payer(given: argparse.Namespace, network: Network, fees: Fees) -> PayerOptions:
-    return PayerOptions(network, read_access(given), given.ledger, given.key, given.store, given.at_least, fees)
+    at_least = given.at_least or Decimal(0)
+    return PayerOptions(network, read_access(given), given.ledger, given.key, given.store, at_least, fees)
 
 
 def read_order(given: argparse.Namespace, network: Network) -> Order:
@@ -84,43 +125,96 @@ def read_order(given: argparse.Namespace, network: Network) -> Order:
     )
 
 
-def read_timer(given: argparse.Namespace, network: Network, first_round: int, directory: Path) -> TimerOptions:
-    payer = read_payer(given, network, replace(read_fees(given, may_raise=True), is_unattended=True))
-    node = OwnNode(given.hypernode, given.network, given.api, given.config)
-    return TimerOptions(payer, read_plan(given, network, first_round), node, directory, given.ticker, given.take_over)
-
-
-def read_plan(given: argparse.Namespace, network: Network, first_round: int) -> Plan:
-    numbers = {Basis.PERIOD: given.amount, Basis.ROUND: given.per_round, Basis.BLOCK_SHARE: given.block_share}
-    [price] = (Price(number, basis) for basis, number in numbers.items() if number)
-    plan = Plan(first_round, given.rounds or count_rounds_in_week(network), price)
-
-    basis_of_coins = Basis.ROUND if given.per_round else Basis.PERIOD
-    for when, number, is_share in given.then:
-        start = network.first_round_on(when) if isinstance(when, date) else when
-        plan = plan.with_change(Change(start, Price(number, Basis.BLOCK_SHARE if is_share else basis_of_coins)))
-
+def read_timer(given: argparse.Namespace, network: Network, plan: Plan, directory: Path) -> TimerOptions:
     if plan.has_block_share and given.key:
         raise Failure("Bismuth's blocks pay no part to a wallet of your choice; give --amount in place of a share")
     if plan.has_block_share and not network.round_seconds:
         raise Failure("the times of the rounds are not known, so no block counts in any; give --network the join line")
-    return plan
+
+    payer = read_payer(given, network, replace(read_fees(given, may_raise=True), is_unattended=True))
+    node = OwnNode(given.hypernode, given.network, given.api, given.config)
+    return TimerOptions(payer, plan, node, directory, given.ticker, given.take_over, given.accept_changes)
 
 
 def read_autopay(given: argparse.Namespace, network: Network) -> TimerOptions:
-    return read_timer(given, network, given.first_round, given.payouts)
+    """A bare number of --then means coins here, as in the options that `timer` has always written."""
+    if given.api and given.config:
+        raise Failure("--api stands in place of --config; give one of them")
+    return read_timer(given, network, read_plan(given, network, given.first_round), given.payouts)
 
 
-def read_set_up(given: argparse.Namespace, network: Network) -> SetUp:
+def read_set_up(given: argparse.Namespace) -> SetUp:
+    """With a price, the command is whole. Without one it amends the present timer, or else the announced plan."""
+    precedent = read_precedent()
+    present = None if has_price(given) else precedent.timer
+    refuse_unused_on_bismuth(given, given.key or (present.payer.key if present else None))
+    if present:
+        fill_in_from_timer(given, present)
+    fill_in_from_server(given)
+    network = Network.read(given.network)
+
+    if has_price(given):
+        plan = read_plan(given, network, first_round=0)
+    elif present:
+        plan = amend_plan(present.plan, given, network)
+    else:
+        plan = amend_plan(read_announced_plan(), given, network)
+        precedent = replace(precedent, gives_announced_price=True)
+    require_units(plan, given.then)
+
     return SetUp(
-        read_timer(given, network, first_round=0, directory=PAYOUTS_DIRECTORY),
+        read_timer(given, network, plan, PAYOUTS_DIRECTORY),
         given.first_round,
-        given.user,
+        given.user or find_present_user(),
         given.paid,
         is_not_paid_before=given.not_paid_before,
         needs_alert=not given.no_alert,
         is_dry_run=given.dry_run,
+        precedent=precedent,
     )
+
+
+def read_precedent() -> Precedent:
+    try:
+        words = read_words()
+        if words is None:
+            return Precedent()
+        present = parse_service_words(words)
+        return Precedent(read_autopay(present, Network.read(present.network)))
+    except Failure as failure:
+        return Precedent(damage=str(failure))
+
+
+def fill_in_from_timer(given: argparse.Namespace, present: TimerOptions) -> None:
+    payer = present.payer
+    kept: dict[str, object] = {
+        "wallet": payer.access.wallet,
+        "key": payer.key,
+        "at_least": payer.at_least,
+        "max_fee": payer.fees.limit,
+        "fee_rate": payer.fees.rate and payer.fees.rate / SATOSHI_PER_BYTE,
+    }
+    # With the ledger of this server, the timer follows `network serve` to another node of the coin.
+    if payer.ledger != FOLLOW_LEDGER or not FOLLOW_OPTIONS_FILE.exists():
+        if not given.network and not given.ledger:
+            kept |= {"network": present.node.network, "ledger": payer.ledger}
+        if not given.rpc and not given.cookie:
+            kept |= {"rpc": payer.access.url, "cookie": payer.access.cookie}
+
+    for name, value in kept.items():
+        if getattr(given, name) is None:
+            setattr(given, name, value)
+
+
+def read_announced_plan() -> Plan:
+    node = OwnNode("hypernode", network="")
+    node.sealed_round()
+    node.require_all_records()
+    plan = node.read_announced().plan
+    if not plan:
+        raise Failure("no plan is announced, so give a price with --amount, --per-round or --block-share")
+    check_announced_plan(plan)
+    return plan
 
 
 def shorten_for_bismuth(given: argparse.Namespace, result: Json) -> Json:

@@ -47,6 +47,8 @@ class TimerOptions:
     ticker: str | None = None
     # Whether to pay although another reader has announced a plan.
     may_take_over: bool = False
+    # Whether the person agrees beforehand to what differs from the announced plan, and from the present timer.
+    accepts_changes: bool = False
 
 
 @contextmanager

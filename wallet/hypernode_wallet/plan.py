@@ -37,7 +37,7 @@ class Price:
     basis: Basis = Basis.PERIOD
 
     def __str__(self) -> str:
-        """As `--then` takes it."""
+        """As `--then` of `autopay` takes it."""
         return f"{self.number.normalize():f}" + "%" * (self.basis == Basis.BLOCK_SHARE)
 
 
@@ -68,6 +68,12 @@ class Plan:
         if self.price.basis == Basis.ROUND and change.price.basis != Basis.ROUND:
             raise Failure("a share of the block rewards cannot follow --per-round; give --amount in its place")
         return replace(self, changes=tuple(sorted([*self.changes, change], key=lambda it: it.first_round)))
+
+    def without_change_at(self, round_number: int) -> "Plan":
+        return replace(self, changes=tuple(change for change in self.changes if change.first_round != round_number))
+
+    def shares_rewards_in(self, period: Period) -> bool:
+        return any(price.basis == Basis.BLOCK_SHARE for _, price in self.divide(period))
 
     def price_at(self, round_number: int) -> Price:
         return next((it.price for it in reversed(self.changes) if it.first_round <= round_number), self.price)

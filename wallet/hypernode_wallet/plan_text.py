@@ -20,15 +20,16 @@ def describe_prices(plan: Plan, network: Network) -> list[str]:
     ]
 
 
-def describe_differences(announced: Plan | None, new: Plan, first_open_round: int, network: Network) -> list[str]:
+def describe_differences(old: Plan | None, new: Plan, first_open_round: int, network: Network) -> list[str]:
     """What the new plan reprices, from the first round that is not paid."""
-    if not announced:
+    if not old:
         return []
-    changes = {it.first_round for it in announced.changes + new.changes if it.first_round > first_open_round}
+    changes = {change.first_round for change in old.changes + new.changes if change.first_round > first_open_round}
 
     lines = []
     for date in [first_open_round, *sorted(changes)]:
-        was, will_be = (describe_price(it.price_at(date), it.rounds, network) for it in (announced, new))
+        was = describe_price(old.price_at(date), old.rounds, network)
+        will_be = describe_price(new.price_at(date), new.rounds, network)
         if was != will_be:
             lines.append(f"from {network.show_round(date)} on, the holders expect {was}, and get {will_be}")
     return lines

@@ -95,7 +95,9 @@ def answer(reply: Reply, store_file: Path | None = None, *, as_json: bool = Fals
         effect = apply_answer(notes, reply)
         store.write_notes(notes)
 
-    if effect:
+    if effect and notes.first_round is None:
+        log(f"The timer is off, and this counts once it is set up again. {effect}")
+    elif effect:
         log(f"{effect} Its next run is within ten minutes.")
     for text in [f"Open: {describe_question(it)}" for it in notes.questions] or ["The timer has no open question."]:
         log(text)
@@ -115,6 +117,9 @@ def apply_answer(notes: Notes, reply: Reply) -> str | None:
     if reply.take_back:
         if not notes.take_back(period := Period(notes.network_id, *reply.take_back)):
             raise Failure(f"nobody has called any of {period} paid")
+        if notes.first_round is not None and period.first < notes.first_round:
+            advice = f"set it up with --first-round {period.first}"
+            return f"The timer pays only from round {notes.first_round} on. To have all of {period} paid, {advice}."
         return f"The timer will look at {period} again, and pay what is owed or ask about it."
 
     if reply.not_paid_from is not None:

@@ -34,6 +34,7 @@ class Delay(StrEnum):
     FEW_BLOCKS = "few of them have blocks, so they are paid with the next period"
     NO_INCOME = "the wallet has got no block rewards for them, so they are paid with the next period"
     LEDGER = "they are paid when the ledger has a block that is dated after them"
+    INCOME_NOT_FINAL = "they are paid when a block that is dated after them is final"
 
 
 @dataclass(frozen=True)
@@ -69,6 +70,8 @@ class Reckoner:
             stretch = stretch.up_to(last_round)
             if history.known_until < self.options.payer.network.start_of(stretch.period.last + 1):
                 return Span(stretch.period, due_round, None, Delay.LEDGER)
+            if plan.shares_rewards_in(stretch.period) and not self.payer.is_income_final(stretch.period):
+                return Span(stretch.period, due_round, None, Delay.INCOME_NOT_FINAL)
             delay = self.find_delay(stretch.period, rounds_with_blocks, history) if stretch.can_grow else None
             if not delay:
                 return Span(stretch.period, due_round, rounds_with_blocks)

@@ -18,8 +18,9 @@ COUNTED_PERIODS_MAX = 10_000
 def check_coins_for_fees(plan: Plan, payer: Payer, paid: Account) -> list[str]:
     """A share of the block rewards is always there, and its fees may not be."""
     is_share = plan.price_at(paid.period.last).basis == Basis.BLOCK_SHARE
-    if is_share and (balance := payer.balance()) < RESERVE_PERIODS * paid.fees_paid:
-        return [f"the wallet has {balance:f} coins left for fees; add coins, or share less of the block rewards"]
+    if is_share and payer.balance() < RESERVE_PERIODS * paid.fees_paid:
+        # This goes into the notes, which all users may read, so it does not name the balance.
+        return ["the wallet has too little left for fees; add coins, or share less of the block rewards"]
     return []
 
 

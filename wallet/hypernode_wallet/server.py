@@ -16,6 +16,8 @@ from .coins import NodeAccess, connect, require_same_coin
 from .common import Failure, Json, read_text
 from .ledger import describe_origin
 from .network import Network
+from .sync import is_syncing
+from .timer_service import list_remote_addresses
 
 FOLLOW_OPTIONS_FILE = Path("/etc/hypernode-follow.env")
 FOLLOW_LEDGER = Path("/var/lib/hypernode-follow/ledger.db")
@@ -36,11 +38,16 @@ def find_node(coin: str, network_source: str | None, access: NodeAccess) -> Json
     rpc = connect(access, network)
     chain = rpc.call("getblockchaininfo")
     require_same_coin(network, rpc)
-    if chain.get("initialblockdownload"):
+    if is_syncing(chain):
         raise Failure(f"it is not in sync yet, and has block {chain['blocks']}; wait until it is")
     if network_source:
         refuse_other_ledger(describe_origin(Network.read(network_source), rpc))
-    return {"rpc": rpc.url.netloc, "cookie": str(rpc.cookie.absolute()), "height": chain["blocks"]}
+    return {
+        "rpc": rpc.url.netloc,
+        "cookie": str(rpc.cookie.absolute()),
+        "height": chain["blocks"],
+        "addresses": list_remote_addresses(rpc.url.hostname or ""),
+    }
 
 
 def refuse_other_ledger(origin: str) -> None:
@@ -56,8 +63,8 @@ def refuse_other_ledger(origin: str) -> None:
         raise Failure(f"{FOLLOW_LEDGER} is of an earlier line or another chain; delete it, and it is written anew")
 
 
-def read_followed() -> Followed:
-    advice = "give --network and --ledger, or first set this server up with `hypernode network serve --coin-user`"
+def read_followed(otherwise: str = "give --network and --ledger") -> Followed:
+    advice = f"{otherwise}, or first set this server up with `hypernode network serve --coin-user`"
     if not FOLLOW_OPTIONS_FILE.exists():
         raise Failure(f"no service writes a ledger here; {advice}")
 

@@ -1,6 +1,6 @@
 """One run of the timer, which pays the holders while the maintainer is away.
 
-It goes through the open periods in order. It closes those that are paid, and sends what is owed for the next one.
+It goes through the open periods in order. It closes those that are paid, and sends what is owed for the others.
 A period that is in doubt becomes a question for a person, and holds up no later one. `plan.py` chooses the periods, and
 `owed.py` what is owed, both anew in each run. So whatever has changed since the last run, there is nothing to repair.
 """
@@ -14,7 +14,7 @@ from .common import Failure, Json, log
 from .entry import Entry, State, describe_account
 from .history import History, Progress, total_of
 from .notes import Beginning, Question, Receipt, Report
-from .owed import Account, find_exceptions, is_old, is_paid_again, paid_in_all
+from .owed import Account, assess, find_exceptions, is_old, is_paid_again, paid_in_all
 from .own_node import NoFigures
 from .payer import LacksCoins, MustWait, Payer, send_owed
 from .payout import Period
@@ -25,9 +25,12 @@ from .receipts import adopt_closed_payouts, make_receipt, read_checked_notes
 from .reckoner import Delay, Payout, Reckoner, Span
 from .reserve import check_balance, check_coins_for_fees
 from .timer_files import TimerFiles
+from .unshared import check_unshared_rewards, note_reward_scripts
 
 # An announcement names at most this many transactions.
 ANNOUNCED_MAX = 8
+# So many payouts may wait for a block. A mempool takes a chain of 25, and a child may have to raise their fees.
+UNMINED_PAYOUTS_MAX = 12
 
 
 class Timer:
@@ -44,6 +47,8 @@ class Timer:
         self.questions: list[Question] = []
         # The rounds for which the holders can expect their next payout.
         self.expected: Period | None = None
+        # The payouts that this run has found or left not final, the oldest first.
+        self.unfinished: list[Entry] = []
 
     @property
     def closed(self) -> list[Period]:
@@ -56,8 +61,10 @@ class Timer:
     def run(self) -> Json:
         """Takes the next step. Raises `Unanswered` if the present payouts wait for a person."""
         self.payer.require_ready()
+        self.announcer.require_agreed_prices()
         self.announcer.require_no_other_payer()
         adopt_closed_payouts(self.payer, self.notes, self.files)
+        note_reward_scripts(self.plan, self.payer, self.notes)
 
         try:
             result = self.advance()
@@ -72,13 +79,15 @@ class Timer:
             raise Unanswered(describe_question(present[0]))
 
         self.warnings = check_balance(self.options, self.payer, self.network_id, self.next_round) + self.warnings
+        self.warnings += check_unshared_rewards(self.plan, self.payer, self.notes, self.next_round)
         self.warnings += self.announcer.warnings
         self.warnings += [describe_question(it) for it in self.questions[:1]] + self.notes.warnings
         return result
 
     def advance(self) -> Json:
         start = skip_closed(0, self.closed)
-        history = self.payer.observe(Period(self.network_id, start, start))
+        first_open = Period(self.network_id, start, start)
+        history = self.payer.observe(first_open)
         self.note_beginning(history)
         self.close_payouts_in_skipped_rounds()
 
@@ -95,13 +104,26 @@ class Timer:
             self.expect_payout(span.period, span.due_round)
             if span.rounds_with_blocks is None:
                 self.explain_delay(stretch.period, span)
-                return {"next_round": span.period.first}
+                return self.unfinished[-1].to_json() if self.unfinished else {"next_round": span.period.first}
 
-            entry = self.take_step(self.reckoner.by_plan(span.period, history, span.rounds_with_blocks), history)
+            payout = self.reckoner.by_plan(span.period, history, span.rounds_with_blocks)
+            entry = self.take_step(payout, history)
             log(f"{entry.period}: {entry.state}" + (f"; {entry.note}" if entry.note else ""))
             if not entry.is_final and entry.state != State.UNKNOWN:
-                return entry.to_json()
+                self.unfinished.append(entry)
+                if payout.account.owed:
+                    history = self.payer.observe(first_open)
+                if not self.may_go_on(payout.account, history):
+                    return entry.to_json()
             start = entry.period.last + 1
+
+    def may_go_on(self, account: Account, history: History) -> bool:
+        """Whether later periods may be paid before this one is final. It must be sent whole, and by ourselves."""
+        unmined = [entry for entry in self.unfinished if entry.state == State.SENT]
+        if self.unfinished[-1].note or len(unmined) >= UNMINED_PAYOUTS_MAX:
+            return False
+        present = assess(account.bill, history, self.notes)
+        return not present.owed and not present.waiting
 
     def is_old(self, period: Period) -> bool:
         return is_old(period, self.notes) and not any(it.period.overlaps(period) for it in self.notes.undone)
@@ -136,7 +158,7 @@ class Timer:
 
     def expect_payout(self, period: Period, due_round: int) -> None:
         """The holders wait for the first period that is open, except for old ones."""
-        if all(self.is_old(it.period) for it in self.questions):
+        if not self.unfinished and all(self.is_old(it.period) for it in self.questions):
             self.expected = replace(period, last=due_round)
 
     def explain_delay(self, planned: Period, span: Span) -> None:

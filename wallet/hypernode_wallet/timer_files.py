@@ -1,6 +1,7 @@
 """The timer's directory. Its files are output, for the maintainer to publish, and say nothing about what is paid.
 
-A person may pay from these files, so they have each period once, and none that overlap.
+Nothing private belongs here. A person may pay from these files, so they have each period once, and none that
+overlap.
 """
 
 import json
@@ -12,7 +13,6 @@ from .common import write_text
 from .own_node import Shares
 from .payout import BY_HAND_EXTENSION, PayoutFile, Period
 
-STATUS_FILE = ".status"
 ANNOUNCED_EXTENSION = ".announced"
 # `hypernode rewards --payout` lists its payouts in it, and does without it.
 RECORD_FILE = ".paid-rounds"

@@ -1,21 +1,23 @@
 """The timer as systemd has it: its units, the user that it runs as, and the hosts that its sandbox may reach."""
 
 import os
+import re
 import socket
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from importlib import import_module
 from ipaddress import ip_address
 from pathlib import Path
 
-from .common import Failure, write_text
+from .common import Failure, read_text, write_text
 
 UNITS = Path("/etc/systemd/system")
 ENABLED_TIMERS = UNITS / "timers.target.wants"
 HOSTS_FILE = UNITS / "hypernode-pay@.service.d/coins-node.conf"
+RESOLVER_FILE = Path("/etc/resolv.conf")
 # Its members may ask the node.
 NODE_GROUP = "hypernode"
 
@@ -34,6 +36,13 @@ def require_package() -> None:
         raise Failure("the timer needs systemd and the package; elsewhere, run `autopay` every ten minutes")
     if os.geteuid() != 0:
         raise Failure("only root can change the timer; add sudo")
+
+
+def find_present_user() -> str | None:
+    """The name of the user whose timer is on."""
+    for link in ENABLED_TIMERS.glob("hypernode-pay@*.timer"):
+        return link.stem.partition("@")[2]
+    return None
 
 
 def find_user(name: str | None, ledger: Path) -> User:
@@ -79,13 +88,40 @@ def give_to(user: User, directory: Path) -> None:
     os.chown(directory, user.uid, user.gid)
     for _, folders, files, parent in os.fwalk(directory):
         for name in folders + files:
-            os.chown(name, user.uid, user.gid, dir_fd=parent, follow_symlinks=False)
+            # The status stays in the node's group.
+            os.chown(name, user.uid, -1, dir_fd=parent, follow_symlinks=False)
+
+
+def list_remote_addresses(host: str) -> list[str]:
+    """The other machines that a service must reach to talk to this host. For a name, those are its resolvers too."""
+    addresses = list_other_machines([str(found[4][0]) for found in socket.getaddrinfo(host, None)])
+    try:
+        ip_address(host)
+    except ValueError:
+        if addresses:
+            return sorted({*addresses, *list_other_machines(read_name_servers())})
+    return addresses
+
+
+def list_other_machines(texts: list[str]) -> list[str]:
+    addresses = set()
+    for text in texts:
+        with suppress(ValueError):
+            # systemd takes no zone, such as %eth0.
+            addresses.add(ip_address(text.partition("%")[0]))
+    return sorted(str(address) for address in addresses if not address.is_loopback)
+
+
+def read_name_servers() -> list[str]:
+    try:
+        return re.findall(r"^nameserver[ \t]+([^\s#;]+)", read_text(RESOLVER_FILE), re.MULTILINE)
+    except OSError:
+        return []
 
 
 def allow_host(host: str | None) -> None:
     """The service reaches only this machine, and the coin's node if that is on another."""
-    found = socket.getaddrinfo(host, None) if host else []
-    addresses = sorted({str(it[4][0]) for it in found if not ip_address(it[4][0]).is_loopback})
+    addresses = list_remote_addresses(host) if host else []
     if not addresses and not HOSTS_FILE.exists():
         return
 

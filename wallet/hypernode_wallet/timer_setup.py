@@ -4,30 +4,26 @@ The first payout may be a week away. So everything that it will need is tried no
 """
 
 import os
-import re
-import sys
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from .announced import NO_PLAN, list_price_words
-from .autopay import read_status
+from .announced import NO_PLAN
 from .bismuth_node import BismuthNode
 from .coins import connect
-from .common import Failure, Json, ask, log, write_text
-from .fees import SATOSHI_PER_BYTE
-from .network import Network
+from .common import Failure, Json, log
 from .notes import Notes
 from .own_node import OwnNode
 from .payout_options import PayerOptions, TimerOptions, open_payer
 from .payout_store import TIMER_DIRECTORY, PayoutStore, open_store, timer_store_path
-from .timer_files import STATUS_FILE, TimerFiles
+from .timer_consent import Precedent, get_consent, list_differences, show_differences
+from .timer_files import TimerFiles
+from .timer_options_file import join_words, list_autopay_words, read_first_round, remove_options, write_options
 from .timer_service import User, allow_host, find_user, give_to, require_package, run_systemctl, running_as, stop_timers
+from .timer_status import read_status, remove_status
 from .timer_trial import Trial
 
-OPTIONS_FILE = Path("/etc/hypernode-pay.env")
 PAYOUTS_DIRECTORY = TIMER_DIRECTORY / "payouts"
-WEEK_SECONDS = 7 * 86_400
 
 
 @dataclass(frozen=True)
@@ -43,11 +39,14 @@ class SetUp:
     is_not_paid_before: bool
     needs_alert: bool
     is_dry_run: bool
+    precedent: Precedent
 
 
 def timer(set_up: SetUp, *, as_json: bool) -> Json:
-    """Set up the timer that pays the rewards, or change it. This tries all that a payout needs. Run it with sudo."""
-    require_package()
+    """Set up the timer that pays the rewards, or change it. This tries all that a payout needs. Run it with sudo.
+
+    Without a price it keeps all that you do not type, and on a new server it proposes the announced plan.
+    """
     options = adapt_to_service(set_up.timer)
     words = join_words(list_autopay_words(options))
     user = find_user(set_up.user_name, options.payer.ledger)
@@ -58,25 +57,27 @@ def timer(set_up: SetUp, *, as_json: bool) -> Json:
         proposed = trial.propose_first_round()
         first_round = proposed if set_up.first_round is None else set_up.first_round
         trial.try_payout(first_round, is_not_paid_before=set_up.is_not_paid_before)
+    differences = list_differences(set_up.precedent, trial)
+    show_differences(differences)
     if set_up.needs_alert:
         try_alert(options.node)
 
     # People have read all that in the lines above.
     result = {"user": user.name, "first_round": first_round, "rounds": trial.plan.rounds} if as_json else {}
     if set_up.is_dry_run:
-        log("All is ready, and nothing is changed.")
+        needs_yes = differences and not options.accepts_changes
+        log("All is ready, and nothing is changed." + (" What differs will need your yes." if needs_yes else ""))
         return result
-    if set_up.first_round is None or (trial.is_unusually_large and sys.stdin.isatty()):
-        confirm(first_round)
+    get_consent(set_up.precedent, trial, differences, has_first_round=set_up.first_round is not None)
 
     # No run may find the new options beside the old notes.
     stop_timers()
-    write_text(OPTIONS_FILE, f"OPTIONS={words} --first-round {first_round}\n")
+    write_options(words, first_round)
     hand_over_store(options, user, trial, is_not_paid_before=set_up.is_not_paid_before)
     allow_host(host)
     start_timer(user)
     log(f"The timer runs as the user {user.name}.")
-    log(f"Keep a copy of this command, with --first-round {first_round}, and a backup of the wallet.")
+    log("Keep a backup of the wallet. A new server finds the plan, but not --at-least or your options for fees.")
     return result
 
 
@@ -84,8 +85,8 @@ def timer_off() -> Json:
     """Turn the timer off. If the plan is this server's, tell the holders that it has ended. Run it with sudo."""
     require_package()
     stop_timers()
-    OPTIONS_FILE.unlink(missing_ok=True)
-    (PAYOUTS_DIRECTORY / STATUS_FILE).unlink(missing_ok=True)
+    remove_options()
+    remove_status(PAYOUTS_DIRECTORY)
     allow_host(None)
 
     all_notes = []
@@ -123,18 +124,12 @@ def end_own_plan(node: OwnNode, all_notes: list[Notes]) -> None:
         node.announce_plan(NO_PLAN)
 
 
-def count_rounds_in_week(network: Network) -> int:
-    if not network.round_seconds:
-        raise Failure("the length of a round is not known; say with --rounds how many make a period")
-    return max(1, WEEK_SECONDS // network.round_seconds)
-
-
 def adapt_to_service(options: TimerOptions) -> TimerOptions:
     """The service has another working directory, and cannot read /etc/hypernode."""
     payer, node = options.payer, options.node
     if payer.store:
         raise Failure(f"the timer's store is always {timer_store_path()}; leave out --store")
-    if os.sep in node.program or node.config or node.api:
+    if node.program != "hypernode" or node.config or node.api:
         raise Failure("the timer asks the installed node; leave out --hypernode, --config and --api, or run `autopay`")
 
     cookie = payer.access.cookie and make_absolute(payer.access.cookie)
@@ -145,48 +140,6 @@ def adapt_to_service(options: TimerOptions) -> TimerOptions:
 
 def make_absolute(path: Path) -> Path:
     return path.expanduser().absolute()
-
-
-def list_autopay_words(options: TimerOptions) -> list[str]:
-    """The command line that gives `autopay` these options, except for its directory and the first round.
-
-    The ticker goes into the notes. Release 0.7.0 stops at an option that it lacks, which is right only for an amount.
-    """
-    payer, plan = options.payer, options.plan
-    values = {
-        "--network": options.node.network,
-        "--rpc": payer.access.url,
-        "--cookie": payer.access.cookie,
-        "--wallet": payer.access.wallet,
-        "--ledger": payer.ledger,
-        "--key": payer.key,
-        "--rounds": plan.rounds,
-        "--at-least": payer.at_least or None,
-        "--max-fee": payer.fees.limit,
-        "--fee-rate": payer.fees.rate and payer.fees.rate / SATOSHI_PER_BYTE,
-    }
-    words = [word for flag, value in values.items() if value is not None for word in (flag, show_value(value))]
-    return words + list_price_words(plan)
-
-
-def show_value(value: object) -> str:
-    return str(value) if isinstance(value, str | int | Path) else f"{value:f}"
-
-
-def join_words(words: list[str]) -> str:
-    """As systemd splits them again."""
-    if bad := next((it for it in words if re.search(r"""["'\\]""", it) or not it.isprintable()), None):
-        raise Failure(f"the timer cannot take {bad!r}; choose a name without quotes and backslashes")
-    return " ".join(f'"{it}"' if " " in it or not it else it for it in words)
-
-
-def read_first_round() -> int | None:
-    """That of the timer that is set up here already."""
-    try:
-        found = re.findall(r"--first-round[ =]+(\d{1,9})\b", OPTIONS_FILE.read_text(), re.ASCII)
-    except (OSError, ValueError):
-        return None
-    return int(found[-1]) if found else None
 
 
 def find_coins_host(options: PayerOptions) -> str:
@@ -202,15 +155,6 @@ def try_alert(node: OwnNode) -> None:
     except Failure as failure:
         raise Failure(f"nobody would tell you if the payouts stop: {failure}. To do without, add --no-alert") from None
     log("alert        a test message is sent; see that it has arrived")
-
-
-def confirm(first_round: int) -> None:
-    if not sys.stdin.isatty():
-        raise Failure(
-            f"nothing is changed yet; to confirm this plan, run the command again with --first-round {first_round}"
-        )
-    if not ask(f"Pay from round {first_round} on?"):
-        raise Failure("nothing is changed; name the first round that is not paid with --first-round")
 
 
 def hand_over_store(options: TimerOptions, user: User, trial: Trial, *, is_not_paid_before: bool) -> None:
@@ -231,6 +175,7 @@ def hand_over_store(options: TimerOptions, user: User, trial: Trial, *, is_not_p
         notes.answers += trial.answers
         notes.paid_by_hand += trial.paid
         notes.ticker = options.ticker or notes.ticker
+        notes.first_round = trial.plan.first_round
         # The first run tells every node when to expect a payout.
         notes.announced_plan, notes.replaced_plan = [], trial.announced.record
         payer.store.write_notes(notes)

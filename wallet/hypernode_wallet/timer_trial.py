@@ -1,6 +1,6 @@
 """Tries what the timer's first payout will need, and tells a person what it finds. Nothing is stored or sent."""
 
-from contextlib import redirect_stderr
+from contextlib import redirect_stderr, suppress
 from dataclasses import replace
 from decimal import Decimal
 from io import StringIO
@@ -15,9 +15,10 @@ from .payer import MustWait, Payer
 from .payout import Period
 from .payout_options import TimerOptions
 from .plan import list_closed, skip_closed
-from .plan_text import describe_differences, describe_prices
+from .plan_text import describe_prices
 from .receipts import read_checked_notes
 from .reckoner import Reckoner, Span
+from .unshared import check_unshared_rewards
 
 # How many of the newest payouts on the chain are shown.
 SHOWN_MAX = 10
@@ -37,10 +38,12 @@ class Trial:
         self.notes.paid_by_hand += self.paid
 
         payer.require_ready()
+        sealed_round = self.node.sealed_round()
+        if not options.accepts_changes:
+            self.node.require_all_records()
         self.announced = self.node.read_announced()
         self.require_only_payer()
 
-        sealed_round = self.node.sealed_round()
         if sealed_round is None:
             raise Failure("the network has no seal yet, so there are no figures to try; run this after its launch")
         self.sealed_round = sealed_round
@@ -52,6 +55,8 @@ class Trial:
         self.owed_now = self.owed_next = Decimal(0)
         # What a whole period costs at present, and the first round that no payout on the chain has.
         self.usual_amount, self.first_open_round = Decimal(0), 0
+        # The first round for which anything is owed, or else that of the running period.
+        self.first_owed_round = 0
 
     def require_only_payer(self) -> None:
         announced = self.announced
@@ -77,10 +82,37 @@ class Trial:
             whose = "this wallet" if any(it.is_ours for it in transfers) else "another wallet"
             log(f"paid before  {period}: {self.show(coins)} from {whose}, as in {transfers[0].txid}")
 
+        if self.plan.has_block_share and not self.notes.reward_scripts:
+            self.warn_of_earlier_wallet(payouts)
+
         if self.present is not None:
             return self.present
         self.first_open_round = self.find_first_open_round(history)
-        return max(self.first_open_round, self.announced.plan.first_round if self.announced.plan else 0)
+        first_round = min([self.first_open_round, *self.list_unreported(history)])
+        return max(first_round, self.announced.plan.first_round if self.announced.plan else 0)
+
+    def warn_of_earlier_wallet(self, payouts: dict[Period, list[Transfer]]) -> None:
+        """A new server cannot know the addresses of that wallet, so it cannot name a sum."""
+        if not payouts:
+            return
+        period, transfers = list(payouts.items())[-1]
+        if not any(transfer.is_ours for transfer in transfers):
+            blocks = f"from {LAG_BLOCKS} blocks before round {period.last + 1} on"
+            log(f"warning: another wallet has made the last payout. Its block rewards {blocks} are not shared")
+
+    def list_unreported(self, history: History) -> list[int]:
+        """The first rounds of our payouts whose reports were lost with a server. This one can still write them."""
+        first_unpaid = self.announced.first_unpaid_round
+        if first_unpaid is None:
+            return []
+
+        first_rounds = []
+        for period in history.own_periods(self.network_id, are_accepted=True):
+            if first_unpaid <= period.first and period.last <= self.sealed_round:
+                with suppress(NoFigures):
+                    self.node.count_rounds_with_blocks(period)
+                    first_rounds.append(period.first)
+        return first_rounds
 
     def list_payouts(self, history: History) -> dict[Period, list[Transfer]]:
         """The accepted transactions with a mark, by period, the oldest period first."""
@@ -202,18 +234,21 @@ class Trial:
 
     def show_plan(self, over: list[Account], running: Span) -> None:
         """Fails if the wallet cannot pay what is owed already, which a wrong first round would explain."""
-        first_open = over[0].period.first if over else running.period.first
+        due = [account for account in over if account.owed]
+        self.first_owed_round = due[0].period.first if due else running.period.first
+        self.show_announced_plan()
         for line in describe_prices(self.plan, self.network):
             log(f"plan         {line}")
         if ticker := self.options.ticker or self.notes.ticker:
             log(f"ticker       {ticker}")
-        for line in describe_differences(self.announced.plan, self.plan, first_open, self.network):
-            log(f"differs      {line}")
+        for warning in check_unshared_rewards(self.plan, self.payer, self.notes, self.first_owed_round):
+            log(f"warning: {warning}")
 
-        due = [it for it in over if it.owed]
         self.owed_now = sum((total_of(it.round_up(it.owed)) for it in due), Decimal(0))
         if due:
             log(f"owed now     {self.show(self.owed_now)} for rounds {due[0].period.first} to {due[-1].period.last}")
+        else:
+            log("owed now     nothing")
 
         period = running.period
         self.owed_next = self.plan.amount_for(period, period.length, lambda _: Decimal(0))
@@ -222,6 +257,18 @@ class Trial:
 
         if self.owed_now > self.payer.balance():
             raise Failure(f"the wallet has less than is owed now; add coins, or {self.way_to_leave_out}")
+
+    def show_announced_plan(self) -> None:
+        """It is one reader's word, and a thief could have written it."""
+        announced = self.announced
+        if not announced.plan:
+            return
+        for line in describe_prices(replace(announced.plan, first_round=self.first_owed_round), self.network):
+            log(f"announced    {line}")
+
+        writer = f"this server's key, {announced.reader}" if announced.is_own else announced.reader
+        doubt = "" if announced.is_by_reader else ", which is no longer a reader"
+        log(f"written by   {writer}{doubt}")
 
     @property
     def way_to_leave_out(self) -> str:

@@ -64,7 +64,7 @@ class PayOnBothCoins(WithFiles):
 
     def test_result_has_the_total_the_fee_and_each_transaction(self):
         result = self.pay(self.write(0, 3), is_not_paid_before=True)
-        txids, fee = list(self.world.payments), "0.05095000" if self.coin.key_file else "0.00065000"
+        txids, fee = list(self.world.payments), "0.05095000" if self.coin.key_file else "0.00075000"
         self.assertEqual(result, {"transaction": txids[0], "total": "40.00000000", "fee": fee, "transactions": txids})
         self.assertIn(f"hypernode rewards --announce {self.world.folder}/payout-{NETWORK_ID}-0-3.json", self.said)
         self.assertIn(f"--transaction {txids[0]}", self.said)

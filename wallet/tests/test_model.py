@@ -5,8 +5,8 @@ payout has spent the wallet's collateral. After the last one, the maintainer fol
 everybody has been paid for every round.
 
 The model leaves out the cases in which a payee can get too much: two wallets without a shared store before finality,
-another wallet's payout with other bounds while shares vary, a restart that changes the shares of an open period, a
-payout in several parts by hand on a new server while an undone one can partly be mined, and a wrong answer.
+another wallet's payout with other bounds while shares vary, a restart that changes the shares of an open period, and
+a wrong answer.
 """
 
 import os
@@ -27,6 +27,8 @@ period timer amount_raised block timer
 period timer wallet_restarted period
 period wallet_emptied amount_raised timer amount_lowered
 period timer early_payout period
+period period period timer eviction server_lost timer late_miner
+period period timer eviction_for_good timer fees_rise period
 period all_paid two_rounds early_payout period
 period all_paid period payout_out_of_order server_lost
 period all_paid period payout_without_mark

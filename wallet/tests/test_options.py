@@ -17,7 +17,8 @@ from hypernode_wallet.fees import Fees
 from hypernode_wallet.network import Network
 from hypernode_wallet.payout_commands import read_autopay, read_set_up
 from hypernode_wallet.plan import Basis, Change, Plan, Price
-from hypernode_wallet.timer_setup import PAYOUTS_DIRECTORY, adapt_to_service, list_autopay_words
+from hypernode_wallet.timer_options_file import list_autopay_words
+from hypernode_wallet.timer_setup import PAYOUTS_DIRECTORY, adapt_to_service
 from model import released
 from samples import NEW_FORM, FakeNode
 
@@ -70,12 +71,14 @@ class Defaults(unittest.TestCase):
 class TimerFlags(unittest.TestCase):
     def read_timer(self, flags):
         given = parse_command_line(["timer", "--network", LINE, "--ledger", "ledger.db", *flags.split()])
-        return adapt_to_service(read_set_up(given, Network.read(LINE)).timer)
+        self.enterContext(patch("hypernode_wallet.payout_commands.read_words", return_value=None))
+        return adapt_to_service(read_set_up(given).timer)
 
     def test_service_gets_the_options_that_were_tried(self):
         on_bitcoin = "--amount 700 --rpc host:1 --cookie ~/cookie --wallet a --fee-rate 12.5 --max-fee 0.00000001"
         on_bismuth = "--per-round 0.5 --rounds 24 --key wallet.der --at-least 1"
-        for flags in on_bitcoin, on_bismuth + " --then 9=0.25", "--block-share 99.5 --then 2028-01-01=10 --then 9=5%":
+        mixed = "--block-share 99.5 --then 2028-01-01=10coins --then 9=5%"
+        for flags in on_bitcoin, on_bismuth + " --then 9=0.25", mixed:
             tried = self.read_timer(flags)
             words = ["autopay", *list_autopay_words(tried), "--first-round", "0", "--payouts", str(PAYOUTS_DIRECTORY)]
             self.assertEqual(read_autopay(parse_command_line(words), Network.read(LINE)), tried)
@@ -95,9 +98,9 @@ class TimerFlags(unittest.TestCase):
             Path(folder, ".status").unlink()
 
     def test_service_gets_whole_paths(self):
-        payer = self.read_timer("--amount 700 --key wallet.der --cookie ~/cookie").payer
+        payer = self.read_timer("--amount 700 --key wallet.der").payer
         self.assertEqual((payer.ledger, payer.key), (Path.cwd() / "ledger.db", Path.cwd() / "wallet.der"))
-        self.assertEqual(payer.access.cookie, Path.home() / "cookie")
+        self.assertEqual(self.read_timer("--amount 700 --cookie ~/cookie").payer.access.cookie, Path.home() / "cookie")
 
     def test_options_that_the_service_cannot_have_are_refused(self):
         for flag in "--store", "--config", "--api", "--hypernode":
@@ -109,7 +112,7 @@ class TimerFlags(unittest.TestCase):
         self.assertEqual(options.payer.fees, Fees(Decimal("0.000125"), may_raise=True, is_unattended=True))
 
     def test_day_is_the_first_round_that_begins_on_it(self):
-        plan = self.read_timer("--block-share 95% --then 2027-01-04=350 --then 7=12.5%").plan
+        plan = self.read_timer("--block-share 95% --then 2027-01-04=350coins --then 7=12.5%").plan
         changes = Change(7, Price(Decimal("12.5"), Basis.BLOCK_SHARE)), Change(18, Price(Decimal(350)))
         self.assertEqual(plan, Plan(0, 168, Price(Decimal(95), Basis.BLOCK_SHARE), changes))
         self.assertEqual(Network.read(LINE).show_round(18), "round 18 (2027-01-04 00:25 UTC)")

@@ -87,7 +87,7 @@ class Words(unittest.TestCase):
     def test_record_has_the_amount_in_force_and_the_dates_to_come(self):
         head = "--every 8 --from 10 --to 25"
         for start, ticker, prices in [
-            (19, None, "--amount 80 --then 20=40 --then 30=90%"),
+            (19, None, "--amount 80 --then 20=40coins --then 30=90%"),
             (20, "LTC", "--amount 40 --then 30=90% --ticker LTC"),
             (30, None, "--block-share 90"),
         ]:

@@ -89,14 +89,14 @@ class OnBitcoin(WithTrial):
         self.try_plan(8, present=0, paid=(4, 7))
         self.assertRaisesRegex(Failure, "check --paid", self.try_plan, 8, present=0, paid=(4, 8))
 
-    def test_new_server_keeps_the_announced_rounds_and_shows_what_it_reprices(self):
+    def test_new_server_keeps_the_announced_rounds_and_shows_both_plans(self):
         self.world.lose_server()
         plan = self.world.plan.with_change(Change(20, Price(Decimal(20))))
         self.world.node.announced.append(replace(self.announced, plan=plan, is_own=True))
         self.assertRaisesRegex(Failure, "rounds 4 to 5 unpaid", self.try_plan, 6)
 
         self.try_plan()
-        self.assertRegex(self.said, "differs +from round 20 .* expect 20 coins every 4 rounds, and get 40 coins")
+        self.assertRegex(self.said, "announced +20 coins every 4 rounds, from round 20 .*\n.*\nplan +40 coins")
 
     def test_other_readers_plan_is_taken_over_only_when_asked_or_when_that_reader_is_replaced(self):
         self.world.node.announced.append(self.announced)
@@ -137,6 +137,13 @@ class Service(unittest.TestCase):
         self.assertEqual(file.read_text(), "[Service]\nIPAddressAllow=203.0.113.5\n")
         timer_service.allow_host(None)
         self.assertEqual((file.exists(), self.systemctl.call_count), (False, 2))
+
+    def test_coins_node_with_a_name_needs_the_resolvers_too(self):
+        file = self.enterContext(patch.object(timer_service, "RESOLVER_FILE", self.folder / "resolv.conf"))
+        file.write_text("# nameserver 192.0.2.1\nnameserver 127.0.0.53\nnameserver\tfe80::1%eth0 # ours\r\n")
+        for found, expected in ("203.0.113.5", ["203.0.113.5", "fe80::1"]), ("127.0.0.1", []):
+            with patch("socket.getaddrinfo", return_value=[(0, 0, 0, "", (found, 0))]):
+                self.assertEqual(timer_service.list_remote_addresses("coin.example.org"), expected)
 
     def test_run_is_stopped_with_its_timer(self):
         (self.folder / "hypernode-pay@coin.timer").touch()

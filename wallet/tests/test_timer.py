@@ -74,7 +74,7 @@ class OnBitcoin(unittest.TestCase):
         self.assertEqual(self.list_reports(), [(0, 3, 40, [self.world.coin.payees[1]])])
 
     def read_wallet(self):
-        return json.loads((self.world.state / "payouts/.status").read_text())["wallet"]
+        return json.loads((self.world.state / "payouts.status").read_text())["wallet"]
 
     def test_node_is_told_the_balance_and_how_many_payouts_it_covers(self):
         self.world.run_timer()
@@ -291,9 +291,10 @@ class Status(unittest.TestCase):
     def run_tool(self, *words):
         """Returns the exit code, and why the node is told that the timer has stopped."""
         with tempfile.TemporaryDirectory() as folder:
-            options = ["--payouts", folder, "--ledger", "missing.db", "--first-round", "0", "--rounds", "5", *words]
+            options = ["--payouts", f"{folder}/payouts", "--ledger", "missing.db", "--first-round", "0"]
+            options += ["--rounds", "5", *words]
             done = subprocess.run([sys.executable, "-B", TOOL, "autopay", *options], capture_output=True)
-            return done.returncode, json.loads(Path(folder, ".status").read_text())["stopped"]
+            return done.returncode, json.loads(Path(folder, "payouts.status").read_text())["stopped"]
 
     def test_node_is_told_of_wrong_options(self):
         code, reason = self.run_tool("--network", "missing.toml", "--amount", "0,5")

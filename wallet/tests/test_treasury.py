@@ -3,8 +3,10 @@
 import unittest
 from dataclasses import replace
 from decimal import Decimal
+from itertools import pairwise
 from unittest.mock import patch
 
+from hypernode_wallet.bitcoin_payer import BitcoinPayer
 from hypernode_wallet.common import Failure
 from hypernode_wallet.fees import Fees
 from hypernode_wallet.merging import Purse
@@ -285,21 +287,71 @@ class Signing(WithWallet):
         self.assertEqual((self.world.run_timer()["state"], len(self.world.payments)), ("sent", 4))
 
     def test_new_server_pays_nobody_twice_if_a_miner_still_has_the_second_part_of_a_void_payout(self):
-        self.world.fees = replace(UNATTENDED, is_unattended=False)
-        pay_all(self.world)
+        # Up to release 0.8.0, the parts of a payout by hand are not chained.
+        with patch.object(BitcoinPayer, "find_earlier_change", return_value=set()):
+            pay_all(self.world)
         events.deep_reorganisation_with_conflict(self.world)
         self.world.lose_server()
 
-        self.world.fees = UNATTENDED
         self.assertEqual(len(self.world.run_timer()["transactions"]), 2)
         self.coin.mine_dropped()
         self.assertEqual((len(self.world.list_mined()), self.coin.mempool), (1, []))
+
+    def test_later_part_of_a_payout_by_hand_spends_the_change_of_the_first(self):
+        self.world.pay_with_tool(self.world.find_unpaid_sealed_rounds(4), Decimal(10))
+        first, second = self.coin.mempool
+        self.assertIn(first.txid, [txid for txid, _ in second.inputs])
 
     def test_dry_wallet_is_told_all_that_is_owed(self):
         events.wallet_emptied(self.world)
         self.assertRegex(str(self.world.run_timer()), "^Insufficient funds.* needs 40.00000000 and")
         self.world.pass_rounds(9)
         self.assertRegex(str(self.world.run_timer()), "^120.00000000 coins are owed for rounds 0 to 11.* needs 40")
+
+
+class Backlog(WithWallet):
+    def setUp(self):
+        super().setUp()
+        self.enterContext(patch("model.bitcoin_node.CHAIN_BYTES_MAX", 100_000))
+        self.world.pass_rounds(12)
+
+    def list_sent_periods(self):
+        return sorted({sent.period.first for sent in self.coin.mempool})
+
+    def test_one_run_pays_all_periods_that_are_due_and_the_holders_still_expect_the_first(self):
+        self.assertEqual(self.world.run_timer()["from"], 8)
+        self.assertEqual(self.list_sent_periods(), [0, 4, 8])
+        self.assertEqual(self.world.node.plans[-1][4:6], ["--to", "3"])
+
+        self.world.make_final()
+        self.assertEqual(self.world.run_timer(), {"next_round": 12})
+        self.assertEqual([report.period.first for report, _ in self.world.node.reports], [0, 4, 8])
+
+    def test_each_payout_spends_the_change_of_the_one_before_also_if_that_is_final(self):
+        pay_all(self.world)
+        self.coin.add_coins(Decimal(500_000))
+        self.world.pass_rounds(4)
+        pay_all(self.world)
+        for earlier, later in pairwise(payment.transaction for payment in self.world.list_mined()):
+            self.assertIn(earlier.txid, [txid for txid, _ in later.inputs])
+
+    def test_payout_that_has_left_no_change_must_be_final_before_the_next(self):
+        with patch("hypernode_wallet.timer.UNMINED_PAYOUTS_MAX", 1):
+            self.world.run_timer()
+        self.assertEqual(self.list_sent_periods(), [0])
+
+        last = self.coin.mempool[-1]
+        self.coin.add_coins(Decimal(1000))
+        self.coin.wallet.locks.add((last.txid, len(last.outputs) - 1))
+        self.assertIn("must be final first", self.world.run_timer()["note"])
+        self.world.make_final()
+        self.world.run_timer()
+        self.assertEqual(self.list_sent_periods(), [4, 8])
+
+    def test_timer_keeps_up_with_periods_that_are_shorter_than_its_pause(self):
+        for _ in range(2):
+            self.world.pass_rounds(4 * 5)
+            self.assertEqual(self.world.run_timer()["to"], self.world.round - 1)
 
 
 class ChangeAddress(WithWallet):
@@ -345,10 +397,14 @@ class BlockRewards(WithWallet):
         self.coin.reward = Decimal(10)
         self.world.plan = replace(self.world.plan, price=Price(Decimal(90), Basis.BLOCK_SHARE))
 
+    def pass_period(self):
+        self.world.pass_rounds(4)
+        self.world.make_final()
+
     def pay_periods(self, count):
         """Returns the sums that are reported, and the last warning."""
         for _ in range(count):
-            self.world.pass_rounds(4)
+            self.pass_period()
             pay_all(self.world)
         return [amount for _, amount in self.world.node.reports], self.world.run_timer().get("warning")
 
@@ -358,9 +414,26 @@ class BlockRewards(WithWallet):
         self.coin.reward /= 2
         self.assertEqual(self.pay_periods(2), ([18, 36, 27, 18], None))
 
+    def test_sum_is_read_only_when_the_first_block_after_the_period_is_final(self):
+        self.world.pass_rounds(4)
+        self.wait_blocks(3)
+        self.assertEqual((self.world.run_timer(), self.world.payments), ({"next_round": 0}, {}))
+        self.wait_blocks(1)
+        self.assertEqual(self.world.run_timer()["state"], "sent")
+
+    def test_rewards_of_an_earlier_wallet_are_named_until_their_period_is_paid(self):
+        self.pay_periods(1)
+        self.world.pass_rounds(2)
+        self.assertNotIn("warning", self.world.run_timer())
+
+        self.coin.move_to_new_wallet()
+        self.assertRegex(self.world.run_timer()["warning"], "^40 coins of block rewards .* earlier wallet")
+        self.world.pass_rounds(2)
+        self.assertIsNone(self.pay_periods(1)[1])
+
     def test_ledger_without_rewards_gives_the_same_sum(self):
         for damage in "UPDATE block_rewards SET hash = 'other', amounts = '{}'", "DROP TABLE block_rewards":
-            self.world.pass_rounds(4)
+            self.pass_period()
             self.coin.follow()
             with self.coin.ledger.db as db:
                 db.execute(damage)
@@ -371,7 +444,7 @@ class BlockRewards(WithWallet):
         self.assertEqual(sum(sum(it.transaction.amounts.values()) for it in self.world.payments.values()), 18 + 36)
 
     def test_pruned_node_needs_only_the_ledger(self):
-        self.world.pass_rounds(4)
+        self.pass_period()
         self.coin.follow()
         self.coin.pruned_below = len(self.coin.blocks) - 1
         self.assertEqual(self.world.run_timer()["state"], "sent")
@@ -385,14 +458,14 @@ class BlockRewards(WithWallet):
 
     def test_maintainer_is_told_when_little_is_left_for_fees(self):
         events.wallet_emptied(self.world)
-        self.world.pass_rounds(4)
+        self.pass_period()
         self.world.run_timer()
         self.wait_blocks(1)
         self.world.run_timer()
         self.wait_blocks(1)
         events.wallet_emptied(self.world)
         self.world.make_final()
-        self.assertIn("0 coins left for fees", self.world.run_timer()["warning"])
+        self.assertIn("too little left for fees", self.world.run_timer()["warning"])
 
     def test_fixed_plan_that_rewards_cover_gives_no_warning(self):
         self.world.plan = replace(self.world.plan, price=Price(Decimal(39)))

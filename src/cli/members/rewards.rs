@@ -116,7 +116,8 @@ pub(crate) struct Rewards {
     #[argh(option, from_str_fn(parse_percentage))]
     pub block_share: Option<String>,
 
-    /// for --every: what you pay from a later round on, as in 8400=350 or 8400=90%; may be repeated
+    /// for --every: what you pay from a later round on, as in 8400=350coins or 8400=90%; may be
+    /// repeated
     #[argh(option, from_str_fn(parse_step))]
     pub then: Vec<LaterStep>,
 

@@ -24,6 +24,7 @@ from hypernode_wallet.payout import PayoutFile, Period
 from hypernode_wallet.payout_options import PayerOptions, TimerOptions
 from hypernode_wallet.payout_store import open_store
 from hypernode_wallet.plan import Basis, Plan, Price
+from hypernode_wallet.rpc import Unavailable
 
 NETWORK_ID, HOUR = "0123abcd", 3600
 # The tool reads only the last days, so a period must be longer than that.
@@ -56,6 +57,7 @@ class Hypernode(OwnNode):
     """Every member is there in each round that has blocks."""
 
     network_id = NETWORK_ID
+    is_fetching = False
 
     def estimating(self):
         return self
@@ -67,6 +69,10 @@ class Hypernode(OwnNode):
 
     def read_announced(self):
         return self.announced[-1]
+
+    def require_all_records(self):
+        if self.is_fetching:
+            raise Unavailable("the node still fetches its network's chain")
 
     def sealed_round(self):
         return self.seals[-1] if self.seals else None

@@ -1,9 +1,10 @@
 //! Tells a maintainer when unattended payouts have stopped, or soon will.
 //!
-//! `hypernode-wallet autopay` runs as the coin's user, and leaves its result where the node can read
-//! it. A file that grows old shows that the timer no longer runs. The other readers see only that a
-//! payout is overdue.
+//! `hypernode-wallet autopay` runs as the coin's user, and leaves its result where the node's group
+//! can read it. A file that grows old shows that the timer no longer runs. The other readers see only
+//! that a payout is overdue.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
@@ -40,14 +41,23 @@ struct StatusWithWallet {
 pub(super) struct TimerFiles {
     options: PathBuf,
     status: PathBuf,
+    /// Where releases up to 0.8.0 write the status. The timer's next run removes it.
+    old_status: PathBuf,
 }
 
 impl TimerFiles {
     pub(super) fn installed() -> TimerFiles {
         TimerFiles {
             options: "/etc/hypernode-pay.env".into(),
-            status: "/var/lib/hypernode-pay/payouts/.status".into(),
+            status: "/var/lib/hypernode-pay/payouts.status".into(),
+            old_status: "/var/lib/hypernode-pay/payouts/.status".into(),
         }
+    }
+
+    /// If both files exist, the server has gone back to an old release in between, so that one's
+    /// file is the newer.
+    fn read_status(&self) -> io::Result<Vec<u8>> {
+        std::fs::read(&self.old_status).or_else(|_| std::fs::read(&self.status))
     }
 }
 
@@ -55,9 +65,16 @@ pub(super) fn find_problem(files: &TimerFiles, now: Timestamp, uptime_ms: u64) -
     let is_silent_since = |at: Timestamp| now.since(at).min(uptime_ms) > SILENT_MS_MAX;
     let stopped = |text: String| Some(Reason::new("payouts_stopped", text));
 
-    let Ok(bytes) = std::fs::read(&files.status) else {
+    let Ok(bytes) = files.read_status() else {
         if !is_silent_since(changed_at(&files.options)?) {
             return None;
+        }
+        if files.status.exists() {
+            return stopped(format!(
+                "the node may not read {}, so it cannot tell whether the payouts go on; set their \
+                 timer up again with `sudo hypernode-wallet timer`",
+                files.status.display()
+            ));
         }
         return stopped(format!(
             "the payouts have options in {}, but their timer has never run; set it up with \
@@ -86,7 +103,7 @@ pub(super) fn find_problem(files: &TimerFiles, now: Timestamp, uptime_ms: u64) -
 /// What the timer on this machine has last said about its wallet.
 pub(crate) fn read_timer_wallet() -> TimerWallet {
     let files = TimerFiles::installed();
-    match std::fs::read(&files.status).map(|bytes| json_file::parse(&bytes)) {
+    match files.read_status().map(|bytes| json_file::parse(&bytes)) {
         Ok(Some(StatusWithWallet { wallet })) => TimerWallet::Read(wallet),
         Err(_) if !files.options.exists() => TimerWallet::NoTimer,
         Ok(None) | Err(_) => TimerWallet::Unread,
@@ -137,7 +154,8 @@ mod tests {
     use super::*;
 
     fn files_in(dir: &Path, status: &str) -> TimerFiles {
-        TimerFiles { options: dir.join("options"), status: dir.join(status) }
+        let old_status = dir.join("old-status");
+        TimerFiles { options: dir.join("options"), status: dir.join(status), old_status }
     }
 
     #[test]
@@ -169,6 +187,18 @@ mod tests {
             assert_eq!(found.as_ref().map(|it| &*it.code), code, "{text}");
             assert!(found.is_none_or(|it| it.raises_alert(true)));
         }
+    }
+
+    #[test]
+    fn status_of_an_old_release_counts_until_the_timer_has_removed_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = files_in(dir.path(), "status");
+        std::fs::write(&files.status, r#"{"checked_at": 0, "stopped": "empty"}"#).unwrap();
+        std::fs::write(&files.old_status, r#"{"checked_at": 60}"#).unwrap();
+        assert!(find_problem(&files, Timestamp::from_secs(120), u64::MAX).is_none());
+
+        std::fs::remove_file(&files.old_status).unwrap();
+        assert!(find_problem(&files, Timestamp::from_secs(120), u64::MAX).is_some());
     }
 
     #[test]

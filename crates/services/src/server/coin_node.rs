@@ -1,5 +1,6 @@
 //! Finds the node of a relative of Bitcoin on this machine. The wallet tool does the talking.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -29,6 +30,8 @@ pub struct FoundNode {
     pub height: u64,
     pub(super) rpc: String,
     pub(super) cookie: String,
+    /// The other machines that a service must reach to talk to it. Empty if it is on this one.
+    pub(super) addresses: Vec<IpAddr>,
 }
 
 impl CoinNode {

@@ -1,6 +1,7 @@
 //! Sets up the service `hypernode-follow@`, which writes the ledger of a relative of Bitcoin, and
 //! waits until it has caught up.
 
+use std::net::IpAddr;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use hypernode_base::text::progress::Progress;
 use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::Coin;
+use hypernode_node::disk::directory;
 use hypernode_node::disk::ledger::LedgerFile;
 use hypernode_node::documents::join_line::JoinLineDocument;
 use hypernode_node::host::clock::sleep;
@@ -25,6 +27,7 @@ use super::systemctl;
 pub const LEDGER_FILE: &str = "/var/lib/hypernode-follow/ledger.db";
 const OPTIONS_FILE: &str = "/etc/hypernode-follow.env";
 const ENABLED_UNITS: &str = "/etc/systemd/system/multi-user.target.wants";
+const ADDRESSES_FILE: &str = "/etc/systemd/system/hypernode-follow@.service.d/coins-node.conf";
 const NAME: &str = "hypernode-follow";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -54,6 +57,9 @@ pub(super) fn start(network: &Network, coin_node: &CoinNode) -> Result<(), Failu
     let options =
         format!("OPTIONS=--network {line} --rpc {} --cookie {}\n", found.rpc, found.cookie);
     file::replace(Path::new(OPTIONS_FILE), options.as_bytes(), 0o644)?;
+    if write_allowed_addresses(Path::new(ADDRESSES_FILE), &found.addresses)? {
+        systemctl::run(&["daemon-reload"])?;
+    }
 
     let unit = format!("{NAME}@{}.service", coin_node.user);
     disable_all_but(&unit)?;
@@ -62,6 +68,23 @@ pub(super) fn start(network: &Network, coin_node: &CoinNode) -> Result<(), Failu
 
     print_stderr(format_args!("{unit} writes the ledger; waiting for block {}", found.height));
     wait_for_block(network, &unit, found.height)
+}
+
+/// The unit reaches only this machine, unless this drop-in names others. Returns whether systemd
+/// has to read it again.
+fn write_allowed_addresses(drop_in: &Path, addresses: &[IpAddr]) -> Result<bool, Failure> {
+    if addresses.is_empty() {
+        let was_there = file::exists(drop_in)?;
+        file::remove(drop_in)?;
+        return Ok(was_there);
+    }
+
+    std::fs::create_dir_all(directory::folder_of(drop_in))
+        .map_err(|error| file::write_failure(drop_in, &error))?;
+    let words = Vec::from_iter(addresses.iter().map(IpAddr::to_string));
+    let text = format!("[Service]\nIPAddressAllow={}\n", words.join(" "));
+    file::replace(drop_in, text.as_bytes(), 0o644)?;
+    Ok(true)
 }
 
 /// The services of two users would take the ledger's directory from each other.
@@ -100,5 +123,25 @@ fn wait_for_block(network: &Network, unit: &str, wanted: u64) -> Result<(), Fail
         if idle_polls > 0 {
             sleep(POLL_INTERVAL);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sandbox_is_opened_only_while_the_coins_node_is_on_another_machine() {
+        let dir = tempfile::tempdir().unwrap();
+        let drop_in = dir.path().join("unit.d/coins-node.conf");
+        assert!(!write_allowed_addresses(&drop_in, &[]).unwrap());
+
+        let addresses = ["203.0.113.5".parse().unwrap(), "2001:db8::5".parse().unwrap()];
+        assert!(write_allowed_addresses(&drop_in, &addresses).unwrap());
+        let text = std::fs::read_to_string(&drop_in).unwrap();
+        assert_eq!(text, "[Service]\nIPAddressAllow=203.0.113.5 2001:db8::5\n");
+
+        assert!(write_allowed_addresses(&drop_in, &[]).unwrap());
+        assert!(!drop_in.exists());
     }
 }

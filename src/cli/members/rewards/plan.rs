@@ -19,9 +19,21 @@ use super::{PeriodBound, Rewards, parse_round};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LaterStep {
     from: Round,
-    /// Coins, or a percentage if it `is_share`.
     value: String,
-    is_share: bool,
+    /// `None` for a bare number, which means coins.
+    unit: Option<StepUnit>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum StepUnit {
+    Coins,
+    Percent,
+}
+
+impl LaterStep {
+    fn is_share(&self) -> bool {
+        self.unit == Some(StepUnit::Percent)
+    }
 }
 
 /// Tells the boards to expect a payout every `rounds` rounds, or none if that is 0.
@@ -58,6 +70,7 @@ fn make_plan(options: &Rewards, rounds: u32) -> Result<PayoutPlan, Failure> {
             Err(Failure::usage("with --every, --from and --to take rounds"))
         }
     };
+    require_units(options)?;
     let plan = PayoutPlan {
         first_round: round_of(options.from)?,
         rounds: rounds.into(),
@@ -77,11 +90,27 @@ fn make_plan(options: &Rewards, rounds: u32) -> Result<PayoutPlan, Failure> {
     Ok(plan)
 }
 
+/// Beside a percentage, a bare number could be meant as coins or as another percentage.
+fn require_units(options: &Rewards) -> Result<(), Failure> {
+    let has_share = options.block_share.is_some() || options.then.iter().any(LaterStep::is_share);
+    if !has_share {
+        return Ok(());
+    }
+    let Some(LaterStep { from, value, .. }) = options.then.iter().find(|step| step.unit.is_none())
+    else {
+        return Ok(());
+    };
+    Err(Failure::usage(format!(
+        "--then {from}={value} has no unit, and this plan has a percentage"
+    ))
+    .action(format!("write {from}={value}% or {from}={value}coins")))
+}
+
 fn make_steps(given: &[LaterStep], is_per_round: bool) -> Result<Vec<PlanStep>, Failure> {
     if given.len() > STEPS_MAX {
         return Err(Failure::usage(format!("--then can be given at most {STEPS_MAX} times")));
     }
-    if is_per_round && given.iter().any(|it| it.is_share) {
+    if is_per_round && given.iter().any(LaterStep::is_share) {
         return Err(Failure::usage("with --per-round, --then takes coins and no percentage"));
     }
 
@@ -89,9 +118,9 @@ fn make_steps(given: &[LaterStep], is_per_round: bool) -> Result<Vec<PlanStep>, 
         let value_if = |is_so: bool| is_so.then(|| step.value.clone());
         PlanStep {
             from: step.from,
-            amount: value_if(!step.is_share && !is_per_round),
+            amount: value_if(!step.is_share() && !is_per_round),
             per_round: value_if(is_per_round),
-            block_share: value_if(step.is_share),
+            block_share: value_if(step.is_share()),
         }
     };
     let mut steps = Vec::from_iter(given.iter().map(describe));
@@ -115,6 +144,9 @@ pub(super) fn show(api: &ApiClient, is_json: bool, out: &mut Output) -> CommandR
         Some(plan) => {
             out.line(format_args!("The maintainers plan {}.", plan.describe(&announced.unit)))?;
             print_dates(plan, &announced.unit, &announced, out)?;
+        }
+        None if announced.is_fetching => {
+            out.line("This node still fetches old records, so it may not know the plan yet.")?;
         }
         None if state.reader.is_some() => out.line("The plan for payouts has ended.")?,
         None => out.line("No plan for payouts is announced.")?,
@@ -166,13 +198,20 @@ pub(super) fn parse_percentage(text: &str) -> Result<String, String> {
 }
 
 pub(super) fn parse_step(text: &str) -> Result<LaterStep, String> {
-    let error = || format!("{text:?} is no step such as 8400=350 or 8400=90%");
+    let error = || format!("{text:?} is no step such as 8400=350coins or 8400=90%");
     let (round, value) = text.split_once('=').ok_or_else(error)?;
 
-    let is_share = value.ends_with('%');
-    let value =
-        if is_share { parse_percentage(value)? } else { coins(parse_amount(value)?.into()) };
-    Ok(LaterStep { from: parse_round(round)?, value, is_share })
+    let from = parse_round(round)?;
+    if value.ends_with('%') {
+        let value = parse_percentage(value)?;
+        return Ok(LaterStep { from, value, unit: Some(StepUnit::Percent) });
+    }
+
+    let (number, unit) = match value.strip_suffix("coins") {
+        Some(number) => (number.trim_end(), Some(StepUnit::Coins)),
+        None => (value, None),
+    };
+    Ok(LaterStep { from, value: coins(parse_amount(number)?.into()), unit })
 }
 
 #[cfg(test)]
@@ -189,7 +228,8 @@ mod tests {
 
     #[test]
     fn plan_has_its_steps_in_order_and_no_amount_for_a_block_share() {
-        let plan = plan("--block-share 12.50 --then 900=90% --then 400=3.5 --ticker LTC").unwrap();
+        let plan =
+            plan("--block-share 12.50 --then 900=90% --then 400=3.5coins --ticker LTC").unwrap();
         let expected = json!({
             "first_round": 0, "rounds": 168, "earliest_end": 0, "ticker": "LTC",
             "amount": null, "per_round": null, "block_share": "12.5",
@@ -212,6 +252,8 @@ mod tests {
         for words in [
             "--ticker LTC",
             "--amount 1 --block-share 5",
+            "--block-share 95 --then 9=90",
+            "--amount 1 --then 9=90% --then 12=80",
             "--block-share 100.01",
             "--block-share 0.005",
             "--per-round 1 --then 9=5%",
