@@ -14,7 +14,7 @@ from machines import Computer, Server
 
 LAUNCH_COMMANDS_MAX, REPLACEMENT_COMMANDS_MAX = 20, 5
 ROUNDS, AMOUNT = 6, 700
-PUBLIC_KEY, CONTACT = r"\b[0-9a-f]{64}\b", "https://ntfy.sh/that-long-name"
+PUBLIC_KEY = r"\b[0-9a-f]{64}\b"
 SERVE = "sudo hypernode network serve --coin-user litecoin LINE"
 PAYOUT_MARK = "484e5059"
 PUBLISHERS = "source = '/stick'\nkeys = ['RWQf6LRCGA9i53mlYecO4IzT51TGPpvWucNSCh1CBM0QTaLn73Y7GFO3']\n"
@@ -90,7 +90,7 @@ class Story:
         said = one.sh(fill_in(new, *keys), exit_code=69)
         assert "runs another chain" in said and not self.has_node(one), said
 
-        made = self.type(one, new, *keys, regtest, (CONTACT, computer.contact))
+        made = self.type(one, new, *keys, regtest, ("--as one", f"--as one --contact {computer.contact}"))
         assert "Four founders are recommended" in made, made
         [self.serve] = re.findall(r"sudo hypernode network serve .*", made)
         self.line = self.serve.split()[-1]
@@ -112,12 +112,11 @@ class Story:
 
         serve = page.take("network serve")
         for server in servers:
-            contact = "" if server is one else f" --contact {computer.contact}"
-            said = self.type(server, serve, (SERVE, self.serve + contact))
+            said = self.type(server, serve, (SERVE, self.serve), answer=None if server is one else computer.contact)
             assert "a founder and a reader" in said and "Nobody will tell you when it fails" not in said, said
 
         self.type(one, page.take("createwallet"))
-        self.type(one, page.take("backupwallet"))
+        self.type(one, page.take("save-wallet"))
         for _ in servers:
             self.type(computer, page.take("scp"))
         address = self.type(one, page.take("getnewaddress")).split()[-1]
@@ -143,12 +142,13 @@ class Story:
         [new] = self.boot(new=old.ip)
         self.count = 0
 
-        said = self.type(computer, page.take("network serve"), (SERVE, self.serve), (CONTACT, computer.contact))
+        said = self.type(computer, page.take("network serve"), (SERVE, self.serve))
         assert "must never run again" in said and not self.status(new)["sign_state"]["proven"], said
 
-        self.type(computer, page.take("install"), (".litecoin/wallets", ".litecoin/regtest/wallets"))
-        self.type(new, page.take("loadwallet"))
-        self.type(new, page.take("timer"), ("--amount", f"--rounds {ROUNDS} --amount"))
+        self.type(new, page.take("--contact -"), (f"ssh -t root@{new.ip} ", ""), answer=computer.contact)
+        self.type(computer, page.take("restore-wallet"))
+        wait("the node to know the plan", 120, lambda: new.sh("hypernode-wallet timer --wallet treasury --dry-run"))
+        self.type(new, page.take("timer"), answer="y")
         new.sh("systemctl is-active hypernode-pay@litecoin.timer")
         assert not page.remaining and self.count <= REPLACEMENT_COMMANDS_MAX, (page.remaining, self.count)
         self.say(f"OK  the new server's timer runs after {self.count} commands")
