@@ -4,19 +4,24 @@ It runs on Litecoin, and on the coins whose folders DOGECOIN_PROGRAMS, BITCOIN_P
 """
 
 import json
+import socket
 import sqlite3
+import subprocess
+import tempfile
 import time
 from contextlib import closing
 from decimal import Decimal
 
 import pytest
 import tomllib
+from lib.commands import run
 from lib.litecoin import COLLATERAL
 from lib.payouts import stand_in
 from lib.payouts.coin import FINAL_DEPTH
-from lib.real_coins import list_real_coins
+from lib.real_coins import Bitcoin, list_real_coins
 
 HOUR = 3600
+PIPES = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
 
 
 @pytest.fixture(params=list_real_coins())
@@ -132,6 +137,47 @@ def test_fee_that_the_node_would_not_relay_is_called_too_low(coin):
     sent = coin.ask(*words, "--fee-rate", 1000, wallet="treasury")
     height = coin.confirm(sent["transaction"], "treasury")
     assert list_payments(coin, coin.registered["holder"]["rewards_to"], height) == [5]
+
+
+def has_private_broadcast():
+    """Bitcoin Core has it from release 31 on."""
+    folder = Bitcoin.programs_folder()
+    if not folder:
+        return False
+    # Even the help makes a data directory.
+    with tempfile.TemporaryDirectory() as data:
+        return "-privatebroadcast" in run(f"{folder}/bitcoind", "-regtest", f"-datadir={data}", "-help")
+
+
+@pytest.mark.parametrize("coin", ["bitcoin"], indirect=True)
+def test_payout_that_is_broadcast_privately_is_sent_once(coin):
+    """The node knows no peer, so it never uses its proxy. The test hands the payout back to it, as a peer would."""
+    words = prepare_payment(coin, 5)
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        coin.stop_node()
+        coin.isolation = "-maxconnections=0"
+        coin.start_node("-privatebroadcast", f"-onion=127.0.0.1:{proxy.getsockname()[1]}")
+
+        def start_paying():
+            process = subprocess.Popen(coin.command(*words, wallet="treasury"), text=True, **PIPES)
+            assert any("does not show it yet" in line for line in process.stderr)
+            return process
+
+        killed = start_paying()
+        killed.kill()
+        killed.wait()
+        repeated = start_paying()
+        [held] = coin.call("getprivatebroadcastinfo")["transactions"]
+        assert coin.call("getrawmempool") == []
+
+        assert coin.call("submitpackage", [held["hex"]])["package_msg"] == "success"
+        assert json.loads(repeated.communicate(timeout=120)[0])["transaction"] == held["txid"]
+        height = coin.confirm(held["txid"], "treasury")
+        assert list_payments(coin, coin.registered["holder"]["rewards_to"], height) == [5]
+
+
+# It applies to no other node, so it is not collected without one.
+test_payout_that_is_broadcast_privately_is_sent_once.__test__ = has_private_broadcast()
 
 
 def test_timer_pays_a_period_once(coin):

@@ -21,22 +21,29 @@ from .bitcoin_history import BitcoinHistory, read_final, require_whole_history
 from .bitcoin_upkeep import Upkeep
 from .block_rewards import BlockRewards
 from .chain_marks import ChainMarks, by_payee
-from .coins import dust_of
 from .collateral import list_free_coins
 from .common import Failure, Json, log
 from .fees import Fees, give_up
 from .history import Amounts, Block, History, Progress, Transfer, total_of
+from .mempool import find_dust
 from .merging import Merger
 from .network import Network
 from .owed import Account, Batch
 from .payees import Payees
 from .payer import MustWait, Sent, require_block_after
 from .payout import Part, Period, split_payout
-from .payout_funding import explain_refusal, fund_part, is_about_fee, is_about_mempool_chain, require_funds
+from .payout_funding import (
+    explain_refusal,
+    fund_part,
+    is_about_fee,
+    is_about_mempool_chain,
+    require_funds,
+    send_and_see,
+)
 from .payout_history import CONFLICT_DEPTH, PayoutHistory
 from .payout_store import NO_MARK, PayoutStore
 from .rpc import Rpc, RpcFailure, Unavailable
-from .wallet import CoinId, broadcast, coins_spent_by, has_keys, sign
+from .wallet import CoinId, coins_spent_by, has_keys, sign
 from .wallet_reader import WalletReader
 
 
@@ -56,7 +63,7 @@ class BitcoinPayer:
 
     @property
     def dust(self) -> Decimal:
-        return dust_of(self.network)
+        return find_dust(self.network, self.rpc)
 
     def observe(self, start: Period) -> History:
         # The coins are read first. If a command with another store pays meanwhile, then either the history shows its
@@ -141,7 +148,7 @@ class BitcoinPayer:
         txid = self.reader.decode(signed).txid
         self.store.add(txid, part.mark, signed)
         try:
-            broadcast(self.rpc, signed)
+            send_and_see(self.rpc, signed)
         except RpcFailure as failure:
             raise explain_refusal(failure) from None
         return Sent([txid], set(amounts_of(part)), funded["fee"])
@@ -161,7 +168,7 @@ class BitcoinPayer:
         stored = self.wallet.attempts[attempt.txid]
         try:
             upkeep.send_again_before(stored)
-            broadcast(self.rpc, stored.signed)
+            send_and_see(self.rpc, stored.signed)
         except RpcFailure as failure:
             if isinstance(failure, Unavailable) or is_about_mempool_chain(failure):
                 raise explain_refusal(failure) from None
