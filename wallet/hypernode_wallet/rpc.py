@@ -16,6 +16,8 @@ from .coin_conf import read_login
 from .common import Failure
 
 TIMEOUT_SECONDS = 120
+# No user and no password.
+EMPTY_LOGIN = "Basic Og=="
 # Error codes, from Bitcoin's src/rpc/protocol.h.
 RPC_METHOD_NOT_FOUND, RPC_DESERIALIZATION_ERROR, RPC_IN_WARMUP, RPC_INVALID_ADDRESS_OR_KEY = -32601, -22, -28, -5
 RPC_WALLET_ERROR, RPC_KEYPOOL_RAN_OUT, RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED = -4, -12, -18, -19
@@ -115,7 +117,7 @@ class Rpc:
         """Makes the node write a line into its log."""
         connection = http.client.HTTPConnection(self.url.netloc, timeout=TIMEOUT_SECONDS)
         with closing(connection), suppress(OSError, http.client.HTTPException):
-            connection.request("POST", "/", "", {"Authorization": "Basic Og=="})
+            connection.request("POST", "/", '{"method": "getblockcount"}', {"Authorization": EMPTY_LOGIN})
             connection.getresponse()
 
     def post(self, request: str, timeout: float | None) -> tuple[int, bytes]:
