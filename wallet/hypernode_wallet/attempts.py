@@ -9,8 +9,9 @@ from dataclasses import dataclass
 
 from .collateral import Collateral, list_free_coins, read_collateral
 from .common import Failure, Json, log
-from .fees import RAISE_ADVICE, give_up, is_in_mempool, raise_fee
+from .fees import RAISE_ADVICE, give_up, raise_fee
 from .holder_options import HolderOptions
+from .mempool import is_in_mempool
 from .network import Network
 from .registration import Node, output_script
 from .rpc import Rpc, RpcFailure, Unavailable

@@ -5,19 +5,9 @@ from .history import History, Progress, Transfer
 from .payout import Period
 from .payout_history import CONFLICT_DEPTH, Attempt, PayoutHistory
 from .payout_store import PayoutStore
-from .rpc import Rpc, Unavailable
+from .rpc import Rpc
 from .wallet import find_transaction, is_sent
 from .wallet_reader import WalletReader
-
-
-def require_whole_history(rpc: Rpc) -> None:
-    """A wallet that has not seen all blocks would take paid rounds for unpaid ones."""
-    chain = rpc.call("getblockchaininfo")
-    # Each block's header arrives a moment before the block.
-    if chain.get("initialblockdownload") or chain["headers"] > chain["blocks"] + 1:
-        raise Unavailable("the coin's node is not in sync, so it may not know all payouts; try again when it is")
-    if rpc.call("getwalletinfo").get("scanning"):
-        raise Unavailable("the wallet is rescanning the chain, so it may not know all payouts; try again later")
 
 
 def find_own_final(rpc: Rpc, sightings: list[Sighting]) -> Sighting | None:

@@ -17,7 +17,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from decimal import Decimal
 
-from .bitcoin_history import BitcoinHistory, read_final, require_whole_history
+from .bitcoin_history import BitcoinHistory, read_final
 from .bitcoin_upkeep import Upkeep
 from .block_rewards import BlockRewards
 from .chain_marks import ChainMarks, by_payee
@@ -43,6 +43,7 @@ from .payout_funding import (
 from .payout_history import CONFLICT_DEPTH, PayoutHistory
 from .payout_store import NO_MARK, PayoutStore
 from .rpc import Rpc, RpcFailure, Unavailable
+from .sync import require_in_sync
 from .wallet import CoinId, coins_spent_by, has_keys, sign
 from .wallet_reader import WalletReader
 
@@ -52,7 +53,8 @@ class BitcoinPayer:
 
     def __init__(self, network: Network, rpc: Rpc, ledger: sqlite3.Connection, store: PayoutStore, fees: Fees) -> None:
         self.network, self.rpc, self.store, self.fees = network, rpc, store, fees
-        require_whole_history(rpc)
+        # A wallet that has not seen all blocks would take paid rounds for unpaid ones.
+        require_in_sync(rpc)
         self.chain = ChainMarks(network, rpc, ledger)
         self.payees, self.rewards, self.reader = Payees(rpc, ledger), BlockRewards(rpc, self.chain), WalletReader(rpc)
 

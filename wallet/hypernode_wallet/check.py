@@ -10,12 +10,11 @@ from decimal import Decimal
 from functools import cached_property
 
 from .attempts import find_sent
-from .bitcoin_history import require_whole_history
-from .blocks import fetch_block
 from .coins import KNOWN_COINS, ask_address_form, explain_unknown_addresses, require_same_coin
 from .collateral import find_collaterals, list_free_coins, lock_coins
 from .common import Failure, Json
 from .fees import try_raising_fee
+from .follow import try_following
 from .holder_options import HolderOptions
 from .holding import Holding, price_holding
 from .lock import Lock
@@ -24,10 +23,10 @@ from .payout import Payment, Period, split_payout
 from .payout_funding import fund_part
 from .payout_history import PayoutHistory
 from .payout_store import default_store_path, open_store
-from .registration import PAYLOAD_BYTES_MAX, SHORT_PAYLOAD_BYTES, find_registration
+from .registration import PAYLOAD_BYTES_MAX, SHORT_PAYLOAD_BYTES
 from .rpc import RPC_DESERIALIZATION_ERROR, RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED, Rpc, RpcFailure, Unavailable
 from .start_lock import Key, StartLock
-from .sync import is_syncing, require_in_sync
+from .sync import require_in_sync
 from .vault import list_vaults
 from .wallet import (
     address_of,
@@ -105,13 +104,7 @@ class Trials:
         return next((name for name, coin in KNOWN_COINS.items() if coin.address_form == form), form)
 
     def follow(self) -> str:
-        chain = self.rpc.call("getblockchaininfo")
-        if is_syncing(chain):
-            raise NotTried("the coin's node is not in sync yet")
-        for height in min(self.network.start_height, chain["blocks"]), chain["blocks"]:
-            for transaction in fetch_block(self.rpc, height)["tx"]:
-                find_registration(self.network, transaction)
-        return "works, until the node prunes a block that is not read yet" if chain.get("pruned") else "works"
+        return try_following(self.network, self.rpc)
 
     def register(self) -> str:
         self.holdings()
@@ -147,7 +140,7 @@ class Trials:
     def pay(self) -> str:
         self.require_keys()
         self.lock()
-        require_whole_history(self.rpc)
+        require_in_sync(self.rpc)
         self.rpc.call("getrawmempool")
         with open_store(default_store_path(self.rpc), create=False) as store:
             PayoutHistory(WalletReader(self.rpc), store)

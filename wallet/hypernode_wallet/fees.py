@@ -71,10 +71,6 @@ class Child:
     fee: Decimal
 
 
-def is_in_mempool(rpc: Rpc, txid: str) -> bool:
-    return txid in rpc.call("getrawmempool")
-
-
 def give_up(rpc: Rpc, txid: str) -> None:
     """Lets the wallet use the coins of a transaction that has left the mempool. It can still be mined, so the next
     one must spend one of them."""

@@ -43,6 +43,10 @@ def find_dust(network: Network, rpc: Rpc) -> Decimal:
     return max(dust_of(network), Decimal(facts.get("softdustlimit", 0)))
 
 
+def is_in_mempool(rpc: Rpc, txid: str) -> bool:
+    return txid in rpc.call("getrawmempool")
+
+
 def read_package(rpc: Rpc, txid: str) -> Package:
     """The node's own sums will not do. Bitcoin Cash Node has none, and they count what `prioritisetransaction` adds."""
     entries = [rpc.call("getmempoolentry", txid), *rpc.call("getmempoolancestors", txid, True).values()]
@@ -86,4 +90,4 @@ def is_shown(rpc: Rpc, txid: str) -> bool:
     known = find_transaction(rpc, txid)
     if not known:
         return False
-    return bool(known["confirmations"] > 0) or txid in rpc.call("getrawmempool")
+    return bool(known["confirmations"] > 0) or is_in_mempool(rpc, txid)

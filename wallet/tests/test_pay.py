@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from hypernode_wallet.bitcoin_history import require_whole_history
 from hypernode_wallet.common import Failure, Json
 from hypernode_wallet.notes import Answer, Beginning, Notes
 from hypernode_wallet.payout import Mark, Part, Payment, Period, read_payout, split_payout
@@ -15,6 +14,7 @@ from hypernode_wallet.payout_funding import choose_coins, fund_part
 from hypernode_wallet.payout_history import PayoutHistory
 from hypernode_wallet.payout_store import StoreChoice, notes_path_of, open_chosen_store, open_store, timer_store_path
 from hypernode_wallet.rpc import Rpc
+from hypernode_wallet.sync import require_in_sync
 from hypernode_wallet.wallet_reader import WalletReader
 
 PERIOD = Period("0123abcd", 10, 19)
@@ -141,7 +141,7 @@ class History(WithFile):
     def test_node_that_is_behind_and_wallet_that_rescans_are_refused(self) -> None:
         def check(chain: Json, wallet: Json) -> None:
             chain = {"blocks": 9, "headers": 9} | chain
-            require_whole_history(FixedAnswers(getblockchaininfo=chain, getwalletinfo=wallet))
+            require_in_sync(FixedAnswers(getblockchaininfo=chain, getwalletinfo=wallet))
 
         check({}, {"scanning": False})
         self.assertRaisesRegex(Failure, "not in sync", check, {"initialblockdownload": True}, {})
