@@ -15,6 +15,8 @@ from .join_line import LINE_PREFIX, read_join_line
 
 # `hypernode network check` measures the time between blocks over this many.
 SAMPLE_BLOCKS = 100
+# The end of the year 9999. A reader can announce any round, also one that has no date.
+DATE_SECONDS_MAX = 253_402_300_799
 UNITS = {"bitcoin": "BTC", "litecoin": "LTC", "dogecoin": "DOGE", "dash": "DASH"}
 
 
@@ -79,7 +81,7 @@ class Network:
 
     def show_round(self, round_number: int) -> str:
         """A round with its start, so that a wrong number stands out."""
-        if not self.round_seconds:
+        if not self.round_seconds or self.start_of(round_number) > DATE_SECONDS_MAX:
             return f"round {round_number}"
         start = time.strftime("%Y-%m-%d %H:%M", time.gmtime(self.start_of(round_number)))
         return f"round {round_number} ({start} UTC)"

@@ -113,6 +113,10 @@ class NewServer(WithServer):
             self.server.announce(replace(HALVED, **changes))
             self.assert_refused("timer", "cannot pay by the announced plan", answers="y")
 
+    def test_absurd_date_of_a_thief_is_shown_and_can_be_overruled(self):
+        self.server.announce(replace(HALVED, changes=(Change(2**63, Price(Decimal(1))),)))
+        self.assertIn(f"from round {2**63} on", self.assert_done(f"{LAUNCHS} --accept-changes"))
+
     def test_old_options_that_were_copied_to_the_server_pay_nothing(self):
         outcome = self.world.run_timer()
         self.assertIsInstance(outcome, Failure)
