@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::folder::{Folder, copy};
 
 /// The release whose commands, flags and JSON keys must keep working.
-pub const NEWEST: &str = "0.7.0";
+pub const NEWEST: &str = "0.8.0";
 /// The files of a public network whose network file has the older form, without `[rules]`.
 pub const PUBLIC_0_4_0: &str = "0.4.0/public";
 /// The files of a public network with `[rules]` and a trust list.
@@ -19,6 +19,8 @@ pub const PUBLIC_0_5_0: &str = "0.5.0/public";
 pub const PUBLIC_0_6_0: &str = "0.6.0/public";
 /// The same with a plan for payouts. Its node has a book of payouts, and has begun a change.
 pub const PUBLIC_0_7_0: &str = "0.7.0/public";
+/// The same with dates in the plan, a corrected and a withdrawn report, notices, and a poll.
+pub const PUBLIC_0_8_0: &str = "0.8.0/public";
 
 /// A file or directory below `tests/released`.
 pub fn kept(name: &str) -> PathBuf {

@@ -4,5 +4,6 @@
 #![cfg(target_pointer_width = "64")]
 
 mod answers;
+mod notices;
 mod old_node;
 mod stored;

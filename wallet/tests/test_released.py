@@ -17,7 +17,8 @@ from typing import Any
 from unittest.mock import patch
 
 from hypernode_wallet.announced import Announced
-from hypernode_wallet.autopay import PATIENCE_SECONDS, note_failure
+from hypernode_wallet.block_rewards import BlockRewards
+from hypernode_wallet.chain_marks import ChainMarks
 from hypernode_wallet.cli import parse_command_line, run_command
 from hypernode_wallet.common import Failure, Json
 from hypernode_wallet.ledger import Ledger
@@ -28,6 +29,8 @@ from hypernode_wallet.payout_store import Fact, open_store
 from hypernode_wallet.plan import Plan, Price
 from hypernode_wallet.registration import Node, encode_payload, output_script, reward_address_of
 from hypernode_wallet.rpc import Unavailable
+from hypernode_wallet.timer_status import PATIENCE_SECONDS, note_failure, read_status
+from model.released import load_newest
 from samples import FakeNode
 
 RELEASED = Path(__file__).resolve().parents[2] / "tests/released"
@@ -70,6 +73,7 @@ class RecordedNode(FakeNode):
             "getblockchaininfo": lambda: {"blocks": max(hashes), "headers": max(hashes)},
             "getblockhash": lambda height: hashes.get(height, f"not recorded {height}"),
             "getblock": lambda name, _: next((it for it in self.blocks if it["hash"] == name), EMPTY_BLOCK),
+            "getblockheader": {block["hash"]: block for block in self.blocks}.__getitem__,
             "decoderawtransaction": decoded.__getitem__,
             "decodescript": self.scripts.__getitem__,
             "gettransaction": self.transactions.__getitem__,
@@ -171,6 +175,22 @@ class WalletOf070(WalletOf060):
     release = "0.7.0"
 
 
+class WalletOf080(WalletOf070):
+    """Its ledger also has the rewards of blocks."""
+
+    release = "0.8.0"
+
+    def test_rewards_in_the_ledger_are_those_of_the_blocks(self) -> None:
+        db = self.enterContext(closing(sqlite3.connect(self.directory / "ledger.db")))
+        rewards = BlockRewards(self.node, ChainMarks(self.network, self.node, db))
+        heights = range(self.node.blocks[0]["height"], self.node.blocks[-1]["height"] + 1)
+
+        stored = rewards.read_stored(heights)
+
+        self.assertEqual(list(stored), list(heights))
+        self.assertEqual(stored, rewards.fetch(list(heights)))
+
+
 class TimerOf060(unittest.TestCase):
     """The timer has paid and announced rounds 0 to 1, and has stopped at rounds 2 to 3 for lack of coins."""
 
@@ -218,7 +238,7 @@ class TimerOf060(unittest.TestCase):
         return run_tool("autopay", self.directory / "network.toml", *words)
 
     def read_status(self) -> Json:
-        return json.loads((self.payouts / ".status").read_text())
+        return read_status(self.payouts)
 
     def test_paid_period_is_neither_paid_nor_announced_again(self) -> None:
         with patch("hypernode_wallet.timer.log") as log:
@@ -253,6 +273,7 @@ class TimerOf070(TimerOf060):
     """It also has notes, in which rounds 0 to 1 are settled."""
 
     release = "0.7.0"
+    notes_files: tuple[str, ...] = ("signed.db.notes", "notes-with-report", "notes-with-answers")
 
     def use_notes(self, name: str) -> None:
         shutil.copy(RELEASED / self.release / "timer" / name, self.directory / "signed.db.notes")
@@ -271,13 +292,13 @@ class TimerOf070(TimerOf060):
         super().test_paid_period_is_announced_if_its_note_is_gone()
 
     def test_notes_keep_their_values(self) -> None:
-        for name in "signed.db.notes", "notes-with-report", "notes-with-answers":
+        for name in self.notes_files:
             self.use_notes(name)
             [released] = json.loads((self.directory / "signed.db.notes").read_text()).values()
 
             with open_store(self.directory / "signed.db", create=False) as store:
                 [notes] = store.read_all_notes()
-            released["unannounced"] = [it | {"mined_at": None} for it in released["unannounced"]]
+            released["unannounced"] = [{"mined_at": None} | report for report in released["unannounced"]]
             self.assertEqual({key: notes.to_json()[key] for key in released}, released)
 
     def test_question_that_the_answers_have_left_is_still_open(self) -> None:
@@ -293,6 +314,36 @@ class TimerOf070(TimerOf060):
         [options] = autopay.call_args.args
         self.assertEqual(options.plan, Plan(first_round=10, rounds=2, price=Price(Decimal(4))))
         self.assertEqual((options.payer.at_least, options.payer.fees.limit), (Decimal("0.001"), Decimal("0.01")))
+
+
+class TimerOf080(TimerOf070):
+    """Its notes also have the receipt of the payout for rounds 0 to 1."""
+
+    release = "0.8.0"
+    notes_files = (*TimerOf070.notes_files, "notes-with-ticker", "notes-with-undone")
+
+    def test_receipt_shows_that_a_reorganisation_has_replaced_the_block_of_the_payout(self) -> None:
+        with patch("hypernode_wallet.receipts.log") as log:
+            self.assertRaisesRegex(Failure, "Insufficient funds", self.run_timer)
+        log.assert_not_called()
+
+        self.node.methods["getblockheader"] = lambda _: {"hash": "another block", "time": 0}
+        with patch("hypernode_wallet.receipts.log") as log:
+            self.assertRaisesRegex(Failure, "Insufficient funds", self.run_timer)
+        log.assert_called_once_with("rounds 0 to 1: a reorganisation has replaced the block with their payout")
+
+    def test_newest_release_reads_the_notes_after_a_rollback(self) -> None:
+        path = self.directory / "signed.db"
+        for name in self.notes_files:
+            self.use_notes(name)
+            [released] = json.loads((self.directory / "signed.db.notes").read_text()).values()
+            with open_store(path, create=True) as store:
+                [notes] = store.read_all_notes()
+                store.write_notes(notes)
+
+            with load_newest("payout_store").open_store(path, create=False) as store:
+                [notes] = store.read_all_notes()
+            self.assertEqual({key: notes.to_json()[key] for key in released}, released)
 
 
 class BismuthOf060(unittest.TestCase):
@@ -327,3 +378,7 @@ class BismuthOf060(unittest.TestCase):
 
 class BismuthOf070(BismuthOf060):
     release = "0.7.0"
+
+
+class BismuthOf080(BismuthOf070):
+    release = "0.8.0"

@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 
 use crate::harness::folder::Folder;
 use crate::harness::released::{
-    PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0, copy_of, json_in, kept, read_json,
+    PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0, PUBLIC_0_8_0, copy_of, json_in, kept,
+    read_json,
 };
 
 /// What the wallet tool has written, and the network file that it was given.
@@ -20,6 +21,7 @@ const WALLET_0_5_0: &str = "0.5.0/wallet";
 /// The same on a network with `revision = 1`.
 const WALLET_0_6_0: &str = "0.6.0/wallet";
 const WALLET_0_7_0: &str = "0.7.0/wallet";
+const WALLET_0_8_0: &str = "0.8.0/wallet";
 
 fn read_network(path: &Path) -> Network {
     Network::parse(&fs::read_to_string(path).unwrap()).unwrap()
@@ -90,6 +92,10 @@ fn join_lines_of_the_release_give_the_whole_network_file() {
         (PUBLIC_0_7_0, "restarted", 1),
         (PUBLIC_0_7_0, "listed", 1),
         (WALLET_0_7_0, "network", 0),
+        (PUBLIC_0_8_0, "network", 0),
+        (PUBLIC_0_8_0, "restarted", 1),
+        (PUBLIC_0_8_0, "listed", 1),
+        (WALLET_0_8_0, "network", 0),
     ] {
         let line = fs::read_to_string(kept(directory).join(format!("{name}.line"))).unwrap();
         let board = format!("{}-{name}", directory.replace('/', "-"));
@@ -103,7 +109,7 @@ fn join_lines_of_the_release_give_the_whole_network_file() {
 
 #[test]
 fn restart_that_the_release_has_half_signed_is_completed_as_the_release_did() {
-    for release in [PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0] {
+    for release in [PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0, PUBLIC_0_8_0] {
         let folder = copy_of(release, &[]);
         let dir = folder.path();
         fs::set_permissions(dir.join("restart-2.pem"), Permissions::from_mode(0o600)).unwrap();
@@ -121,7 +127,7 @@ fn restart_that_the_release_has_half_signed_is_completed_as_the_release_did() {
 
 #[test]
 fn trust_list_that_the_release_has_half_signed_is_completed_as_the_release_did() {
-    for release in [PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0] {
+    for release in [PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0, PUBLIC_0_8_0] {
         let folder = copy_of(release, &[]);
         let dir = folder.path();
         for key in ["restart-2.pem", "restart-4.pem"] {
@@ -149,7 +155,7 @@ fn outline(holders: &[Value]) -> BTreeSet<[String; 3]> {
 /// `wallet/tests/test_released.py` tests what the tool itself reads.
 #[test]
 fn ledger_that_the_wallet_tool_has_written_registers_its_holders() {
-    for release in [WALLET_0_5_0, WALLET_0_6_0, WALLET_0_7_0] {
+    for release in [WALLET_0_5_0, WALLET_0_6_0, WALLET_0_7_0, WALLET_0_8_0] {
         let folder = copy_of(release, &[]);
         let registered = read_json(&folder.path().join("registered.json"));
         let registered = registered.as_array().unwrap();

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::old_node::OldNode;
 use crate::harness::released::{
-    PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0, kept, listed,
+    PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0, PUBLIC_0_8_0, kept, listed,
 };
 
 /// The exit code or HTTP status, and the answer.
@@ -153,6 +153,12 @@ fn files_of_0_7_0_are_read_whole_and_answers_keep_their_keys() {
     assert!(found.is_empty(), "{found:#?}");
 }
 
+#[test]
+fn files_of_0_8_0_are_read_whole_and_answers_keep_their_keys() {
+    let found = differences("0.8.0");
+    assert!(found.is_empty(), "{found:#?}");
+}
+
 /// Its network file does not list the restart, so the node must find that in its database.
 #[test]
 fn files_of_a_restarted_public_network_are_read_whole_and_answers_keep_their_keys() {
@@ -176,5 +182,11 @@ fn files_of_a_public_network_with_a_revision_are_read_whole_and_answers_keep_the
 #[test]
 fn files_of_a_public_network_with_a_plan_are_read_whole_and_answers_keep_their_keys() {
     let found = differences(PUBLIC_0_7_0);
+    assert!(found.is_empty(), "{found:#?}");
+}
+
+#[test]
+fn files_of_a_public_network_with_notices_are_read_whole_and_answers_keep_their_keys() {
+    let found = differences(PUBLIC_0_8_0);
     assert!(found.is_empty(), "{found:#?}");
 }

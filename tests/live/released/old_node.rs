@@ -4,6 +4,11 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
+use hypernode_core::node::{Node, Setup};
+use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
+use hypernode_core::types::network::Network;
+use hypernode_node::disk::key_file;
+use hypernode_node::disk::lmdb::Store;
 use hypernode_node::http::client;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -18,6 +23,13 @@ pub struct OldNode {
     pub dir: PathBuf,
     running: Vec<Child>,
     _folder: Folder,
+}
+
+/// Today's core on the database of a release, shortly after the recording.
+pub struct OldCore {
+    pub node: Node,
+    pub store: Store,
+    pub now: Now,
 }
 
 /// The JSON of a route, if the node answers it with 200.
@@ -48,6 +60,35 @@ impl OldNode {
     /// The text of a file in the copy.
     pub fn read(&self, name: &str) -> String {
         fs::read_to_string(self.dir.join(name)).unwrap()
+    }
+
+    /// Opens the core ten minutes after the network has begun, which is after each recording. A
+    /// running node would have forgotten what ends with time.
+    pub fn open_core(&self) -> OldCore {
+        let network = Network::parse(&self.read("network.toml")).unwrap();
+        let store = Store::open(&self.dir.join("node/data"), network.id(), 64 << 20).unwrap();
+        let now = Now {
+            wall: network.clock.origin.plus(600_000),
+            mono: Monotonic(0),
+            synchronised: true,
+        };
+        let setup = Setup {
+            listen: network.founders[0].endpoint.unwrap(),
+            network: network.into(),
+            key: key_file::read_key(&self.dir.join("node/key.pem")).unwrap(),
+            seed: Default::default(),
+            built: Timestamp(0),
+            signed: Default::default(),
+            seen: Default::default(),
+            verifier: Default::default(),
+            limits: Default::default(),
+            public: None,
+            entry_points: Vec::new(),
+            contact: None,
+            is_metered: false,
+        };
+        let node = Node::open(setup, now, &store.reader()).unwrap();
+        OldCore { node, store, now }
     }
 
     /// Runs a command in the background, with these variables in its environment. It logs to the file `log`.

@@ -6,30 +6,33 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use hypernode_core::node::{Node, Setup};
-use hypernode_core::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
+use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::network::Network;
 use hypernode_node::disk::lmdb::Store;
 use hypernode_node::disk::sign_state_file::SignStateFile;
-use hypernode_node::disk::{key_file, sign_state_mirror};
+use hypernode_node::disk::sign_state_mirror;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::http::client;
+use hypernode_rewards::payout::{PayoutReport, Withdrawal};
+use hypernode_rewards::plan::PayoutPlan;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::answers::lost_values;
-use super::old_node::{OldNode, get};
+use super::old_node::{OldCore, OldNode, get};
 use crate::harness::process::{free_endpoint, wait_for};
 use crate::harness::released::{
-    PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0, kept, read_json,
+    PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0, PUBLIC_0_8_0, kept, read_json,
 };
 
-const RELEASES: [&str; 6] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
+const RELEASES: [&str; 7] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"];
 /// The releases that have a journal and a login.
-const SINCE_0_3_0: [&str; 5] = ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
+const SINCE_0_3_0: [&str; 6] = ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"];
 /// The releases that have a backup file, exported monitors and verdicts.
-const SINCE_0_4_0: [&str; 4] = ["0.4.0", "0.5.0", "0.6.0", "0.7.0"];
+const SINCE_0_4_0: [&str; 5] = ["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"];
 /// The releases that have second copies of small files.
-const SINCE_0_5_0: [&str; 3] = ["0.5.0", "0.6.0", "0.7.0"];
+const SINCE_0_5_0: [&str; 4] = ["0.5.0", "0.6.0", "0.7.0", "0.8.0"];
 const STORE: &str = "node/data/programs/kv1-default";
 
 /// The HTTP status and the JSON with which a TCP port answers. A request with a body is a POST.
@@ -142,6 +145,7 @@ fn export_and_archive_of_the_release_bring_their_snapshot() {
         ("0.5.0", "snapshot-47"),
         ("0.6.0", "snapshot-46"),
         ("0.7.0", "snapshot-23"),
+        ("0.8.0", "snapshot-49"),
     ] {
         for command in ["db import export.zst", "archive restore archive"] {
             let node = OldNode::of(release);
@@ -177,6 +181,7 @@ fn monitors_of_the_release_keep_their_secrets_and_their_files_are_understood() {
         ("0.5.0", 6, "1d491dbcd6ac2758e0e3dd5ea692c4c9"),
         ("0.6.0", 6, "0743f891bc335f98275fb183807bd35e"),
         ("0.7.0", 6, "02c4489cb161f58ec0221617b6505304"),
+        ("0.8.0", 6, "ee17ef40e39a1c7c6369abd2a1569c71"),
     ] {
         let mut node = OldNode::of(release);
         node.start();
@@ -203,34 +208,12 @@ fn outage_of_the_release_keeps_its_times_and_its_cause() {
         ("0.5.0", (1_798_974_275_326, 1_798_974_275_655)),
         ("0.6.0", (1_799_082_060_794, 1_799_082_060_856)),
         ("0.7.0", (1_799_167_560_672, 1_799_167_560_767)),
+        ("0.8.0", (1_799_515_988_695, 1_799_515_989_047)),
     ] {
         let old = OldNode::of(release);
-        let network =
-            Network::parse(&fs::read_to_string(old.dir.join("network.toml")).unwrap()).unwrap();
-        let store = Store::open(&old.dir.join("node/data"), network.id(), 64 << 20).unwrap();
-        let now = Now {
-            wall: network.clock.origin.plus(600_000),
-            mono: Monotonic(0),
-            synchronised: true,
-        };
-        let setup = Setup {
-            listen: network.founders[0].endpoint.unwrap(),
-            network: network.into(),
-            key: key_file::read_key(&old.dir.join("node/key.pem")).unwrap(),
-            seed: Default::default(),
-            built: Timestamp(0),
-            signed: Default::default(),
-            seen: Default::default(),
-            verifier: Default::default(),
-            limits: Default::default(),
-            public: None,
-            entry_points: Vec::new(),
-            contact: None,
-            is_metered: false,
-        };
-        let node = Node::open(setup, now, &store.reader()).unwrap();
+        let OldCore { node, now, .. } = &old.open_core();
         let own = node.sealed_state().registered(&node.address());
-        let stop = node.outages(now, own.into_iter()).next().unwrap().1.outages()[0];
+        let stop = node.outages(*now, own.into_iter()).next().unwrap().1.outages()[0];
         assert_eq!(stop.cause.name(), "stopped");
         assert_eq!((stop.from.0, stop.to.unwrap().0), times);
     }
@@ -300,6 +283,7 @@ fn payouts_of_the_release_are_computed_alike_and_continued() {
         (PUBLIC_0_5_0, "43a3c0e3", [(0, 2), (3, 8)]),
         (PUBLIC_0_6_0, "681618e5", [(0, 2), (3, 8)]),
         (PUBLIC_0_7_0, "9a6a20b5", [(0, 2), (3, 8)]),
+        (PUBLIC_0_8_0, "7c42304a", [(0, 1), (2, 7)]),
     ] {
         let mut node = OldNode::of(release);
         // A payout needs a block after its period, and the recorded ledger may end before that.
@@ -328,14 +312,14 @@ fn payouts_of_the_release_are_computed_alike_and_continued() {
 /// A report that is not understood is skipped, so the board would only show no payout.
 #[test]
 fn payout_that_the_release_has_reported_is_shown_with_the_part_of_this_node() {
-    for release in [PUBLIC_0_6_0, PUBLIC_0_7_0] {
+    for (release, last_round) in [(PUBLIC_0_6_0, 2), (PUBLIC_0_7_0, 2), (PUBLIC_0_8_0, 1)] {
         let mut node = OldNode::of(release);
         node.start();
 
         let holder = wait_for("the holder's figures", || get(&node.socket(), "/v1/masternode"));
         let expected = json!({
             "from": 0,
-            "to": 2,
+            "to": last_round,
             "amount": "700",
             "at_least": "0.5",
             "transactions": ["a".repeat(56), "b".repeat(56)],
@@ -349,66 +333,110 @@ fn payout_that_the_release_has_reported_is_shown_with_the_part_of_this_node() {
 /// Every field of the book has a default, so a renamed one would be lost without an error.
 #[test]
 fn book_of_payouts_keeps_its_values_when_it_is_written_again() {
-    let mut node = OldNode::of(PUBLIC_0_7_0);
-    let [book, restored] =
-        ["payouts.json", "payouts-restored.json"].map(|it| node.dir.join("node/data").join(it));
-    let released = read_json(&book);
+    for release in [PUBLIC_0_7_0, PUBLIC_0_8_0] {
+        let mut node = OldNode::of(release);
+        let [book, restored] =
+            ["payouts.json", "payouts-restored.json"].map(|it| node.dir.join("node/data").join(it));
+        let released = read_json(&book);
 
-    // The node adds this empty book to its own, and writes the result. Without its database, it
-    // cannot work a lost entry out again.
-    fs::write(&restored, json!({"network_id": released["network_id"]}).to_string()).unwrap();
-    fs::remove_dir_all(node.dir.join("node/data/chain")).unwrap();
-    node.start();
-    wait_for("the list of payouts", || get(&node.socket(), "/v1/payouts"));
+        // The node adds this empty book to its own, and writes the result. Without its database, it
+        // cannot work a lost entry out again.
+        fs::write(&restored, json!({"network_id": released["network_id"]}).to_string()).unwrap();
+        fs::remove_dir_all(node.dir.join("node/data/chain")).unwrap();
+        node.start();
+        wait_for("the list of payouts", || get(&node.socket(), "/v1/payouts"));
 
-    assert!(!restored.exists());
-    assert_eq!(lost_values(&released, &read_json(&book)), [""; 0]);
+        assert!(!restored.exists());
+        assert_eq!(lost_values(&released, &read_json(&book)), [""; 0]);
+    }
 }
 
 #[test]
 fn backup_file_of_the_release_brings_the_book_of_payouts_to_a_new_board() {
-    let mut old = OldNode::of(PUBLIC_0_7_0);
-    restore_backup(&mut old, &["same_key"]);
-    wait_for("the list of payouts", || get(&old.dir.join("new/api.sock"), "/v1/payouts"));
+    for release in [PUBLIC_0_7_0, PUBLIC_0_8_0] {
+        let mut old = OldNode::of(release);
+        restore_backup(&mut old, &["same_key"]);
+        wait_for("the list of payouts", || get(&old.dir.join("new/api.sock"), "/v1/payouts"));
 
-    let [written, read] =
-        ["node", "new"].map(|it| read_json(&old.dir.join(it).join("data/payouts.json")));
-    assert_eq!(lost_values(&written, &read), [""; 0]);
+        let [written, read] =
+            ["node", "new"].map(|it| read_json(&old.dir.join(it).join("data/payouts.json")));
+        assert_eq!(lost_values(&written, &read), [""; 0]);
+    }
 }
 
 /// The plan pays 700 coins for six rounds of four seconds, and its next payout is for rounds 3 to 14.
+/// That of 0.8.0 pays half as much from round 9 on.
 #[test]
 fn plan_that_the_release_has_announced_says_when_the_next_payout_is_expected() {
-    let mut node = OldNode::of(PUBLIC_0_7_0);
+    for (release, amount) in [(PUBLIC_0_7_0, "1400"), (PUBLIC_0_8_0, "1050")] {
+        let mut node = OldNode::of(release);
+        node.start();
+
+        let clock = Network::parse(&node.read("network.toml")).unwrap().clock;
+        let end_of_round_14 = clock.origin.plus(15 * 4_000);
+        let expected = json!({"is_planned": true, "amount": amount, "due_at": end_of_round_14});
+        let payouts = wait_for("the list of payouts", || get(&node.socket(), "/v1/payouts"));
+        assert_eq!(lost_values(&expected, &payouts["next"]), [""; 0], "{payouts}");
+    }
+}
+
+/// Reads the content of a record as today's type, and writes it again.
+fn assert_keeps_values<T: Serialize + DeserializeOwned>(record: &Value) {
+    let content = record["content"].as_str().unwrap();
+    let released: Value = serde_json::from_str(content).unwrap();
+    let today: T = serde_json::from_str(content).unwrap();
+    assert_eq!(lost_values(&released, &json!(today)), [""; 0], "{content}");
+}
+
+/// The fields that 0.8.0 has added are optional, so a renamed one would be lost without an error.
+#[test]
+fn plans_and_reports_on_the_chain_of_the_release_keep_their_values() {
+    let mut node = OldNode::of(PUBLIC_0_8_0);
     node.start();
 
-    let clock = Network::parse(&node.read("network.toml")).unwrap().clock;
-    let end_of_round_14 = clock.origin.plus(15 * 4_000);
-    let expected = json!({"is_planned": true, "amount": "1400", "due_at": end_of_round_14});
-    let payouts = wait_for("the list of payouts", || get(&node.socket(), "/v1/payouts"));
-    assert_eq!(lost_values(&expected, &payouts["next"]), [""; 0], "{payouts}");
+    let plans = get(&node.socket(), "/v1/records?topic=payout-plan").unwrap();
+    let [with_block_share, with_dates] = &plans["records"].as_array().unwrap()[..] else {
+        panic!("{plans}");
+    };
+    assert_keeps_values::<PayoutPlan>(with_block_share);
+    assert_keeps_values::<PayoutPlan>(with_dates);
+
+    let reports = get(&node.socket(), "/v1/records?topic=payout").unwrap();
+    let [first, second, correction, withdrawal] = &reports["records"].as_array().unwrap()[..]
+    else {
+        panic!("{reports}");
+    };
+    for report in [first, second, correction] {
+        assert_keeps_values::<PayoutReport>(report);
+    }
+    assert_keeps_values::<Withdrawal>(withdrawal);
 }
 
 #[test]
 fn change_that_the_release_has_begun_goes_on_and_the_board_keeps_its_name() {
-    let mut node = OldNode::of(PUBLIC_0_7_0);
-    let path = node.dir.join("node/data/settings.json");
-    let released = read_json(&path);
-    node.start();
+    for release in [PUBLIC_0_7_0, PUBLIC_0_8_0] {
+        let mut node = OldNode::of(release);
+        let path = node.dir.join("node/data/settings.json");
+        let released = read_json(&path);
+        node.start();
 
-    let holder = wait_for("the holder's figures", || get(&node.socket(), "/v1/masternode"));
-    let expected = json!({"kind": "reward", "is_begun": true, "reward": "4".repeat(56)});
-    assert_eq!(lost_values(&expected, &holder["change"]), [""; 0]);
+        let holder = wait_for("the holder's figures", || get(&node.socket(), "/v1/masternode"));
+        let expected = json!({"kind": "reward", "is_begun": true, "reward": "4".repeat(56)});
+        assert_eq!(lost_values(&expected, &holder["change"]), [""; 0]);
 
-    // The node writes the file again, and so drops whatever it has not understood.
-    client::post(&node.socket(), "/v1/settings", None, br#"{"time_zone": "UTC"}"#).unwrap();
-    assert_eq!(lost_values(&released, &read_json(&path)), [r#".time_zone was null, and is "UTC""#]);
+        // The node writes the file again, and so drops whatever it has not understood.
+        client::post(&node.socket(), "/v1/settings", None, br#"{"time_zone": "UTC"}"#).unwrap();
+        assert_eq!(
+            lost_values(&released, &read_json(&path)),
+            [r#".time_zone was null, and is "UTC""#]
+        );
+    }
 }
 
 /// With the first file, the node has to verify the list in its database.
 #[test]
 fn trust_list_of_the_release_is_in_force_with_the_network_file_from_before_and_after_it() {
-    for release in [PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0] {
+    for release in [PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0, PUBLIC_0_8_0] {
         for file in ["network.toml", "listed.toml"] {
             let mut node = OldNode::of(release);
             fs::copy(node.dir.join(file), node.dir.join("node/network.toml")).unwrap();
@@ -443,7 +471,7 @@ fn damaged_files_are_restored_from_the_copies_of_the_release() {
 
 #[test]
 fn damaged_key_is_repaired_from_the_copy_of_the_release() {
-    for release in ["0.6.0", "0.7.0"] {
+    for release in ["0.6.0", "0.7.0", "0.8.0"] {
         let mut node = OldNode::of(release);
         let released = node.read("node/key.pem");
         fs::write(node.dir.join("node/key.pem"), vec![0; released.len()]).unwrap();
@@ -460,7 +488,7 @@ fn damaged_key_is_repaired_from_the_copy_of_the_release() {
 /// The node's network file is older than the list, so only `way-back.json` can know it.
 #[test]
 fn way_back_of_the_release_keeps_the_trust_list_without_the_database() {
-    for release in [PUBLIC_0_6_0, PUBLIC_0_7_0] {
+    for release in [PUBLIC_0_6_0, PUBLIC_0_7_0, PUBLIC_0_8_0] {
         let node = OldNode::of(release);
         fs::remove_dir_all(node.dir.join("node/data/chain")).unwrap();
 
@@ -479,7 +507,7 @@ fn way_back_of_the_release_keeps_the_trust_list_without_the_database() {
 #[test]
 fn mirror_in_a_database_of_the_release_says_what_its_sign_state_does() {
     // These nodes were stopped cleanly, so their mirrors are up to date.
-    for release in [PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0] {
+    for release in [PUBLIC_0_4_0, PUBLIC_0_5_0, PUBLIC_0_6_0, PUBLIC_0_7_0, PUBLIC_0_8_0] {
         let old = OldNode::of(release);
         let signed = SignStateFile::look(&old.dir.join("node/sign")).unwrap();
         let store = Store::open(&old.dir.join("node/data"), signed.network_id, 64 << 20).unwrap();

@@ -1,4 +1,4 @@
-"""The wallet tool of the newest release, taken from the history, for stories with a rollback."""
+"""The wallet tools of releases, taken from the history, for stories with a rollback."""
 
 import atexit
 import shutil
@@ -13,14 +13,14 @@ REPOSITORY = Path(__file__).resolve().parents[3]
 
 
 @cache
-def unpack():
+def unpack(commit_file, source_path):
     """Returns the name of its package."""
-    commit = (REPOSITORY / "tests/released/commit").read_text().strip()
-    package = "released_wallet"
+    commit = (REPOSITORY / "tests/released" / commit_file).read_text().strip()
+    package = f"released_wallet_{commit}"
     folder = Path(tempfile.mkdtemp())
     atexit.register(shutil.rmtree, folder)
 
-    source = f"{commit}:programs/wallet/hypernode_wallet"
+    source = f"{commit}:{source_path}"
     archive = subprocess.check_output(["git", "-C", REPOSITORY, "archive", f"--prefix={package}/", source])
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
     sys.path.append(str(folder))
@@ -28,4 +28,12 @@ def unpack():
 
 
 def load(module):
-    return import_module(f"{unpack()}.{module}")
+    """A module of the oldest release to which a server can go back."""
+    package = unpack("0.7.0/commit", "programs/wallet/hypernode_wallet")
+    return import_module(f"{package}.{module}")
+
+
+def load_newest(module):
+    """A module of the newest release."""
+    package = unpack("commit", "wallet/hypernode_wallet")
+    return import_module(f"{package}.{module}")
