@@ -59,7 +59,7 @@ class LitecoinWallet:
 
     def register(self, data):
         self.coin.fund("holder", 2 * COLLATERAL + 1)
-        self.coin.ask("register", data, "--reward", self.given["reward"], wallet="holder")
+        self.coin.ask("register", data, "--reward", self.given["reward"], "--temporary-lock", wallet="holder")
 
     def carry_out(self, _step, fields):
         command = fields("command").replace("RPC-PORT", f"{RPC_PORT}/wallet/holder")

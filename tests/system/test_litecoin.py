@@ -45,7 +45,7 @@ def mine_and_list_rewards(coin):
 
 
 def raise_fee(coin, txid, wallet):
-    """Replaces a registration and reorders its outputs. Litecoin 0.21.2 crashes if its `bumpfee` meets an OP_RETURN."""
+    """Has a miner replace a registration by one with reordered outputs, as a wallet on a newer coin could."""
     old = coin.call("gettransaction", txid, True, True, wallet=wallet)["decoded"]
     collateral, payload, change = old["vout"]
     outputs = {
@@ -54,7 +54,11 @@ def raise_fee(coin, txid, wallet):
         collateral["scriptPubKey"]["addresses"][0]: str(collateral["value"]),
     }
     unsigned = coin.call("createrawtransaction", old["vin"], outputs)
-    return coin.call("sendrawtransaction", coin.call("signrawtransactionwithwallet", unsigned, wallet=wallet)["hex"])
+    signed = coin.call("signrawtransactionwithwallet", unsigned, wallet=wallet)["hex"]
+
+    coin.stop_node()
+    coin.start_node("-persistmempool=0", "-walletbroadcast=0")
+    return coin.call("sendrawtransaction", signed)
 
 
 def test_ledger_follows_the_chain(coin):
@@ -129,6 +133,7 @@ def test_holder_raises_the_fee_and_empties_the_wallet_and_stays_registered(new_c
     first = coin.register("holder", nodes[0])
     coin.fund("holder", 60)
     second = coin.ask("register", nodes[1], "--weight", 2, "--lock-at-start", wallet="holder")
+    assert coin.call("gettransaction", second["transaction"], wallet="holder")["bip125-replaceable"] == "no"
     raised = raise_fee(coin, second["transaction"], "holder")
     assert coin.ask("lock", wallet="holder")[raised] == nodes[1]
     assert "already" in coin.refusal("register", nodes[1], wallet="holder")
@@ -179,7 +184,7 @@ def test_holder_with_a_passphrase_keeps_the_collateral_behind_it(new_coin):
     own = coin.call("getnewaddress", wallet="holder")
     assert "passphrase" in coin.refusal("register", node, "--reward", own, wallet="holder")
     coin.call("walletpassphrase", "secret", 600, wallet="holder")
-    sent = coin.ask("register", node, "--reward", own, wallet="holder")
+    sent = coin.ask("register", node, "--reward", own, "--temporary-lock", wallet="holder")
     assert mine_and_list_rewards(coin) == {sent["reward"]}
     coin.call("walletlock", wallet="holder")
     assert "passphrase" in coin.refusal("leave", node, wallet="holder")
@@ -233,8 +238,10 @@ def test_holder_with_coins_in_mweb_is_told_how_to_use_them(new_coin):
     coin.mine()
     assert "in MWEB" in coin.refusal("register", node, wallet="hidden")
     coin.call("sendtoaddress", coin.call("getnewaddress", wallet="hidden"), 40, wallet="hidden")
-    coin.mine(7)
-    sent = coin.ask("register", node, wallet="hidden")
+    coin.mine()
+    assert "after further blocks" in coin.refusal("register", node, wallet="hidden")
+    coin.mine(6)
+    sent = coin.ask("register", node, "--temporary-lock", wallet="hidden")
     assert mine_and_list_rewards(coin) == {sent["reward"]}
 
 
@@ -278,7 +285,8 @@ def test_check_spends_nothing_and_names_what_will_not_work(new_coin):
     coin.fund("payer", 2)
     report = coin.ask("check", wallet="payer")
     assert report["coin"] == "111,58,rltc"
-    assert {report[it] for it in ("follow", "register", "lock", "leave", "pay", "psbt")} == {"works"}
+    commands = "follow", "register", "change", "holdings", "lock", "leave", "pay", "psbt"
+    assert {report[command] for command in commands} == {"works"}
     assert coin.call("getrawmempool") == coin.call("listlockunspent", wallet="payer") == []
     assert failed_report(coin.wallet("empty"))["pay"].startswith("not tried")
 

@@ -269,7 +269,7 @@ def test_lock_outlasts_a_restart_and_drawn_payments(coin, draw, has_password):
 
     coin.tool = download_tool(coin.network.directory / "downloads")
     sent, seen = at_terminal(coin.command("register", coin.make_node(1, NO_ENDPOINT), wallet="holder"), "\n")
-    assert "warning" not in seen and ("Add that line?" in seen) == (not isinstance(coin, Bitcoin)), seen
+    assert "warning" not in seen and ("Add those lines?" in seen) == (not isinstance(coin, Bitcoin)), seen
     coin.tool.unlink()
     if isinstance(coin, Bitcoin):
         coin.mine()
@@ -296,7 +296,7 @@ def test_backup_from_before_the_registration_has_every_coin(coin, has_password):
     for _ in range(6):
         coin.ask("register", node, "--dry-run", wallet="holder")
     unlock(coin, "holder")
-    sent = coin.ask("register", node, "--weight", 2, wallet="holder")
+    sent = coin.ask("register", node, "--weight", 2, "--temporary-lock", wallet="holder")
     coin.mine()
     assert [it for it in coin.call("listwallets") if "holder" in it] == ["holder"]
 
@@ -373,7 +373,7 @@ def test_advice_leads_to_a_collateral_that_was_sent_elsewhere(coin):
     node, file = coin.make_node(1, NO_ENDPOINT), coin.network.directory / "unsigned.psbt"
     coin.fund("holder", 76)
     address = coin.call("getnewaddress", wallet=coin.wallet("savings"))
-    words = ["register", node, "--weight", 2, "--to", address]
+    words = ["register", node, "--weight", 2, "--to", address, "--temporary-lock"]
     result, seen = at_terminal(coin.command(*words, wallet="holder"), "\n")
     assert not result and f"50 coins would go to {address}" in seen
     assert "pipe `yes`" in coin.refusal(*words, wallet="holder") and coin.call("getrawmempool") == []
@@ -415,7 +415,7 @@ def test_line_goes_into_the_conf_that_the_node_has_read(network):
     """The .conf moves the data elsewhere, and includes a file with a password and a command of the holder's."""
     coin, home = Litecoin(network).with_network_file(), network.directory / "my home"
     coin.fund("holder", COLLATERAL + 1)
-    sent = coin.ask("register", coin.make_node(1, NO_ENDPOINT), wallet="holder")
+    sent = coin.ask("register", coin.make_node(1, NO_ENDPOINT), "--temporary-lock", wallet="holder")
     assert sent["lock"] == "until the wallet stops" and not (coin.directory / "litecoin.conf").exists()
 
     (conf := home / ".litecoin/litecoin.conf").parent.mkdir(parents=True)

@@ -101,4 +101,5 @@ def describe_registration(result: Json, vout: int) -> Json:
     if not (txid := result.get("transaction")):
         return {}
     log("Sent. The node's page shows the registration once it is mined.")
+    log("If it is not mined, run this again with --raise-fee. A wallet's own way to raise a fee would lose the lock.")
     return {"output": f"{txid}:{vout}", "owner": owner_of(txid, vout)}

@@ -106,7 +106,7 @@ class Story:
         register = page.take("hypernode-wallet register")
         for options in re.findall(r"hypernode-wallet register (.*)", made):
             options = options.replace("RPC-PORT", "19443").replace("COOKIE-FILE", "~/.litecoin/litecoin.conf")
-            self.type(computer, register, ("--network LINE NODE", options))
+            self.type(computer, register, ("--network LINE NODE", options), answer="y")
         wait("the registrations to be mined", 60, lambda: not json.loads(computer.sh("litecoin-cli getrawmempool")))
         self.wait_for_coins_chain(servers)
 

@@ -13,7 +13,7 @@ def rpc_proxy(node_port, on_step, answers=None, requests=None):
     that returns True. The methods in `answers` get that answer, and do not reach the node. Each request is
     added to the list `requests` before its first step."""
 
-    answers = answers or {}
+    answers = {} if answers is None else answers
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self):
