@@ -280,8 +280,13 @@ def test_large_payout_continues_after_its_last_sent_part(treasury):
     with treasury.proxy(lambda step: step == "after sendrawtransaction") as options:
         assert "safe to try again" in treasury.refusal(file, "--at-least", "0.001", *options)
     treasury.lose_store()
-    treasury.pay(file, "--at-least", "0.001")
+
+    # Each part spends the change of the one before, and a mempool takes only two such parts.
+    assert "again after the next block" in treasury.refusal(file, "--at-least", "0.001")
     sent = [treasury.call("getrawtransaction", txid, True) for txid in treasury.call("getrawmempool")]
+    treasury.coin.mine()
+    treasury.pay(file, "--at-least", "0.001")
+    sent += [treasury.call("getrawtransaction", txid, True) for txid in treasury.call("getrawmempool")]
     paid = [it["scriptPubKey"]["hex"] for part in sent for it in part["vout"] if it["value"] == Decimal("0.001")]
     assert (len(sent), sorted(paid)) == (3, scripts)
 

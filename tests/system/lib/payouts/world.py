@@ -98,6 +98,8 @@ class World:
         words = ["autopay", "--ledger", self.members.ledger, "--max-fee", self.max_fee, *server.plan.list_options()]
         words += ["--payouts", server.state / "payouts", "--store", server.state / "signed.db"]
         words += ["--hypernode", self.network.program, "--config", server.node.directory]
+        # A server may be lost before its new plan is sealed, and the next one is to pay by that plan.
+        words.append("--accept-changes")
         return self.run_tool(words, server.wallet, server.plan, kill_at)
 
     def run_tool(self, words, wallet, plan, kill_at=None):
