@@ -9,7 +9,6 @@ spent, and no reorganisation takes it away.
 """
 
 import json
-import re
 import sqlite3
 from bisect import bisect_left
 from collections import defaultdict
@@ -21,8 +20,8 @@ from .chain_marks import ChainMarks, read_amounts
 from .common import Json, log
 from .payout import Period
 from .payout_history import CONFLICT_DEPTH
-from .rpc import RPC_INVALID_ADDRESS_OR_KEY, Rpc, RpcFailure
-from .wallet import has_address, list_addresses
+from .reward_owners import RewardOwners
+from .rpc import Rpc
 
 # Rewards mature after 100 blocks on Bitcoin, Litecoin and Dash, and after 240 on Dogecoin. It decides what is owed, so
 # it must never change.
@@ -30,8 +29,6 @@ LAG_BLOCKS = 250
 # A row counts only with the hash of the ledger's block, since release 0.7.0 replaces blocks and leaves these rows.
 REWARDS_SCHEMA = "CREATE TABLE IF NOT EXISTS block_rewards (height INTEGER PRIMARY KEY, hash TEXT, amounts TEXT);"
 PROGRESS_BLOCKS = 1000
-BARE_KEY = re.compile("(21.{66}|41.{130})ac")
-BARE_MULTISIG = re.compile("(5.|60)(21.{66}|41.{130})+(5.|60)ae")
 
 
 def add_rewards(db: sqlite3.Connection, block: Json) -> None:
@@ -49,12 +46,12 @@ class BlockRewards:
     def __init__(self, rpc: Rpc, chain: ChainMarks) -> None:
         self.rpc, self.chain = rpc, chain
         self.fetched: dict[int, dict[str, Decimal]] = {}
-        self.is_own: dict[str, bool] = {}
+        self.owners = RewardOwners(rpc)
 
     def count(self, period: Period, *, may_fetch: bool) -> Decimal:
         first, end = (self.find_first_block(number) - LAG_BLOCKS for number in (period.first, period.last + 1))
         sums = self.add_up(range(max(1, first), end), may_fetch=may_fetch)
-        return sum((sums[script] for script in self.select_own(sums)), Decimal(0))
+        return sum((sums[script] for script in self.owners.select_own(sums)), Decimal(0))
 
     def is_final(self, period: Period) -> bool:
         """The dates of the newest blocks decide which rewards count in a period, and a reorganisation changes them."""
@@ -64,14 +61,15 @@ class BlockRewards:
     def list_newest_own_scripts(self) -> list[str]:
         """Those of the rewards that do not count in any round yet."""
         heights = range(self.chain.ledger_height - LAG_BLOCKS, self.chain.ledger_height + 1)
-        return self.select_own(self.add_up(heights, may_fetch=False))
+        return self.owners.select_own(self.add_up(heights, may_fetch=False))
 
     def count_unshared(self, first_round: int, scripts: Collection[str]) -> Decimal:
         """The rewards from a round on that have gone to those of these scripts which the wallet does not own."""
         heights = range(self.find_first_block(first_round) - LAG_BLOCKS, self.chain.ledger_height + 1)
         sums = self.add_up(heights, may_fetch=False)
         paid = sums.keys() & scripts
-        return sum((sums[script] for script in paid.difference(self.select_own(paid))), Decimal(0))
+        unshared = paid.difference(self.owners.select_own(paid))
+        return sum((sums[script] for script in unshared), Decimal(0))
 
     def add_up(self, heights: range, *, may_fetch: bool) -> dict[str, Decimal]:
         """What these blocks have paid to each script."""
@@ -108,30 +106,3 @@ class BlockRewards:
             if count % PROGRESS_BLOCKS == 0:
                 log(f"reading the rewards of blocks that the ledger lacks: {count} of {len(heights)}")
         return {it: self.fetched[it] for it in heights}
-
-    def select_own(self, scripts: Collection[str]) -> list[str]:
-        new = [script for script in scripts if script not in self.is_own]
-        for script, address in zip(new, list_addresses(self.rpc, new), strict=True):
-            owner = self.find_owner(script, address)
-            self.is_own[script] = bool(owner and has_address(self.rpc, owner))
-        return [script for script in scripts if self.is_own[script]]
-
-    def find_owner(self, script: str, address: str | None) -> str | None:
-        """The address whose key can spend a script. `address` is what the node's `decodescript` says.
-
-        For a bare public key, old nodes name its address, and new ones name none. For a bare script of several keys,
-        old nodes name the address of the first, whose owner may not be able to spend it.
-        """
-        if BARE_MULTISIG.fullmatch(script):
-            return None
-        if address or not BARE_KEY.fullmatch(script):
-            return address
-
-        try:
-            described = self.rpc.call_optional("getdescriptorinfo", f"pkh({script[2:-2]})")
-        except RpcFailure as failure:
-            # Any miner can write bytes that are no key.
-            if failure.code == RPC_INVALID_ADDRESS_OR_KEY:
-                return None
-            raise
-        return str(self.rpc.call("deriveaddresses", described["descriptor"])[0]) if described else None

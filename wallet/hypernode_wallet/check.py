@@ -4,12 +4,15 @@ It makes one new address, and signs transactions that pay the wallet itself. Non
 0.14 to 0.16, such as Dogecoin, it cannot tell whether they would be relayed.
 """
 
+import sqlite3
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from decimal import Decimal
 from functools import cached_property
 
 from .attempts import find_sent
+from .block_rewards import read_rewards
+from .blocks import fetch_block
 from .coins import KNOWN_COINS, ask_address_form, explain_unknown_addresses, require_same_coin
 from .collateral import find_collaterals, list_free_coins, lock_coins
 from .common import Failure, Json
@@ -17,13 +20,16 @@ from .fees import try_raising_fee
 from .follow import try_following
 from .holder_options import HolderOptions
 from .holding import Holding, price_holding
+from .ledger import SCHEMA
 from .lock import Lock
 from .network import Network
+from .payees import Payees
 from .payout import Payment, Period, split_payout
 from .payout_funding import fund_part
 from .payout_history import PayoutHistory
 from .payout_store import default_store_path, open_store
 from .registration import PAYLOAD_BYTES_MAX, SHORT_PAYLOAD_BYTES
+from .reward_owners import RewardOwners
 from .rpc import RPC_DESERIALIZATION_ERROR, RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED, Rpc, RpcFailure, Unavailable
 from .start_lock import Key, StartLock
 from .sync import require_in_sync
@@ -45,6 +51,8 @@ from .wallet_reader import WalletReader
 
 # Stands in before a network is made, since `network new` needs the coin that `check` prints.
 PLANNED_NETWORK = Network("check", prefix=0x7F, collateral=10**11, start_height=2**63, has_rules=True)
+# A script that pays a bare public key, as the miners of older coins do.
+SAMPLE_BARE_KEY = "210279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798ac"
 
 
 class NotTried(Failure):
@@ -65,7 +73,8 @@ def check(network: Network, rpc: Rpc) -> Json:
     trials = Trials(network, rpc)
     commands = [trials.follow, trials.register, trials.change, trials.holdings, trials.lock, trials.leave]
     commands += [trials.pay, trials.raise_fee]
-    report = {trial.__name__: run_trial(trial) for trial in [trials.coin, *commands, trials.psbt, trials.lasting_lock]}
+    extras = [trials.block_share, trials.save_wallet, trials.psbt, trials.lasting_lock]
+    report = {trial.__name__: run_trial(trial) for trial in [trials.coin, *commands, *extras]}
     if trials.last_run:
         report["last_run"] = trials.last_run
 
@@ -142,14 +151,32 @@ class Trials:
         self.lock()
         require_in_sync(self.rpc)
         self.rpc.call("getrawmempool")
+        if "time" not in self.rpc.call("getblockheader", self.rpc.call("getblockhash", 1)):
+            raise Failure("the coin's node does not say when a block was mined")
         with open_store(default_store_path(self.rpc), create=False) as store:
             PayoutHistory(WalletReader(self.rpc), store)
         script = script_of(self.rpc, self.address, "--to")
         if address_of(self.rpc, script) != self.address:
             raise Failure("the coin's node does not turn a reward script back into its address")
         [part] = split_payout(Period("00000000", 0, 0), [Payment(self.address, script, self.amount)], Decimal(0))
-        funded = fund_part(self.rpc, part, list_free_coins(self.network, self.rpc), set(), {})
+        with closing(sqlite3.connect(":memory:")) as ledger:
+            ledger.executescript(SCHEMA)
+            change = {"changeAddress": Payees(self.rpc, ledger).change_address}
+        funded = fund_part(self.rpc, part, list_free_coins(self.network, self.rpc), set(), change)
         return self.try_sending(sign(self.rpc, funded["hex"]))
+
+    def block_share(self) -> str:
+        own_script = script_of(self.rpc, self.address, "--to")
+        coinbase = read_rewards(fetch_block(self.rpc, self.rpc.call("getblockcount")))
+        if own_script not in RewardOwners(self.rpc).select_own([own_script, SAMPLE_BARE_KEY, *coinbase]):
+            raise Failure("the wallet does not say which rewards are its own")
+        return "works"
+
+    def save_wallet(self) -> str:
+        """No copy of the keys is made for a trial."""
+        if "unknown command" in self.rpc.call("help", "backupwallet"):
+            raise Failure("the coin's node has no `backupwallet`")
+        return "not tried: the coin's node has the call, and a trial would copy the wallet's keys"
 
     def raise_fee(self) -> str:
         return try_raising_fee(self.network, self.rpc)

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from .check import PLANNED_NETWORK
-from .coins import NodeAccess, connect, require_same_coin
+from .coins import NodeAccess, ask_address_form, connect, explain_unknown_addresses, require_same_coin
 from .common import Failure, Json, read_text
 from .ledger import describe_origin
 from .network import Network
@@ -38,6 +38,9 @@ def find_node(coin: str, network_source: str | None, access: NodeAccess) -> Json
     rpc = connect(access, network)
     chain = rpc.call("getblockchaininfo")
     require_same_coin(network, rpc)
+    # A network that is made already cannot change its coin.
+    if not network_source and not ask_address_form(rpc):
+        raise Failure(explain_unknown_addresses(rpc))
     if is_syncing(chain):
         raise Failure(f"it is not in sync yet, and has block {chain['blocks']}; wait until it is")
     if network_source:

@@ -2,12 +2,14 @@
 
 import tempfile
 import unittest
+from hashlib import sha256
 from pathlib import Path
 from unittest.mock import patch
 
 from hypernode_wallet.cli import parse_command_line
-from hypernode_wallet.coins import NodeAccess
+from hypernode_wallet.coins import SAMPLE_HASH, SAMPLE_P2PKH, SAMPLE_P2SH, NodeAccess
 from hypernode_wallet.common import Failure
+from hypernode_wallet.encoding import encode_base58
 from hypernode_wallet.ledger import Ledger
 from hypernode_wallet.network import Network
 from hypernode_wallet.payout_commands import fill_in_from_server
@@ -47,11 +49,22 @@ class Defaults(unittest.TestCase):
         self.assertRaisesRegex(Failure, "network serve", self.filled)
 
 
+def write_address(first_byte, checksum=None):
+    content = bytes([first_byte]) + SAMPLE_HASH
+    return encode_base58(content + (checksum or sha256(sha256(content).digest()).digest()[:4]))
+
+
 class FindNode(unittest.TestCase):
     def setUp(self):
         self.node = FakeNode()
         self.enterContext(patch("hypernode_wallet.server.connect", return_value=self.node))
-        self.enterContext(patch("hypernode_wallet.coins.ask_address_form", return_value="48,50,ltc"))
+        self.addresses = {SAMPLE_P2PKH: write_address(48), SAMPLE_P2SH: write_address(50)}
+        self.node.methods["decodescript"] = lambda script: {"address": self.addresses.get(script)}
+
+    def test_coin_whose_addresses_boards_would_misspell_is_refused_only_for_a_new_network(self):
+        self.addresses[SAMPLE_P2PKH] = write_address(48, checksum=b"else")
+        self.assertRaisesRegex(Failure, "without --coin", find_node, "litecoin", None, NodeAccess())
+        find_node("litecoin", str(NETWORK_FILE), NodeAccess())
 
     def test_height_is_given_only_for_the_right_chain(self):
         self.node.mine(count=3)
