@@ -103,10 +103,10 @@ impl Server {
 
         let has_other_contact = options.contact.is_some() && options.contact != read_contact();
         if machine.node.is_some() && has_other_contact {
-            return Err(Failure::usage(
-                "this server has a node already, whose contact stays as it is",
-            )
-            .action("leave out --contact, and change it with `sudo hypernode watch --contact -`"));
+            let message = "this server has a node already, whose contact stays as it is";
+            let advice = "leave out --contact. Change `contact` in /etc/hypernode/hypernode.toml, \
+                          or if that has none, run `sudo hypernode watch --contact -`";
+            return Err(Failure::usage(message).action(advice));
         }
         Ok(Server { network, options, machine, public_key })
     }

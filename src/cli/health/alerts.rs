@@ -26,7 +26,7 @@ pub(crate) fn describe(status: &Status) -> Vec<Finding> {
     let mut findings = vec![match alerts.contact.as_ref().map(why_not_public) {
         None => {
             let text = "nobody would tell you when something is wrong: no contact is set";
-            let advice = "set one on the page, or with `hypernode watch --contact ADDRESS`";
+            let advice = "set one on the page, or with `hypernode watch --contact -`";
             Finding::note(SUBJECT, text).with_action(advice)
         }
         Some(Some(why)) => Finding::note(SUBJECT, format!("{NOBODY_TELLS}: {why}")),

@@ -233,7 +233,7 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
     let Some(contact) = contact else {
         let message = "nobody knows where to write to you";
         return Err(Failure::new(Exit::Configuration, "no_contact", message)
-            .action("set a contact on the page, or with `hypernode watch --contact ADDRESS`"));
+            .action("set a contact on the page, or with `hypernode watch --contact -`"));
     };
 
     let status = api.status()?;

@@ -53,7 +53,7 @@ pub(super) fn find(inputs: &MaintainerInputs<'_>, readers: &[ReaderDocument]) ->
     }
     if status.alerts.as_ref().is_some_and(|it| it.contact.is_none()) {
         let step = "Nobody would tell you of stopped payouts, or of a deep reorganisation. Run \
-                    `hypernode watch --contact ADDRESS`.";
+                    `hypernode watch --contact -`.";
         needs.push(need("no_contact", "This reader sends you no alerts", step));
     }
     needs
