@@ -51,7 +51,7 @@ class Repeating(unittest.TestCase):
         txid = self.pc.register()["transaction"]
         self.assertRaisesRegex(Failure, "waits for a block; .* without --dry-run", self.pc.register, dry_run=True)
         self.pc.evict()
-        psbt, cause = self.pc.folder / "new.psbt", f"{txid} has registered .* has left the mempool; .* without --psbt"
+        psbt, cause = self.pc.folder / "new.psbt", f"{txid} has registered .* is not in the mempool; .* without --psbt"
         self.assertRaisesRegex(Failure, cause, self.pc.register, psbt=psbt)
 
     def test_refusal_to_take_it_again_names_the_way_out_unless_the_node_is_down(self):

@@ -77,6 +77,8 @@ period share_of_blocks period period all_paid period new_wallet server_lost
 period timer final_blocks period timer deep_reorganisation_with_conflict all_paid deep_reorganisation
 period payout_out_of_order period fees_rise new_wallet kill_after_sending payout_out_of_order
 period fees_soar payout_overlapping eviction_for_good timer payout_overlapping
+period period fees_rise two_rounds share_of_blocks period all_paid period payout_out_of_order coins_added \
+payout_out_of_order
 """
 
 # Most troubles matter only between the runs of the timer, and once there is something to pay.

@@ -106,13 +106,24 @@ def check_way_out(world):
         covered = [it.period for it in payments]
         for number in sorted(world.node.with_blocks):
             if number < next_round and not is_excused(world, payee, number):
-                assert any(it.first <= number <= it.last for it in covered), f"{payee[-6:]} lacks round {number}"
+                is_covered = any(it.first <= number <= it.last for it in covered)
+                assert is_covered or is_in_worthless_gap(world, covered, number), f"{payee[-6:]} lacks round {number}"
 
         for it in payments:
             others = [(other.period, other.transaction.amounts[payee]) for other in payments if other is not it]
             given = sum(share_in(coins, rounds, it.period) for rounds, coins in others + gifts)
             part = min(list_parts(world, payee, it))
             assert it.transaction.amounts[payee] + given >= part - SLACK, f"{payee[-6:]} is short"
+
+
+def is_in_worthless_gap(world, covered, number):
+    """Rounds between two payouts cannot be joined with later ones. Without block rewards, nothing is owed for them."""
+    later = [period for period in covered if period.first > number]
+    if not later:
+        return False
+    first = max((period.last + 1 for period in covered if period.last < number), default=0)
+    last = min(period.first - 1 for period in later)
+    return not world.work_out_rate(replace(later[0], first=first, last=last))
 
 
 def is_excused(world, payee, number):
