@@ -2,7 +2,8 @@
 
 A node has a single wallet. The treasury's node opens another of the treasury's wallet files by a restart, as its
 maintainer would. The miner and the holders have nodes of their own. The test carries blocks and transactions between
-the nodes, since peers would undo an eviction, and each block would have to be waited for.
+the nodes, since peers would undo an eviction. Those two get their blocks only when they are asked something: the
+members need a block in each second, and three nodes on a busy machine take longer.
 """
 
 import shutil
@@ -26,6 +27,8 @@ FILLERS, FILLER_OUTPUTS, FILLER_FEE = 12, 2900, Decimal(2)
 class DogecoinNode(QuickNode):
     name = "dogecoin"
     node_options = MAIN_CHAIN_RULES
+    # How many blocks the test has handed to it.
+    block_count = 0
 
     def start_node(self, *options):
         self.debug_log.unlink(missing_ok=True)
@@ -55,7 +58,7 @@ class TreasuryDogecoin(DogecoinNode, TreasuryCoin):
         self.other_nodes = {}
         self.treasury_wallets = ["treasury"]
         self.open_wallet = "treasury"
-        # The bytes of each block, for a node that starts later.
+        # The bytes of each block, for the other nodes.
         self.submitted = []
         super().__init__(network)
 
@@ -77,7 +80,14 @@ class TreasuryDogecoin(DogecoinNode, TreasuryCoin):
         if wallet in self.treasury_wallets:
             self.load_wallet(wallet)
             return self
-        return self.other_nodes[wallet] if wallet else self
+        if not wallet:
+            return self
+
+        node = self.other_nodes[wallet]
+        for raw in self.submitted[node.block_count :]:
+            assert node.call("submitblock", raw) in (None, "inconclusive")
+        node.block_count = len(self.submitted)
+        return node
 
     def url_of(self, wallet):
         return f"127.0.0.1:{self.node_of(wallet).rpc_port}"
@@ -88,11 +98,18 @@ class TreasuryDogecoin(DogecoinNode, TreasuryCoin):
     def submit_block(self, raw):
         super().submit_block(raw)
         self.submitted.append(raw)
-        for node in self.other_nodes.values():
-            assert node.call("submitblock", raw) in (None, "inconclusive")
+
+    def command(self, name, *words, wallet="miner"):
+        """These need no wallet, and `follow` needs each block at once."""
+        if name in ("follow", "answer"):
+            wallet = None
+        return super().command(name, *words, wallet=wallet)
 
     def ask(self, *words, wallet="miner", **options):
         """What a command has sent reaches the treasury's node, whose mempool the blocks take."""
+        if words[0] == "follow":
+            return super().ask(*words, **options)
+
         before = self.call("getrawmempool", wallet=wallet)
         result = super().ask(*words, wallet=wallet, **options)
         for txid in set(self.call("getrawmempool", wallet=wallet)).difference(before):
@@ -112,8 +129,6 @@ class TreasuryDogecoin(DogecoinNode, TreasuryCoin):
         node = DogecoinNode(self.network, self.directory / f"coin-{name}", rpc_port)
         node.directory.mkdir()
         self.start_with_new_wallet(node)
-        for raw in self.submitted:
-            assert node.call("submitblock", raw) in (None, "inconclusive")
         self.other_nodes[name] = node
         return name
 
