@@ -93,6 +93,10 @@ def find_collateral(network: Network, wallet: Rpc, coin: CoinId) -> Collateral |
 def continue_attempts(options: HolderOptions, network: Network, attempts: list[Sent], payer: Rpc) -> Json | None:
     """Sends an unmined attempt again, or has `payer` raise its fee. Returns None if a new transaction is to be made,
     which must share a coin with each of them."""
+    if options.fees.may_raise and not attempts:
+        problem = "no such transaction waits for a block, so there is no fee to raise"
+        raise Failure(f"{problem}; `holdings` says what is mined. For a new transaction, leave out --raise-fee")
+
     newest_first = [it for it in reversed(attempts) if not it.is_abandoned]
     mempool = payer.call("getrawmempool") if newest_first else []
     # One in the mempool has replaced the others. A wallet's times are whole seconds, and may not show that.

@@ -20,6 +20,8 @@ def leave(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
 
     with open_wallets(rpc, options.vault) as wallets, relocking(network, wallets.own):
         if not node:
+            if options.fees.may_raise:
+                raise Failure("--raise-fee is for a transaction that ends a registration; name its node")
             return move(options, network, wallets.own, find_strays(network, wallets))
 
         leaving = [it for it in find_sent(network, *wallets.both) if it.is_leaving]

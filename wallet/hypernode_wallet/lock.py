@@ -33,7 +33,7 @@ class Lock(StrEnum):
     # The coin's node runs `relock` only after a block.
     AFTER_BLOCK = "open from each start until the first block after the sync"
     UNTIL_RESTART = "until the wallet stops"
-    NONE = "none"
+    NOT_SEEN = "not seen"
 
     @property
     def lasts(self) -> bool:
@@ -79,8 +79,8 @@ def lock(network: Network, rpc: Rpc, *, lock_at_start: bool) -> Json:
     protection = None
     if nodes or lock_at_start or lag:
         protection = protect(network, rpc, Consent.of(lock_at_start=lock_at_start))
-    if protection and protection.lock == Lock.NONE:
-        raise Failure("the collaterals are not locked")
+    if protection and protection.lock == Lock.NOT_SEEN:
+        raise Failure("the collaterals were not seen locked")
 
     if lag:
         advice = "run this again when it has caught up, and pay nothing from this wallet until then"
@@ -100,7 +100,7 @@ def protect(network: Network, wallet: Rpc, consent: Consent) -> Protection:
         return arrange(network, wallet, consent)
     except Failure as failure:
         log(f"warning: {failure}. {LOCK_BY_HAND}")
-        return Protection(Lock.NONE)
+        return Protection(Lock.NOT_SEEN)
 
 
 def lock_and_label(network: Network, wallet: Rpc) -> None:
@@ -216,7 +216,7 @@ def protect_new_collateral(
     if options.psbt:
         log("A wallet can lock only a coin that it has seen. So run `lock` once the transaction is broadcast.")
         return {}
-    return {"lock": protection.lock if is_locked else Lock.NONE}
+    return {"lock": protection.lock if is_locked else Lock.NOT_SEEN}
 
 
 @contextmanager

@@ -180,14 +180,14 @@ class LateCollateral(LockTest):
 
     def test_one_that_never_shows_is_not_called_locked(self) -> None:
         self.pc.stores_locks, self.pc.held_back = True, []
-        self.assertEqual(self.pc.register()["lock"], Lock.NONE)
+        self.assertEqual(self.pc.register()["lock"], Lock.NOT_SEEN)
         self.assertIn("Run `lock` before you pay", self.pc.said.getvalue())
 
     def test_lock_that_the_wallet_ignores_is_not_reported(self) -> None:
         self.pc.ignores_locks = True
-        self.assertEqual(self.pc.register(lock_at_start=True)["lock"], Lock.NONE)
-        self.assertEqual(self.pc.holdings()["lock"], Lock.NONE)
-        self.assertRaisesRegex(Failure, "not locked", self.lock)
+        self.assertEqual(self.pc.register(lock_at_start=True)["lock"], Lock.NOT_SEEN)
+        self.assertEqual(self.pc.holdings()["lock"], Lock.NOT_SEEN)
+        self.assertRaisesRegex(Failure, "not seen locked", self.lock)
 
     def test_next_block_locks_it_and_opens_no_wallet(self) -> None:
         self.pc.add_wallet("second")
