@@ -16,7 +16,7 @@ from .blocks import fetch_block
 from .coins import KNOWN_COINS, ask_address_form, explain_unknown_addresses, require_same_coin
 from .collateral import find_collaterals, list_free_coins, lock_coins
 from .common import Failure, Json
-from .fees import try_raising_fee
+from .fees import Fees, try_raising_fee
 from .follow import try_following
 from .holder_options import HolderOptions
 from .holding import Holding, price_holding
@@ -65,12 +65,12 @@ class CheckFailure(Failure):
         self.report = report
 
 
-def check(network: Network, rpc: Rpc) -> Json:
+def check(network: Network, rpc: Rpc, fees: Fees) -> Json:
     """Try every call on the coin's node, and say what will not work. Nothing is spent."""
     # A wrong address or login is said once, and not for each trial.
     rpc.call("getblockhash", 0)
     require_same_coin(network, rpc)
-    trials = Trials(network, rpc)
+    trials = Trials(network, rpc, fees)
     commands = [trials.follow, trials.register, trials.change, trials.holdings, trials.lock, trials.leave]
     commands += [trials.pay, trials.raise_fee]
     extras = [trials.block_share, trials.save_wallet, trials.psbt, trials.lasting_lock]
@@ -91,7 +91,9 @@ def run_trial(trial: Callable[[], str]) -> str:
         return f"not tried: {failure}"
     except (Failure, OSError) as failure:
         if isinstance(failure, RpcFailure) and failure.code in (RPC_WALLET_NOT_FOUND, RPC_WALLET_NOT_SPECIFIED):
-            return "not tried: load a wallet in the coin's node, and name it with --wallet"
+            return "not tried: name a wallet with --wallet; the node's `listwallets` shows those that are loaded"
+        if "Fee estimation failed" in str(failure):
+            return "not tried: the coin's node cannot estimate a fee yet; name one with --fee-rate"
         return f"will not work: {failure}"
     except (LookupError, TypeError) as error:
         return f"will not work: an answer of the coin's node has an unknown form ({error!r})"
@@ -100,8 +102,9 @@ def run_trial(trial: Callable[[], str]) -> str:
 class Trials:
     """Each trial returns its verdict, or raises the failure that the command would meet."""
 
-    def __init__(self, network: Network, rpc: Rpc) -> None:
+    def __init__(self, network: Network, rpc: Rpc, fees: Fees | None = None) -> None:
         self.network = network
+        self.fees = fees or Fees()
         self.rpc = rpc
         # What the coin's node last did with our lines in its .conf, if it has any.
         self.last_run: str | None = None
@@ -161,8 +164,8 @@ class Trials:
         [part] = split_payout(Period("00000000", 0, 0), [Payment(self.address, script, self.amount)], Decimal(0))
         with closing(sqlite3.connect(":memory:")) as ledger:
             ledger.executescript(SCHEMA)
-            change = {"changeAddress": Payees(self.rpc, ledger).change_address}
-        funded = fund_part(self.rpc, part, list_free_coins(self.network, self.rpc), set(), change)
+            options = {"changeAddress": Payees(self.rpc, ledger).change_address, **self.fees.funding_options}
+        funded = fund_part(self.rpc, part, list_free_coins(self.network, self.rpc), set(), options)
         return self.try_sending(sign(self.rpc, funded["hex"]))
 
     def block_share(self) -> str:
@@ -234,6 +237,7 @@ class Trials:
 
     def fund_registration(self) -> str:
         options = {"changePosition": 2, "includeWatching": not has_keys(self.rpc), **ask_for_final_inputs(self.rpc)}
+        options |= self.fees.funding_options
         return str(fund(self.rpc, [], {self.address: self.amount, "data": self.payload}, options)["hex"])
 
     @contextmanager
@@ -253,7 +257,7 @@ class Trials:
         amount = self.spare_coin["amount"]
         holding = Holding(self.rpc, [], {(self.spare_coin["txid"], self.spare_coin["vout"]): amount})
         with self.locking_spare_coin():
-            fee = price_holding(HolderOptions(""), self.rpc, holding, {self.address: amount} | data)
+            fee = price_holding(HolderOptions("", self.fees), self.rpc, holding, {self.address: amount} | data)
             outputs = {self.address: amount - fee} | data
             unsigned = self.rpc.call("createrawtransaction", refuse_replacement(holding.inputs), outputs)
             return self.try_sending(sign(self.rpc, unsigned))

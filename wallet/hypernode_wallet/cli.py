@@ -88,7 +88,7 @@ def run_on_bitcoin(given: argparse.Namespace, network: Network, rpc: Rpc) -> Jso
         case "follow":
             return follow(network, rpc, given.ledger, once=given.once)
         case "check":
-            return check(network, rpc)
+            return check(network, rpc, read_fees(given, may_raise=False))
     raise AssertionError(f"nothing runs the command {given.command}")
 
 

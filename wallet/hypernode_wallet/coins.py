@@ -9,7 +9,7 @@ from pathlib import Path
 
 from .coin_conf import RPC_PORTS, Conf, is_conf
 from .common import Failure
-from .encoding import decode_base58, encode_segwit_address, has_usual_checksum
+from .encoding import decode_base58, encode_address, encode_segwit_address
 from .network import Network
 from .rpc import Rpc
 from .wallet import address_of
@@ -37,6 +37,15 @@ SAMPLE_HASH = b"\x11" * 20
 SAMPLE_P2PKH = f"76a914{SAMPLE_HASH.hex()}88ac"
 SAMPLE_P2SH = f"a914{SAMPLE_HASH.hex()}87"
 SAMPLE_SEGWIT = f"0014{SAMPLE_HASH.hex()}"
+
+
+@dataclass(frozen=True)
+class AddressForm:
+    """The first byte of two kinds of addresses, and the prefix of the third. That is empty on a coin without it."""
+
+    p2pkh: int
+    p2sh: int
+    prefix: str
 
 
 @dataclass(frozen=True)
@@ -114,7 +123,7 @@ def read_first_byte(sample_address: str | None) -> int | None:
         decoded = decode_base58(sample_address or "")
     except ValueError:
         return None
-    return decoded[0] if decoded[1:-4] == SAMPLE_HASH and has_usual_checksum(decoded) else None
+    return decoded[0] if sample_address == encode_address(decoded[:1] + SAMPLE_HASH) else None
 
 
 def explain_unknown_addresses(rpc: Rpc) -> str:
@@ -123,14 +132,36 @@ def explain_unknown_addresses(rpc: Rpc) -> str:
 
 
 def require_same_coin(network: Network, rpc: Rpc) -> None:
-    """Compares only the first byte of P2PKH addresses, since the other kinds differ between releases of one coin."""
     if not network.coin:
         return
     expected = KNOWN_COINS[network.coin].address_form if network.coin in KNOWN_COINS else network.coin
-    sample = address_of(rpc, SAMPLE_P2PKH) or ""
+    found = ask_address_form(rpc)
     with suppress(IndexError, ValueError):
-        if decode_base58(sample)[0] == int(expected.split(",")[0]):
+        if is_same_coin(rpc, split_form(expected), found):
             return
 
-    problem = f"the network's coin is {network.coin}, but this node's is {ask_address_form(rpc) or 'another'}"
+    problem = f"the network's coin is {network.coin}, but this node's is {found or 'another'}"
     raise Failure(f"the coin's node runs another chain: {problem}; check --rpc")
+
+
+def split_form(form: str) -> AddressForm:
+    p2pkh, p2sh, *prefix = form.split(",")
+    return AddressForm(int(p2pkh), int(p2sh), "".join(prefix).strip())
+
+
+def is_same_coin(rpc: Rpc, expected: AddressForm, found_form: str | None) -> bool:
+    """Many coins share their first kind of address, and a coin's releases may differ in one of the other two."""
+    if not found_form:
+        return decode_base58(address_of(rpc, SAMPLE_P2PKH) or "")[0] == expected.p2pkh
+
+    found = split_form(found_form)
+    if found.p2pkh != expected.p2pkh:
+        return False
+    if found.p2sh == expected.p2sh:
+        return True
+    if found.prefix and expected.prefix:
+        return found.prefix == expected.prefix
+
+    # A coin that has changed its P2SH addresses still takes the old ones.
+    old_address = encode_address(bytes([expected.p2sh]) + SAMPLE_HASH)
+    return bool(rpc.call("validateaddress", old_address).get("isvalid"))

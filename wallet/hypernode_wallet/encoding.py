@@ -20,9 +20,9 @@ def decode_base58(text: str) -> bytes:
     return bytes(len(text) - len(text.lstrip("1"))) + number.to_bytes((number.bit_length() + 7) // 8)
 
 
-def has_usual_checksum(decoded: bytes) -> bool:
-    """Whether a decoded address ends as Bitcoin's do. Groestlcoin has a hash of its own."""
-    return hashlib.sha256(hashlib.sha256(decoded[:-4]).digest()).digest()[:4] == decoded[-4:]
+def encode_address(content: bytes) -> str:
+    """With Bitcoin's checksum. Groestlcoin has a hash of its own."""
+    return encode_base58(content + hashlib.sha256(hashlib.sha256(content).digest()).digest()[:4])
 
 
 def encode_segwit_address(prefix: str, program: bytes) -> str:

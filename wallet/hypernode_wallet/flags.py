@@ -6,7 +6,7 @@ from pathlib import Path
 
 from .change import change
 from .check import check
-from .common_flags import add_coin_flags, add_fee_flags
+from .common_flags import add_coin_flags, add_fee_flags, add_rate_flag
 from .follow import follow
 from .holdings import holdings
 from .leave import leave
@@ -38,7 +38,7 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
 
     add_follow_flags(add_command(follow))
     add_payout_commands(add_command)
-    add_coin_flags(add_command(check), needs_network=False)
+    add_check_flags(add_command(check))
 
 
 # A holder's commands
@@ -83,13 +83,19 @@ def add_leave_flags(command: argparse.ArgumentParser) -> None:
     command.add_argument("node", type=str.strip, nargs="?", default="", help=meaning)
 
 
-# The follower
+# The follower, and the check of a coin
 
 
 def add_follow_flags(command: argparse.ArgumentParser) -> None:
     add_coin_flags(command)
     command.add_argument("--ledger", type=Path, required=True, help="the ledger file")
     command.add_argument("--once", action="store_true", help="end when the ledger has caught up")
+
+
+def add_check_flags(command: argparse.ArgumentParser) -> None:
+    add_coin_flags(command, needs_network=False)
+    add_rate_flag(command)
+    command.set_defaults(max_fee=None)
 
 
 # Flags that several commands have

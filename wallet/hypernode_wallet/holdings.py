@@ -13,18 +13,21 @@ from .registration import Node
 from .rpc import Rpc
 from .sync import require_in_sync
 from .vault import Wallets, advise_on_other_vaults, open_wallets
-from .wallet import address_of, name_of
+from .wallet import address_of, name_of, outpoint_of
 
 
 def holdings(network: Network, rpc: Rpc, vault: str | None, *, lock_at_start: bool, as_json: bool) -> Json:
     """List your collaterals, registrations and unmined transactions. It locks the collaterals, and sends nothing."""
     require_same_coin(network, rpc)
     require_in_sync(rpc)
+    locked_before = rpc.call("listlockunspent")
     with open_wallets(rpc, vault) as wallets:
         held = locate_collaterals(network, wallets)
         rows = []
         for collateral, wallet in held.items():
             place = describe_place(wallets, collateral, wallet)
+            if wallet is wallets.own and outpoint_of(collateral.coin) not in locked_before:
+                log(f"warning: the collateral of {collateral.node} had no lock, so a payment could have spent it")
             rows.append(make_row("collateral", collateral.node, collateral.txid, collateral.amount, place))
 
         alive = (it for it in find_sent(network, *wallets.both) if not it.is_abandoned)
@@ -52,7 +55,8 @@ def holdings(network: Network, rpc: Rpc, vault: str | None, *, lock_at_start: bo
 def describe_place(wallets: Wallets, collateral: Collateral, wallet: Rpc | None) -> str:
     if not wallet:
         return f"on {address_of(wallets.own, collateral.script)}, in no wallet that is loaded here"
-    place = f"in the wallet {name_of(wallet)!r}"
+    name = name_of(wallet)
+    place = f"in the wallet {name!r}" if name else "in the default wallet"
     if wallet is wallets.vault:
         return f"{place}, which the backup of yours does not cover; `change` or `leave` brings it into yours"
     return place

@@ -162,7 +162,7 @@ def agrees(lines: StartLock, consent: Consent, *, is_dry_run: bool) -> bool:
 
 
 def describe_timing(lines: StartLock) -> str:
-    return "at each start" if Key.START in lines.keys else "after each block"
+    return "at each start, and open the wallet for that" if Key.START in lines.keys else "after each block"
 
 
 def read_consent(options: HolderOptions) -> Consent:

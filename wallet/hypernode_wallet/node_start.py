@@ -14,6 +14,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from .coin_conf import Conf, is_conf
+from .coin_process import CoinProcess
 from .common import Failure, read_text
 from .rpc import Rpc
 
@@ -83,6 +84,10 @@ def each_possible_log(rpc: Rpc, chain: str) -> Iterator[Path]:
         yield Conf.read(rpc.cookie.absolute(), chain).chain_folder / LOG_FILE
     else:
         yield rpc.cookie.absolute().with_name(LOG_FILE)
+
+    # An older node whose login is on its command line leaves no other clue.
+    with suppress(Failure, OSError):
+        yield CoinProcess.find(rpc).data_folder / LOG_FILE
 
 
 def is_log_of(rpc: Rpc, log_file: Path) -> bool:

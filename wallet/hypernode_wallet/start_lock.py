@@ -103,6 +103,8 @@ class StartLock:
         Without a network, it only mends what is there.
         """
         self.require_possible()
+        if self.is_set_up and not self.jobs_file.exists():
+            log(f"{self.jobs_file} was lost. Run `holdings` for each wallet with a collateral, which lists it again.")
         try:
             if network:
                 job = Job(network, self.rpc.url.netloc, str(self.rpc.cookie.absolute()), name_of(self.rpc))
@@ -135,6 +137,8 @@ class StartLock:
         text = read_text(source)
         if not self.tool_file.exists() or read_text(self.tool_file) != text:
             write_text(self.tool_file, text)
+            if self.is_set_up:
+                log(f"{self.tool_file} was missing, damaged or of another release, and is now a copy of this tool.")
 
     def try_command(self, command: str) -> None:
         begun_at = time.time()
@@ -177,7 +181,9 @@ class StartLock:
         runs = [run for run in self.read_trace().values() if run.occasion != Occasion.TRIAL]
         if not runs:
             return "none by the coin's node yet"
-        return max(runs, key=lambda run: run.time).describe()
+        last = max(runs, key=lambda run: run.time)
+        is_old = last.time < (self.node.logged.time or 0)
+        return f"none since the node's start. Before: {last.describe()}" if is_old else last.describe()
 
     def require_obeyed(self) -> None:
         """Fails if the node should have run our line since its start, and has not. A sandbox can cause that."""
@@ -237,7 +243,8 @@ def find_hindrance(node: NodeStart, key: Key) -> str | None:
 def join_command(words: list[str]) -> str:
     for word in words:
         if re.search('[#&"%]', word) or not word.isprintable():
-            raise Failure(f"the coin's .conf cannot hold the path {word!r}, which has one of the characters # & \" %")
+            problem = f"the coin's .conf cannot hold {word!r}, which has one of the characters # & \" %"
+            raise Failure(f"{problem}; rename that folder, and run `lock`")
     if sys.platform == "win32":
         # Without `call`, the shell of Windows would drop the first and the last quote.
         return "call " + " ".join(f'"{word}"' for word in words)

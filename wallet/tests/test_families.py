@@ -2,13 +2,15 @@
 
 import time
 import unittest
+from dataclasses import replace
 from unittest.mock import Mock
 
 from hypernode_wallet.blocks import fetch_block
 from hypernode_wallet.check import Trials
-from hypernode_wallet.coins import SAMPLE_P2PKH, SAMPLE_P2SH, SAMPLE_SEGWIT
+from hypernode_wallet.coins import SAMPLE_HASH, SAMPLE_P2PKH, SAMPLE_P2SH, SAMPLE_SEGWIT, require_same_coin
 from hypernode_wallet.collateral import find_collaterals, lock_collaterals
 from hypernode_wallet.common import Failure
+from hypernode_wallet.encoding import encode_address, encode_segwit_address
 from hypernode_wallet.registration import Node, encode_payload
 from hypernode_wallet.rpc import Unavailable
 from hypernode_wallet.sync import is_syncing
@@ -82,6 +84,20 @@ class Families(unittest.TestCase):
         # Groestlcoin has another checksum, and Bitcoin Cash another form.
         for addresses in (p2pkh[:-1] + "J", p2sh, segwit), (p2pkh, p2sh, segwit[:-1] + "q"), ("bitcoincash:q",) * 3:
             self.assertRegex(ask(*addresses), "^none: .* without --coin")
+
+    def test_coin_that_shares_only_its_first_kind_of_address_is_another(self):
+        def write(first_byte):
+            return encode_address(bytes([first_byte]) + SAMPLE_HASH)
+
+        written = {SAMPLE_P2PKH: write(48), SAMPLE_P2SH: write(50)}
+        written[SAMPLE_SEGWIT] = encode_segwit_address("ltc", SAMPLE_HASH)
+        self.node.methods["decodescript"] = lambda script: {"address": written[script]}
+        self.node.methods["validateaddress"] = lambda address: {"isvalid": address in (write(5), write(50))}
+
+        for coin in "litecoin", "48,50", "48,5", "48, 5, ltc":
+            require_same_coin(replace(NEW_FORM, coin=coin), self.node)
+        for coin in "48,22", "48,5,other", "30,50,ltc":
+            self.assertRaisesRegex(Failure, "another chain", require_same_coin, replace(NEW_FORM, coin=coin), self.node)
 
     def test_check_uses_a_watched_coin_only_in_a_wallet_without_keys(self):
         self.coins = [{"txid": TXID, "vout": it, "amount": it, "spendable": it == 2} for it in (2, 3)]

@@ -290,7 +290,7 @@ class Trace(LockTest):
         self.pc.shell_problem = "its sandbox has no Python"
         self.pc.restart()
         self.assertEqual(self.pc.holdings()["lock"], Lock.UNTIL_RESTART)
-        self.assertIn("has not run its `startupnotify`", self.pc.said.getvalue())
+        self.assertRegex(self.pc.said.getvalue(), "(?s)had no lock.*has not run its `startupnotify`")
         self.assert_locked()
 
     def test_run_that_has_failed_is_shown_and_not_promised(self) -> None:

@@ -2,14 +2,13 @@
 
 import tempfile
 import unittest
-from hashlib import sha256
 from pathlib import Path
 from unittest.mock import patch
 
 from hypernode_wallet.cli import parse_command_line
 from hypernode_wallet.coins import SAMPLE_HASH, SAMPLE_P2PKH, SAMPLE_P2SH, NodeAccess
 from hypernode_wallet.common import Failure
-from hypernode_wallet.encoding import encode_base58
+from hypernode_wallet.encoding import encode_address, encode_base58
 from hypernode_wallet.ledger import Ledger
 from hypernode_wallet.network import Network
 from hypernode_wallet.payout_commands import fill_in_from_server
@@ -49,9 +48,8 @@ class Defaults(unittest.TestCase):
         self.assertRaisesRegex(Failure, "network serve", self.filled)
 
 
-def write_address(first_byte, checksum=None):
-    content = bytes([first_byte]) + SAMPLE_HASH
-    return encode_base58(content + (checksum or sha256(sha256(content).digest()).digest()[:4]))
+def write_address(first_byte):
+    return encode_address(bytes([first_byte]) + SAMPLE_HASH)
 
 
 class FindNode(unittest.TestCase):
@@ -62,7 +60,7 @@ class FindNode(unittest.TestCase):
         self.node.methods["decodescript"] = lambda script: {"address": self.addresses.get(script)}
 
     def test_coin_whose_addresses_boards_would_misspell_is_refused_only_for_a_new_network(self):
-        self.addresses[SAMPLE_P2PKH] = write_address(48, checksum=b"else")
+        self.addresses[SAMPLE_P2PKH] = encode_base58(bytes([48]) + SAMPLE_HASH + b"else")
         self.assertRaisesRegex(Failure, "without --coin", find_node, "litecoin", None, NodeAccess())
         find_node("litecoin", str(NETWORK_FILE), NodeAccess())
 
