@@ -34,7 +34,9 @@ FIRST_REWARD, WEIGHTS = Decimal("0.01"), [1, 2, 3]
 FIRST_HEIGHT = 160
 # The median time is that of the fifth block back.
 MEDIAN_LAG = 5
-# A payout takes the lag of the median time, a block for the merges, and six for itself.
+# The sum of a week is read when its next block has this many above it.
+FINALITY_LAG = 5
+# A payout takes those two lags, a block for the merges, and six for itself.
 HOURS_TO_PAY_MAX = 24
 
 
@@ -113,7 +115,7 @@ def run_timer(coin, plan, weights):
 
 def live_through_week(coin, plan, weights, week):
     end = (week + 1) * WEEK_ROUNDS
-    coin.pass_hours(end + MEDIAN_LAG - coin.present_round)
+    coin.pass_hours(end + MEDIAN_LAG + FINALITY_LAG - coin.present_round)
     while (result := run_timer(coin, plan, weights)) != {"next_round": end}:
         assert coin.present_round < end + HOURS_TO_PAY_MAX, f"week {week} is not paid in time"
         coin.pass_hours(6 if result.get("state") == "sent" else 1)
