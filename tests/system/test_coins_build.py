@@ -38,7 +38,7 @@ def test_owner_of_a_monitor_is_told_once_and_gets_it_back_with_the_release(netwo
         world.clock.finish(machine.reboot())
     assert "full build" in world.clock.finish(anna.execute("hypernode", "monitor", "list"))[1]
 
-    # A board of the release ignores a notice, and goes on earning.
+    # A board of the release shows a notice of updated readers, and goes on earning.
     shares = lazy.get("/v1/masternode")["shares"]["week"]["shares"]
     for reader in readers[:2]:
         reader.say("notice", "post", "The coin forks on Monday.")
@@ -48,7 +48,7 @@ def test_owner_of_a_monitor_is_told_once_and_gets_it_back_with_the_release(netwo
     world.clock.run_until(world.clock.now + HOUR)
 
     assert told("have stopped") == ["anna"]
-    assert told("forks on Monday") == ["anna", "one", "two"]
+    assert told("forks on Monday") == ["anna", "lazy", "one", "three", "two"]
     assert [it.get("/v1/status")["health"] for it in (anna, lazy)] == ["healthy"] * 2
     assert lazy.get("/v1/masternode")["shares"]["week"]["shares"] >= shares + 3
 

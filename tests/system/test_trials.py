@@ -28,11 +28,10 @@ def launch_coin(world, package, *, has_timers=False):
     return launch
 
 
-def test_holders_keep_this_version_and_are_asked_once_for_a_new_contact(network):
+def test_updater_of_the_release_keeps_this_version_and_nobody_is_alerted(network):
     world = World(network, int(time.time()) + MINUTE)
     old, new = world.make_package(released_program()), world.make_package(network.program)
     world.publish(old)
-    # With two readers, each holder's third watcher is another holder.
     readers = [world.add_server(name, old) for name in FOUNDERS[:2]]
     holders = [world.add_board(name, old) for name in ("anna", "ben", "cleo")]
     for machine in readers + holders:
@@ -41,7 +40,7 @@ def test_holders_keep_this_version_and_are_asked_once_for_a_new_contact(network)
     for holder in holders:
         launch.join(holder, 1)
     world.clock.run_until(launch.start_of(7))
-    assert [len(it.get("/v1/watch")["watchers"]) for it in holders] == [3] * 3
+    assert [len(it.get("/v1/watch")["watchers"]) for it in holders] == [2] * 3
 
     world.publish(new)
     for machine in readers + holders:
@@ -52,10 +51,8 @@ def test_holders_keep_this_version_and_are_asked_once_for_a_new_contact(network)
     world.clock.run_until(world.clock.now + HOUR)
 
     assert [len(it.get("/v1/watch")["watchers"]) for it in holders] == [2] * 3
-    assert sorted(it.owner for it in network.ntfy.messages) == sorted(it.name for it in readers + holders)
-    assert all("has given your contact to other holders" in it.text for it in network.ntfy.messages)
+    assert network.ntfy.messages == []
 
-    # The database has a new kind of row, which must not keep a board from going back.
     code, said = world.clock.finish(holders[0].execute("dpkg", "--install", old))
     assert code == 0, said
     world.clock.run_until(world.clock.now + HOUR)
