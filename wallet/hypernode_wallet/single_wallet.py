@@ -72,7 +72,7 @@ def exchange(node: Rpc, process: CoinProcess, wallet: Path, aside: Path, draft: 
         # This replaces the copy of the backup, unless the node has moved that away as damaged.
         aside.replace(wallet)
     outcome = "it runs with its own again" if start(node, process) else "it has its own again, but you must start it"
-    cause = "the backup may be damaged, or older than a pruned node's blocks. Its debug.log says which"
+    cause = "the backup may be damaged, of another coin, or older than a pruned node's blocks. Its debug.log says which"
     raise Failure(f"the coin's node does not start with this wallet, and {outcome}; {cause}")
 
 

@@ -25,8 +25,8 @@ HERE = Path(__file__).resolve().parent
 REPOSITORY = HERE.parents[2]
 WALLET = "wallet"
 FILES = """announcer attempts bismuth_payer bitcoin_history bitcoin_payer bitcoin_upkeep block_rewards change collateral
-fees holding leave merging owed pay payees payer payout_funding payout_history plan questions receipts reckoner register
-reserve timer wallet"""
+fees holding leave mempool merging owed pay payees payer payout_funding payout_history plan questions receipts reckoner
+register reserve reward_owners timer wallet"""
 CONFIGURATION = """[tool.mutmut]
 source_paths = ["."]
 disable_mutation_types = ["string.wrap", "string.lower", "string.upper"]
