@@ -23,6 +23,7 @@ use tools::suggest::suggest;
 mod chain;
 mod command_line;
 mod fallback;
+mod freshness;
 pub(crate) mod health;
 mod input;
 pub mod maintain;
@@ -156,6 +157,7 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
 
             let outcome =
                 migrate::refuse_old_files(&line).and_then(|()| command(&global, &mut out));
+            let outcome = freshness::add_caveat(outcome, &line.command_words(), &global, &mut out);
             let outcome = outcome.map_err(|failure| fallback::point_to_devnet(failure, &line));
             let config = global.config().filter(|_| global.api.is_none());
             let outcome = outcome.map_err(|failure| fallback::name_start_command(failure, config));

@@ -1,7 +1,7 @@
 //! The commands of the group "Members". They show who is a member, when each was out and what each
 //! has earned, and cast votes.
 //!
-//! May import: `health`.
+//! May import: `freshness`, `health`.
 
 pub(super) mod command;
 pub(super) mod notice;

@@ -417,7 +417,7 @@ fn warn_of_missing_setup(all: &MonitorsDocument, expects_prober: bool) {
     if !all.has_contact {
         print_stderr(
             "no contact is set, so no alert reaches you: set one on the page, or with \
-             `hypernode watch --contact ADDRESS`",
+             `hypernode watch --contact -`",
         );
     }
 }

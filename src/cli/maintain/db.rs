@@ -373,6 +373,14 @@ impl Export {
         let node = Node::read(global.config())?;
         // The private part is tied to this node's key: an import takes it only with the same key.
         let owner = if self.private { node.key()? } else { None };
+        if self.private && owner.is_none() {
+            let message = format!(
+                "--private needs the key, and there is no {}",
+                escape_path(&node.config.key)
+            );
+            return Err(Failure::new(Exit::Missing, "file_missing", message)
+                .action("put the key back, or leave out --private"));
+        }
 
         let Some(path) = path else {
             let done = node.with_database_snapshot("standard output", |database, source| {

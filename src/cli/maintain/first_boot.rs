@@ -31,6 +31,9 @@ pub(crate) struct FirstBoot {
 
 impl FirstBoot {
     pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        if self.join && self.check {
+            return Err(Failure::usage("--check and --join exclude each other"));
+        }
         if self.join {
             return join::run(&self.file, |text| out.text(text));
         }

@@ -42,6 +42,10 @@ impl Repair {
                 "backup and download need --file, and no other repair takes it",
             ));
         }
+        if self.yes && self.way.is_none() {
+            return Err(Failure::usage("--yes confirms a repair, and none is named")
+                .action("`hypernode repair` lists them"));
+        }
         let config = rescue::main_file(global.config()).ok_or_else(|| {
             Failure::new(Exit::Missing, "file_missing", "there is no node here")
                 .action("name its directory with --config")

@@ -213,6 +213,16 @@ impl Members {
             ));
         }
 
+        if let Some(member) = &self.member {
+            if self.vote.is_some() {
+                return Err(Failure::usage(format!("{member:?} stands before the command"))
+                    .action("name the member after it, as in `hypernode members drop NAME`"));
+            }
+            if self.watch {
+                return Err(Failure::usage("--watch is for the list, not for one member"));
+            }
+        }
+
         if self.hosts {
             if self.watch || global.json || self.member.is_some() || self.vote.is_some() {
                 return Err(Failure::usage(
@@ -269,6 +279,9 @@ impl Members {
             }
             Vote::Void(Void { no, member }) => (WantedDecision::Void { member }, no),
             Vote::Unvoid(Unvoid { no, member }) => (WantedDecision::Unvoid { member }, no),
+            Vote::Upgrade(Upgrade { no: true, force: true }) => {
+                return Err(Failure::usage("--no and --force exclude each other"));
+            }
             Vote::Upgrade(Upgrade { no, force }) => return ballot.upgrade(force, !no, out),
         };
 

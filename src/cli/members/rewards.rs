@@ -318,10 +318,48 @@ impl Rewards {
             ),
         ];
 
-        mistakes
-            .iter()
-            .find(|(is_made, _)| *is_made)
-            .map_or(Ok(()), |(_, why)| Err(Failure::usage(*why)))
+        if let Some((_, why)) = mistakes.iter().find(|(is_made, _)| *is_made) {
+            return Err(Failure::usage(*why));
+        }
+        self.refuse_unused_options()
+    }
+
+    /// Fails if an option is given that the chosen task would ignore.
+    fn refuse_unused_options(&self) -> Result<(), Failure> {
+        let (task, used): (&str, &[&str]) = match self.every {
+            _ if self.withdraw && self.announce.is_some() => ("--announce --withdraw", &[]),
+            _ if self.withdraw => ("--withdraw", &["--from", "--to"]),
+            _ if self.announce.is_some() => {
+                ("--announce", &["--transaction", "--at-least", "--except", "--mined-at"])
+            }
+            _ if self.plan => ("--plan", &[]),
+            _ if self.repeat => ("--repeat", &[]),
+            Some(0) => ("--every 0", &[]),
+            Some(_) => (
+                "--every",
+                &["--from", "--to", "--amount", "--per-round", "--block-share", "--then"],
+            ),
+            None => return Ok(()),
+        };
+
+        let options = [
+            ("--from", self.from.is_some()),
+            ("--to", self.to.is_some()),
+            ("--amount", self.amount.is_some()),
+            ("--per-round", self.per_round.is_some()),
+            ("--csv", self.csv),
+            ("--transaction", !self.transaction.is_empty()),
+            ("--at-least", self.at_least.is_some()),
+            ("--except", !self.except.is_empty()),
+            ("--mined-at", self.mined_at.is_some()),
+            ("--block-share", self.block_share.is_some()),
+            ("--then", !self.then.is_empty()),
+        ];
+        match options.iter().find(|(option, is_given)| *is_given && !used.contains(option)) {
+            Some((option, _)) => Err(Failure::usage(format!("{task} takes no {option}"))
+                .action("nothing is changed; leave it out")),
+            None => Ok(()),
+        }
     }
 
     /// Asks the node for the figures of the period. `unpaid` is the round after the last payout.

@@ -89,7 +89,10 @@ impl Devnet {
                 self.check_options_match(&files)?;
                 Runner::start_existing(&directory, files, self.run_options(global))?
             }
-            false => Runner::start_new(&directory, options, self.run_options(global))?,
+            false => {
+                self.check_options_fit(options.kind)?;
+                Runner::start_new(&directory, options, self.run_options(global))?
+            }
         };
 
         let (summary, agreed) = runner.run(self.rounds)?;
@@ -117,9 +120,9 @@ impl Devnet {
         if self.etcd && !SIDE_PRODUCTS.are_built_in() {
             return Err(left_out::failure("--etcd"));
         }
-        if self.etcd && kind != Kind::Members {
-            return Err(Failure::usage("--etcd needs a network whose writes are final at once")
-                .action("leave --coin and --ledger out"));
+        // The kind of a devnet that is kept is known only from its files.
+        if !self.keep {
+            self.check_options_fit(kind)?;
         }
         if self.coin && self.nodes == Some(1) {
             return Err(Failure::usage("--coin needs a new board and a founder")
@@ -145,6 +148,18 @@ impl Devnet {
         Ok(NetworkOptions { nodes, slot_seconds, slots, kind })
     }
 
+    /// Fails if an option has no effect on this kind of devnet.
+    fn check_options_fit(&self, kind: Kind) -> Result<(), Failure> {
+        if self.etcd && kind != Kind::Members {
+            return Err(Failure::usage("--etcd needs a network whose writes are final at once")
+                .action("make one without --coin and --ledger"));
+        }
+        if self.no_mining && kind == Kind::Members {
+            return Err(Failure::usage("--no-mining needs a devnet with --ledger or --coin"));
+        }
+        Ok(())
+    }
+
     fn run_options(&self, global: &GlobalOptions) -> RunOptions {
         RunOptions {
             json: global.json,
@@ -155,12 +170,18 @@ impl Devnet {
         }
     }
 
-    /// Fails if `--coin`, `--nodes`, `--slot` or `--slots` contradict the existing devnet.
+    /// Fails if an option contradicts the existing devnet.
     fn check_options_match(&self, files: &DevnetFiles) -> Result<(), Failure> {
         if self.coin && files.kind != Kind::Coin {
             return Err(Failure::usage("the devnet that is kept was made without --coin")
                 .action("leave --coin out, or make a new one without --keep"));
         }
+        if self.ledger && files.kind == Kind::Members {
+            return Err(Failure::usage("the devnet that is kept was made without --ledger")
+                .action("leave --ledger out, or make a new one without --keep"));
+        }
+        self.check_options_fit(files.kind)?;
+
         let clock = files.network.clock;
         let nodes = self.nodes.is_none_or(|nodes| nodes == files.nodes.len() as u64);
         let slot = self.slot.is_none_or(|slot| slot.as_millis() == u128::from(clock.slot_ms));

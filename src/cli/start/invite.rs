@@ -54,6 +54,10 @@ impl Invite {
         if self.all && !(self.revoke && self.invitation.is_empty()) {
             return Err(Failure::usage("--all goes with --revoke, and without an invitation"));
         }
+        if self.revoke && self.address.is_some() {
+            return Err(Failure::usage("--revoke takes no --address")
+                .action("to revoke one invitation, give its line"));
+        }
         match (self.revoke, self.invitation.is_empty()) {
             (true, _) => self.revoke(global, &api, out),
             (false, true) => self.create_invitation(global, &api, out),

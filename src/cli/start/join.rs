@@ -21,6 +21,7 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::network::{Network, Profile, Source};
 use hypernode_core::types::pow::Coin;
+use hypernode_node::settings::SettingKey;
 use hypernode_node::settings::contact::parse_contact;
 use hypernode_node::settings::mailbox::MailboxChoice;
 use hypernode_node::settings::value::parse_listen;
@@ -102,6 +103,13 @@ impl Join {
             return Err(Failure::usage("--force goes with --cold-key"));
         }
 
+        if self.check {
+            self.refuse_options_of_node()?;
+        }
+        if self.restore.is_some() && (self.name.is_some() || self.contact.is_some()) {
+            return Err(Failure::usage("with --restore, name and contact come from the backup"));
+        }
+
         let not_public = || Failure::usage("--check goes with a join line or a network file");
         let node = if self.restore.is_some() {
             self.with_backup(global, out)?
@@ -123,6 +131,7 @@ impl Join {
             }
         };
 
+        self.warn_of_unchanged_ports(&node);
         self.choose_mailbox(global, &node, out)?;
         if !global.json {
             hints::print_contact_and_page(&node, self.contact.as_ref(), out)?;
@@ -135,6 +144,41 @@ impl Join {
             return Ok(Exit::Done);
         }
         launch::start(&node.config, out)
+    }
+
+    /// `--check` makes no node, so it fails if an option for one is given.
+    fn refuse_options_of_node(&self) -> Result<(), Failure> {
+        let given = [
+            ("--name", self.name.is_some()),
+            ("--contact", self.contact.is_some()),
+            ("--mailbox", self.mailbox.is_some()),
+            ("--dir", self.dir.is_some()),
+            ("--listen", self.listen.is_some()),
+            ("--http", self.http.is_some()),
+            ("--peer", self.peer.is_some()),
+        ];
+        match given.iter().find(|(_, is_given)| *is_given) {
+            Some((option, _)) => Err(Failure::usage(format!("--check takes no {option}"))),
+            None => Ok(()),
+        }
+    }
+
+    /// This is no error, since a card repeats its command until it has joined.
+    fn warn_of_unchanged_ports(&self, node: &NewNode) {
+        if !node.config_existed {
+            return;
+        }
+        let Ok(layers) = Layers::read(Some(&node.config)) else { return };
+
+        let listen = self.listen.map(|endpoint| endpoint.to_string());
+        for (key, given) in [(SettingKey::Listen, &listen), (SettingKey::Http, &self.http)] {
+            if given.is_some() && *given != layers.text_and_source(key).0 {
+                let (name, config) = (key.name(), escape_path(&node.config));
+                print_stderr(format_args!(
+                    "--{name} is not used, since this node exists already: set `{name}` in {config}"
+                ));
+            }
+        }
     }
 
     fn choose_mailbox(
@@ -220,6 +264,10 @@ impl Join {
         network: &Network,
         out: &mut Output,
     ) -> Result<NewNode, Failure> {
+        if self.mailbox.is_some() {
+            return Err(Failure::usage("--mailbox is not for the public network of a coin")
+                .action("leave it out"));
+        }
         if self.name.is_some() {
             print_stderr("the name is not used: a public network knows its members by address");
         }

@@ -1,6 +1,8 @@
 //! `network`: creates or shows a network, checks its file, sets up its servers, or computes a
 //! checkpoint for it.
 
+use std::collections::BTreeSet;
+
 use argh::{ArgsInfo, FromArgs};
 use hypernode_base::exit::Exit;
 use hypernode_base::failure::{CommandResult, Failure};
@@ -279,7 +281,12 @@ impl Checkpoint {
         let api = global.client()?;
         let Checkpoint { round, seen_since, .. } = self;
         let mut path = format!("/v1/checkpoint?round={round}&seen_since={seen_since}");
+        let mut named = BTreeSet::new();
         for setting in &self.parameter {
+            let name = setting.split_once('=').map_or(setting.as_str(), |(name, _)| name);
+            if !named.insert(name) {
+                return Err(Failure::usage(format!("--parameter names {name} twice")));
+            }
             let is_setting = setting.split_once('=').is_some_and(|(name, value)| {
                 Parameter::named(name).is_some() && value.parse::<u32>().is_ok()
             });

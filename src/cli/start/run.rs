@@ -62,6 +62,13 @@ pub(crate) struct Run {
 
 impl Run {
     pub(crate) fn run(self, global: &GlobalOptions) -> CommandResult {
+        let shapes_run = self.log.is_some() || self.record.is_some() || self.record_limit.is_some();
+        if self.install_only && shapes_run {
+            return Err(Failure::usage(
+                "--install-only takes no --log, --record or --record-limit",
+            ));
+        }
+
         let rescued = self.rescue.then(|| rescue::main_file(global.config())).flatten();
         let config = rescued.clone().or_else(|| config::main_file(global.config()));
         let again = self.restart_command(config.as_deref());

@@ -6,6 +6,7 @@ mod holders;
 mod keepers;
 mod maintainer;
 mod notices;
+mod options;
 mod payer;
 mod payouts;
 mod reports;

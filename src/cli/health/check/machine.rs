@@ -29,6 +29,7 @@ use hypernode_node::host::process;
 use hypernode_node::host::system_support::{self, OsSupport};
 use hypernode_node::net::tcp;
 use hypernode_node::settings::Settings;
+use hypernode_node::settings::value::HttpPortConfig;
 use hypernode_services::update::settings::how_to_trust_publishers;
 use rustix::fs::{Access, access};
 
@@ -54,9 +55,11 @@ pub(crate) fn check(config: &Settings, status: &Result<StatusDocument, Failure>)
     // A running node occupies its own port, so the port is tested only when it is stopped.
     if !is_running(status) {
         findings.push(check_port_is_free(config.listen));
+        findings.extend(config.http_port().and_then(|port| check_page_port(&port)));
     }
     if config.network.source == Source::Ledger {
-        findings.push(check_ledger(config.ledger.as_deref(), config.network.clock.round_ms()));
+        let own_try = check_ledger(config.ledger.as_deref(), config.network.clock.round_ms());
+        findings.push(find_ledger_fault_of_node(status).unwrap_or(own_try));
     }
 
     findings.extend(sensors::check(Path::new(SYSFS_PATH)));
@@ -248,6 +251,33 @@ fn check_port_is_free(listen: Endpoint) -> Finding {
     }
 }
 
+/// A start opens the page's port too. Whether it goes on without that depends on the setting.
+fn check_page_port(port: &HttpPortConfig) -> Option<Finding> {
+    let error = tcp::bind(port.at).err()?;
+    // The service may have a right to low ports that this user lacks.
+    if error.kind() == ErrorKind::PermissionDenied {
+        return None;
+    }
+
+    let message = format!("{} for the page: {error}", port.at);
+    let key = if port.is_optional { "local_page" } else { "http" };
+    let action = format!("stop what listens there, or set `{key}` to another address");
+    if port.is_optional || port.is_home_network_only {
+        return Some(Finding::warning("port", message, &action));
+    }
+    Some(Finding::critical("port", message, &action))
+}
+
+/// The node reads the ledger as its own user and in its sandbox, so it may fail where we do not.
+fn find_ledger_fault_of_node(status: &Result<StatusDocument, Failure>) -> Option<Finding> {
+    let ledger = status.as_ref().ok()?.status.as_ref()?.ledger.as_ref()?;
+    if ledger.code.as_deref() == Some("locked") {
+        return None;
+    }
+    let message = format!("the node cannot read it: {}", ledger.message.as_ref()?);
+    Some(Finding::warning("ledger", message, ledger.action.as_ref()?))
+}
+
 fn check_ledger(path: Option<&Path>, round_ms: u64) -> Finding {
     let Some(path) = path else {
         return Finding::note("ledger", "none is configured: the node relies on readers and seals");
@@ -263,7 +293,9 @@ fn check_ledger(path: Option<&Path>, round_ms: u64) -> Finding {
 
     let action = "check that the PoW node runs and is in sync";
     match newest {
-        Err(LedgerFault::Locked) => Finding::good("ledger", "it is being written"),
+        Err(LedgerFault::Locked) => {
+            Finding::note("ledger", "it is being written, so its age is not known; check again")
+        }
         Err(fault) => Finding::warning("ledger", format!("{shown}: {fault}"), fault.action()),
         Ok(None) => Finding::warning("ledger", format!("{shown} has no mined blocks"), action),
         Ok(Some(tip)) => {
@@ -346,6 +378,25 @@ mod tests {
         );
         assert_eq!(check_ledger(Some(&path), 60_000).level, Level::Warning);
         assert_eq!(check_ledger(None, 60_000).level, Level::Note);
+    }
+
+    #[test]
+    fn taken_port_of_the_page_is_critical_only_if_it_stops_the_start() {
+        let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let port = taken.local_addr().expect("it has one").port();
+        let required = HttpPortConfig {
+            at: Endpoint { ip: [127, 0, 0, 1].into(), port },
+            is_home_network_only: false,
+            is_optional: false,
+            requires_token: false,
+            names: Vec::new(),
+        };
+        let optional = HttpPortConfig { is_optional: true, ..required.clone() };
+
+        assert_eq!(check_page_port(&required).map(|found| found.level), Some(Level::Critical));
+        assert_eq!(check_page_port(&optional).map(|found| found.level), Some(Level::Warning));
+        drop(taken);
+        assert!(check_page_port(&required).is_none());
     }
 
     #[test]

@@ -82,12 +82,17 @@ impl Follow {
         if json {
             out.json("follow", &setting)?;
         } else if !all.public {
-            out.line("Among friends you get alerts about every member.")?;
+            out.line("Among friends, alerts are about every member.")?;
         } else if setting.follow.is_empty() {
-            out.line("You get alerts about this node, and about no other member.")?;
+            out.line("Alerts are about this node, and about no other member.")?;
         } else {
             let followed = setting.follow.join("\n");
-            out.line(format_args!("You get alerts about this node, and about:\n{followed}"))?;
+            out.line(format_args!("Alerts are about this node, and about:\n{followed}"))?;
+        }
+
+        let alerts = api.status().ok().and_then(|status| status.alerts);
+        if alerts.is_some_and(|alerts| alerts.contact.is_none()) {
+            print_stderr("no alert reaches you until you run: hypernode watch --contact -");
         }
         Ok(Exit::Done)
     }

@@ -42,6 +42,9 @@ struct Day {
     there: u64,
 }
 
+/// The codes with which a node says that it has no figures of a period.
+const NO_FIGURES_CODES: [&str; 3] = ["bad_query", "not_found", "pruned"];
+
 /// What the node knows about the members' last 30 days.
 pub(crate) struct MonthlyMemberStats {
     /// The sealed figures, by address. Empty before the first seal.
@@ -51,7 +54,9 @@ pub(crate) struct MonthlyMemberStats {
 impl MonthlyMemberStats {
     /// Fetches the figures of the last 30 days from the node.
     pub(crate) fn read(api: &ApiClient) -> MonthlyMemberStats {
-        let figures = api.status().ok().and_then(|it| fetch_figures(api, &it, DAYS_SHOWN, 0));
+        // The list is still useful without them, and has a dash in their place.
+        let figures = api.status().and_then(|status| fetch_figures(api, &status, DAYS_SHOWN, 0));
+        let figures = figures.ok().flatten();
         let figures = figures.into_iter().flat_map(|it| it.members);
         MonthlyMemberStats { figures: figures.map(|it| (it.address.clone(), it)).collect() }
     }
@@ -72,14 +77,24 @@ impl MonthlyMemberStats {
     }
 }
 
-/// Fetches the figures between `from` and `to` days ago. `None` for days before the network began.
-fn fetch_figures(api: &ApiClient, status: &Status, from: u64, to: u64) -> Option<FiguresDocument> {
+/// Fetches the figures between `from` and `to` days ago. `None` if the node says that it has none,
+/// as for days before the network began.
+fn fetch_figures(
+    api: &ApiClient,
+    status: &Status,
+    from: u64,
+    to: u64,
+) -> Result<Option<FiguresDocument>, Failure> {
     let last = status.seal.round.0;
     let rounds = |days: u64| days * DAY_MS / status.round_ms;
-    let to = last.checked_sub(rounds(to))?;
+    let Some(to) = last.checked_sub(rounds(to)) else { return Ok(None) };
     // The first of these days may begin before the network.
     let from = (last + 1).saturating_sub(rounds(from));
-    api.fetch_json(&format!("/v1/figures?from={}&to={to}", from.min(to))).ok()
+    match api.fetch_json(&format!("/v1/figures?from={}&to={to}", from.min(to))) {
+        Ok(figures) => Ok(Some(figures)),
+        Err(failure) if NO_FIGURES_CODES.contains(&failure.code()) => Ok(None),
+        Err(failure) => Err(failure),
+    }
 }
 
 fn times_tested(member: &FigureDocument) -> u64 {
@@ -124,7 +139,7 @@ fn percent(part: u64, of: u64) -> String {
 /// Prints what a member did in the last 30 days, with a mark for each of them.
 pub(crate) fn print(api: &ApiClient, who: &str, json: bool, out: &mut Output) -> CommandResult {
     let status = api.status()?;
-    let Some(month) = fetch_figures(api, &status, DAYS_SHOWN, 0) else {
+    let Some(month) = fetch_figures(api, &status, DAYS_SHOWN, 0)? else {
         return Err(Failure::new(Exit::Later, "no_seal", "no round is sealed yet")
             .action("wait until the first one is: `hypernode status` says when"));
     };
@@ -142,12 +157,13 @@ pub(crate) fn print(api: &ApiClient, who: &str, json: bool, out: &mut Output) ->
     };
 
     // For each day, the oldest first: how many rounds count, and in how many the member was there.
-    let days = (0..DAYS_SHOWN).rev().map(|days_ago| {
+    let mut days: Vec<Option<(u64, u64)>> = Vec::new();
+    for days_ago in (0..DAYS_SHOWN).rev() {
         let figures = fetch_figures(api, &status, days_ago + 1, days_ago)?;
-        let member = figures.members.iter().find(|it| it.address == member.address)?;
-        Some((member.of_rounds, member.rounds))
-    });
-    let days: Vec<Option<(u64, u64)>> = days.collect();
+        let mut of_day = figures.iter().flat_map(|figures| &figures.members);
+        let found = of_day.find(|other| other.address == member.address);
+        days.push(found.map(|found| (found.of_rounds, found.rounds)));
+    }
 
     if json {
         let days = days.into_iter().map(|day| day.map(|(rounds, there)| Day { rounds, there }));

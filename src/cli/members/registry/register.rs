@@ -120,6 +120,12 @@ impl Register {
         }
 
         self.refuse_coin_offline(global)?;
+        if self.ledger.is_none() && !matches!(extent, ReplayExtent::Everything) {
+            return Err(Failure::usage("--round and --height need the --ledger to check against"));
+        }
+        if self.port.is_some() && self.ip.is_none() {
+            return Err(Failure::usage("--port goes with --ip"));
+        }
         let report = self.check_offline(global, extent)?;
         if global.json {
             out.json("registry.register", &report)?;
@@ -195,6 +201,9 @@ impl Register {
                 false => "give the public IP that your router shows",
             };
             report.warnings.push(format!("{ip} is private: {advice}"));
+        }
+        if is_left_out && self.ip.as_ref().is_some_and(|typed| typed.contains(':')) {
+            report.warnings.push("--ip is left out, since this coin has room only for IPv4".into());
         }
         if let Some(command) = network.register_command() {
             report.warnings.push(format!("on this coin, register with: {command} {}", order.data));

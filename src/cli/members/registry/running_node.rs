@@ -91,16 +91,19 @@ pub(super) fn prepare_registration(
     global: &GlobalOptions,
     out: &mut Output,
 ) -> CommandResult {
+    // This comes first, so that a command that is refused has changed nothing.
+    if weight.is_some() {
+        let before: MasternodeDocument = api.fetch_json("/v1/masternode")?;
+        if before.coin_wallet().is_none() {
+            return Err(Failure::usage("--weight is for a network whose file names its `coin`")
+                .action("leave it out"));
+        }
+    }
     if change.owner.is_some() || change.reward.is_some() || change.ip.is_some() {
         api.post("/v1/masternode", change).map_err(name_bad_option)?;
     }
 
     let (text, document) = fetch_when_checked(api)?;
-    if weight.is_some() && document.coin_wallet().is_none() {
-        return Err(Failure::usage("--weight is for a network whose file names its `coin`")
-            .action("leave it out"));
-    }
-
     if global.json {
         out.line(text)?;
     } else {

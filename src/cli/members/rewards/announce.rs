@@ -11,7 +11,7 @@ use hypernode_base::exit::Exit;
 use hypernode_base::failure::{CommandResult, Failure};
 use hypernode_base::input::api::ApiClient;
 use hypernode_base::input::file;
-use hypernode_base::text::output::{Output, escape_path};
+use hypernode_base::text::output::{Output, escape_path, print_stderr};
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::pow::coins;
@@ -19,7 +19,7 @@ use hypernode_core::types::record::LONG_CONTENT_MAX;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_rewards::amount::parse_amount;
 use hypernode_rewards::announced::{AnnouncementsDocument, Obstacle, ReportedPeriod};
-use hypernode_rewards::figures::FiguresDocument;
+use hypernode_rewards::figures::{FigureDocument, FiguresDocument};
 use hypernode_rewards::payout::{
     PaidShares, PayoutReport, Withdrawal, find_last_rounded_up, parse_payee,
 };
@@ -29,6 +29,7 @@ use serde::{Deserialize, Serialize};
 
 use super::paid::FILE_BYTES_MAX;
 use super::{PeriodBound, Rewards, check_exact, format_rounds};
+use crate::cli::freshness::Lag;
 
 /// The lengths of Bismuth's ids, and of Bitcoin's.
 const ID_CHARS: [usize; 2] = [56, 64];
@@ -88,14 +89,17 @@ pub(super) fn report(
     let mut report = make_report(options, path, &published, api)?;
     report.first_reported_at = earlier.and_then(|it| it.first_reported_at);
     report.mined_at = options.mined_at.or(earlier.and_then(|it| it.mined_at));
-    fit_into_record(&mut report);
+    if !fit_into_record(&mut report) {
+        print_stderr(
+            "warning: the exceptions do not fit into one record, so boards will show some or all \
+             amounts of this payout as unknown",
+        );
+    }
 
     api.post("/v1/records", &report.to_record())?;
     match is_json {
         true => out.json("rewards.announced", &report)?,
-        false => out.line(format_args!(
-            "Boards will show the payout for {rounds} once this round is sealed."
-        ))?,
+        false => print_promise(&format!("show the payout for {rounds}"), api, out)?,
     }
     Ok(Exit::Done)
 }
@@ -136,18 +140,31 @@ pub(super) fn withdraw(
         }
         (None, ..) => return Err(Failure::usage("with --withdraw, --from and --to take rounds")),
     };
-    find_corrected(&announced.reports, from, to)?;
+    let standing = find_corrected(&announced.reports, from, to)?;
 
+    // It is written in any case, since another reader's report may still wait for its seal.
     let withdrawal = Withdrawal { withdrawn_from: from, withdrawn_to: to };
     api.post("/v1/records", &withdrawal.to_record())?;
-    match is_json {
-        true => out.json("rewards.withdrawn", &withdrawal)?,
-        false => out.line(format_args!(
-            "Boards will forget the payout for {} once this round is sealed.",
-            format_rounds(from, to)
-        ))?,
+    let rounds = format_rounds(from, to);
+    if is_json {
+        out.json("rewards.withdrawn", &withdrawal)?;
+    } else if standing.is_some() {
+        print_promise(&format!("forget the payout for {rounds}"), api, out)?;
+    } else {
+        out.line(format_args!(
+            "The withdrawal is written, but this node knows no report about {rounds}. Check the rounds."
+        ))?;
     }
     Ok(Exit::Done)
+}
+
+/// Says what boards will do because of a record that was just written, and if it has to wait.
+pub(super) fn print_promise(what: &str, api: &ApiClient, out: &mut Output) -> Result<(), Failure> {
+    out.line(format_args!("Boards will {what} once this record is sealed."))?;
+    match api.why_no_seal() {
+        Some(why) => out.line(format_args!("No seal can come at present: {why}.")),
+        None => Ok(()),
+    }
 }
 
 pub(super) fn repeat(api: &ApiClient, is_json: bool, out: &mut Output) -> CommandResult {
@@ -188,8 +205,8 @@ pub(super) fn fetch_as_reader(api: &ApiClient) -> Result<AnnouncementsDocument, 
 
 fn fetch_with_all_reports(api: &ApiClient) -> Result<AnnouncementsDocument, Failure> {
     let announced = fetch_as_reader(api)?;
-    if announced.is_fetching {
-        let message = "this node still fetches old records, so it does not know all reports";
+    if announced.is_fetching || Lag::of(api) == Some(Lag::CatchingUp) {
+        let message = "this node still fetches blocks or records, so it does not know all reports";
         return Err(Failure::new(Exit::Later, "fetching_records", message)
             .action("try again when `hypernode status` no longer says so"));
     }
@@ -271,6 +288,7 @@ fn make_report(
     let (except, paid_shares) =
         list_exceptions(&options.except, published.list_sellers(), &coin_addresses);
     let payees = period.into_payees();
+    warn_of_unknown_exceptions(&options.except, &except, &payees);
     Ok(PayoutReport {
         from,
         to,
@@ -284,6 +302,22 @@ fn make_report(
         mined_at: None,
         first_reported_at: None,
     })
+}
+
+/// A mistyped address would leave its holder with an amount that has never come. It is no error,
+/// since a restart of the network can take a payee's shares away. `written` begins with the `named`
+/// addresses, in the form that the report has.
+fn warn_of_unknown_exceptions(named: &[String], written: &[String], payees: &[FigureDocument]) {
+    let rewards = payees.iter().filter_map(|payee| parse_payee(payee.reward.as_ref()?));
+    let rewards = Vec::from_iter(rewards);
+    for (typed, address) in named.iter().zip(written) {
+        if !parse_payee(address).is_some_and(|address| rewards.contains(&address)) {
+            print_stderr(format_args!(
+                "warning: --except {typed:?} is no reward address of these rounds; if it is \
+                 mistyped, announce the payout again"
+            ));
+        }
+    }
 }
 
 /// A report's `except` and `paid_shares`. An address that the maintainer has `named` got some other
@@ -310,17 +344,21 @@ fn list_exceptions(
 }
 
 /// Leaves out what does not fit into one record. Boards then show amounts as unknown, never wrong.
-fn fit_into_record(report: &mut PayoutReport) {
+/// Returns whether the report is still whole.
+fn fit_into_record(report: &mut PayoutReport) -> bool {
     // A repeat adds the date of the first report.
     let fits = |it: &PayoutReport| it.to_record().content.len() + 64 <= LONG_CONTENT_MAX;
-    if !fits(report) {
-        report.paid_shares.clear();
+    if fits(report) {
+        return true;
     }
+
+    report.paid_shares.clear();
     if !fits(report) {
         // No board's figures match 0 shares, so each tells its holder to look into the wallet.
         report.all_shares = 0;
         report.except.clear();
     }
+    false
 }
 
 fn not_a_payout(path: &Path) -> Failure {

@@ -12,8 +12,9 @@ use hypernode_rewards::plan::{PayoutPlan, PlanStep, STEPS_MAX};
 use hypernode_units::date::format_in_words;
 use hypernode_units::number::format_count;
 
-use super::announce::{fetch_announcements, fetch_as_reader};
+use super::announce::{fetch_announcements, fetch_as_reader, print_promise};
 use super::{PeriodBound, Rewards, parse_round};
+use crate::cli::freshness::Lag;
 
 /// The value of one `--then`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,11 +52,11 @@ pub(super) fn announce(
     api.post("/v1/records", &plan.to_record())?;
     match (is_json, rounds) {
         (true, _) => out.json("rewards.plan", &plan)?,
-        (false, 0) => out.line("Boards will expect no payout once this round is sealed.")?,
+        (false, 0) => print_promise("expect no payout", api, out)?,
         (false, _) => {
             let unit = plan.ticker.as_deref().unwrap_or(&announced.unit);
             let text = plan.describe(unit);
-            out.line(format_args!("Boards will expect {text} once this round is sealed."))?;
+            print_promise(&format!("expect {text}"), api, out)?;
             print_dates(&plan, unit, &announced, out)?;
         }
     }
@@ -86,6 +87,11 @@ fn make_plan(options: &Rewards, rounds: u32) -> Result<PayoutPlan, Failure> {
     if values > 1 || rounds > 0 && (options.from.is_none() || values == 0) {
         let message = "--every needs --from, and one of --amount, --per-round and --block-share";
         return Err(Failure::usage(message));
+    }
+    if let Some(step) = plan.then.first().filter(|step| step.from <= plan.first_round) {
+        let message =
+            format!("--then names round {}, so the first price would never be paid", step.from);
+        return Err(Failure::usage(message).action("name a round after --from"));
     }
     Ok(plan)
 }
@@ -144,10 +150,14 @@ pub(super) fn show(api: &ApiClient, is_json: bool, out: &mut Output) -> CommandR
         Some(plan) => {
             out.line(format_args!("The maintainers plan {}.", plan.describe(&announced.unit)))?;
             print_dates(plan, &announced.unit, &announced, out)?;
+            if announced.is_fetching {
+                out.line("This node still fetches old records, so there may be a newer plan.")?;
+            }
         }
         None if announced.is_fetching => {
             out.line("This node still fetches old records, so it may not know the plan yet.")?;
         }
+        None if Lag::of(api).is_some() => out.line("This node knows no plan for payouts yet.")?,
         None if state.reader.is_some() => out.line("The plan for payouts has ended.")?,
         None => out.line("No plan for payouts is announced.")?,
     }

@@ -180,6 +180,8 @@ impl New {
             if self.profile.is_none() && !global.json {
                 self.profile = ask_profile(out)?;
             }
+        } else {
+            self.refuse_private_options()?;
         }
         self.ledger = self.ledger.as_deref().map(absolute).transpose()?;
 

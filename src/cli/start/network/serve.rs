@@ -1,6 +1,7 @@
 //! `network serve`: one command that makes this machine a server of a coin's network.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_base::exit::Exit;
@@ -9,11 +10,12 @@ use hypernode_base::global_options::GlobalOptions;
 use hypernode_base::input::join_target::JoinTarget;
 use hypernode_base::input::{file, secret};
 use hypernode_base::text::output::{Output, escape_path, print_stderr, shell_quote};
+use hypernode_core::contract::status::LedgerState;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::{ClockSource, Network};
 use hypernode_node::disk::key_file::KEY_FILE_BYTES_MAX;
-use hypernode_node::host::clock::SystemClock;
+use hypernode_node::host::clock::{SystemClock, sleep};
 use hypernode_node::settings::contact::parse_contact;
 use hypernode_services::new_node::{absolute, contact_warning};
 use hypernode_services::server::coin_node::CoinNode;
@@ -24,6 +26,10 @@ use serde::Serialize;
 use super::check::{Check, Verdict};
 use super::launch_check::launch_time;
 use crate::cli::input::contact;
+
+const POLL_PAUSE: Duration = Duration::from_millis(100);
+/// A node opens its ledger as soon as it has started.
+const POLLS_MAX: usize = 50;
 
 /// Make this machine a server of a coin's network: write its ledger, check the launch, switch
 /// updates on, and start the node. It needs the package and sudo, and may be run again.
@@ -99,6 +105,9 @@ impl Serve {
         }
 
         let server = check.passes().then(|| server.start(&file)).transpose()?;
+        if server.is_some() {
+            require_ledger_is_read(global)?;
+        }
         let exit = if server.is_some() { Exit::Done } else { Exit::Failed };
         match &server {
             _ if global.json => out.json("network.serve", &ServeDocument { server, check })?,
@@ -158,6 +167,38 @@ impl Serve {
         }
         Ok(())
     }
+}
+
+/// The check has read the ledger as root. The node reads it as another user and in a sandbox, so
+/// only the node can tell whether that works.
+fn require_ledger_is_read(global: &GlobalOptions) -> Result<(), Failure> {
+    let api = global.client()?;
+    let mut fault = None;
+    for _ in 0..POLLS_MAX {
+        let ledger = match api.status() {
+            Ok(status) => status.ledger,
+            Err(failure) => {
+                let why = failure.message();
+                print_stderr(format_args!("warning: the node was started, but {why}"));
+                return Ok(());
+            }
+        };
+        let Some(ledger) = ledger else { return Ok(()) };
+        if ledger.state != LedgerState::Fault && ledger.height.is_some() {
+            return Ok(());
+        }
+
+        // A lock ends by itself, and so may a fault from before this command.
+        fault = ledger.message.filter(|_| ledger.code.as_deref() != Some("locked"));
+        sleep(POLL_PAUSE);
+    }
+
+    let Some(why) = fault else { return Ok(()) };
+    let message = format!("the node runs, but cannot read its ledger: {why}");
+    Err(Failure::new(Exit::Failed, "ledger_unreadable", message).action(
+        "let the user hypernode read that file and its folder, which must not be in /tmp. Then run \
+         `sudo systemctl restart hypernode`, and this command again",
+    ))
 }
 
 /// The options `--coin-user`, `--rpc` and `--cookie`, which `network new` has too.

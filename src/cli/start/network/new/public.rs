@@ -74,6 +74,14 @@ impl New {
             .action(format!("add --collateral COINS{ledger}")))
     }
 
+    /// Fails if an option is given that a public network has no use for.
+    pub(super) fn refuse_private_options(&self) -> Result<(), Failure> {
+        let given = [("--for", self.profile.is_some()), ("--mailbox", self.mailbox.is_some())];
+        let Some((option, _)) = given.iter().find(|(_, is_given)| *is_given) else { return Ok(()) };
+        Err(Failure::usage(format!("{option} is not for the public network of a coin"))
+            .action("leave it out"))
+    }
+
     /// Fails if a coin's network would have no restart keys, unless that is asked for.
     pub(super) fn require_restart_keys(&self) -> Result<(), Failure> {
         match (self.restart_keys.is_empty(), self.no_restart_keys) {
