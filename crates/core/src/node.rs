@@ -92,7 +92,7 @@ use trust::Trust;
 use turns::TurnLog;
 
 pub use crate::homes::line::MemberLink;
-pub use census::Census;
+pub use census::{Census, MissingVoter};
 pub use division::Consent;
 pub use members::SwitchStatus;
 pub use outage_view::OutageView;

@@ -107,6 +107,8 @@ function Page({ route, token }) {
   const network = overview && html`<span class="soft">on ${overview.network}</span>`;
   // Between the two transactions of a change, the node's own advice would be to switch the board off.
   const isGuided = view === "change" && overview && !live.error;
+  // The maintainer's screen has a headline of its own, which covers the node's health.
+  const hasOwnHeadline = view === "maintainer" && overview?.access !== "none" && !live.error;
   return html`<${OverviewContext.Provider} value=${{ ...overview, canWrite }}>
     <${Header} title=${html`<span class="clipped">${name} ${network}</span>`}>
       ${
@@ -123,7 +125,7 @@ function Page({ route, token }) {
       ${
         overview && view === "home"
           ? html`<${overview.public ? MasternodeHome : Home} key=${overview.network} live=${live} overview=${overview} />`
-          : html`${!isGuided && html`<${Health} live=${live} onlyTrouble=${view !== "round" || overview?.public} />`}
+          : html`${!isGuided && !hasOwnHeadline && html`<${Health} live=${live} onlyTrouble=${view !== "round" || overview?.public} />`}
               ${overview && html`<${View} tab=${tab} view=${view} route=${rest} live=${live} />`}`
       }
     <//>
@@ -144,7 +146,7 @@ function View({ tab, view, route, live }) {
         ${views.map(([id, text]) => html`<a href="#/${id}" aria-current=${id === view ? "page" : null}>${text}</a>`)}
       </nav>`
     }
-    <${Shown} route=${route} isFresh=${live.isFresh} />
+    <${Shown} route=${route} isFresh=${live.isFresh} live=${live} />
     ${Shown === LogIn && SCREENS.find((it) => it.id === view)?.GuestNote?.()}
   </div>`;
 }

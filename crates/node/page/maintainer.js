@@ -1,29 +1,36 @@
 // The maintainer's screen on a coin's reader: what needs a person, the money, the readers, and the members.
 
 import { coins, list, moment, number, percent, roughCoins } from "./format.js";
-import { Banner, Heard } from "./health.js";
+import { Banner, Health, Heard } from "./health.js";
 import { Figure, describeNext } from "./income.js";
 import { useOverview, usePolled } from "./live.js";
 import { Badge, QUORUM_STATES, READER_STATES } from "./network-state.js";
 import { Card, Problem, caption, hint, html, sentence } from "./ui.js";
+import { Ways } from "./ways.js";
 
 /** @import { Maintainer } from "./types.js" */
 /** @typedef {{screen: Maintainer}} Props */
+
+const READER_BADGES = { ...READER_STATES, unconfirmed: ["idle", "not known yet"] };
+
+/** @param {Maintainer["next_payout"]} next @param {number} now */
+function describeDue({ due_at, is_overdue, is_delayed, amount }, now) {
+  if (due_at === null) return "unknown";
+  if (is_delayed) return "delayed";
+  return describeNext({ due_at, is_overdue: !!is_overdue, is_planned: true, amount }, now)[0];
+}
 
 /** @param {Props} props */
 function Money({ screen: { unit, owed, next_payout: next, wallet } }) {
   const { time, canWrite } = useOverview();
   /** @param {string | null} amount */
   const money = (amount, missing = "unknown") => (amount ? { value: roughCoins(amount), unit } : { value: missing });
-  const { due_at, is_overdue, amount } = next;
-  const [due] =
-    due_at === null ? ["unknown"] : describeNext({ due_at, is_overdue: !!is_overdue, is_planned: true, amount }, time);
 
   return html`<${Card} id="money" title="Payouts">
     <dl class="money">
       <${Figure} id="owed" title="Owed" ...${money(owed.amount)} notes=${[owed.message]} />
-      <${Figure} id="next-payout" title="Next payout" value=${due}
-        notes=${[amount && html`<b>${coins(amount)} ${unit}</b>`, next.message]} />
+      <${Figure} id="next-payout" title="Next payout" value=${describeDue(next, time)}
+        notes=${[next.amount && html`<b>${coins(next.amount)} ${unit}</b>`, next.message]} />
       <${Figure} id="balance" title="Balance" ...${money(canWrite ? wallet.balance : null, canWrite ? "unknown" : "hidden")}
         notes=${[wallet.message]} />
     </dl>
@@ -36,7 +43,7 @@ function Readers({ screen: { readers, ledger, reorganisation: last } }) {
     <ul class="rows">
       ${readers.map(
         ({ name, own, host, state, height }) => html`<li data-state=${state}>
-          <p class="spread"><b>${name}${own && " (you)"}</b><${Badge} state=${READER_STATES[state]} /></p>
+          <p class="spread"><b>${name}${own && " (you)"}</b><${Badge} state=${READER_BADGES[state]} /></p>
           ${hint(`${host} · ${height === null ? "height unknown" : `counts up to block ${number(height)}`}`)}
           ${own && hint(ledger.message)}
         </li>`,
@@ -47,7 +54,7 @@ function Readers({ screen: { readers, ledger, reorganisation: last } }) {
 }
 
 /** @param {Props} props */
-function Voters({ screen: { quorum, ports } }) {
+function Voters({ screen: { quorum, missing_voters: missing, ports } }) {
   const { state, spare_weight, heard_weight, weight, message } = quorum;
   const spare = spare_weight === null ? (state === "stalled" ? "none" : "unknown") : number(spare_weight);
   return html`<${Card} id="quorum" title="The network" aside=${html`<${Badge} state=${QUORUM_STATES[state]} />`}>
@@ -57,7 +64,7 @@ function Voters({ screen: { quorum, ports } }) {
         unit=${ports.open + ports.closed > 0 && `of ${number(ports.open + ports.closed)} known`} notes=${[]} />
     </dl>
     ${heard_weight !== null && html`<div class=${QUORUM_STATES[state][0]}><${Heard} ...${quorum} /></div>`}
-    ${hint(message)} ${hint(ports.message)}
+    ${hint(message)} ${state === "safe" && missing && hint(missing.message)} ${hint(ports.message)}
   <//>`;
 }
 
@@ -75,19 +82,24 @@ function Versions({ screen: { versions, release } }) {
   <//>`;
 }
 
-export function MaintainerScreen() {
-  const { answer, error } = usePolled("v1/maintainer", 10, useOverview().access);
+/** @param {{live: import("./live.js").Live}} props */
+export function MaintainerScreen({ live }) {
+  const overview = useOverview();
+  const { answer, error } = usePolled("v1/maintainer", 10, overview.access);
   /** @type {Maintainer | null} */
   const screen = answer;
-  if (!screen) return html`<${Problem} error=${error} />`;
+  // If the board does not answer at all, the frame of the page says so.
+  const problem = !live.error && error && html`<${Health} live=${live} onlyTrouble /><${Problem} error=${error} />`;
+  if (!screen) return problem;
 
   const { headline, needs, unknown } = screen;
   const tone = needs.length > 0 ? "warn" : unknown.length > 0 ? "idle" : "good";
   const known = needs.length > 0 ? "Each has its step below." : "Payouts, readers and voters are in order.";
   const lines = [unknown.length > 0 ? `Not known here: ${list(unknown)}` : known];
+  const banner = html`<${Banner} tone=${tone} title=${headline} lines=${lines}><${Ways} overview=${overview} /><//>`;
   // An answer that could not be renewed says nothing about the present.
   return html`
-    ${error ? html`<${Problem} error=${error} />` : html`<${Banner} tone=${tone} title=${headline} lines=${lines} />`}
+    ${error || live.error ? problem : banner}
     <div class="view ${error ? "old" : ""}">
       ${
         needs.length > 0 &&

@@ -35,15 +35,17 @@
  * @typedef {{has_password: boolean, claim_seconds_left: number | null, has_claim_link: boolean, is_card: boolean}} Login
  * @typedef {{network: string, unit: string, headline: string, needs: Array<{code: string, title: string, step: string}>,
  *   unknown: Array<string>, owed: {amount: string | null, ended_periods: number | null, message: string},
- *   next_payout: {due_at: number | null, is_overdue: boolean | null, amount: string | null, message: string},
+ *   next_payout: {due_at: number | null, is_overdue: boolean | null, is_delayed: boolean, amount: string | null, message: string},
  *   wallet: {balance: string | null, periods: number | null, message: string}, ledger: {source: "seal" | "ledger" | "readers" | "none",
  *   height: number | null, mined_at: number | null, fresh: boolean | null, message: string}, readers: Array<{name: string, own: boolean,
  *   key: Hex32, host: string, state: "agrees" | "differs" | "unconfirmed" | "behind" | "silent", round: number | null,
  *   height: number | null, block: Hex32 | null}>, reorganisation: {depth: number, first_height: number, last_height: number,
  *   noticed_at: number} | null, quorum: {state: "safe" | "thin" | "stalled" | "unknown", weight: number, heard_weight: number | null,
  *   spare_weight: number | null, voters: number, heard_voters: number | null, missing_weight: number | null, message: string},
- *   ports: {open: number, closed: number, unknown: number, message: string}, versions: Array<{version: string, weight: number}>,
- *   release: {expires_at: number | null, message: string}}} Maintainer
+ *   missing_voters: {count: number, weight: number, weight_to_return: number, voters: Array<{name: string, address: string,
+ *   weight: number, is_server: boolean, is_running: boolean}>, message: string} | null, ports: {open: number, closed: number,
+ *   unknown: number, message: string}, versions: Array<{version: string, weight: number}>, release: {expires_at: number | null,
+ *   message: string}}} Maintainer
  * @typedef {{address: string,
  *   registration: {stage: "unknown" | "not_sent" | "refused" | "seen" | "counted" | "active" | "ending" | "ended" | "founder",
  *   title: string, message: string, next: string | null, next_at: number | null, cause: string | null, height: number | null,

@@ -7,6 +7,7 @@ use hypernode_base::global_options::GlobalOptions;
 use hypernode_base::text::output::Output;
 use hypernode_base::text::table::Table;
 use hypernode_core::contract::registry_status::ReaderState;
+use hypernode_core::report::holder::QuorumState;
 use hypernode_node::documents::maintainer::{MaintainerDocument, ReaderDocument};
 use hypernode_units::date::format_in_words;
 
@@ -67,6 +68,12 @@ fn list_figures(screen: &MaintainerDocument) -> Vec<(&'static str, String)> {
         None => String::new(),
     };
 
+    // A need has named the missing voters already, unless the margin is safe.
+    let missing = match &screen.missing_voters {
+        Some(missing) if quorum.state == QuorumState::Safe => format!(" {}", missing.message),
+        Some(_) | None => String::new(),
+    };
+
     let all: u64 = screen.versions.iter().map(|it| it.weight).sum();
     let versions = screen.versions.iter().map(|it| format!("{} has {}", it.version, it.weight));
     let versions = format!("Of a weight of {all}, {}.", Vec::from_iter(versions).join(", "));
@@ -75,7 +82,7 @@ fn list_figures(screen: &MaintainerDocument) -> Vec<(&'static str, String)> {
         ("owed", money(&owed.amount, &owed.message)),
         ("next pay", next),
         ("balance", money(&wallet.balance, &wallet.message)),
-        ("quorum", format!("{spare}{}", quorum.message)),
+        ("quorum", format!("{spare}{}{missing}", quorum.message)),
         ("ports", screen.ports.message.clone()),
         ("versions", versions),
         ("release", screen.release.message.clone()),
@@ -94,7 +101,7 @@ fn tabulate_readers(readers: &[ReaderDocument]) -> Table {
         let state = match status.state {
             ReaderState::Agrees => "agrees",
             ReaderState::Differs => "differs",
-            ReaderState::Unconfirmed => "unconfirmed",
+            ReaderState::Unconfirmed => "not known yet",
             ReaderState::Behind => "is behind",
             ReaderState::Silent => "does not answer",
         };

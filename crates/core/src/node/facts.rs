@@ -92,13 +92,21 @@ impl Node {
 
     /// The answers for the holder at the moment of a status. `None` on a network without a ledger.
     pub(crate) fn holder_answers(&self, status: &Status) -> Option<HolderStatus> {
-        let Node { replica, connections, availability, members, .. } = self;
-        if replica.network.source != Source::Ledger {
+        if self.replica.network.source != Source::Ledger {
             return None;
         }
+        let registry = self.registry_status(self.moment_of(status))?;
+        Some(self.with_holder_inputs(status, |inputs| HolderStatus::new(inputs, registry)))
+    }
 
-        let mono = replica.started_at.plus(status.uptime_ms);
-        let now = Now { wall: status.time, mono, synchronised: status.clock.synchronised };
+    /// Gives `answer` all that the holder's answers are made from, at the moment of a status.
+    pub(super) fn with_holder_inputs<T>(
+        &self,
+        status: &Status,
+        answer: impl FnOnce(&HolderInputs) -> T,
+    ) -> T {
+        let Node { replica, connections, availability, members, .. } = self;
+        let now = self.moment_of(status);
         let inquiry = members.inquiry();
         let (own_ip, port) = connections.own_ipv4_and_port(replica);
 
@@ -125,12 +133,12 @@ impl Node {
             view: inquiry.view(members.ledger(), now),
             own_tip: members.ledger().readable_tip(),
             is_own_ledger_fresh: members.ledger().is_fresh(now),
-            answering_readers: inquiry.answering_readers(mono),
+            answering_readers: inquiry.answering_readers(now.mono),
             last_seen_height: inquiry.last_seen_height(),
             observed_ip: inquiry.observed_ip(own_ip),
             port,
             has_only_ipv6: connections.reachability().has_only_ipv6(),
         };
-        Some(HolderStatus::new(&inputs, self.registry_status(now)?))
+        answer(&inputs)
     }
 }

@@ -83,6 +83,21 @@ impl Replica {
     }
 }
 
+impl Node {
+    /// The present voters that a restart would not count on, unless the operator leaves out more.
+    pub(super) fn voters_that_would_not_vote(&self, now: Now) -> Vec<Voter> {
+        let mut standstill = Standstill { node: self, now, left_out: BTreeSet::new() };
+        // Only members are sent votes.
+        if self.replica.is_masternode() {
+            let mute = self.signing.consensus().absent_voters(now.mono).unwrap_or_default();
+            standstill.left_out.extend(mute.iter().map(|key| self.network().address_of(key)));
+        }
+
+        let voters = self.sealed_state().voters.iter();
+        voters.filter(|voter| !standstill.would_vote(&voter.public_key)).copied().collect()
+    }
+}
+
 /// How far a node is from a standstill.
 #[derive(Debug, Clone, Copy)]
 pub struct Sealing {

@@ -4,16 +4,16 @@
 //! node does not know is null, and its sentence says why. Nothing here reads the database, so the
 //! screen stays cheap among thousands of members.
 //!
-//! `maintainer/money.rs` has what is owed and the wallet, and `maintainer/needs.rs` what waits for a
-//! person.
+//! `maintainer/money.rs` has what is owed and the wallet, `maintainer/voters.rs` who is missing, and
+//! `maintainer/needs.rs` what waits for a person.
 
 use std::cmp::Reverse;
 
 use hypernode_core::coin::registry::ledger::Reorganisation;
 use hypernode_core::contract::registry_status::{ReaderState, ReaderStatus};
 use hypernode_core::contract::status::Status;
-use hypernode_core::node::Census;
-use hypernode_core::report::health::{Health, Verdict};
+use hypernode_core::node::{Census, Node};
+use hypernode_core::report::health::{Health, Reason, Verdict};
 use hypernode_core::report::holder::{HolderStatus, LedgerFreshness, QuorumMargin, QuorumState};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::Network;
@@ -26,14 +26,20 @@ use super::names::MemberNames;
 pub use money::{OwedDocument, PlannedPayoutDocument, TreasuryDocument};
 pub(crate) use money::{PayoutFacts, TimerWallet, WalletReading};
 pub use needs::NeedDocument;
+pub use voters::{MissingVoterDocument, MissingVotersDocument};
 
 mod money;
 mod needs;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 /// Each member chooses the version in its heartbeats, so only the heaviest ones are listed.
 const VERSIONS_MAX: usize = 8;
+/// After a start, a node needs up to this long to hear from the other readers.
+const READERS_HEARD_AFTER_MS: u64 = 120_000;
+/// The reasons with which a node says that seals have stopped, and names no other cause than votes.
+const STANDSTILL_REASONS: [&str; 3] = ["votes_missing", "no_seal", "no_blocks"];
 
 /// How a coin's network stands (`hypernode.maintainer/1`). Amounts are coins.
 #[derive(Debug, Serialize, Deserialize)]
@@ -51,10 +57,14 @@ pub struct MaintainerDocument {
     pub wallet: TreasuryDocument,
     /// This reader's own ledger.
     pub ledger: LedgerFreshness,
+    /// Just after this node's start, a reader that is not heard yet counts as `unconfirmed`.
     pub readers: Vec<ReaderDocument>,
     /// The newest deep reorganisation of the coin. Null if this node has seen none since its start.
     pub reorganisation: Option<ReorganisationDocument>,
     pub quorum: QuorumMargin,
+    /// Null if no voter is missing, or if this node cannot tell.
+    #[serde(default)]
+    pub missing_voters: Option<MissingVotersDocument>,
     pub ports: OpenPortsDocument,
     /// The members' weight by the version in their heartbeats, the heaviest first.
     pub versions: Vec<VersionWeight>,
@@ -109,11 +119,11 @@ pub struct ReleaseExpiry {
 
 /// All that the screen is made from.
 pub(crate) struct MaintainerInputs<'a> {
+    pub node: &'a Node,
     pub network: &'a Network,
     pub verdict: &'a Verdict,
     pub status: &'a Status,
     pub holder: &'a HolderStatus,
-    pub census: Census,
     pub reorganisation: Option<Reorganisation>,
     pub payouts: PayoutFacts,
     pub wallet: TimerWallet,
@@ -121,17 +131,64 @@ pub(crate) struct MaintainerInputs<'a> {
     pub release_expires_at: Option<Timestamp>,
 }
 
+/// Whether rounds are sealed, as far as this node can tell.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum SealProgress {
+    GoesOn,
+    /// Seals have stopped, and nothing but missing votes explains that.
+    LacksVotes,
+    /// Seals have stopped for a cause that has a health reason of its own, such as a division.
+    Blocked,
+    Unknown,
+}
+
+impl SealProgress {
+    fn of(MaintainerInputs { verdict, status, holder, .. }: &MaintainerInputs<'_>) -> SealProgress {
+        let faults = || verdict.reasons.iter().filter(|reason| reason.health >= Health::Degraded);
+        if faults().any(is_standstill) {
+            return SealProgress::LacksVotes;
+        }
+        if faults().any(|reason| reason.kind().is_about_network) {
+            return SealProgress::Blocked;
+        }
+
+        // An old seal says nothing about the network if the node may lack newer ones, or if its
+        // clock is wrong.
+        let is_blind = is_catching_up(verdict) || status.clock.distrust.is_some();
+        match holder.quorum.state {
+            QuorumState::Safe | QuorumState::Thin => SealProgress::GoesOn,
+            QuorumState::Stalled if !is_blind => SealProgress::LacksVotes,
+            QuorumState::Stalled | QuorumState::Unknown => SealProgress::Unknown,
+        }
+    }
+
+    fn has_stopped(self) -> bool {
+        matches!(self, SealProgress::LacksVotes | SealProgress::Blocked)
+    }
+}
+
+fn is_standstill(reason: &Reason) -> bool {
+    STANDSTILL_REASONS.contains(&reason.code.as_str())
+}
+
+fn is_catching_up(verdict: &Verdict) -> bool {
+    let mut reasons = verdict.reasons.iter();
+    reasons.any(|reason| matches!(reason.health, Health::Starting | Health::Syncing))
+}
+
 impl MaintainerDocument {
     pub(crate) fn new(inputs: &MaintainerInputs<'_>) -> MaintainerDocument {
         let MaintainerInputs { network, status, holder, payouts, .. } = inputs;
+        let progress = SealProgress::of(inputs);
+        let census = inputs.node.census();
         let mut document = MaintainerDocument {
             network: network.name.clone(),
             unit: payouts.unit.clone(),
             headline: String::new(),
             needs: Vec::new(),
             unknown: Vec::new(),
-            owed: payouts.describe_owed(),
-            next_payout: payouts.describe_next(),
+            owed: payouts.describe_owed(status.time),
+            next_payout: payouts.describe_next(status.time, progress.has_stopped()),
             wallet: inputs.wallet.describe(&payouts.unit, status.time),
             ledger: holder.ledger.clone(),
             readers: list_readers(inputs),
@@ -141,29 +198,49 @@ impl MaintainerDocument {
                 last_height: it.last_height,
                 noticed_at: it.noticed_at,
             }),
-            quorum: holder.quorum.clone(),
-            ports: count_ports(&inputs.census),
-            versions: list_versions(&inputs.census),
+            quorum: describe_quorum(&holder.quorum, progress),
+            missing_voters: find_missing_voters(inputs, progress),
+            ports: count_ports(&census),
+            versions: list_versions(&census),
             release: describe_release(inputs.release_expires_at, status.time),
         };
 
-        document.needs = needs::find(inputs, &document.readers);
-        document.unknown = document.list_unknown(inputs.verdict.health);
-        document.headline = match document.needs.len() {
-            0 if document.unknown.is_empty() => "Nothing needs you".to_owned(),
-            0 => "Nothing needs you, as far as this node can tell".to_owned(),
-            1 => "1 thing needs you".to_owned(),
-            count => format!("{count} things need you"),
-        };
+        document.needs = needs::find(inputs, &document, progress);
+        document.unknown = document.list_unknown(inputs.verdict);
+        document.headline = document.choose_headline(inputs.verdict, progress);
         document
     }
 
-    fn list_unknown(&self, health: Health) -> Vec<String> {
+    fn choose_headline(&self, verdict: &Verdict, progress: SealProgress) -> String {
+        let is_unsettled = is_catching_up(verdict)
+            || progress == SealProgress::Unknown
+            || self.has_unconfirmed_reader();
+        let count = match self.needs.len() {
+            0 if is_unsettled => {
+                return "It is not known yet whether anything needs you".to_owned();
+            }
+            0 if self.unknown.is_empty() => return "Nothing needs you".to_owned(),
+            0 => return "Nothing needs you, as far as this node can tell".to_owned(),
+            1 => "1 thing needs you".to_owned(),
+            count => format!("{count} things need you"),
+        };
+        // A node that reaches nobody may be the only one that stands still.
+        if self.quorum.state == QuorumState::Stalled {
+            return format!("The network stands still, and {count}");
+        }
+        count
+    }
+
+    fn has_unconfirmed_reader(&self) -> bool {
+        self.readers.iter().any(|reader| reader.status.state == ReaderState::Unconfirmed)
+    }
+
+    fn list_unknown(&self, verdict: &Verdict) -> Vec<String> {
         let is_unsettled = |it: &ReaderDocument| {
             matches!(it.status.state, ReaderState::Unconfirmed | ReaderState::Silent)
         };
         let doubts = [
-            (matches!(health, Health::Starting | Health::Syncing), "how the network is by now"),
+            (is_catching_up(verdict), "how the network is by now"),
             (self.owed.amount.is_none(), "what is owed"),
             (self.wallet.balance.is_none(), "the balance"),
             (self.ledger.fresh.is_none(), "whether its ledger is fresh"),
@@ -175,14 +252,47 @@ impl MaintainerDocument {
     }
 }
 
-fn list_readers(inputs: &MaintainerInputs<'_>) -> Vec<ReaderDocument> {
-    let names = MemberNames::of(inputs.network);
-    let describe = |reader: &ReaderStatus| ReaderDocument {
-        name: names.name_or_start(None, &inputs.network.address_of(&reader.key).to_string()),
-        own: reader.key == inputs.status.public_key,
-        status: reader.clone(),
+fn describe_quorum(margin: &QuorumMargin, progress: SealProgress) -> QuorumMargin {
+    if progress == SealProgress::Unknown && margin.state == QuorumState::Stalled {
+        let message = "It is not known yet whether seals are arriving.".to_owned();
+        return QuorumMargin { state: QuorumState::Unknown, message, ..margin.clone() };
+    }
+    margin.clone()
+}
+
+fn find_missing_voters(
+    MaintainerInputs { node, network, status, holder, .. }: &MaintainerInputs<'_>,
+    progress: SealProgress,
+) -> Option<MissingVotersDocument> {
+    let quorum = &holder.quorum;
+    let missing = match progress {
+        SealProgress::LacksVotes => node.missing_voters_in_standstill(status),
+        SealProgress::GoesOn if quorum.heard_voters < Some(quorum.voters) => {
+            node.missing_voters(status)
+        }
+        SealProgress::GoesOn | SealProgress::Blocked | SealProgress::Unknown => return None,
     };
-    inputs.holder.registry.readers.iter().map(describe).collect()
+    MissingVotersDocument::new(network, &missing, quorum.weight)
+}
+
+fn list_readers(inputs: &MaintainerInputs<'_>) -> Vec<ReaderDocument> {
+    let MaintainerInputs { network, status, holder, .. } = inputs;
+    let names = MemberNames::of(network);
+    let has_waited = status.uptime_ms >= READERS_HEARD_AFTER_MS && status.round.is_some();
+
+    let mut readers = Vec::new();
+    for reader in &holder.registry.readers {
+        let state = match reader.state {
+            ReaderState::Silent | ReaderState::Behind if !has_waited => ReaderState::Unconfirmed,
+            state => state,
+        };
+        readers.push(ReaderDocument {
+            name: names.name_or_start(None, &network.address_of(&reader.key).to_string()),
+            own: reader.key == status.public_key,
+            status: ReaderStatus { state, ..reader.clone() },
+        });
+    }
+    readers
 }
 
 fn count_ports(census: &Census) -> OpenPortsDocument {

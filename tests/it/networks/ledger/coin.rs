@@ -130,7 +130,8 @@ impl Coin {
         self.mesh.running().into_iter().for_each(|node| self.read_ledger(node));
     }
 
-    fn read_ledger(&mut self, node: usize) {
+    /// Has a node read its ledger to the end.
+    pub fn read_ledger(&mut self, node: usize) {
         let Some(file) = self.files.get_mut(&node) else { return };
         let mut is_at_end = false;
         while !is_at_end {

@@ -58,16 +58,11 @@ pub(super) struct RunningVoters {
 
 impl HolderInputs<'_> {
     pub(super) fn turnout(&self) -> Rc<Turnout> {
-        let HolderInputs { state, presence, status, .. } = self;
-        let voided = state.voids.iter().filter_map(|address| {
-            let at = state.heard.binary_search_by(|it| it.address.cmp(address)).ok()?;
-            let key = state.heard[at].public_key;
-            (*address == self.address || presence.is_there(&key)).then_some(key)
-        });
+        let HolderInputs { presence, status, .. } = self;
         let own = [status.public_key];
         let not_voting = self.mute.iter().chain(&own).filter(|it| self.would_not_vote(it));
 
-        let voided = Vec::from_iter(voided);
+        let voided = self.voided_that_run();
         let exceptions = Exceptions {
             seal: self.seal,
             down: presence.doubtful().filter(|key| presence.is_down(key)).copied().collect(),
@@ -81,6 +76,26 @@ impl HolderInputs<'_> {
     pub(super) fn running_voters(&self, turnout: &Turnout) -> RunningVoters {
         let back = turnout.unheard.iter().filter(|it| (self.is_back)(&it.public_key));
         back.fold(turnout.heard, |sums, voter| self.add_running(sums, voter))
+    }
+
+    /// The voters that [`Self::running_voters`] does not count.
+    pub(crate) fn missing_voters(&self) -> Vec<Voter> {
+        let heard = self.heard_lately(&self.voided_that_run());
+        let voters = self.state.voters.iter().filter(|Voter { public_key: key, .. }| {
+            let runs = heard.contains(key) || !self.presence.is_down(key) && (self.is_back)(key);
+            !runs || self.would_not_vote(key)
+        });
+        voters.copied().collect()
+    }
+
+    fn voided_that_run(&self) -> Vec<PublicKey> {
+        let HolderInputs { state, presence, .. } = self;
+        let voided = state.voids.iter().filter_map(|address| {
+            let at = state.heard.binary_search_by(|it| it.address.cmp(address)).ok()?;
+            let key = state.heard[at].public_key;
+            (*address == self.address || presence.is_there(&key)).then_some(key)
+        });
+        voided.collect()
     }
 
     fn count_turnout(&self, present: &BTreeSet<PublicKey>) -> Turnout {

@@ -29,6 +29,9 @@ pub struct PlannedPayoutDocument {
     /// When its period ends. Sending takes some time after that.
     pub due_at: Option<Timestamp>,
     pub is_overdue: Option<bool>,
+    /// Whether it is due, and waits because no rounds are sealed.
+    #[serde(default)]
+    pub is_delayed: bool,
     /// Also null if it depends on the block rewards.
     pub amount: Option<String>,
     pub message: String,
@@ -78,7 +81,7 @@ pub(crate) struct WalletReading {
 }
 
 impl PayoutFacts {
-    pub(super) fn describe_owed(&self) -> OwedDocument {
+    pub(super) fn describe_owed(&self, now: Timestamp) -> OwedDocument {
         let unknown = |why: &str| OwedDocument { message: why.to_owned(), ..Default::default() };
         if self.is_behind {
             return unknown("This node is still catching up, and may lack the newest reports.");
@@ -100,6 +103,9 @@ impl PayoutFacts {
             None => format!("It depends on the block rewards of {span}."),
         };
         let state = match ended_periods {
+            0 if next.due_at <= now => {
+                "Their period is over, but not sealed to its end.".to_owned()
+            }
             0 => "Their period is not over yet.".to_owned(),
             1 => "One period is over, and not reported as paid.".to_owned(),
             count => format!("Of those, {count} periods are over, and not reported as paid."),
@@ -108,7 +114,11 @@ impl PayoutFacts {
         OwedDocument { amount, ended_periods: Some(ended_periods), message }
     }
 
-    pub(super) fn describe_next(&self) -> PlannedPayoutDocument {
+    pub(super) fn describe_next(
+        &self,
+        now: Timestamp,
+        have_seals_stopped: bool,
+    ) -> PlannedPayoutDocument {
         let Some(next) = self.expected.as_ref().filter(|_| !self.is_behind) else {
             let message = match self.is_behind {
                 true => "It is known once this node has caught up.",
@@ -118,9 +128,15 @@ impl PayoutFacts {
         };
 
         let due = format_in_words(next.due_at);
-        let time = match next.is_overdue {
-            true => format!("It is overdue since {due}."),
-            false => format!("It is due after {due}."),
+        let is_delayed = have_seals_stopped && next.due_at <= now;
+        let time = if is_delayed {
+            format!("It is delayed until seals go on. It was due after {due}.")
+        } else if have_seals_stopped {
+            format!("It is due after {due}, if seals go on by then.")
+        } else if next.is_overdue {
+            format!("It is overdue since {due}.")
+        } else {
+            format!("It is due after {due}.")
         };
         let basis = match &self.planned {
             Some(planned) => format!("The plan is {}.", planned.plan.describe(&self.unit)),
@@ -129,6 +145,7 @@ impl PayoutFacts {
         PlannedPayoutDocument {
             due_at: Some(next.due_at),
             is_overdue: Some(next.is_overdue),
+            is_delayed,
             amount: next.amount.clone(),
             message: format!("{time} {basis}"),
         }

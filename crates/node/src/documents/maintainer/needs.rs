@@ -1,18 +1,30 @@
 //! What waits for a coin's maintainers, each with its step.
 //!
 //! Most of it is the reader's own health reasons. The others are troubles that harm no single node
-//! yet, such as one dead reader of three.
+//! yet, such as one dead reader of three. The steps are those of `docs/maintainer/`: the advice of a
+//! health reason is for holders, who can only wait for the maintainers.
 
 use hypernode_core::contract::registry_status::ReaderState;
+use hypernode_core::node::Sealing;
 use hypernode_core::report::health::Reason;
 use hypernode_core::report::holder::QuorumState;
 use hypernode_core::report::reasons::is_wait;
+use hypernode_units::date::format_in_words;
 use serde::{Deserialize, Serialize};
 
-use super::{MaintainerInputs, ReaderDocument};
+use super::{
+    MaintainerDocument, MaintainerInputs, MissingVotersDocument, ReaderDocument, SealProgress,
+    is_standstill,
+};
 
-/// After a start, a node needs up to this long to hear from the other readers.
-const READERS_HEARD_AFTER_MS: u64 = 120_000;
+/// The reasons that say what is wrong with this node's own ledger.
+const OWN_LEDGER_REASONS: [&str; 3] = ["ledger_stale", "registry_differs", "reader_without_ledger"];
+
+const REPLACE_SERVER: &str = "If the server is lost, make sure that it never runs again. Then run \
+    the launch's `hypernode network serve` command on a blank server, with `--key` and the key that \
+    you have saved.";
+const RENEW_RELEASE: &str = "Download the release, run `boards/release renew NEW_DIRECTORY \
+    OLD_DIRECTORY`, and have it signed again.";
 
 /// Something that waits for a person.
 #[derive(Debug, Serialize, Deserialize)]
@@ -25,17 +37,33 @@ pub struct NeedDocument {
     pub step: String,
 }
 
-pub(super) fn find(inputs: &MaintainerInputs<'_>, readers: &[ReaderDocument]) -> Vec<NeedDocument> {
+pub(super) fn find(
+    inputs: &MaintainerInputs<'_>,
+    screen: &MaintainerDocument,
+    progress: SealProgress,
+) -> Vec<NeedDocument> {
     let MaintainerInputs { verdict, status, payouts, .. } = inputs;
-    // A reader without a vote lacks `quorum_thin`, so that is found below.
-    let is_need = |it: &&Reason| it.raises_alert(true) && !is_wait(it) && it.code != "quorum_thin";
-    let mut needs = Vec::from_iter(verdict.reasons.iter().filter(is_need).map(describe_reason));
-
-    if status.uptime_ms >= READERS_HEARD_AFTER_MS && status.round.is_some() {
-        // This node's own ledger has health reasons, which say more.
-        needs.extend(readers.iter().filter(|it| !it.own).filter_map(check_reader));
+    let mut needs = Vec::new();
+    if progress == SealProgress::LacksVotes {
+        needs.push(describe_standstill(inputs, screen.missing_voters.as_ref()));
     }
-    needs.extend(check_quorum(inputs));
+
+    for reason in &verdict.reasons {
+        // A reader without a vote lacks `quorum_thin`, so that is found below.
+        let is_told_otherwise = is_standstill(reason) || reason.code == "quorum_thin";
+        if reason.code == "payouts_overdue" && screen.next_payout.is_delayed {
+            let step = "It cannot be reported before seals go on, so see to those first.";
+            needs.push(need(&reason.code, "A payout is delayed", step));
+        } else if reason.raises_alert(true) && !is_wait(reason) && !is_told_otherwise {
+            needs.push(describe_reason(reason));
+        }
+    }
+
+    let is_own_ledger_explained =
+        needs.iter().any(|need| OWN_LEDGER_REASONS.contains(&need.code.as_str()));
+    let readers = screen.readers.iter().filter(|reader| !(reader.own && is_own_ledger_explained));
+    needs.extend(readers.filter_map(check_reader));
+    needs.extend(check_margin(screen));
 
     if inputs.notices_to_confirm > 0 {
         let step = "Read it with `hypernode notice`, and confirm it if it is yours. If no maintainer \
@@ -43,8 +71,8 @@ pub(super) fn find(inputs: &MaintainerInputs<'_>, readers: &[ReaderDocument]) ->
         needs.push(need("notice_waits", "Another reader has posted a notice", step));
     }
     if inputs.release_expires_at.is_some_and(|at| at <= status.time) {
-        let step = "Boards refuse it, and so get no updates. Renew it, and have it signed again.";
-        needs.push(need("release_expired", "The release has expired", step));
+        let step = format!("Boards refuse it, and so get no updates. {RENEW_RELEASE}");
+        needs.push(need("release_expired", "The release has expired", &step));
     }
     if payouts.expected.is_none() && !payouts.is_behind {
         let step = "Holders cannot see when they are paid. On the server that pays, run \
@@ -73,6 +101,14 @@ fn describe_reason(reason: &Reason) -> NeedDocument {
     let words = reason.explain(true);
     let advice = match reason.code.as_str() {
         "payouts_warning" => Some("`journalctl -t hypernode-pay` shows the timer's last runs."),
+        "release_expiring" => Some(RENEW_RELEASE),
+        "coin_reorganised" => {
+            Some("Leave the payouts to the timer, which sends an undone one again.")
+        }
+        "trust_divided" => Some(
+            "Run that beside a node whose chain has the rounds that you have paid, with `--key` for \
+             more than half of the restart keys.",
+        ),
         "registry_stuck" => Some("Run `hypernode status` on each reader that does not agree."),
         _ => words.advice.filter(|_| !text.contains('`')),
     };
@@ -86,39 +122,98 @@ fn check_reader(ReaderDocument { name, status, .. }: &ReaderDocument) -> Option<
         ReaderState::Silent => (
             "reader_silent",
             "does not answer",
-            "start the node. If the server is lost, replace it with `hypernode network trust`",
+            format!(
+                "start the node. {REPLACE_SERVER} If that key is lost or stolen, or the server \
+                 gets a new IP address, the keepers sign a list with `hypernode network trust`."
+            ),
         ),
         ReaderState::Behind => (
             "reader_behind",
             "has no recent ledger",
-            "check that the coin's node is in sync. `hypernode status` there says more",
+            "check that the coin's node is in sync. `hypernode status` there says more.".to_owned(),
         ),
         ReaderState::Differs => (
             "reader_differs",
             "names other members than most readers",
-            "check that the coin's node is on the right chain",
+            "check that the coin's node is on the right chain.".to_owned(),
         ),
     };
     let title = format!("The reader {name} {trouble}");
-    Some(need(code, &title, &format!("On {}, {step}.", status.host)))
+    Some(need(code, &title, &format!("On {}, {step}", status.host)))
 }
 
 /// A network of three is always thin. That needs nobody while all its voters are there.
-fn check_quorum(
-    MaintainerInputs { holder, verdict, .. }: &MaintainerInputs<'_>,
-) -> Option<NeedDocument> {
-    let quorum = &holder.quorum;
-    let has_reason =
-        verdict.reasons.iter().any(|it| it.kind().is_about_network && it.raises_alert(true));
-    let (code, title) = match quorum.state {
-        QuorumState::Thin if quorum.heard_voters < Some(quorum.voters) => {
-            ("quorum_thin", "The network is near a standstill")
+fn check_margin(screen: &MaintainerDocument) -> Option<NeedDocument> {
+    if screen.quorum.state != QuorumState::Thin {
+        return None;
+    }
+    let missing = screen.missing_voters.as_ref()?;
+    let step = format!("{} Put off maintenance. {}", missing.message, advise_on_return(missing));
+    Some(need("quorum_thin", "The network is near a standstill", &step))
+}
+
+/// One need for all the reasons with which the node says that seals have stopped.
+fn describe_standstill(
+    inputs: &MaintainerInputs<'_>,
+    missing: Option<&MissingVotersDocument>,
+) -> NeedDocument {
+    let reason = inputs.verdict.reasons.iter().find(|reason| is_standstill(reason));
+    let code = reason.map_or("votes_missing", |reason| &reason.code);
+
+    let mut sentences = Vec::new();
+    if inputs.status.peers.masternodes == 0 {
+        sentences.push("This node reaches no other, so first check its own connection.".to_owned());
+    }
+    sentences.extend(missing.map(|missing| missing.message.clone()));
+
+    let title = match missing {
+        Some(missing) if missing.weight_to_return > 0 => {
+            sentences.push(advise_on_return(missing));
+            "Too many voters are missing"
         }
-        QuorumState::Stalled if !has_reason => ("votes_missing", "The network stands still"),
-        QuorumState::Safe | QuorumState::Thin | QuorumState::Stalled | QuorumState::Unknown => {
-            return None;
+        Some(_) | None => {
+            sentences.push("Enough voters run, so their votes may still come.".to_owned());
+            "Rounds are not sealed"
         }
     };
-    let step = "Put off maintenance, and see who is away with `hypernode members`.";
-    Some(need(code, title, &format!("{} {step}", quorum.message)))
+    sentences.push(advise_on_restart(inputs));
+    need(code, title, &sentences.join(" "))
+}
+
+/// How to get the missing voters back.
+fn advise_on_return(missing: &MissingVotersDocument) -> String {
+    let mut sentences = Vec::new();
+    if missing.voters.iter().any(|voter| voter.is_server && !voter.is_running) {
+        sentences.extend(["Start the node on each of your servers among them.", REPLACE_SERVER]);
+    }
+    if missing.voters.iter().any(|voter| voter.is_running) {
+        sentences.push("On a node that runs, `hypernode status` says why it does not vote.");
+    }
+    if missing.count > missing.voters.len() || missing.voters.iter().any(|voter| !voter.is_server) {
+        sentences
+            .push("Ask the holders to check their boards. `hypernode members` lists them all.");
+    }
+    sentences.join(" ")
+}
+
+/// The way out of a standstill if the voters do not return.
+fn advise_on_restart(
+    MaintainerInputs { node, network, status, .. }: &MaintainerInputs<'_>,
+) -> String {
+    if network.restart_keys().is_empty() {
+        return "This network has no restart keys. If voters are gone for good, see \
+                `hypernode members gone --help`."
+            .to_owned();
+    }
+
+    let possible_from = Sealing::of(node).stalls_at;
+    let condition = if status.time < possible_from {
+        format!("If no seal has come by {}", format_in_words(possible_from))
+    } else {
+        "Unless seals go on at once".to_owned()
+    };
+    format!(
+        "{condition}, the keepers run `hypernode network restart` beside a member's node. Be quick: \
+         blocks stop after three rounds without a seal, and only rounds with blocks earn shares."
+    )
 }

@@ -1,7 +1,9 @@
 //! The figures of the screen. `tests/it/networks/ledger/maintainer.rs` has whole networks.
 
+use hypernode_core::node::MissingVoter;
 use hypernode_core::types::clock::Round;
-use hypernode_rewards::plan::{NextPayoutDocument, PayoutPlan, PlanStep};
+use hypernode_core::types::key::PublicKey;
+use hypernode_rewards::plan::{ExpectedPayout, NextPayoutDocument, PayoutPlan, PlanStep};
 
 use super::*;
 
@@ -34,7 +36,7 @@ fn facts(plan: PayoutPlan, sealed_round: u64) -> PayoutFacts {
 
 #[track_caller]
 fn assert_owed(facts: &PayoutFacts, amount: Option<&str>, ended_periods: Option<u64>) {
-    let owed = facts.describe_owed();
+    let owed = facts.describe_owed(Timestamp(0));
     assert_eq!((owed.amount.as_deref(), owed.ended_periods), (amount, ended_periods));
 }
 
@@ -102,4 +104,68 @@ fn ports_of_which_nobody_has_told_are_unknown_and_not_closed() {
 
     assert_eq!((ports.open, ports.closed, ports.unknown), (0, 0, 4_096));
     assert!(ports.message.starts_with("No member has told"));
+}
+
+#[test]
+fn payout_that_is_due_in_a_standstill_is_delayed_and_its_period_is_over() {
+    let due_at = Timestamp(HOUR_MS);
+    let mut facts = facts(plan(), 15);
+    facts.planned.as_mut().unwrap().due_at = due_at;
+    facts.expected =
+        Some(ExpectedPayout { due_at, is_overdue: false, is_planned: true, amount: None });
+
+    assert!(facts.describe_owed(Timestamp(0)).message.ends_with("not over yet."));
+    assert!(facts.describe_next(Timestamp(0), true).message.contains("if seals go on by then"));
+    assert!(!facts.describe_next(Timestamp(0), true).is_delayed);
+
+    assert!(facts.describe_owed(due_at).message.contains("is over, but not sealed"));
+    assert!(facts.describe_next(due_at, true).is_delayed);
+    assert!(!facts.describe_next(due_at, false).is_delayed);
+}
+
+/// The screen's part about missing voters with these weights, none of which is a founder.
+fn missing(weights: &[u64], total_weight: u64) -> MissingVotersDocument {
+    let mut voters = Vec::new();
+    for (index, weight) in (0_u16..).zip(weights) {
+        let mut key = [7; 32];
+        key[..2].copy_from_slice(&index.to_be_bytes());
+        voters.push(MissingVoter {
+            public_key: PublicKey(key),
+            weight: *weight,
+            is_running: false,
+        });
+    }
+    MissingVotersDocument::new(&Network::test(), &voters, total_weight).unwrap()
+}
+
+#[test]
+fn exactly_two_thirds_of_the_weight_are_not_enough() {
+    assert_eq!(missing(&[1], 4).weight_to_return, 0);
+    assert_eq!(missing(&[1], 3).weight_to_return, 1);
+    assert_eq!(missing(&[3, 3], 9).weight_to_return, 4);
+    assert!(!missing(&[1], 4).message.contains("seal"));
+}
+
+#[test]
+fn screen_says_whose_return_is_enough() {
+    assert!(missing(&[1], 3).message.ends_with("votes again."));
+    assert!(missing(&[1, 3], 10).message.ends_with("any one of them is enough."));
+    assert!(missing(&[1, 1], 3).message.ends_with("All of them must return."));
+
+    let uneven = missing(&[1, 3, 1], 10);
+    let heaviest = &uneven.voters[0].name;
+    assert!(uneven.message.contains(&format!("The return of {heaviest} is enough, or")));
+}
+
+#[test]
+fn thousands_of_missing_voters_take_a_few_lines() {
+    let mut weights = vec![1; 2_000];
+    weights[1_500..1_510].fill(3);
+    let document = missing(&weights, 4_116);
+
+    assert_eq!((document.count, document.weight_to_return), (2_000, 649));
+    assert!(document.voters.iter().all(|voter| voter.weight == 3));
+    assert!(document.message.contains("and 1994 more voters (weight 2002)"));
+    assert!(document.message.ends_with("at least 629 of them."));
+    assert!(document.message.len() < 350, "{}", document.message);
 }

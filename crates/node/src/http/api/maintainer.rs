@@ -57,11 +57,11 @@ pub(super) fn describe(
     let updates = UpdateStatus::read(&service.updater_dir).ok();
 
     Some(MaintainerDocument::new(&MaintainerInputs {
+        node,
         network,
         verdict,
         status: &facts.status,
         holder,
-        census: node.census(),
         reorganisation: node.ledger().reorganisation(),
         payouts,
         wallet,
