@@ -3,6 +3,7 @@
 #[path = "../harness/lib.rs"]
 mod harness;
 
+mod alerts_model;
 mod archives;
 mod boards;
 mod cli;

@@ -92,6 +92,7 @@ function publicList(minutes) {
     next_payout: income.next,
     payouts: payouts.map((it) => ({ ...it, amount: "700", transaction: it.transactions[0] })),
     payee: null,
+    notices: [],
     masternodes,
   };
 }

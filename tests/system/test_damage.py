@@ -9,7 +9,7 @@ import socket
 import pytest
 from lib import internet
 from lib.boards import kill
-from lib.cards import DATABASE, JOURNAL, PASSWORD, SIGN_STATE, Card, lone_board
+from lib.cards import DATABASE, HTTP_PORT, JOURNAL, PASSWORD, SIGN_STATE, Card, lone_board
 from lib.commands import attempt, released_program, run
 from lib.namespaces import PORT, address
 from lib.waiting import wait
@@ -60,6 +60,8 @@ def test_damage_lets_nobody_in(network):
         assert card.do("/rescue")["trouble"] is None
         assert card.ask("/rescue", {"way": "last_good"})["error"]["code"] == "no_token"
         assert card.ask("/claim", PASSWORD)["error"]["code"] == "claim_closed"
+    public_list = run("curl", "-si", f"http://{card.ip}:{HTTP_PORT}/masternodes")
+    assert " 503 " in public_list and "/list.js" in public_list, "visitors get a page"
     with pytest.raises(AssertionError, match="refused"):
         Card(network, card.directory, address(2)).ask("/login")
 

@@ -13,7 +13,7 @@ import pytest
 from lib.commands import REPOSITORY
 
 
-@pytest.mark.parametrize("script", ["browse", "buttons", "maintainer-states", "states"])
+@pytest.mark.parametrize("script", ["browse", "buttons", "maintainer-states", "notice-states", "states"])
 def test_member_uses_the_page_in_a_browser(network, pytestconfig, script):
     words = ["node", f"tests/page/{script}.cjs"]
     if pytestconfig.getoption("from_disk"):

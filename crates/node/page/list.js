@@ -5,7 +5,7 @@ import { coins, count, duration, moment, number, roughCoins } from "./format.js"
 import { Banner, say } from "./health.js";
 import { Chart, Figure, PayoutRow, describeNext, qualifier } from "./income.js";
 import { usePublic } from "./live.js";
-import { PublicNotices } from "./notices.js";
+import { NoticeCard } from "./notices.js";
 import { Field, typed } from "./tools.js";
 import { Card, Header, Main, Problem, hint, html, renderPage, useState } from "./ui.js";
 
@@ -119,6 +119,12 @@ function NoList() {
     </main>`;
 }
 
+function Unavailable() {
+  const why = "The node that shows it does not run, or is busy. This page tries again by itself.";
+  return html`<${Header} title="Masternodes" />
+    <main><${Banner} ...${say("warn", "This list is not available at the moment", why)} /></main>`;
+}
+
 /** @param {{route: string}} props what stands after `#/` */
 function List({ route }) {
   const [search, setSearch] = useState("");
@@ -132,6 +138,7 @@ function List({ route }) {
   /** @type {PublicList | null} */
   const list = answer;
   if (error?.status === 404) return html`<${NoList} />`;
+  if (!list && error && error.status !== 400) return html`<${Unavailable} />`;
   if (!list) return html`<main><${Problem} error=${error} /></main>`;
 
   const { matching, masternodes } = list;
@@ -144,7 +151,7 @@ function List({ route }) {
     ${matching > limit && limit < ROWS_MAX && html`<button onClick=${() => setLimit(Math.min(limit * 5, ROWS_MAX))}>Show more</button>`}`;
 
   const everybody = html`
-    <${PublicNotices} />
+    <${NoticeCard} notices=${list.notices} doubt=${list.why_notices_incomplete} />
     <${Offer} list=${list} />
     <${Card} id="directory" title="Masternodes" aside=${number(matching)}>
       <${Field} type="search" label="Find yours by its address, owner or reward address" maxlength=${SEARCH_CHARS_MAX} value=${search} onInput=${typed(setSearch)} />

@@ -5,6 +5,7 @@ import { Banner, Health, Heard } from "./health.js";
 import { Figure, describeNext } from "./income.js";
 import { useOverview, usePolled } from "./live.js";
 import { Badge, QUORUM_STATES, READER_STATES } from "./network-state.js";
+import { WaitingNotices } from "./notices.js";
 import { Card, Problem, caption, hint, html, sentence } from "./ui.js";
 import { Ways } from "./ways.js";
 
@@ -107,6 +108,7 @@ export function MaintainerScreen({ live }) {
           <ul class="rows">${needs.map((it) => html`<li data-need=${it.code}><p><b>${it.title}</b></p>${hint(sentence(it.step))}</li>`)}</ul>
         <//>`
       }
+      <${WaitingNotices} />
       <${Money} screen=${screen} />
       <div class="columns">
         <div><${Readers} screen=${screen} /></div>

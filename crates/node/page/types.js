@@ -99,9 +99,13 @@
  *   incidents: Array<Incident>, probes: Array<[number, boolean]> | null}} MonitorSummary
  * @typedef {{notices: Array<{id: string, text: string, answers: Array<string>, ends_at: number, is_open: boolean,
  *   result: {shares: Array<number>, all_shares: number, members: number, largest_payee_shares: number, is_final: boolean} | null,
- *   why_no_result: string | null, own_answer: number | null, own_shares: number | null}>, postings: Array<{id: string, text: string,
- *   answers: Array<string>, ends_at: number, readers: Array<string>, withdrawn_by: Array<string>, needed: number,
- *   is_own: boolean}>}} Notices
+ *   why_no_result: string | null, own_answer: number | null, own_shares: number | null,
+ *   own_answer_state: "saved" | "in_block" | "sealed" | "late" | null, takes_answers: boolean}>, postings: Array<{id: string,
+ *   text: string, answers: Array<string>, ends_at: number, readers: Array<string>, withdrawn_by: Array<string>, needed: number,
+ *   is_own: boolean, is_open: boolean, missing: number, declined_by: Array<string>, waits_here: boolean, obstacle: string | null}>,
+ *   why_incomplete: string | null, outcome: {id: string, is_repeat: boolean, changed_words: Array<string>} | null,
+ *   changes: Array<{id: string, text: string, answers: Array<string>, ends_at: number,
+ *   effect: "ends" | "appears" | "ends_on_old_boards" | "appears_on_old_boards", missing: number, can_confirm: boolean}>}} Notices
  * @typedef {{version: string, access: "none" | "read" | "write",
  *   health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed", reasons: Array<Reason>, network: string,
  *   public: boolean, name: string, time: number, slot_ms: number, round_ms: number, text_max: number, height: number,
@@ -124,7 +128,11 @@
  *   address: string, owner: string | null, reward: string | null, reward_id: string | null, weight: number,
  *   standing: "active" | "away" | "new" | "leaving" | "void", votes: boolean, shares: number, paid: string | null}>,
  *   next_payout: {due_at: number, is_overdue: boolean, is_planned: boolean, amount: string | null} | null, payee: {id: string,
- *   amounts: Array<string | null>, total: string} | null}} PublicList
+ *   amounts: Array<string | null>, total: string} | null, notices: Array<{id: string, text: string, answers: Array<string>,
+ *   ends_at: number, is_open: boolean, result: {shares: Array<number>, all_shares: number, members: number, largest_payee_shares: number,
+ *   is_final: boolean} | null, why_no_result: string | null, own_answer: number | null, own_shares: number | null,
+ *   own_answer_state: "saved" | "in_block" | "sealed" | "late" | null, takes_answers: boolean}>,
+ *   why_notices_incomplete: string | null}} PublicList
  * @typedef {{code: string, health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed", text: string,
  *   title: string, advice: string | null, link: [string, string] | null,
  *   kind: "warning" | "task" | "tip" | "progress" | "cause" | "joining" | "rejected" | "silent"}} Reason

@@ -19,7 +19,7 @@ use hypernode_core::types::clock::{Height, Timestamp};
 use hypernode_core::types::hash::BlockHash;
 use hypernode_rewards::figures::{FigureDocument, FiguresDocument};
 
-use crate::document::PollResult;
+use crate::document::{AnswerState, PollResult};
 use crate::notice::Notice;
 
 /// How many of our own newest records about a poll are looked at, since some may be no answer.
@@ -166,23 +166,54 @@ impl PollCount {
     }
 }
 
-/// The index of this node's last answer, also if it is not sealed yet.
-pub fn find_own_answer(
-    db: &dyn Reader,
-    node: &Node,
-    notice: &Notice,
-    now: Timestamp,
-) -> Option<usize> {
+/// This node's answers to a poll.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct OwnAnswer {
+    /// The index of the last answer that counts, or that still can.
+    pub index: Option<usize>,
+    /// How far the very last answer has come.
+    pub state: Option<AnswerState>,
+}
+
+/// Looks for this node's answers, also for those that are not sealed yet.
+pub fn find_own_answer(db: &dyn Reader, node: &Node, notice: &Notice, now: Timestamp) -> OwnAnswer {
     let topic = notice.answer_topic();
     let filter = Filter { topic: Some(topic), prefix: None, sender: Some(node.address()) };
     let search = RecordSearch::new(db, node, &filter);
-    let (in_blocks, _) = search.read_newest(Height(1), Height(u64::MAX - 1), OWN_RECORDS_MAX);
+    let (mut records, _) = search.read_newest(Height(1), Height(u64::MAX - 1), OWN_RECORDS_MAX);
+    records.extend(search.list_waiting());
+    records.sort_by_key(|record| record.number);
 
-    let answers = in_blocks.into_iter().chain(search.list_waiting()).filter_map(|record| {
-        let answer = notice.read_answer(&record.content, record.timestamp.unwrap_or(now))?;
-        Some((record.number, answer))
-    });
-    answers.max().map(|(_, answer)| answer)
+    let mut own = OwnAnswer::default();
+    for record in records {
+        own.add(notice, &record.content, record.timestamp, record.sealed, now);
+    }
+    own
+}
+
+impl OwnAnswer {
+    /// Takes the next record, with the time of its block if it has one.
+    fn add(
+        &mut self,
+        poll: &Notice,
+        content: &str,
+        block_at: Option<Timestamp>,
+        is_sealed: bool,
+        now: Timestamp,
+    ) {
+        let Some(index) = poll.read_answer(content, Timestamp(0)) else { return };
+        if block_at.unwrap_or(now) >= poll.ends_at {
+            self.state = Some(AnswerState::Late);
+            return;
+        }
+
+        self.index = Some(index);
+        self.state = Some(match block_at {
+            None => AnswerState::Saved,
+            Some(_) if is_sealed => AnswerState::Sealed,
+            Some(_) => AnswerState::InBlock,
+        });
+    }
 }
 
 #[cfg(test)]
@@ -190,6 +221,7 @@ mod tests {
     use hypernode_core::types::key::SecretKey;
 
     use super::*;
+    use crate::notice::tests::{day, poll};
 
     fn member(number: u8) -> Address {
         Address::of(&SecretKey::from_seed([number; 32]).public(), 0x19)
@@ -216,6 +248,18 @@ mod tests {
 
         let PollResult { shares, all_shares, members, .. } = count.result();
         assert_eq!((shares, all_shares, members), (vec![168, 504], 772, 2));
+    }
+
+    #[test]
+    fn answer_that_no_block_took_in_time_is_late_and_leaves_the_one_before() {
+        let mut own = OwnAnswer::default();
+        own.add(&poll(), "1", Some(day(19)), true, day(21));
+        assert_eq!(own, OwnAnswer { index: Some(0), state: Some(AnswerState::Sealed) });
+
+        for block_at in [None, Some(day(20))] {
+            own.add(&poll(), "2", block_at, false, day(21));
+            assert_eq!(own, OwnAnswer { index: Some(0), state: Some(AnswerState::Late) });
+        }
     }
 
     #[test]

@@ -4,12 +4,19 @@
 //! this package ignores it. Nothing is stored: each board works it out from its sealed chain and the
 //! present readers, so all boards agree. It does no IO and reads no clock.
 //!
-//! `notice` has the records, `standing` says which count, and `count` adds up a poll's answers.
+//! `notice` has the records, `standing` says which count, `orders` what a node writes, and `count`
+//! adds up a poll's answers.
 
 #![warn(unreachable_pub)]
 
 pub mod count;
 pub mod document;
+pub mod history;
+pub mod list_change;
 pub mod notice;
+pub mod orders;
+pub mod quorum;
+pub mod refusal;
 pub mod standing;
 mod text;
+pub mod timing;

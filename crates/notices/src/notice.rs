@@ -10,6 +10,10 @@ use serde::{Deserialize, Serialize};
 
 /// The topic of the readers' statements.
 pub const TOPIC: &str = "hypernode.notice";
+/// The topic of [`ListNote`]s. Release 0.8.0 reads neither this nor the next.
+pub const LIST_TOPIC: &str = "hypernode.notice/list";
+/// The topic under which a reader writes the id of a notice that it will not confirm.
+pub const DECLINE_TOPIC: &str = "hypernode.notice/decline";
 /// The topic of a poll's answers is this, followed by the poll's id.
 const ANSWER_TOPIC_PREFIX: &str = "hypernode.poll/";
 
@@ -53,6 +57,14 @@ pub enum ReaderStatement {
     Withdraw(String),
 }
 
+/// A reader says under which trust list it writes its next statements.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListNote {
+    pub list: u32,
+    /// How many readers a notice needs under that list.
+    pub needed: usize,
+}
+
 impl Notice {
     /// 16 hex digits, which follow from all that the notice says.
     pub fn id(&self) -> String {
@@ -64,16 +76,20 @@ impl Notice {
     pub fn check(&self, at: Timestamp, clock: &Clock) -> Result<(), String> {
         check_text("the text", &self.text, TEXT_CHARS_MAX)?;
 
-        let (kind, days) = match self.poll {
-            Some(_) => ("a poll", POLL_DAYS_MAX),
-            None => ("a notice", NOTICE_DAYS_MAX),
-        };
+        let kind = if self.poll.is_some() { "a poll" } else { "a notice" };
+        let days = days_max(self.poll.is_some());
         // The clock of the reader may be a little ahead of the forger's.
         if self.ends_at.since(at) > days * DAY_MS + clock.slot_ms {
             return Err(format!("{kind} lasts at most {days} days"));
         }
 
         self.poll.as_ref().map_or(Ok(()), |poll| poll.check(at, clock))
+    }
+
+    /// Whether both have the same text and the same answers.
+    pub fn has_words_of(&self, other: &Notice) -> bool {
+        let answers = self.poll.as_ref().map(|poll| &poll.answers);
+        self.text == other.text && answers == other.poll.as_ref().map(|poll| &poll.answers)
     }
 
     /// Whether this is a poll that has not ended.
@@ -123,7 +139,19 @@ impl Poll {
 /// Whether records of this topic speak for a reader or a holder, so that a token for data must not
 /// write them.
 pub fn is_notice_topic(topic: &str) -> bool {
-    topic == TOPIC || topic.starts_with(ANSWER_TOPIC_PREFIX)
+    [TOPIC, LIST_TOPIC, DECLINE_TOPIC].contains(&topic) || topic.starts_with(ANSWER_TOPIC_PREFIX)
+}
+
+/// The longest that a poll or another notice lasts.
+pub fn days_max(is_poll: bool) -> u64 {
+    if is_poll { POLL_DAYS_MAX } else { NOTICE_DAYS_MAX }
+}
+
+/// The words of a typed text that lose an invisible character, as they are then spelt. Boards take
+/// no text with one, since it can hide a link.
+pub fn list_changed_words(text: &str) -> Vec<String> {
+    let changed = text.split_whitespace().filter(|word| word.contains(is_invisible));
+    changed.map(tidy_text).collect()
 }
 
 /// A text as somebody has typed or pasted it, on one line.
@@ -201,6 +229,7 @@ pub(crate) mod tests {
             );
         }
         assert_eq!(tidy_text("\u{feff} Fork on\r\n Monday "), "Fork on Monday");
+        assert_eq!(list_changed_words("ما می\u{200c}خواهیم"), ["میخواهیم"]);
     }
 
     #[test]

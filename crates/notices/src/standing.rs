@@ -1,25 +1,25 @@
-//! Decides which notices count: those behind which more than half of the present readers stand.
+//! Decides which notices count: those behind which more than half of the readers have stood, as
+//! long as so many of them still do.
 //!
 //! So one stolen server can tell holders nothing, and what it has written ends with its removal.
-//! Each reader's records are read apart, so none can crowd out those of another.
+//! `quorum` says how many were more than half at the time of each post.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
-use hypernode_core::records::filter::Filter;
-use hypernode_core::search::record_search::RecordSearch;
-use hypernode_core::search::scan::tip_height;
-use hypernode_core::types::clock::{Clock, DAY_MS, Height, Timestamp};
+use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::key::PublicKey;
 
-use crate::notice::{Notice, ReaderStatement, TOPIC};
+use crate::history::{History, Log, Readers, Statement};
+use crate::notice::Notice;
+use crate::quorum::Quorums;
 
-/// How many of each reader's newest records count.
-pub const RECORDS_PER_READER: usize = 64;
-/// The most notices that are shown. Those that end last are chosen.
+/// A reader confirms no notice beyond so many open ones. Ended polls fill the places that are left.
 pub const SHOWN_MAX: usize = 8;
-/// The most polls that are open at a time. The count of each takes memory for every member.
+/// A reader confirms no poll beyond so many open ones, and a board counts no more at a time. Each
+/// count takes memory for every member.
 pub const OPEN_POLLS_MAX: usize = 2;
 /// For so long after its end, a poll is shown with its result.
 pub const RESULT_DAYS: u64 = 30;
@@ -28,198 +28,199 @@ pub const RESULT_DAYS: u64 = 30;
 #[derive(Debug, Clone, Default)]
 pub struct Postings {
     by_id: BTreeMap<String, Posting>,
-    /// How many readers a notice needs.
+    /// How many readers a new notice needs.
     pub needed: usize,
+    reader_count: usize,
 }
 
 /// A notice, and the readers that stand behind it.
 #[derive(Debug, Clone)]
 pub struct Posting {
+    pub id: String,
     pub notice: Notice,
-    pub readers: BTreeSet<PublicKey>,
+    pub readers: BTreeMap<PublicKey, Support>,
     /// Those that have stood behind it, and have taken that back.
     pub withdrawn_by: BTreeSet<PublicKey>,
+    /// Those that will not confirm it.
+    pub declined_by: BTreeSet<PublicKey>,
+}
+
+/// How one reader stands behind a notice.
+#[derive(Debug, Clone, Copy)]
+pub struct Support {
+    /// How many readers were needed when it posted the notice. Of several posts the lowest counts.
+    pub needed: usize,
+    /// When it first posted the notice.
+    pub since: Timestamp,
+    /// The number of its newest record that posts the notice.
+    pub(crate) number: u64,
+}
+
+impl Posting {
+    /// Whether there are enough readers who each, at their time, needed no more than are there.
+    pub fn counts(&self) -> bool {
+        (2..=self.readers.len()).any(|quorum| self.readers_content_with(quorum) >= quorum)
+    }
+
+    /// How many readers have to confirm it, if a new notice takes `needed`.
+    pub fn missing(&self, needed: usize) -> usize {
+        if self.counts() {
+            return 0;
+        }
+        needed.saturating_sub(self.readers_content_with(needed))
+    }
+
+    /// Whether it would make a difference if this reader confirmed it.
+    pub fn gains_from(&self, reader: &PublicKey, needed: usize) -> bool {
+        self.readers.get(reader).is_none_or(|support| support.needed > needed)
+    }
+
+    fn readers_content_with(&self, quorum: usize) -> usize {
+        self.readers.values().filter(|support| support.needed <= quorum).count()
+    }
 }
 
 impl Postings {
     /// What the sealed chain says. Only this is shown to holders.
     pub fn read_sealed(db: &dyn Reader, node: &Node) -> Postings {
-        Postings::read_up_to(db, node, node.sealed_height())
+        let readers = Readers::of(node.network());
+        Postings::new(&History::read_sealed(db, node, &readers), &readers)
     }
 
-    /// Also what is not sealed yet, so that a second reader need not wait a round to confirm it.
-    pub fn read_newest(db: &dyn Reader, node: &Node, now: Timestamp) -> Postings {
-        let mut postings = Postings::read_up_to(db, node, tip_height(db));
-        let own = node.public_key();
-        if node.network().readers().iter().any(|it| it.key == own) {
-            for (_, _, content) in node.unsealed_records().filter(|it| it.1 == TOPIC) {
-                postings.apply(own, content, now, &node.network().clock);
-            }
+    /// What the records of these readers say.
+    pub fn new(history: &History, readers: &Readers) -> Postings {
+        let mut postings = Postings {
+            by_id: BTreeMap::new(),
+            needed: readers.needed(),
+            reader_count: readers.keys.len(),
+        };
+        let quorums = Quorums::new(history, readers);
+        let logs = readers.keys.iter().filter_map(|key| Some((*key, history.log_of(key)?)));
+
+        for (reader, log) in logs.clone() {
+            postings.apply_statements(reader, log, &quorums);
+        }
+        for (reader, log) in logs {
+            postings.apply_declines(reader, log);
         }
         postings
     }
 
     /// The notices that count and are not over at this time, the one that ends last first.
+    ///
+    /// Each reader keeps to [`SHOWN_MAX`], but a stolen one could confirm all that waits on the
+    /// others. So there is room for that too, and it can push out nothing.
     pub fn shown(&self, now: Timestamp) -> Vec<&Notice> {
-        let counting = self.current(now).into_iter().filter(|it| it.readers.len() >= self.needed);
-        let mut open_polls = 0;
-        let has_room = |notice: &&Notice| {
-            open_polls += usize::from(notice.is_open_poll(now));
-            !notice.is_open_poll(now) || open_polls <= OPEN_POLLS_MAX
-        };
-        counting.map(|it| &it.notice).filter(has_room).take(SHOWN_MAX).collect()
+        let mut shown = Vec::new();
+        for posting in self.current(now).into_iter().filter(|posting| posting.counts()) {
+            let is_open = now < posting.notice.ends_at;
+            let places = if is_open { SHOWN_MAX * self.reader_count } else { SHOWN_MAX };
+            if shown.len() < places {
+                shown.push(&posting.notice);
+            }
+        }
+        shown
     }
 
     /// Like [`Self::shown`], with those that lack readers.
     pub fn current(&self, now: Timestamp) -> Vec<&Posting> {
-        let is_current = |Posting { notice, readers, .. }: &&Posting| {
-            let result_ms = if notice.poll.is_some() { RESULT_DAYS * DAY_MS } else { 0 };
-            !readers.is_empty() && now < notice.ends_at.plus(result_ms)
-        };
-        let mut current = Vec::from_iter(self.by_id.values().filter(is_current));
-        current.sort_by_key(|it| std::cmp::Reverse(it.notice.ends_at));
+        let mut current = Vec::new();
+        for posting in self.by_id.values() {
+            let result_ms = if posting.notice.poll.is_some() { RESULT_DAYS * DAY_MS } else { 0 };
+            if !posting.readers.is_empty() && now < posting.notice.ends_at.plus(result_ms) {
+                current.push(posting);
+            }
+        }
+        current.sort_by_key(|posting| Reverse(posting.notice.ends_at));
         current
     }
 
-    /// Those that lack readers, and that nobody has withdrawn.
-    pub fn waiting(&self, now: Timestamp) -> impl Iterator<Item = &Posting> {
-        let is_waiting = move |it: &&Posting| {
-            it.readers.len() < self.needed && it.withdrawn_by.is_empty() && now < it.notice.ends_at
-        };
-        self.current(now).into_iter().filter(is_waiting)
+    /// The one of [`Self::current`] that has this id.
+    pub fn find(&self, id: &str, now: Timestamp) -> Option<&Posting> {
+        self.current(now).into_iter().find(|posting| posting.id == id)
     }
 
-    /// No notices. A network with one reader can have none, since that server alone must not speak.
-    fn among(readers: usize) -> Postings {
-        Postings { by_id: BTreeMap::new(), needed: (readers / 2 + 1).max(2) }
+    /// Those that lack this reader, that nobody has withdrawn, and that it has not declined.
+    pub fn waiting_for(&self, reader: &PublicKey, now: Timestamp) -> Vec<&Posting> {
+        let mut waiting = self.current(now);
+        waiting.retain(|posting| self.is_waiting_for(posting, reader, now));
+        waiting
     }
 
-    fn read_up_to(db: &dyn Reader, node: &Node, highest: Height) -> Postings {
-        let network = node.network();
-        let mut postings = Postings::among(network.readers().len());
+    pub(crate) fn is_waiting_for(
+        &self,
+        posting: &Posting,
+        reader: &PublicKey,
+        now: Timestamp,
+    ) -> bool {
+        now < posting.notice.ends_at
+            && !posting.counts()
+            && posting.gains_from(reader, self.needed)
+            && posting.withdrawn_by.is_empty()
+            && !posting.declined_by.contains(reader)
+    }
 
-        for reader in network.readers() {
-            let sender = Some(network.address_of(&reader.key));
-            let filter = Filter { topic: Some(TOPIC.to_owned()), prefix: None, sender };
-            let search = RecordSearch::new(db, node, &filter);
-            let (mut records, _) = search.read_newest(Height(1), highest, RECORDS_PER_READER);
+    fn apply_statements(&mut self, reader: PublicKey, log: &Log, quorums: &Quorums<'_>) {
+        let oldest_in_force = log.next_to_lapse().unwrap_or(0);
+        let mut supports: BTreeMap<&str, (&Notice, Support)> = BTreeMap::new();
+        let mut withdrawn: BTreeMap<&str, (&Notice, u64)> = BTreeMap::new();
 
-            records.sort_by_key(|it| it.number);
-            for record in records {
-                let at = record.timestamp.unwrap_or_default();
-                postings.apply(reader.key, &record.content, at, &network.clock);
+        for (&number, statement) in &log.statements {
+            match statement {
+                Some(Statement::Post { id, notice, at }) => {
+                    let needed = quorums.needed_earlier(log, number, *at).unwrap_or(self.needed);
+                    let first = (notice, Support { needed, since: *at, number });
+                    let (posted, support) = supports.entry(id).or_insert(first);
+                    if *posted == notice {
+                        support.needed = support.needed.min(needed);
+                        support.number = number;
+                        withdrawn.remove(id.as_str());
+                    }
+                }
+                Some(Statement::Withdraw { id }) => {
+                    if let Some((notice, support)) = supports.remove(id.as_str()) {
+                        withdrawn.insert(id, (notice, support.number));
+                    }
+                }
+                None => {}
             }
         }
-        postings
+
+        supports.retain(|_, (_, support)| support.number >= oldest_in_force);
+        withdrawn.retain(|_, (_, number)| *number >= oldest_in_force);
+        for (id, (notice, support)) in supports {
+            if let Some(posting) = self.posting_of(id, notice) {
+                posting.readers.insert(reader, support);
+            }
+        }
+        for (id, (notice, _)) in withdrawn {
+            if let Some(posting) = self.posting_of(id, notice) {
+                posting.withdrawn_by.insert(reader);
+            }
+        }
     }
 
-    /// Takes a reader's next record. One that is malformed changes nothing.
-    fn apply(&mut self, reader: PublicKey, content: &str, at: Timestamp, clock: &Clock) {
-        match serde_json::from_str(content) {
-            Ok(ReaderStatement::Post(notice)) if notice.check(at, clock).is_ok() => {
-                let (readers, withdrawn_by) = Default::default();
-                let new = || Posting { notice: notice.clone(), readers, withdrawn_by };
-                let posting = self.by_id.entry(notice.id()).or_insert_with(new);
-                // An id is short, so equal ids do not prove equal notices.
-                if posting.notice == notice {
-                    posting.readers.insert(reader);
-                    posting.withdrawn_by.remove(&reader);
-                }
+    fn apply_declines(&mut self, reader: PublicKey, log: &Log) {
+        for (number, id) in &log.declines {
+            let Some(posting) = self.by_id.get_mut(id) else { continue };
+            if posting.readers.get(&reader).is_none_or(|support| support.number < *number) {
+                posting.declined_by.insert(reader);
             }
-            Ok(ReaderStatement::Withdraw(id)) => {
-                if let Some(posting) = self.by_id.get_mut(&id) {
-                    posting.withdrawn_by.extend(posting.readers.take(&reader));
-                }
-            }
-            Ok(ReaderStatement::Post(_)) | Err(_) => {}
         }
+    }
+
+    /// `None` if another notice has this id. An id is short, so equal ids prove nothing.
+    fn posting_of(&mut self, id: &str, notice: &Notice) -> Option<&mut Posting> {
+        let posting = self.by_id.entry(id.to_owned()).or_insert_with(|| Posting {
+            id: id.to_owned(),
+            notice: notice.clone(),
+            readers: BTreeMap::new(),
+            withdrawn_by: BTreeSet::new(),
+            declined_by: BTreeSet::new(),
+        });
+        (posting.notice == *notice).then_some(posting)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use hypernode_core::types::key::SecretKey;
-
-    use super::*;
-    use crate::notice::tests::{clock, day, poll};
-
-    fn write(postings: &mut Postings, reader: u8, statement: &ReaderStatement) {
-        let (key, content) =
-            (SecretKey::from_seed([reader + 1; 32]).public(), serde_json::to_string(statement));
-        postings.apply(key, &content.unwrap(), day(10), &clock());
-    }
-
-    fn posted_by(signers: u8, readers: usize, notice: &Notice) -> Postings {
-        let mut postings = Postings::among(readers);
-        (0..signers)
-            .for_each(|it| write(&mut postings, it, &ReaderStatement::Post(notice.clone())));
-        postings
-    }
-
-    #[test]
-    fn notice_needs_more_than_half_of_the_readers_and_never_only_one() {
-        for (readers, needed) in [(1, 2), (2, 2), (3, 2), (4, 3), (5, 3)] {
-            assert!(posted_by(needed - 1, readers, &poll()).shown(day(11)).is_empty());
-            assert_eq!(posted_by(needed, readers, &poll()).shown(day(11)), [&poll()]);
-        }
-    }
-
-    #[test]
-    fn one_reader_gains_nothing_by_writing_twice_or_by_changing_a_notice_of_others() {
-        let mut postings = posted_by(2, 3, &poll());
-        let forged = ReaderStatement::Post(Notice { text: "Send coins".to_owned(), ..poll() });
-        write(&mut postings, 2, &forged);
-        write(&mut postings, 2, &forged);
-        write(&mut postings, 2, &ReaderStatement::Withdraw(poll().id()));
-
-        assert_eq!(postings.shown(day(11)), [&poll()]);
-    }
-
-    #[test]
-    fn notice_ends_when_too_few_stand_behind_it() {
-        let mut postings = posted_by(3, 3, &poll());
-        write(&mut postings, 0, &ReaderStatement::Withdraw(poll().id()));
-        assert_eq!(postings.shown(day(11)).len(), 1);
-
-        write(&mut postings, 1, &ReaderStatement::Withdraw(poll().id()));
-        assert!(postings.shown(day(11)).is_empty());
-    }
-
-    #[test]
-    fn notice_waits_for_another_reader_only_until_somebody_withdraws_it() {
-        assert_eq!(posted_by(1, 3, &poll()).waiting(day(11)).count(), 1);
-
-        let mut postings = posted_by(2, 3, &poll());
-        write(&mut postings, 0, &ReaderStatement::Withdraw(poll().id()));
-        assert_eq!(postings.waiting(day(11)).count(), 0);
-        assert_eq!(postings.current(day(11))[0].withdrawn_by.len(), 1);
-    }
-
-    #[test]
-    fn notice_goes_at_its_end_and_a_poll_a_month_later() {
-        let shown_on = |notice: &Notice, number| posted_by(2, 3, notice).shown(day(number)).len();
-        let notice = Notice { poll: None, ..poll() };
-
-        assert_eq!([shown_on(&notice, 19), shown_on(&notice, 20)], [1, 0]);
-        assert_eq!([shown_on(&poll(), 49), shown_on(&poll(), 50)], [1, 0]);
-    }
-
-    #[test]
-    fn third_open_poll_is_not_shown() {
-        let mut postings = Postings::among(2);
-        for (reader, end) in [0, 1].into_iter().flat_map(|it| [18, 19, 20].map(|end| (it, end))) {
-            write(
-                &mut postings,
-                reader,
-                &ReaderStatement::Post(Notice { ends_at: day(end), ..poll() }),
-            );
-        }
-        assert_eq!([11, 18].map(|it| postings.shown(day(it)).len()), [2, 3]);
-    }
-
-    #[test]
-    fn invalid_notice_does_not_count_although_all_readers_write_it() {
-        let endless = Notice { ends_at: day(25), ..poll() };
-        assert!(posted_by(3, 3, &endless).shown(day(11)).is_empty());
-    }
-}
+pub(crate) mod tests;

@@ -5,19 +5,20 @@ use hypernode_base::exit::Exit;
 use hypernode_base::failure::{CommandResult, Failure};
 use hypernode_base::global_options::GlobalOptions;
 use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::input::period::{Deadline, parse_deadline};
+use hypernode_base::input::period::{Deadline, parse_until};
 use hypernode_base::text::output::Output;
 use hypernode_base::text::table::Table;
-use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::text::plain;
 use hypernode_notices::document::{
-    NoticeOrder, NoticeText, NoticesDocument, PollResult, PostingDocument, ShownNotice,
+    AnswerState, NoticeOrder, NoticeText, NoticesDocument, OrderOutcome, PollResult,
+    PostingDocument, ShownNotice,
 };
+use hypernode_notices::notice::days_max;
+use hypernode_notices::timing::end_after;
 use hypernode_units::date::format_to_second;
 use hypernode_units::number::format_count;
 
 const PATH: &str = "/v1/notices";
-const DAYS_DEFAULT: u64 = 7;
 
 /// Show the notices and polls of a coin's maintainers, answer a poll, or post one on a reader.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -34,6 +35,7 @@ enum Action {
     Post(Post),
     Confirm(Confirm),
     Withdraw(Withdraw),
+    Decline(Decline),
 }
 
 /// Answer a poll. You may change your answer until it ends.
@@ -57,8 +59,8 @@ struct Post {
     #[argh(option)]
     answer: Vec<String>,
 
-    /// when it ends: a time from now such as 10d, or a day or time in UTC; 7d by default
-    #[argh(option, from_str_fn(parse_deadline))]
+    /// when it ends: a time from now such as 10d, or its last day or a time in UTC; 7d by default
+    #[argh(option, from_str_fn(parse_until))]
     until: Option<Deadline>,
 
     /// the text or the question, of at most 400 characters
@@ -84,6 +86,15 @@ struct Withdraw {
     id: String,
 }
 
+/// On a reader: refuse a notice of another reader, so that it no longer waits here.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "decline")]
+struct Decline {
+    /// its id, which `notice` shows
+    #[argh(positional)]
+    id: String,
+}
+
 impl Notice {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let api = global.client()?;
@@ -96,29 +107,32 @@ impl Notice {
             return out.line(text).map(|()| Exit::Done);
         }
 
-        let NoticesDocument { mut notices, mut postings } = api::parse(&text)?;
+        let NoticesDocument { mut notices, mut postings, why_incomplete, outcome, .. } =
+            api::parse(&text)?;
         let is_reader = !postings.is_empty();
-        if let Some(order) = &order {
-            out.line(format!("{}\n", describe_order(order)))?;
-            let id = find_id(order, &postings);
-            notices.retain(|it| Some(&it.notice.id) == id.as_ref());
-            postings.retain(|it| Some(&it.notice.id) == id.as_ref());
+        let mut paragraphs = Vec::new();
+        if let Some((order, outcome)) = order.as_ref().zip(outcome.as_ref()) {
+            paragraphs.push(describe_outcome(order, outcome));
+            notices.retain(|shown| shown.notice.id == outcome.id);
+            postings.retain(|posting| posting.notice.id == outcome.id);
         }
 
-        let is_shown =
-            |it: &PostingDocument| notices.iter().any(|shown| shown.notice.id == it.notice.id);
-        let mut paragraphs = Vec::from_iter(
-            notices.iter().map(|it| describe(it, is_reader.then_some(&postings), out.columns())),
-        );
-        paragraphs.extend(postings.iter().filter(|it| !is_shown(it)).map(describe_waiting));
+        for shown in &notices {
+            paragraphs.push(describe(shown, is_reader.then_some(&postings), out.columns()));
+        }
+        for posting in &postings {
+            if notices.iter().all(|shown| shown.notice.id != posting.notice.id) {
+                paragraphs.push(describe_waiting(posting));
+            }
+        }
 
-        if paragraphs.is_empty() {
-            let text = if order.is_some() {
-                "No reader stands behind it any more."
-            } else {
-                "There are no notices or polls."
-            };
-            paragraphs.push(text.to_owned());
+        if let Some(why) = why_incomplete {
+            paragraphs.push(format!("Not known yet: {}.", plain(&why)));
+        } else if notices.is_empty() && postings.is_empty() {
+            paragraphs.push(match order {
+                Some(_) => "No reader stands behind it any more.".to_owned(),
+                None => "There are no notices or polls.".to_owned(),
+            });
         }
         out.line(paragraphs.join("\n\n")).map(|()| Exit::Done)
     }
@@ -129,17 +143,28 @@ impl Action {
         let tidy_id = |id: String| id.trim().to_lowercase();
         Ok(match self {
             Action::Answer(answer) => answer.into_order(api.fetch_json(PATH)?)?,
-            Action::Post(Post { answer, until, text }) => {
-                // The node's clock decides what has ended.
-                let now = api.status()?.time;
-                let ms = until
-                    .map_or(DAYS_DEFAULT * DAY_MS, |it| it.delay.as_secs().saturating_mul(1_000));
-                let ends_at = until.and_then(|it| it.at).unwrap_or(now.plus(ms));
-                NoticeOrder::Post { text, answers: answer, ends_at }
-            }
+            Action::Post(post) => post.into_order(api)?,
             Action::Confirm(Confirm { id }) => NoticeOrder::Confirm { id: tidy_id(id) },
             Action::Withdraw(Withdraw { id }) => NoticeOrder::Withdraw { id: tidy_id(id) },
+            Action::Decline(Decline { id }) => NoticeOrder::Decline { id: tidy_id(id) },
         })
+    }
+}
+
+impl Post {
+    fn into_order(self, api: &ApiClient) -> Result<NoticeOrder, Failure> {
+        let exact_end = self.until.and_then(|until| until.at);
+        let ends_at = match self.until {
+            Some(Deadline { delay, at: None }) => {
+                // The node's clock decides what has ended.
+                let now = api.status()?.time;
+                let length_ms = delay.as_secs().saturating_mul(1_000);
+                Some(end_after(now, length_ms, days_max(!self.answer.is_empty())))
+            }
+            Some(_) | None => exact_end,
+        };
+        let is_exact_end = exact_end.is_some();
+        Ok(NoticeOrder::Post { text: self.text, answers: self.answer, ends_at, is_exact_end })
     }
 }
 
@@ -152,6 +177,10 @@ impl Answer {
         let polls = all.notices.iter().filter(|it| !it.notice.answers.is_empty()).filter(is_meant);
         let NoticeText { id, answers, .. } = match Vec::from_iter(polls)[..] {
             [poll] => &poll.notice,
+            [] if all.why_incomplete.is_some() => {
+                let why = plain(all.why_incomplete.as_deref().unwrap_or_default());
+                return Err(Failure::new(Exit::Failed, "not_ready", why).action("try again later"));
+            }
             [] => {
                 let message = if self.poll.is_some() {
                     "there is no poll with this id"
@@ -182,26 +211,25 @@ impl Answer {
     }
 }
 
-fn describe_order(order: &NoticeOrder) -> &'static str {
-    match order {
+fn describe_outcome(order: &NoticeOrder, outcome: &OrderOutcome) -> String {
+    let done = match order {
+        NoticeOrder::Answer { .. } if outcome.is_repeat => "That is your answer already.",
+        NoticeOrder::Answer { .. } => "Your answer is saved.",
+        _ if outcome.is_repeat => "This reader has done that already, so nothing was written.",
         NoticeOrder::Post { .. } => "Posted.",
         NoticeOrder::Confirm { .. } => "Confirmed.",
         NoticeOrder::Withdraw { .. } => "Withdrawn on this reader.",
-        NoticeOrder::Answer { .. } => "Your answer is saved, and is counted with the next seal.",
+        NoticeOrder::Decline { .. } => "Declined on this reader.",
+    };
+    if outcome.changed_words.is_empty() {
+        return done.to_owned();
     }
-}
-
-/// The id of the notice that an order is about.
-fn find_id(order: &NoticeOrder, postings: &[PostingDocument]) -> Option<String> {
-    match order {
-        NoticeOrder::Confirm { id }
-        | NoticeOrder::Withdraw { id }
-        | NoticeOrder::Answer { id, .. } => Some(id.clone()),
-        NoticeOrder::Post { text, answers, .. } => {
-            let is_posted = |it: &&PostingDocument| it.is_own && it.notice.has_words(text, answers);
-            postings.iter().find(is_posted).map(|it| it.notice.id.clone())
-        }
-    }
+    format!(
+        "{done}\nInvisible characters such as joiners were removed, since they can hide a link.\n\
+         If a word is now misspelt, withdraw the notice and post it with a space there.\n\
+         Changed: {}",
+        plain(&outcome.changed_words.join(" "))
+    )
 }
 
 /// Whether answers can be given by their numbers. If an answer is itself a number, such as an amount,
@@ -224,7 +252,7 @@ fn describe(
     postings: Option<&Vec<PostingDocument>>,
     columns: usize,
 ) -> String {
-    let ShownNotice { notice, is_open, result, why_no_result, own_answer, own_shares } = shown;
+    let ShownNotice { notice, is_open, result, why_no_result, own_answer, .. } = shown;
     let mut lines = vec![format_heading(notice, *is_open), plain(&notice.text).into_owned()];
 
     if !notice.answers.is_empty() {
@@ -250,21 +278,11 @@ fn describe(
         lines.extend(why_no_result.as_ref().map(|it| format!("No result: {}.", plain(it))));
     }
 
-    if *is_open && *own_shares == Some(0) {
-        lines.push(
-            "This node earned no shares in the week before the poll, so its answer has no weight."
-                .to_owned(),
-        );
-    } else if *is_open && own_answer.is_none() && !notice.answers.is_empty() {
-        lines.push(format!(
-            "To answer: hypernode notice answer --poll {} ANSWER",
-            plain(&notice.id)
-        ));
-    }
+    lines.extend(describe_own_answer(shown));
 
     if let Some(postings) = postings {
         lines.push(match postings.iter().find(|it| it.notice.id == notice.id) {
-            Some(it) if it.readers.len() >= it.needed => describe_readers(it),
+            Some(posting) if posting.missing == 0 => describe_readers(posting),
             _ => "It is withdrawn, and disappears with the next seal.".to_owned(),
         });
     }
@@ -286,28 +304,68 @@ fn describe_turnout(result: &PollResult) -> String {
     )
 }
 
-/// A notice that holders do not see yet.
-fn describe_waiting(posting: &PostingDocument) -> String {
-    let PostingDocument { notice, readers, withdrawn_by, needed, is_own } = posting;
-    let confirm = format!("hypernode notice confirm {}", plain(&notice.id));
-    let next = match needed.saturating_sub(readers.len()) as u64 {
-        0 => "Holders see it after the next seal.".to_owned(),
-        _ if !withdrawn_by.is_empty() => {
-            "Withdraw it there too, unless it should be shown again.".to_owned()
+fn describe_own_answer(shown: &ShownNotice) -> Option<String> {
+    let text = match shown.own_answer_state {
+        _ if shown.is_open && shown.own_shares == Some(0) => {
+            "This node earned no shares in the week before the poll, so its answer has no weight."
         }
-        missing if *is_own => {
-            format!("Run this on {}: {confirm}", format_count(missing, "other reader"))
+        Some(AnswerState::Saved) => "Your answer counts if a block takes it before the end.",
+        Some(AnswerState::InBlock) => "Your answer is in a block, and waits for the next seal.",
+        Some(AnswerState::Sealed) => "Your answer is counted.",
+        Some(AnswerState::Late) => "Your last answer came too late: no block took it in time.",
+        None if shown.takes_answers => {
+            let id = plain(&shown.notice.id);
+            return Some(format!("To answer: hypernode notice answer --poll {id} ANSWER"));
         }
-        _ => format!("If you know that it is from your maintainers, run: {confirm}"),
+        None => return None,
     };
+    Some(text.to_owned())
+}
 
+/// A notice that holders do not see.
+fn describe_waiting(posting: &PostingDocument) -> String {
+    let notice = &posting.notice;
     let mut lines = vec![
-        format_heading(notice, true) + ", not shown to holders",
+        format_heading(notice, posting.is_open) + ", not shown to holders",
         plain(&notice.text).into_owned(),
     ];
-    lines.extend(notice.answers.iter().map(|it| format!("- {}", plain(it))));
-    lines.push(format!("{}\n{next}", describe_readers(posting)));
+    lines.extend(notice.answers.iter().map(|answer| format!("- {}", plain(answer))));
+    lines.push(describe_readers(posting));
+    if !posting.declined_by.is_empty() {
+        lines.push(format!("Declined by {}.", plain(&posting.declined_by.join(", "))));
+    }
+    lines.extend(describe_next_step(posting));
     lines.join("\n")
+}
+
+fn describe_next_step(posting: &PostingDocument) -> Option<String> {
+    let id = plain(&posting.notice.id);
+    let confirm = format!("hypernode notice confirm {id}");
+    if posting.missing == 0 {
+        return posting.is_open.then(|| "Holders see it after the next seal.".to_owned());
+    }
+    if !posting.withdrawn_by.is_empty() {
+        return Some("Withdraw it there too, unless it should be shown again.".to_owned());
+    }
+
+    let decline = format!("To decline it: hypernode notice decline {id}");
+    match &posting.obstacle {
+        Some(why) if posting.waits_here => {
+            Some(format!("It cannot be confirmed here: {}.\n{decline}", plain(why)))
+        }
+        Some(why) => Some(format!("It cannot be confirmed: {}.", plain(why))),
+        None if posting.waits_here && posting.is_own => {
+            Some(format!("The readers have changed since. If it still holds, run: {confirm}"))
+        }
+        None if posting.waits_here => {
+            Some(format!("If you know that it is from your maintainers, run: {confirm}\n{decline}"))
+        }
+        None if posting.is_own => {
+            let others = format_count(posting.missing as u64, "other reader");
+            Some(format!("Run this on {others}: {confirm}"))
+        }
+        None => None,
+    }
 }
 
 fn format_heading(NoticeText { id, answers, ends_at, .. }: &NoticeText, is_open: bool) -> String {
@@ -341,9 +399,11 @@ mod tests {
             why_no_result: None,
             own_answer: None,
             own_shares: None,
+            own_answer_state: None,
+            takes_answers: true,
         };
 
-        let all = NoticesDocument { notices: vec![poll], postings: Vec::new() };
+        let all = NoticesDocument { notices: vec![poll], ..NoticesDocument::default() };
         match (Answer { poll: None, answer: typed.to_owned() }).into_order(all) {
             Ok(NoticeOrder::Answer { answer, .. }) => Some(answer),
             _ => None,

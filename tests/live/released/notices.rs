@@ -57,5 +57,5 @@ fn poll_of_the_release_is_counted_with_the_same_result() {
     assert_eq!(Some(count.result()), expected.result);
     assert_eq!(Some(count.shares_of(&node.address())), expected.own_shares);
     let own_answer = find_own_answer(&db, node, poll, now.wall);
-    assert_eq!(own_answer.map(|index| index + 1), expected.own_answer);
+    assert_eq!(own_answer.index.map(|index| index + 1), expected.own_answer);
 }

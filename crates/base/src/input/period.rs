@@ -41,12 +41,25 @@ pub fn parse_lookback(text: &str) -> Result<Duration, String> {
     })
 }
 
+/// A coming moment. A day stands for its start.
 pub fn parse_deadline(text: &str) -> Result<Deadline, String> {
+    parse_coming(text, |(start, _)| start)
+}
+
+/// The end of something that lasts until then. A day is included.
+pub fn parse_until(text: &str) -> Result<Deadline, String> {
+    parse_coming(text, |(_, end)| end)
+}
+
+fn parse_coming(
+    text: &str,
+    choose: fn((Timestamp, Timestamp)) -> Timestamp,
+) -> Result<Deadline, String> {
     if let Some(delay) = parse_length(text) {
         return Ok(Deadline { delay: delay?, at: None });
     }
     let now = now();
-    let (at, _) = moment::parse(text, now, Direction::Future)?;
+    let at = choose(moment::parse(text, now, Direction::Future)?);
     let ms = at.0.checked_sub(now.0).ok_or_else(|| format!("{text:?} has passed, in UTC"))?;
     Ok(Deadline { delay: Duration::from_millis(ms), at: Some(at) })
 }
@@ -58,4 +71,16 @@ fn parse_length(text: &str) -> Option<Result<Duration, String>> {
 
 fn now() -> Timestamp {
     SystemClock::start().now().wall
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn until_includes_its_day_and_keeps_a_time() {
+        let end = |text| parse_until(text).unwrap().at;
+        assert_eq!(end("2097-01-12"), parse_deadline("2097-01-13").unwrap().at);
+        assert_eq!(end("2097-01-12 14:00"), parse_deadline("2097-01-12 14:00").unwrap().at);
+    }
 }

@@ -18,6 +18,7 @@ use hypernode_core::types::clock::{DAY_MS, Round, Slot, Timestamp};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::point::SealRef;
 use hypernode_core::types::pow::{PowAddress, coins};
+use hypernode_notices::document::ShownNotice;
 use hypernode_rewards::estimate::was_heard_lately;
 use hypernode_rewards::payout::parse_payee;
 use hypernode_rewards::plan::ExpectedPayout;
@@ -77,6 +78,10 @@ pub(crate) struct PublicListDocument<'a> {
     next_payout: Option<ExpectedPayout>,
     /// With `node` or `reward`: the last payouts to that reward address. Null if it is not known.
     payee: Option<PayeeDocument>,
+    /// The maintainers' notices and polls, as `GET /overview/notices` has them.
+    pub notices: Vec<ShownNotice>,
+    /// Set while this node may not know all notices.
+    pub why_notices_incomplete: Option<String>,
 }
 
 /// The network as a whole. Amounts are coins.
@@ -271,6 +276,8 @@ impl PublicList {
             masternodes: shown.map(|row| row.describe(&self.payouts)).collect(),
             next_payout,
             payee: payee.map(|address| self.payouts.describe_payee(&address)),
+            notices: Vec::new(),
+            why_notices_incomplete: None,
         }
     }
 

@@ -276,6 +276,7 @@ impl Api {
             self.service.refresh_stale_health_problems(now);
         }
         self.service.update_payouts(&self.service.handle.engine());
+        self.service.keep_notices_up(&self.service.handle.engine());
 
         let existed = std::mem::replace(&mut self.socket_exists, self.path.exists());
         if self.socket_exists {

@@ -19,7 +19,8 @@ macro_rules! include_files {
     };
 }
 
-pub(crate) const PUBLIC_LIST_PATH: &str = "/masternodes";
+/// Where visitors find the public list.
+pub const PUBLIC_LIST_PATH: &str = "/masternodes";
 
 /// The memory of all files once they are compressed, which leaves less than half of each.
 pub(crate) const COMPRESSED_BYTES_MAX: usize = 192 * 1024;

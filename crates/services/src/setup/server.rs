@@ -17,7 +17,7 @@ use hypernode_node::disk::tokens::TokenFile;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::http::api::{self, ApiError, exchange};
 use hypernode_node::http::login::{self, Login, PasswordOrder, Visitor};
-use hypernode_node::http::page::PageFiles;
+use hypernode_node::http::page::{PUBLIC_LIST_PATH, PageFiles};
 use hypernode_node::settings::value::HttpPortConfig;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -142,6 +142,13 @@ impl<'a, R: Routes> Server<'a, R> {
         };
         if let Some(file) = file.filter(|_| is_get) {
             return Ok(exchange::file_response(StatusCode::OK, file));
+        }
+
+        // Visitors of a reader's public list get its page, which says that the node does not run.
+        if R::GUARDS_NODE && is_get && head.uri.path() == PUBLIC_LIST_PATH {
+            if let Some(file) = self.page.find(PUBLIC_LIST_PATH, &head.headers) {
+                return Ok(exchange::file_response(StatusCode::SERVICE_UNAVAILABLE, file));
+            }
         }
 
         match (head.uri.path(), head.method == Method::POST) {

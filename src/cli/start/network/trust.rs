@@ -6,6 +6,7 @@
 
 mod edit;
 mod new_readers;
+mod notices;
 mod signers;
 mod text;
 
@@ -167,6 +168,7 @@ impl Trust {
 
         if is_checked_by_node {
             report.warnings.extend(self.check_new_readers(&report.list, &network, global)?);
+            report.warnings.extend(notices::list_changes(&report.list, &network, global));
         }
 
         match report.missing_signatures {

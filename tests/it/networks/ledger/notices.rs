@@ -61,6 +61,43 @@ fn notice_is_shown_while_two_of_three_readers_stand_behind_it() {
 }
 
 #[test]
+fn poll_outlasts_an_added_reader_and_the_keepers_read_what_old_boards_need() {
+    let mut coin = launch_with_readers(3);
+    coin.add_ledger(DORA, MAIN);
+    let poll = coin.publish(&format!("--until 30m {ANSWERS} Fork?"));
+
+    let change = format!("--add-reader {}@127.1.0.4 --no-visit", key(DORA).public());
+    let warnings = coin.says(EVE, &format!("network trust {change}"))["warnings"].to_string();
+    assert!(warnings.contains(&format!("hypernode notice confirm {poll}")), "{warnings}");
+
+    coin.signs(ANNA, &format!("network trust {KEYS} {change}"), 0);
+    coin.pass_seals(2);
+    assert!((ANNA..=EVE).all(|node| coin.shown(node) == json!(["Fork?"])));
+
+    let state = |said: Value| said["notices"][0]["own_answer_state"].clone();
+    assert_eq!(state(coin.says(EVE, "notice answer Yes")), "saved");
+    coin.pass_seals(2);
+    assert_eq!(state(coin.says(EVE, "notice")), "sealed");
+    assert_eq!(coin.says(EVE, "notice answer Yes")["outcome"]["is_repeat"], true);
+}
+
+#[test]
+fn post_names_changed_words_and_a_declined_notice_no_longer_waits() {
+    let mut coin = launch_with_readers(3);
+    let posted = text(&coin.mesh.on(ANNA, &["notice", "post", "Send co\u{200c}ins"]));
+    assert!(posted.contains("were removed") && posted.contains("Changed: coins"), "{posted}");
+    coin.pass_seals(2);
+
+    let waits = |coin: &mut Coin| coin.says(BEN, "maintainer").to_string().contains("notice_waits");
+    assert!(waits(&mut coin));
+    let id = coin.says(BEN, "notice")["postings"][0]["id"].take();
+    let id = id.as_str().unwrap();
+    coin.says(BEN, &format!("notice decline {id}"));
+    assert!(!waits(&mut coin));
+    coin.refuses(ANNA, &format!("notice decline {id}"), "not_waiting");
+}
+
+#[test]
 fn only_reader_cannot_post() {
     launch_with_readers(1).refuses(ANNA, "notice post Hello", "one_reader");
 }

@@ -1,78 +1,175 @@
 //! The routes of notices and polls. The package `hypernode_notices` decides what counts.
 
-use hypernode_core::contract::event::WriteOrder;
+use hyper::StatusCode;
 use hypernode_core::node::Node;
+use hypernode_core::report::health::Health;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::key::PublicKey;
 use hypernode_notices::count::find_own_answer;
 use hypernode_notices::document::{
-    NoticeOrder, NoticeText, NoticesDocument, PostingDocument, ShownNotice,
+    NoticeChange, NoticeOrder, NoticeText, NoticesDocument, OrderOutcome, PostingDocument,
+    ShownNotice,
 };
-use hypernode_notices::notice::{Notice, Poll, ReaderStatement, TOPIC, tidy_text};
-use hypernode_notices::standing::{OPEN_POLLS_MAX, Posting, Postings};
+use hypernode_notices::history::{History, Readers, lacks_records};
+use hypernode_notices::list_change::list_changes;
+use hypernode_notices::notice::{Notice, list_changed_words};
+use hypernode_notices::orders::{Decision, ReaderView, decide_answer};
+use hypernode_notices::refusal::Refusal;
+use hypernode_notices::standing::{OPEN_POLLS_MAX, Posting};
+use hypernode_notices::timing::takes_answers;
 use hypernode_rewards::plan::is_reader;
 
 use super::answer::{ApiResult, ok};
 use super::error::redact_storage_error;
 use super::request::ApiRequest;
-use super::{ApiError, public_list, writing};
+use super::service::notices::{read_view, to_orders};
+use super::{ApiError, writing};
 use crate::documents::MemberNames;
 
 const SCHEMA: &str = "hypernode.notices/1";
 /// How long a request counts before it answers without a result. The next one goes on from there.
 const COUNTING_MS_MAX: u64 = 4_000;
+/// The same for the public list, during which the node does nothing else.
+const LIST_COUNTING_MS_MAX: u64 = 100;
 const STILL_COUNTING: &str = "this board is still counting";
 const CANNOT_COUNT: &str =
     "this board cannot count, since it lacks the rounds of the week before the poll";
+const NO_ROOM_TO_COUNT: &str = "this board counts it once one of the other polls has ended";
+const CATCHING_UP: &str = "this node is still catching up, so it may not know all notices";
+/// More than a trust list can name.
+const NEXT_READERS_MAX: usize = 16;
 
 /// The notices with this node's answers, and on a reader those that do not count yet.
 pub(super) async fn show(request: &ApiRequest<'_>) -> ApiResult {
-    let notices = count_polls(request).await?;
-    let (engine, now) = (request.engine(), request.now().wall);
-    let node = engine.node()?;
-
-    let mut shown = Vec::new();
-    for notice in &notices {
-        let mut document = describe(request, node, notice);
-        if notice.poll.is_some() {
-            let answer = engine.read(|db| find_own_answer(db, node, notice, now))?;
-            document.own_answer = answer.map(|index| index + 1);
-        }
-        shown.push(document);
-    }
-
-    let mut postings = Vec::new();
-    if is_reader(node) {
-        let all = engine.read(|db| Postings::read_newest(db, node, now))?;
-        postings.extend(all.current(now).into_iter().map(|it| describe_posting(node, it, &all)));
-    }
-    ok(SCHEMA, NoticesDocument { notices: shown, postings })
+    let changes = preview_list(request)?;
+    ok(SCHEMA, NoticesDocument { changes, ..describe_for_owner(request).await? })
 }
 
-/// The notices for the public list, with nothing about this node.
+/// The notices for visitors, with nothing about this node.
 pub(super) async fn show_public(request: &ApiRequest<'_>) -> ApiResult {
-    public_list::require_on(request.service)?;
     let notices = count_polls(request).await?;
-    let engine = request.engine();
-    let node = engine.node().map_err(redact_storage_error)?;
+    ok(SCHEMA, describe_for_visitor(request, &notices)?)
+}
 
-    let anonymous = |it| ShownNotice { own_shares: None, ..describe(request, node, it) };
-    let notices = notices.iter().map(anonymous).collect();
-    ok(SCHEMA, NoticesDocument { notices, postings: Vec::new() })
+/// Like [`show_public`], but it counts only for a moment. The next request goes on from there.
+pub(super) fn describe_for_list(request: &ApiRequest<'_>) -> Result<NoticesDocument, ApiError> {
+    let notices = request.service.shown_notices(&request.engine());
+    let deadline = request.now().mono.plus(LIST_COUNTING_MS_MAX);
+
+    for poll in list_polls_to_count(request, &notices) {
+        let mut is_behind = true;
+        while is_behind && request.now().mono < deadline {
+            is_behind = request.service.advance_count(poll).map_err(redact_storage_error)?;
+        }
+    }
+    describe_for_visitor(request, &notices)
+}
+
+fn describe_for_visitor(
+    request: &ApiRequest<'_>,
+    notices: &[Notice],
+) -> Result<NoticesDocument, ApiError> {
+    let mut document = describe_all(request, notices)?;
+    for shown in &mut document.notices {
+        shown.own_shares = None;
+    }
+    Ok(document)
 }
 
 /// Writes a reader's statement or a holder's answer, and answers like [`show`].
 pub(super) async fn change(request: &ApiRequest<'_>) -> ApiResult {
-    let (topic, content) = match request.parse_json_body("bad_notice")? {
-        NoticeOrder::Answer { id, answer } => prepare_answer(request, &id, answer)?,
-        order => {
-            let statement = prepare_statement(request, order)?;
-            (TOPIC.to_owned(), serde_json::to_string(&statement).expect("it is plain data"))
-        }
+    let order: NoticeOrder = request.parse_json_body("bad_notice")?;
+    // Two orders at once would each be decided without the records of the other.
+    let writing = request.service.notice_writer.lock().await;
+    let Decision { id, records } = match &order {
+        NoticeOrder::Answer { id, answer } => decide_on_answer(request, id, *answer)?,
+        order => decide_as_reader(request, order)?,
     };
 
-    let order = WriteOrder { topic, content, number: None, key: None };
-    writing::submit(request.context(), vec![order], false).await?;
-    show(request).await
+    let is_repeat = records.is_empty();
+    if !is_repeat {
+        writing::submit(request.context(), to_orders(records), false).await?;
+    }
+    drop(writing);
+
+    let mut changed_words = Vec::new();
+    if let NoticeOrder::Post { text, answers, .. } = &order {
+        changed_words.extend(list_changed_words(text));
+        changed_words.extend(answers.iter().flat_map(|answer| list_changed_words(answer)));
+    }
+    let outcome = Some(OrderOutcome { id, is_repeat, changed_words });
+    ok(SCHEMA, NoticesDocument { outcome, ..describe_for_owner(request).await? })
+}
+
+fn decide_on_answer(
+    request: &ApiRequest<'_>,
+    id: &str,
+    answer: usize,
+) -> Result<Decision, ApiError> {
+    let (engine, now) = (request.engine(), request.now().wall);
+    let node = engine.node()?;
+    let shown = request.service.shown_notices(&engine);
+    let Some(poll) = shown.iter().find(|notice| notice.id() == id && notice.poll.is_some()) else {
+        require_caught_up(request)?;
+        return Err(refuse(Refusal::UnknownId("poll")));
+    };
+
+    let earlier = engine.read(|db| find_own_answer(db, node, poll, now))?;
+    decide_answer(poll, answer, earlier.index, &node.network().clock, now).map_err(refuse)
+}
+
+fn decide_as_reader(request: &ApiRequest<'_>, order: &NoticeOrder) -> Result<Decision, ApiError> {
+    let engine = request.engine();
+    let node = engine.node()?;
+    let view = read_view(&engine, node, request.now().wall)?.map_err(refuse)?;
+    require_caught_up(request)?;
+    view.decide(order, node.sealed_state().round).map_err(refuse)
+}
+
+fn refuse(refusal: Refusal) -> ApiError {
+    let status = match refusal {
+        Refusal::NoReaders | Refusal::NotReader | Refusal::OneReader => {
+            StatusCode::UNPROCESSABLE_ENTITY
+        }
+        Refusal::Invalid(_) | Refusal::NoSuchAnswer(_) => StatusCode::BAD_REQUEST,
+        Refusal::UnknownId(_) => StatusCode::NOT_FOUND,
+        _ => StatusCode::CONFLICT,
+    };
+    ApiError::new(status, refusal.code(), refusal.to_string(), refusal.advice())
+}
+
+fn is_catching_up(request: &ApiRequest<'_>) -> Result<bool, ApiError> {
+    let engine = request.engine();
+    let (verdict, _) = &*engine.judge_recently(request.now());
+    let is_syncing = verdict.reasons.iter().any(|reason| reason.health == Health::Syncing);
+    Ok(is_syncing || engine.read(lacks_records).map_err(redact_storage_error)?)
+}
+
+fn require_caught_up(request: &ApiRequest<'_>) -> Result<(), ApiError> {
+    if is_catching_up(request)? {
+        let action = "try again when `hypernode status` says that it is up to date";
+        return Err(ApiError::unavailable("not_ready", CATCHING_UP, action));
+    }
+    Ok(())
+}
+
+/// What a list with the readers in the query would change.
+fn preview_list(request: &ApiRequest<'_>) -> Result<Vec<NoticeChange>, ApiError> {
+    let Some(text) = request.query.text("next_readers")? else { return Ok(Vec::new()) };
+    let keys: Result<Vec<PublicKey>, _> = text.split_terminator(',').map(str::parse).collect();
+    let Some(keys) = keys.ok().filter(|keys| keys.len() <= NEXT_READERS_MAX) else {
+        return Err(ApiError::bad_query("next_readers has public keys, with commas between them"));
+    };
+
+    let (engine, now) = (request.engine(), request.now().wall);
+    let node = engine.node()?;
+    let present = Readers::of(node.network());
+    let next = Readers { list: present.list.saturating_add(1), keys };
+    let mut both = next.clone();
+    both.keys.extend(present.keys.iter().filter(|key| !next.keys.contains(key)));
+
+    let history = engine.read(|db| History::read_newest(db, node, &both, now))?;
+    Ok(list_changes(&history, &present, &next, now))
 }
 
 /// Returns the notices that count, once their polls are counted or the time for that is over.
@@ -80,7 +177,7 @@ async fn count_polls(request: &ApiRequest<'_>) -> Result<Vec<Notice>, ApiError> 
     let notices = request.service.shown_notices(&request.engine());
     let deadline = request.now().mono.plus(COUNTING_MS_MAX);
 
-    for poll in notices.iter().filter(|it| it.poll.is_some()) {
+    for poll in list_polls_to_count(request, &notices) {
         let mut is_behind = true;
         while is_behind && request.now().mono < deadline {
             let step = request.handle.throttle(|| request.service.advance_count(poll)).await;
@@ -90,9 +187,57 @@ async fn count_polls(request: &ApiRequest<'_>) -> Result<Vec<Notice>, ApiError> 
     Ok(notices)
 }
 
-fn describe(request: &ApiRequest<'_>, node: &Node, notice: &Notice) -> ShownNotice {
+fn list_polls_to_count<'a>(request: &ApiRequest<'_>, all: &'a [Notice]) -> Vec<&'a Notice> {
+    let polls = all.iter().filter(|notice| notice.poll.is_some());
+    polls.filter(|poll| has_room_to_count(request, poll, all)).collect()
+}
+
+/// Of the open polls, those that end first are counted. They are the last of `all`.
+fn has_room_to_count(request: &ApiRequest<'_>, poll: &Notice, all: &[Notice]) -> bool {
+    let now = request.now().wall;
+    let open = all.iter().rev().filter(|notice| notice.is_open_poll(now));
+    !open.skip(OPEN_POLLS_MAX).any(|notice| notice == poll)
+}
+
+async fn describe_for_owner(request: &ApiRequest<'_>) -> Result<NoticesDocument, ApiError> {
+    let notices = count_polls(request).await?;
+    let mut document = describe_all(request, &notices)?;
+    let (engine, now) = (request.engine(), request.now().wall);
+    let node = engine.node()?;
+
+    for (notice, shown) in notices.iter().zip(&mut document.notices) {
+        if notice.poll.is_some() {
+            let own = engine.read(|db| find_own_answer(db, node, notice, now))?;
+            shown.own_answer = own.index.map(|index| index + 1);
+            shown.own_answer_state = own.state;
+        }
+    }
+
+    if is_reader(node) {
+        let view = read_view(&engine, node, now)?.map_err(refuse)?;
+        for posting in view.postings().current(now) {
+            document.postings.push(describe_posting(node, posting, &view, now));
+        }
+    }
+    Ok(document)
+}
+
+fn describe_all(request: &ApiRequest<'_>, all: &[Notice]) -> Result<NoticesDocument, ApiError> {
+    let engine = request.engine();
+    let node = engine.node().map_err(redact_storage_error)?;
+    Ok(NoticesDocument {
+        notices: all.iter().map(|notice| describe(request, node, notice, all)).collect(),
+        why_incomplete: is_catching_up(request)?.then(|| CATCHING_UP.to_owned()),
+        ..NoticesDocument::default()
+    })
+}
+
+fn describe(request: &ApiRequest<'_>, node: &Node, notice: &Notice, all: &[Notice]) -> ShownNotice {
+    let now = request.now().wall;
+    let is_poll = notice.poll.is_some();
     let cache = request.service.notices.borrow();
     let count = match cache.counts.get(&notice.id()) {
+        _ if !has_room_to_count(request, notice, all) => Err(NO_ROOM_TO_COUNT),
         Some(Some(count)) if !count.is_behind(node) => Ok(count),
         Some(Some(_)) | None => Err(STILL_COUNTING),
         Some(None) => Err(CANNOT_COUNT),
@@ -100,158 +245,40 @@ fn describe(request: &ApiRequest<'_>, node: &Node, notice: &Notice) -> ShownNoti
 
     ShownNotice {
         notice: NoticeText::of(notice),
-        is_open: request.now().wall < notice.ends_at,
-        result: count.ok().map(|it| it.result()),
-        why_no_result: count.err().filter(|_| notice.poll.is_some()).map(str::to_owned),
+        is_open: now < notice.ends_at,
+        result: count.ok().map(|count| count.result()),
+        why_no_result: if is_poll { count.err().map(str::to_owned) } else { None },
         own_answer: None,
-        own_shares: count.ok().map(|it| it.shares_of(&node.address())),
+        own_shares: count.ok().map(|count| count.shares_of(&node.address())),
+        own_answer_state: None,
+        takes_answers: is_poll && takes_answers(notice, &node.network().clock, now),
     }
 }
 
-fn describe_posting(node: &Node, posting: &Posting, all: &Postings) -> PostingDocument {
+fn describe_posting(
+    node: &Node,
+    posting: &Posting,
+    view: &ReaderView,
+    now: Timestamp,
+) -> PostingDocument {
     let names = MemberNames::of(node.network());
     let name = |key| {
         let (address, name) = node.names().of(key);
         names.name_or_start(name, &address)
     };
+    let needed = view.postings().needed;
+    let standing = posting.readers.len();
+
     PostingDocument {
         notice: NoticeText::of(&posting.notice),
-        readers: posting.readers.iter().map(name).collect(),
+        readers: posting.readers.keys().map(name).collect(),
         withdrawn_by: posting.withdrawn_by.iter().map(name).collect(),
-        needed: all.needed,
-        is_own: posting.readers.contains(&node.public_key()),
+        needed: if posting.counts() { needed.min(standing) } else { needed.max(standing + 1) },
+        is_own: posting.readers.contains_key(&node.public_key()),
+        is_open: now < posting.notice.ends_at,
+        missing: posting.missing(needed),
+        declined_by: posting.declined_by.iter().map(name).collect(),
+        waits_here: view.waits_here(posting),
+        obstacle: view.find_obstacle(posting).map(|refusal| refusal.to_string()),
     }
-}
-
-/// The topic and the content of an answer.
-fn prepare_answer(
-    request: &ApiRequest<'_>,
-    id: &str,
-    answer: usize,
-) -> Result<(String, String), ApiError> {
-    let shown = request.service.shown_notices(&request.engine());
-    let poll = shown.iter().find(|it| it.id() == id && it.poll.is_some());
-    let (poll, now) = (poll.ok_or_else(|| unknown_id_error("poll"))?, request.now().wall);
-
-    if now >= poll.ends_at {
-        return Err(ApiError::conflict(
-            "poll_ended",
-            "this poll has ended",
-            "`hypernode notice` shows its result",
-        ));
-    }
-    if poll.read_answer(&answer.to_string(), now).is_none() {
-        return Err(ApiError::bad_request(
-            "bad_notice",
-            format!("this poll has no answer {answer}"),
-        ));
-    }
-    Ok((poll.answer_topic(), answer.to_string()))
-}
-
-fn prepare_statement(
-    request: &ApiRequest<'_>,
-    order: NoticeOrder,
-) -> Result<ReaderStatement, ApiError> {
-    let (engine, now) = (request.engine(), request.now().wall);
-    let node = engine.node()?;
-    require_reader(node)?;
-    let postings = engine.read(|db| Postings::read_newest(db, node, now))?;
-    let current = postings.current(now);
-    let find = |id: &str| {
-        current.iter().find(|it| it.notice.id() == id).ok_or_else(|| unknown_id_error("notice"))
-    };
-
-    let statement = match order {
-        NoticeOrder::Post { text, answers, ends_at } => {
-            let new = draft(node, &text, &answers, ends_at, now)?;
-            let words = |it: &Notice| (it.text.clone(), it.poll.clone().map(|poll| poll.answers));
-            let mut open = current.iter().map(|it| &it.notice).filter(|it| now < it.ends_at);
-            Ok(ReaderStatement::Post(
-                open.find(|it| words(it) == words(&new)).cloned().unwrap_or(new),
-            ))
-        }
-        NoticeOrder::Confirm { id } => Ok(ReaderStatement::Post(find(&id)?.notice.clone())),
-        NoticeOrder::Withdraw { id } if find(&id)?.readers.contains(&node.public_key()) => {
-            Ok(ReaderStatement::Withdraw(id))
-        }
-        NoticeOrder::Withdraw { .. } | NoticeOrder::Answer { .. } => {
-            let action = "withdraw it on the readers that `hypernode notice` names";
-            Err(ApiError::conflict("not_posted", "this reader does not stand behind it", action))
-        }
-    }?;
-
-    // Boards would hide one of the polls that are running.
-    if let ReaderStatement::Post(new) = &statement {
-        // One that waits counts only if it is ours, so that a stolen reader cannot take the places.
-        let counts = |it: &Posting| {
-            it.readers.len() >= postings.needed
-                || it.readers.contains(&node.public_key()) && it.withdrawn_by.is_empty()
-        };
-        let others = current.iter().filter(|it| counts(it) && it.notice != *new);
-        if new.is_open_poll(now)
-            && others.filter(|it| it.notice.is_open_poll(now)).count() >= OPEN_POLLS_MAX
-        {
-            let message = format!("{OPEN_POLLS_MAX} polls are open or wait for a reader");
-            return Err(ApiError::conflict(
-                "too_many",
-                &message,
-                "wait until one of those has ended, or withdraw one",
-            ));
-        }
-    }
-    Ok(statement)
-}
-
-fn draft(
-    node: &Node,
-    text: &str,
-    answers: &[String],
-    ends_at: Timestamp,
-    now: Timestamp,
-) -> Result<Notice, ApiError> {
-    let clock = node.network().clock;
-    let answers = Vec::from_iter(answers.iter().map(|it| tidy_text(it)));
-    let weights_until = node.sealed_state().round;
-    let poll = (!answers.is_empty()).then_some(Poll { answers, weights_until });
-    let notice = Notice { text: tidy_text(text), ends_at, poll };
-
-    let is_too_short = ends_at.since(now) < 2 * clock.round_ms();
-    let checked = match notice.check(now, &clock) {
-        Ok(()) if is_too_short => {
-            Err("it would end before holders see it: give it two rounds or more".to_owned())
-        }
-        checked => checked,
-    };
-    checked.map_err(|why| {
-        ApiError::bad_request("bad_notice", why).with_advice("correct that, and post it again")
-    })?;
-    Ok(notice)
-}
-
-fn require_reader(node: &Node) -> Result<(), ApiError> {
-    let (code, message, action) = match node.network().readers().len() {
-        0 => (
-            "no_readers",
-            "this network has no readers, who alone can post notices",
-            "among friends, use `hypernode write`",
-        ),
-        _ if !is_reader(node) => (
-            "not_reader",
-            "only a coin's readers can post notices",
-            "run this on a reader, which `hypernode network trust` names",
-        ),
-        1 => (
-            "one_reader",
-            "a notice needs two readers, so that one stolen server cannot send it",
-            "add a reader with `hypernode network trust --add-reader`",
-        ),
-        _ => return Ok(()),
-    };
-    Err(ApiError::unprocessable(code, message, action))
-}
-
-fn unknown_id_error(kind: &str) -> ApiError {
-    let action = "`hypernode notice` lists them, each with its whole id. A reader's new one may take some minutes";
-    ApiError::not_found(format!("there is no {kind} with this id")).with_advice(action)
 }

@@ -3,11 +3,11 @@
 use hyper::StatusCode;
 use hypernode_core::types::network::Source;
 
-use super::ApiError;
 use super::answer::{ApiResult, ok};
 use super::error::redact_storage_error;
 use super::request::ApiRequest;
 use super::service::ApiState;
+use super::{ApiError, notices};
 use crate::documents::public_list::{PublicList, SEARCH_BYTES_MAX, Selection};
 
 const ROWS_DEFAULT: u64 = 25;
@@ -18,7 +18,7 @@ pub(super) fn is_on(service: &ApiState) -> bool {
     handle.settings.configured.has_public_list && handle.engine().network().source == Source::Ledger
 }
 
-pub(super) fn require_on(service: &ApiState) -> Result<(), ApiError> {
+fn require_on(service: &ApiState) -> Result<(), ApiError> {
     let error = || {
         let message = "this node shows no public list of masternodes";
         let action = "on a coin's network, its owner can set public_list = \"on\"";
@@ -27,9 +27,16 @@ pub(super) fn require_on(service: &ApiState) -> Result<(), ApiError> {
     is_on(service).then_some(()).ok_or_else(error)
 }
 
+pub(super) async fn serve_notices(request: &ApiRequest<'_>) -> ApiResult {
+    require_on(request.service)?;
+    notices::show_public(request).await
+}
+
 pub(crate) fn serve(request: &ApiRequest<'_>) -> ApiResult {
     require_on(request.service)?;
     let selection = parse_selection(request)?;
+    // The list has the notices too, so that a proxy need pass on no other path.
+    let notices = notices::describe_for_list(request)?;
     let engine = request.engine();
     let node = engine.node().map_err(redact_storage_error)?;
 
@@ -46,8 +53,10 @@ pub(crate) fn serve(request: &ApiRequest<'_>) -> ApiResult {
     };
 
     let next_payout = request.service.expected_payout(&engine);
-    let part =
+    let mut part =
         cache.insert(list).select(engine.network(), request.now().wall, &selection, next_payout);
+    part.notices = notices.notices;
+    part.why_notices_incomplete = notices.why_incomplete;
     ok("hypernode.masternodes/1", part)
 }
 

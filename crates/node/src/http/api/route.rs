@@ -81,9 +81,10 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         get("/v1/payouts/announcements", Read, Sync(payouts::show_announcements))
             .summary("The plan and the reports of payouts that this node believes"),
         get("/v1/notices", Read, Async(|it| Box::pin(notices::show(it))))
-            .summary("The notices and polls of a coin's maintainers, with their results"),
+            .summary("The notices and polls of a coin's maintainers, with their results")
+            .text_options(&["next_readers"]),
         post("/v1/notices", Write, Async(|it| Box::pin(notices::change(it))))
-            .summary("Answer a poll; on a reader also post, confirm or withdraw a notice"),
+            .summary("Answer a poll; on a reader also post, confirm, withdraw or decline a notice"),
         get("/v1/maintainer", Read, Sync(maintainer::show))
             .summary("On a coin's reader: all that `hypernode maintainer` shows"),
         get("/v1/ledger/registrations", Read, Sync(registrations::show))
@@ -211,8 +212,12 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .numeric_options(&["after"]),
         get("/overview/days", Access::None, Sync(overview::serve_daily_uptime))
             .summary("The members' last 30 days"),
-        get("/overview/notices", Access::None, Async(|it| Box::pin(notices::show_public(it))))
-            .summary("The notices and the results of polls, if `public_list` is on"),
+        get(
+            "/overview/notices",
+            Access::None,
+            Async(|it| Box::pin(public_list::serve_notices(it))),
+        )
+        .summary("The notices and the results of polls, if `public_list` is on"),
         get("/overview/masternodes", Access::None, Sync(public_list::serve))
             .summary("The masternodes as of the newest seal, if `public_list` is on")
             .numeric_options(&["offset", "limit"])

@@ -13,7 +13,7 @@ use hypernode_core::types::clock::{Height, Monotonic};
 use hypernode_core::types::point::SealRef;
 use hypernode_http::server::Connection;
 use hypernode_http::signal::Signal;
-use smol::lock::Semaphore;
+use smol::lock::{Mutex, Semaphore};
 
 use super::change_state::NodeChange;
 use super::error::ApiError;
@@ -65,6 +65,8 @@ pub struct ApiState {
     pub public_list: RefCell<Option<PublicList>>,
     pub payouts: RefCell<Payouts>,
     pub(super) notices: RefCell<NoticeCache>,
+    /// Held from the decision on an order about notices until its records are written.
+    pub(super) notice_writer: Mutex<()>,
     departures: RefCell<Departures>,
     pub change: NodeChange,
     pub long_body_permits: Semaphore,
@@ -110,6 +112,7 @@ impl ApiState {
             public_list: RefCell::default(),
             payouts: RefCell::default(),
             notices: RefCell::default(),
+            notice_writer: Mutex::new(()),
             departures: RefCell::default(),
             change: NodeChange::new(),
             long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),

@@ -1,19 +1,26 @@
-//! Keeps the notices of the sealed chain and the counts of its polls in memory. Nothing is read
-//! until somebody asks.
+//! Keeps the notices of the sealed chain and the counts of its polls in memory, and writes what a
+//! reader has to write by itself. Other nodes read nothing until somebody asks.
 
 use std::collections::BTreeMap;
 
+use hypernode_core::contract::event::{Request, WriteOrder};
 use hypernode_core::node::Node;
+use hypernode_core::report::health::Health;
 use hypernode_core::types::checkpoint::REGISTRY_MAX;
-use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::point::SealRef;
 use hypernode_notices::count::PollCount;
+use hypernode_notices::history::{Draft, History, Readers, lacks_records};
 use hypernode_notices::notice::Notice;
+use hypernode_notices::orders::ReaderView;
+use hypernode_notices::refusal::Refusal;
 use hypernode_notices::standing::{OPEN_POLLS_MAX, Postings};
+use hypernode_rewards::plan::is_reader;
 
 use super::ApiState;
 use crate::disk::lmdb::StoreError;
 use crate::engine::Engine;
+use crate::http::api::Submission;
 
 /// The memory of the counts, if half of the members have left or changed in the week.
 pub(crate) const MEMORY_BYTES: usize =
@@ -23,8 +30,10 @@ pub(crate) const MEMORY_BYTES: usize =
 #[derive(Default)]
 pub(crate) struct NoticeCache {
     postings: Postings,
-    /// The seal and the readers for which `postings` were read.
-    read_for: Option<(SealRef, Vec<PublicKey>)>,
+    /// The seal and the readers for which `postings` were read, and whether records were missing.
+    read_for: Option<(SealRef, Readers, bool)>,
+    /// The seal and the readers for which this reader has last kept its records up.
+    kept_up_for: Option<(SealRef, Readers)>,
     /// By the poll's id. `None` if this board could not count it at that seal.
     pub counts: BTreeMap<String, Option<PollCount>>,
 }
@@ -45,14 +54,49 @@ impl ApiState {
         shown
     }
 
-    /// How many sealed notices wait for more readers, and are not from this one.
+    /// How many notices wait for this reader, if any of them is sealed.
     pub(crate) fn notices_to_confirm(&self, engine: &Engine, node: &Node) -> usize {
+        let now = self.handle.now().wall;
         let mut cache = self.notices.borrow_mut();
         // The engine reports a failed read by itself.
         let _ = cache.refresh(engine, node);
 
-        let waiting = cache.postings.waiting(self.handle.now().wall);
-        waiting.filter(|it| !it.readers.contains(&node.public_key())).count()
+        let sealed = cache.postings.waiting_for(&node.public_key(), now).len();
+        if sealed == 0 {
+            return 0;
+        }
+        // What was confirmed or declined a moment ago should not wait until the next seal.
+        match read_view(engine, node, now) {
+            Ok(Ok(view)) => view.postings().waiting_for(&node.public_key(), now).len(),
+            Ok(Err(_)) | Err(_) => sealed,
+        }
+    }
+
+    /// On a reader, writes the records of [`ReaderView::keep_up`] after each seal and each new list.
+    /// If the core refuses them, the next seal brings another try.
+    pub(crate) fn keep_notices_up(&self, engine: &Engine) {
+        let Some(node) = engine.node().ok().filter(|node| is_reader(node)) else { return };
+        let present = Some((node.newest_seal(), Readers::of(node.network())));
+        if self.notices.borrow().kept_up_for == present || self.notice_writer.try_lock().is_none() {
+            return;
+        }
+        self.notices.borrow_mut().kept_up_for = present;
+
+        let now = self.handle.now();
+        let Ok(Ok(view)) = read_view(engine, node, now.wall) else { return };
+        let records = view.keep_up();
+        if records.is_empty() || engine.read(lacks_records).unwrap_or(true) {
+            return;
+        }
+        // A reader that is behind could repeat what the others have withdrawn.
+        let (verdict, _) = engine.judge(now);
+        if verdict.reasons.iter().any(|reason| reason.health == Health::Syncing) {
+            return;
+        }
+
+        let (answer, _) = smol::channel::bounded(1);
+        let request = Request::WriteAll(to_orders(records));
+        let _ = self.handle.context.submissions.try_send(Submission { request, answer });
     }
 
     /// Does a bounded part of the count of a poll. Returns whether more is to be done.
@@ -80,10 +124,28 @@ impl ApiState {
     }
 }
 
+/// What this node knows as a reader, or why it is none.
+pub(crate) fn read_view(
+    engine: &Engine,
+    node: &Node,
+    now: Timestamp,
+) -> Result<Result<ReaderView, Refusal>, StoreError> {
+    let readers = Readers::of(node.network());
+    let history = engine.read(|db| History::read_newest(db, node, &readers, now))?;
+    Ok(ReaderView::new(history, readers, node.public_key(), now))
+}
+
+/// The same records as orders for the core.
+pub(crate) fn to_orders(records: Vec<Draft>) -> Vec<WriteOrder> {
+    let to_order =
+        |Draft { topic, content }| WriteOrder { topic, content, number: None, key: None };
+    records.into_iter().map(to_order).collect()
+}
+
 impl NoticeCache {
     fn refresh(&mut self, engine: &Engine, node: &Node) -> Result<(), StoreError> {
-        let readers = node.network().readers().iter().map(|it| it.key).collect();
-        let present = Some((node.newest_seal(), readers));
+        let readers = Readers::of(node.network());
+        let present = Some((node.newest_seal(), readers, engine.read(lacks_records)?));
         if self.read_for != present {
             self.postings = engine.read(|db| Postings::read_sealed(db, node))?;
             self.read_for = present;
