@@ -121,6 +121,8 @@ pub struct Engine {
     pub board: BoardFacts,
     /// The PoW ledger's file, if this node reads one.
     pub(crate) ledger_path: Option<PathBuf>,
+    /// The reward address that the holder has given, which may correct that of `change`.
+    given_reward: Option<String>,
     /// The change of the registration that the holder has begun.
     pub(crate) change: Option<ChangeGoal>,
     /// The verdicts about lines and power. They outlast a core that is reopened.
@@ -200,6 +202,7 @@ impl Engine {
             has_found_damage: Cell::new(false),
             board: BoardFacts::default(),
             ledger_path: None,
+            given_reward: None,
             change: None,
             line: HomeLine::default(),
             tally: TurnTally::default(),
@@ -295,6 +298,7 @@ impl Engine {
             self.inputs.set(Input::Readers(settings.readers.clone()));
         }
         if self.network().source == Source::Ledger {
+            self.given_reward.clone_from(&registration.reward);
             self.inputs.set(Input::Registration(registration));
         }
     }
@@ -522,7 +526,7 @@ impl Engine {
         let mut facts = Facts::gather(node, now);
         facts.holder.iter_mut().for_each(|it| withhold_registration(it, &facts.status));
         if let (Some(holder), Some(goal)) = (&mut facts.holder, &self.change) {
-            change::excuse(holder, goal);
+            change::excuse(holder, goal, self.given_reward.as_deref(), self.network());
         }
         facts
     }

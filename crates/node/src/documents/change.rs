@@ -15,8 +15,10 @@
 
 use hypernode_core::report::holder::{HolderStatus, Stage};
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
+use super::wallet::read_wallet_text;
 use crate::settings::change::{ChangeGoal, ChangeKind};
 pub(crate) use goal::{ChangeOrder, Obstacle};
 pub(crate) use situation::{OldBoard, Situation};
@@ -140,13 +142,22 @@ pub(crate) fn plan(situation: &Situation, goal: &ChangeGoal) -> ChangeDocument {
 
 /// Takes back what the core says about a state that the holder has chosen. It would warn that the
 /// old registration pays another address, and between two transactions advise switching off.
-pub(crate) fn excuse(holder: &mut HolderStatus, goal: &ChangeGoal) {
+pub(crate) fn excuse(
+    holder: &mut HolderStatus,
+    goal: &ChangeGoal,
+    given_reward: Option<&str>,
+    network: &Network,
+) {
     let Some(facts) = &holder.ledger_facts else {
         let height = holder.registration.height;
         return excuse_old_reward(holder, goal, height);
     };
     let entry_height = facts.entry.map(|it| it.since);
-    let has_ended_as_planned = facts.ended.is_some_and(|it| it.since <= goal.height);
+    let wanted = given_reward.or(goal.reward.as_deref());
+    let wanted = wanted.and_then(|text| read_wallet_text(network, text));
+    let has_ended_as_planned = facts.ended.is_some_and(|ended| {
+        goal.has_to_end(ended.since, ended.weight, Some(ended.reward) == wanted)
+    });
     excuse_old_reward(holder, goal, entry_height);
 
     let registration = &mut holder.registration;

@@ -1,6 +1,7 @@
 //! A change of the registration that the holder has begun. Only the goal is saved. How far it has
 //! come is always read from the ledger (`documents/change.rs`).
 
+use hypernode_core::contract::event::IntendedRegistration;
 use serde::{Deserialize, Serialize};
 
 /// What a holder wants to change.
@@ -31,6 +32,31 @@ pub struct ChangeGoal {
     pub earlier_reward: Option<String>,
     /// The ledger's height at the beginning. Later registrations are not those to be changed.
     pub height: u64,
+}
+
+impl ChangeGoal {
+    /// Whether the end of a registration is a step of this change. It is for the registration that the
+    /// change began with, and for a later one that has missed the goal, as with a mistyped address.
+    pub(crate) fn has_to_end(&self, since: u64, weight: u8, has_wanted_reward: bool) -> bool {
+        let has_missed = match self.kind {
+            ChangeKind::Reward => !has_wanted_reward,
+            ChangeKind::TopUp => weight < self.weight,
+            ChangeKind::NewBoard | ChangeKind::Stolen | ChangeKind::Leave => false,
+        };
+        since <= self.height || has_missed
+    }
+
+    /// Takes note that the holder has given other addresses. A reward address that was cleared must
+    /// not come back from the goal: the owner gets the rewards then.
+    pub(crate) fn follow_correction(
+        &mut self,
+        before: &IntendedRegistration,
+        after: &IntendedRegistration,
+    ) {
+        if before.reward.is_some() && after.reward.is_none() {
+            self.reward.clone_from(&after.owner);
+        }
+    }
 }
 
 impl ChangeKind {

@@ -166,7 +166,11 @@ impl Situation {
 
         let blocks_since = later.map_or(0, |it| ledger.height.saturating_sub(it.since));
         let is_long_ago = blocks_since.saturating_mul(ledger.block_ms) > GOAL_KEPT_MS;
-        is_long_ago || ledger.ended_since > Some(goal.height)
+        let has_result_ended = ledger.ended.as_ref().is_some_and(|ended| {
+            let has_wanted_reward = ended.reward.as_ref() == self.wanted_reward(goal);
+            !goal.has_to_end(ended.since, ended.weight, has_wanted_reward)
+        });
+        is_long_ago || has_result_ended
     }
 
     /// The node works only for the reward address that it was given, so that one counts first.

@@ -84,8 +84,8 @@ pub(super) struct Standing {
 pub(super) struct LedgerNow {
     pub height: u64,
     pub block_ms: u64,
-    /// The block of this node's last registration, if that has ended.
-    pub ended_since: Option<u64>,
+    /// This node's last registration, if that has ended.
+    pub ended: Option<Entry>,
     /// Another node that the owner has registered.
     pub other_node: Option<String>,
     /// What the owner holds, in units.
@@ -147,7 +147,7 @@ impl Situation {
         let ledger = facts.zip(holder.ledger.height).map(|(facts, height)| LedgerNow {
             height,
             block_ms: facts.block_ms,
-            ended_since: facts.ended.map(|it| it.since),
+            ended: facts.ended.map(|entry| reader.read_own(&entry)),
             other_node: facts.other_node.map(|it| it.to_string()),
             balance: facts.balance,
         });

@@ -125,7 +125,7 @@ impl Ledger {
             ledger: Some(LedgerNow {
                 height: self.height,
                 block_ms: 60_000,
-                ended_since: None,
+                ended: None,
                 other_node: other.map(|it| it.address.to_string()),
                 balance: Some(self.registry.balance(&PowAddress::parse(OWNER).unwrap())),
             }),
@@ -272,6 +272,61 @@ fn complete_change_is_forgotten_after_a_week() {
     ledger.height += 8 * 24 * 60;
 
     assert!(ChangeDocument::find(&ledger.situation(1), Some(&goal)).is_none());
+}
+
+/// What node 1 knows after it has ended its registration, with the reward address that it was given.
+fn end_registration(ledger: &mut Ledger, reward: &str) -> Situation {
+    let ended = ledger.situation(1).own;
+    ledger.send(OrderKind::Unregister, &data_of(1));
+
+    let mut situation = ledger.situation(1);
+    situation.given.reward = Some(reward.to_owned());
+    situation.standing.stage = Stage::Ended;
+    situation.ledger.as_mut().unwrap().ended = ended;
+    situation
+}
+
+#[test]
+fn guide_goes_on_after_a_mistyped_reward_address_was_registered_and_ended() {
+    let mut ledger = Ledger::new(1, COIN, "");
+    let order = ChangeOrder { reward: Some("c".repeat(56)), ..Default::default() };
+    let goal = ledger.situation(1).make_goal(ChangeKind::Reward, &order).unwrap();
+    ledger.follow(1, ChangeKind::Reward, &order);
+
+    let situation = end_registration(&mut ledger, PAYEE);
+
+    let change = ChangeDocument::find(&situation, Some(&goal)).unwrap();
+    let step = change.next_step().unwrap();
+    assert!(change.is_begun && step.text.contains("Now send a second transaction"));
+    assert_eq!(field(step, "data"), format!("{},reward={PAYEE}", data_of(1)));
+}
+
+#[test]
+fn complete_change_does_not_open_again_when_its_registration_ends() {
+    let order = ChangeOrder { reward: Some(PAYEE.to_owned()), ..Default::default() };
+    for kind in [ChangeKind::Reward, ChangeKind::TopUp] {
+        let mut ledger = Ledger::new(1, COIN, "");
+        let goal = ledger.situation(1).make_goal(kind, &order).unwrap();
+        ledger.follow(1, kind, &order);
+
+        let situation = end_registration(&mut ledger, PAYEE);
+
+        assert!(ChangeDocument::find(&situation, Some(&goal)).is_none(), "{kind:?}");
+    }
+}
+
+#[test]
+fn reward_address_that_was_cleared_is_in_no_transaction() {
+    let mut ledger = Ledger::new(1, COIN, "");
+    let order = ChangeOrder { reward: Some(PAYEE.to_owned()), ..Default::default() };
+    let mut goal = ledger.situation(1).make_goal(ChangeKind::Reward, &order).unwrap();
+    let mut situation = end_registration(&mut ledger, PAYEE);
+
+    let before = situation.given.clone();
+    situation.given.reward = None;
+    goal.follow_correction(&before, &situation.given);
+
+    assert_eq!(field(plan(&situation, &goal).next_step().unwrap(), "data"), data_of(1));
 }
 
 #[test]

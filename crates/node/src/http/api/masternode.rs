@@ -64,7 +64,12 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
         intended.ip = parse_ip(typed.trim(), is_only_a_hint)?;
     }
 
-    settings.change(request.context(), |it| it.registration = intended)?;
+    settings.change(request.context(), |saved| {
+        if let Some(goal) = &mut saved.change {
+            goal.follow_correction(&saved.registration, &intended);
+        }
+        saved.registration = intended;
+    })?;
     // The core learns of the change only before its next input, so send it one that does nothing.
     ask_core(request.context(), Request::Watch(Box::default())).await?;
     show(request)
