@@ -50,9 +50,10 @@ pub struct FiguresDocument {
     /// the ends of the period.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub earning_rounds: BTreeMap<String, (Round, Round)>,
-    /// For each node: the rounds in which it was a member, in all its registrations together.
+    /// For each node that was a member in the period: the rounds since it first was. That includes
+    /// those between two registrations, and those after the last.
     #[serde(skip)]
-    pub rounds_as_member: BTreeMap<String, u64>,
+    pub rounds_since_joining: BTreeMap<String, u64>,
 }
 
 /// The statistics of one member over a period.
@@ -143,7 +144,7 @@ impl FiguresDocument {
         let mut members = Vec::new();
         for figures in &period.figures.members {
             let of_rounds = counted.of_member(figures, to);
-            memberships.push((figures, of_rounds));
+            memberships.push((figures, of_rounds, 0));
 
             let mut member = FigureDocument::new(figures, of_rounds);
             if let Some(entry) = period.entries.get(&figures.address) {
@@ -156,7 +157,8 @@ impl FiguresDocument {
         let mut left = Vec::new();
         for Leaver { entry, figures, until } in &period.leavers {
             let of_rounds = counted.of_member(figures, *until);
-            memberships.push((figures, of_rounds));
+            let rounds_after = counted.of_member(figures, to).saturating_sub(of_rounds);
+            memberships.push((figures, of_rounds, rounds_after));
             left.push(FigureDocument {
                 name: entry.name,
                 reward: rewards.find(entry),
@@ -175,7 +177,7 @@ impl FiguresDocument {
             has_only_hex_addresses: Some(network.address_forms() == AddressForms::Hex),
             coin_addresses: None,
             earning_rounds: find_earning_rounds(&period, network, from, to),
-            rounds_as_member: add_up_memberships(memberships.into_iter()),
+            rounds_since_joining: count_since_joining(&memberships),
         })
     }
 
@@ -273,22 +275,15 @@ fn find_earning_rounds(
     ranges.into_iter().map(|(address, range)| (address.to_string(), range)).collect()
 }
 
-/// Adds up the rounds in which each node was a member. A node that has left and come back has new
-/// counters. The entries of one that has only changed its reward address share theirs, and overlap.
-fn add_up_memberships<'a>(
-    entries: impl Iterator<Item = (&'a MemberFigures, u64)>,
-) -> BTreeMap<String, u64> {
-    let mut memberships: BTreeMap<(Address, Round), u64> = BTreeMap::new();
-    for (figures, rounds) in entries {
-        let longest = memberships.entry((figures.address, figures.since)).or_default();
-        *longest = rounds.max(figures.rounds).max(*longest);
+/// The value of [`FiguresDocument::rounds_since_joining`]. Each membership comes with its own rounds,
+/// and with those of the period after its end. A node's first membership has the most.
+fn count_since_joining(memberships: &[(&MemberFigures, u64, u64)]) -> BTreeMap<String, u64> {
+    let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+    for &(figures, rounds, rounds_after) in memberships {
+        let count = counts.entry(figures.address.to_string()).or_default();
+        *count = (rounds.max(figures.rounds) + rounds_after).max(*count);
     }
-
-    let mut sums = BTreeMap::new();
-    for ((address, _), rounds) in memberships {
-        *sums.entry(address.to_string()).or_default() += rounds;
-    }
-    sums
+    counts
 }
 
 /// Finds how many rounds of a period count for each member. Only rounds with a block do, and on a
@@ -486,14 +481,12 @@ mod tests {
     }
 
     #[test]
-    fn rounds_of_two_registrations_add_up_and_those_of_one_do_not() {
-        let [first, second] = [0, 50].map(|it| MemberFigures::new(Address([1; 25]), Round(it)));
-        let rounds = |entries: [(&MemberFigures, u64); 2]| {
-            Vec::from_iter(add_up_memberships(entries.into_iter()).into_values())
-        };
+    fn rounds_between_two_registrations_count() {
+        let [first, second] = [0, 44].map(|it| MemberFigures::new(Address([1; 25]), Round(it)));
 
-        assert_eq!(rounds([(&first, 40), (&second, 30)]), [70]);
-        assert_eq!(rounds([(&first, 40), (&first, 80)]), [80]);
+        let counts = count_since_joining(&[(&second, 30, 0), (&first, 40, 34)]);
+
+        assert_eq!(Vec::from_iter(counts.into_values()), [74]);
     }
 
     #[test]
@@ -582,8 +575,8 @@ mod tests {
         let earning =
             [(cleo.clone(), (Round(5), Round(14))), (dora.clone(), (Round(8), Round(16)))];
         assert_eq!(period.earning_rounds, BTreeMap::from(earning));
-        let rounds = [(anna, 12), (ben, 12), (cleo, 10), (dora, 8)];
-        assert_eq!(period.rounds_as_member, BTreeMap::from(rounds));
+        let rounds = [(anna, 12), (ben, 12), (cleo, 12), (dora, 8)];
+        assert_eq!(period.rounds_since_joining, BTreeMap::from(rounds));
     }
 
     #[test]

@@ -92,7 +92,8 @@ pub struct PeriodShare {
     pub percent: f64,
     /// The rounds in which the node was heard.
     pub rounds: u64,
-    /// The rounds in which it was a member, and was not heard. Only these cost shares.
+    /// The rounds since it became a member in which it was not heard, or was not registered. Only these
+    /// cost shares.
     pub missed_rounds: u64,
     pub blocks: u64,
     pub missed_slots: u64,
@@ -190,16 +191,17 @@ impl SharesDocument {
         departures: &mut Departures,
     ) -> Self {
         let network = node.network();
-        let mut since = |first_day: u64| {
+        let mut since = |first_day: u64, longer: Option<&PeriodShare>| {
             let (period, is_whole) = read_days(db, node, network, first_day..=day, departures)?;
-            let mut share = PeriodShare::new(period, &node.address().to_string());
+            let mut share = PeriodShare::new(period, &node.address().to_string(), longer);
             if !is_whole {
                 let start = format_in_words(network.clock.start_of(share.from, Slot(0)));
                 share.message += &format!(" This counts only from {start}.");
             }
             Some(share)
         };
-        let (today, week) = (since(day), since(day.saturating_sub(6)));
+        let week = since(day.saturating_sub(6), None);
+        let today = since(day, week.as_ref());
 
         let (report, unit) = (announced.latest.all().last().cloned(), announced.book.unit(network));
         let last_payout = report.map(|it| PayoutDocument::read(db, node, it, unit, departures));
@@ -252,9 +254,14 @@ pub(super) fn read_days(
 }
 
 impl PeriodShare {
-    fn new(period: FiguresDocument, address: &str) -> PeriodShare {
+    /// `longer` is a period with the same end. It shows whether the node was a member before this one.
+    fn new(period: FiguresDocument, address: &str, longer: Option<&PeriodShare>) -> PeriodShare {
         let FiguresDocument { from, to, .. } = period;
-        let rounds_as_member = period.rounds_as_member.get(address).copied().unwrap_or(0);
+        let in_longer = longer.map_or(0, |longer| longer.rounds + longer.missed_rounds);
+        let possible_rounds = match period.rounds_since_joining.get(address) {
+            Some(&rounds) => rounds.max(in_longer.min(period.rounds)),
+            None => 0,
+        };
 
         let mut share = PeriodShare { from, to, ..PeriodShare::default() };
         let mut slots: u64 = 0;
@@ -273,7 +280,7 @@ impl PeriodShare {
         }
 
         share.percent = (1e5 * share.shares as f64 / share.all_shares.max(1) as f64).round() / 1e3;
-        share.missed_rounds = rounds_as_member.saturating_sub(share.rounds);
+        share.missed_rounds = possible_rounds.saturating_sub(share.rounds);
         share.missed_slots = slots.saturating_sub(share.blocks);
         share.message = share.describe();
         share
@@ -296,5 +303,46 @@ impl PeriodShare {
             "{earned} It missed {missed_rounds} of {all_rounds} rounds, and {missed_slots} of \
              {all_slots} turns."
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hypernode_rewards::figures::FigureDocument;
+    use serde_json::json;
+
+    use super::*;
+
+    /// A period of `rounds` in which the node has earned in `heard`.
+    fn period(rounds: u64, since_joining: u64, heard: u64) -> FiguresDocument {
+        let member = json!({
+            "address": "own", "reward": "r", "rounds": heard, "of_rounds": heard, "shares": heard,
+            "slots": 0, "blocks": 0, "tests_passed": 0, "tests_failed": 0, "tests_disputed": 0,
+            "tests_disputed_as_tester": 0,
+        });
+        let member: FigureDocument = serde_json::from_str(&member.to_string()).unwrap();
+        FiguresDocument {
+            rounds,
+            members: vec![member],
+            rounds_since_joining: [("own".to_owned(), since_joining)].into(),
+            ..FiguresDocument::default()
+        }
+    }
+
+    #[test]
+    fn gap_between_two_registrations_is_missed_on_each_day_that_it_touches() {
+        let week = PeriodShare::new(period(150, 150, 146), "own", None);
+        let today = PeriodShare::new(period(6, 3, 3), "own", Some(&week));
+
+        assert_eq!([week.missed_rounds, today.missed_rounds], [4, 3]);
+        assert!(today.message.contains("missed 3 of 6 rounds"), "{}", today.message);
+    }
+
+    #[test]
+    fn rounds_before_the_first_registration_are_not_missed() {
+        let week = PeriodShare::new(period(150, 3, 3), "own", None);
+        let today = PeriodShare::new(period(6, 3, 3), "own", Some(&week));
+
+        assert_eq!([week.missed_rounds, today.missed_rounds], [0, 0]);
     }
 }

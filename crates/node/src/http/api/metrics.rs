@@ -140,7 +140,7 @@ impl MetricsWriter {
         let ratios = periods().map(|(name, it)| (name, it.percent / 100.0));
         self.write_family("share_ratio", "Its part of all shares.", ratios);
         let missed = periods().map(|(name, it)| (name, it.missed_rounds));
-        self.write_family("rounds_missed", "Rounds in which it was not heard.", missed);
+        self.write_family("rounds_missed", "Rounds in which it has earned nothing.", missed);
 
         let height = holder.and_then(|it| it.ledger.height);
         self.write_optional("ledger_height", "Height of the PoW ledger's newest block.", height);
