@@ -21,7 +21,7 @@ use hypernode_core::types::pow::Coin;
 use hypernode_core::types::text::mailed_words;
 use serde::{Deserialize, Serialize};
 
-use super::pasted::{SPLIT_STARTS_MAX, is_hyphen, rejoin};
+use super::pasted::{SPLIT_STARTS_MAX, find_starts, is_hyphen, rejoin};
 
 pub const PREFIX: &str = "hnet1";
 /// The longest join line. A terminal takes 4,095 characters in one line of input.
@@ -110,7 +110,7 @@ pub(crate) fn encode(network: &Network) -> Result<String, LineError> {
 /// The network of the join line in a text, such as a chat. `None` if none begins in it.
 pub fn find(text: &str) -> Option<Result<Network, ReadError>> {
     let text = text.to_lowercase();
-    let starts = || text.match_indices(PREFIX).map(|(start, _)| &text[start..]);
+    let starts = || find_starts(&text, PREFIX);
     let mut attempts: Vec<_> = starts().take(START_POSITIONS_MAX).map(read_line).collect();
     if attempts.iter().all(Result::is_err) {
         let is_whole = |it: &str| stated_length(it) == Some(it.len()) && has_right_checksum(it);
@@ -327,6 +327,35 @@ mod tests {
 
             assert_eq!(read(&break_with(line, 9, gap)).as_deref(), Ok(line));
             assert_eq!(read(&format!("{head}\n[21:05] Anna: {tail}")).as_deref(), Ok(line));
+        }
+    }
+
+    #[test]
+    fn line_is_found_whatever_its_sender_is_called() {
+        let line = LINE.trim();
+        let names = ["alexandraschwarzenegger", "Dr. Hans Peter Klaus Max van den Heuvel (Kasse)"];
+        for name in names {
+            for messages in 2..=6 {
+                let header = format!("\n[22:45, 8.2.2027] {name}: ");
+                let (head, end) = line.split_at(line.len() - 7);
+                let text = break_with(head, head.len().div_ceil(messages - 1), &header);
+
+                assert_eq!(read(&format!("{text}{header}{end}")).as_deref(), Ok(line), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn line_is_found_in_groups_of_any_size_and_in_groups_of_four_that_a_chat_has_split() {
+        let line = LINE.trim();
+        for width in 1..=8 {
+            assert_eq!(read(&break_with(line, width, " ")).as_deref(), Ok(line), "{width}");
+        }
+
+        let grouped = break_with(line, 4, " ");
+        for at in 200..205 {
+            let (head, tail) = grouped.split_at(at);
+            assert_eq!(read(&format!("{head}\n[21:05] Anna: {tail}")).as_deref(), Ok(line), "{at}");
         }
     }
 

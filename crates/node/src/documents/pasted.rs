@@ -14,10 +14,16 @@ use hypernode_core::types::text::{is_invisible, mailed_words};
 const START_POSITIONS_MAX: usize = 64;
 /// How many of them are also tried as the beginning of a split word, which takes longer.
 pub(super) const SPLIT_STARTS_MAX: usize = 4;
-/// From this length on, a piece in the alphabet of Bech32 is no name, time or ordinary word.
+/// From this length on, a piece in the alphabet of Bech32 is no time or ordinary word, and
+/// rarely a name.
 const LONG_PIECE_CHARS: usize = 16;
 /// How many ways to put a split word together are followed at once.
 const READINGS_MAX: usize = 256;
+/// How many pieces of a text are looked at, and how many of the long ones are suspected to be a name.
+const PIECES_MAX: usize = 2_000;
+const LONG_NAMES_MAX: usize = 4;
+/// Some people write a long word in groups of this many characters.
+const GROUP_CHARS: usize = 4;
 
 /// The bytes of the word that has this prefix and a right checksum. It may be in pieces, and end
 /// wherever one of them ends.
@@ -47,23 +53,93 @@ pub fn find_word(text: &str, prefix: Hrp) -> Result<Vec<u8>, String> {
     Ok(parsed.byte_iter().collect())
 }
 
+/// The rests of a text in lower case from each place at which `prefix` begins, also if it is broken.
+pub(super) fn find_starts<'a>(text: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {
+    let first_letters = text.match_indices(&prefix[..1]);
+    first_letters.map(|(start, _)| &text[start..]).filter(|rest| {
+        let letters = rest.chars().filter(|letter| !is_gap(*letter));
+        letters.take(prefix.len()).eq(prefix.chars())
+    })
+}
+
+fn is_gap(character: char) -> bool {
+    character.is_whitespace() || is_invisible(character) || is_hyphen(character)
+}
+
 /// The word with which a text in lower case begins, if other text stands between its parts.
 ///
-/// All long pieces belong to the word. Of the short ones between two of them, one may: the end of a
-/// message that was also broken into lines, or a short last message. `is_whole` tells which.
+/// A sender's name can look like a part of the word, and many short names leave too many ways to put
+/// it together. So this also tries without the pieces that repeat, and without each that may be a name.
 pub(super) fn rejoin(
     text: &str,
     chars_max: usize,
     is_whole: impl Fn(&str) -> bool,
 ) -> Option<String> {
-    let visible: String = text.chars().filter(|it| !is_invisible(*it)).collect();
-    let mut pieces = visible.split(|it: char| !it.is_ascii_alphanumeric());
-    let mut readings = vec![pieces.next()?.to_owned()];
-    let is_bech32 = |it: &&str| !it.is_empty() && it.chars().all(|it| Fe32::from_char(it).is_ok());
+    let visible: String = text.chars().filter(|letter| !is_invisible(*letter)).collect();
+    [ungroup(&visible), visible].iter().find_map(|text| {
+        let mut pieces = text.split(|letter: char| !letter.is_ascii_alphanumeric());
+        let first = pieces.next()?;
+        let pieces = Vec::from_iter(pieces.filter(|piece| is_bech32(piece)).take(PIECES_MAX));
+
+        list_suspects(&pieces).iter().find_map(|suspects| {
+            let others = pieces.iter().copied().filter(|piece| !suspects.contains(piece));
+            join_pieces(first, others, chars_max, &is_whole)
+        })
+    })
+}
+
+fn is_bech32(piece: &str) -> bool {
+    !piece.is_empty() && piece.chars().all(|letter| Fe32::from_char(letter).is_ok())
+}
+
+/// Removes the space after each group of four characters.
+fn ungroup(text: &str) -> String {
+    let mut ungrouped = String::new();
+    let mut group_chars = 0;
+    for character in text.chars() {
+        if character != ' ' || group_chars != GROUP_CHARS {
+            ungrouped.push(character);
+        }
+        group_chars = if character.is_ascii_alphanumeric() { group_chars + 1 } else { 0 };
+    }
+    ungrouped
+}
+
+/// The sets of pieces that may be no part of the word, in the order in which to try without them.
+fn list_suspects<'a>(pieces: &[&'a str]) -> Vec<BTreeSet<&'a str>> {
+    let mut distinct = BTreeSet::new();
+    let mut repeated = BTreeSet::new();
+    for &piece in pieces {
+        if !distinct.insert(piece) {
+            repeated.insert(piece);
+        }
+    }
+
+    let mut names = Vec::from_iter(distinct);
+    names.retain(|piece| piece.len() >= LONG_PIECE_CHARS);
+    names.sort_by_key(|piece| piece.len());
+
+    let mut suspects = vec![BTreeSet::new()];
+    if !repeated.is_empty() {
+        suspects.push(repeated);
+    }
+    suspects.extend(names.into_iter().take(LONG_NAMES_MAX).map(|name| BTreeSet::from([name])));
+    suspects
+}
+
+/// All long pieces belong to the word. Of the short ones between two of them, one may: the end of a
+/// message that was also broken into lines, or a short last message. `is_whole` tells which.
+fn join_pieces<'a>(
+    first: &str,
+    pieces: impl Iterator<Item = &'a str>,
+    chars_max: usize,
+    is_whole: &impl Fn(&str) -> bool,
+) -> Option<String> {
+    let mut readings = vec![first.to_owned()];
 
     // The readings from this index on have taken a short piece since the last long one.
     let mut without_short = 1;
-    for piece in pieces.filter(is_bech32) {
+    for piece in pieces {
         let first_changed = if piece.len() >= LONG_PIECE_CHARS {
             readings.iter_mut().for_each(|it| it.push_str(piece));
             readings.retain(|it| it.len() <= chars_max);
