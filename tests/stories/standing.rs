@@ -156,7 +156,7 @@ fn request_that_too_many_voters_decline_ends_for_all_despite_a_yes() {
 
     text(&net.on("cleo", &["members", "decline", "eve"]));
     wait_for_counts(&net, "dora", [0, 0]);
-    wait_for_counts(&net, "anna", [0, 1]);
+    wait_for_counts(&net, "anna", [0, 0]);
 
     net.stop("dora");
     net.start("dora");

@@ -17,6 +17,7 @@ use hypernode_core::types::decision::Decision;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::INVITATION_MS;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::join::JoinStage;
 use hypernode_core::types::name::{self, Name};
 use hypernode_core::types::network::{
     BEAT_ROUNDS, Network, Parameters, SWITCH_PARAMETER_ID, Setting, Source,
@@ -213,10 +214,12 @@ impl MembersDocument {
         for tally in &open {
             let mut decision = decision_document(tally, &ballots, node, network);
             // Somebody's yes must not bring back a request that is declined. Our own yes stays
-            // listed, so that it can be taken back.
-            let is_declined = matches!(tally.decision, Decision::Admit { member, .. }
-                if declined.iter().any(|key| network.address_of(key) == member));
-            if is_declined && !decision.voted {
+            // listed while it can still admit the applicant, so that it can be taken back.
+            let declined_key = declined.iter().find(|key| {
+                matches!(tally.decision, Decision::Admit { member, .. }
+                    if network.address_of(key) == member)
+            });
+            if declined_key.is_some_and(|key| !decision.voted || has_lost_vote(node, *key, now)) {
                 continue;
             }
 
@@ -279,6 +282,11 @@ impl MembersDocument {
     pub fn removal_warning(&self, address: &str, is_dropped: bool) -> Option<String> {
         warn_of_removal(&self.members, address, is_dropped)
     }
+}
+
+/// Whether so many voters have declined a request to join that the rest cannot admit the applicant.
+fn has_lost_vote(node: &Node, applicant: PublicKey, now: Now) -> bool {
+    node.admissions(&[applicant], now).iter().any(|progress| progress.stage == JoinStage::Declined)
 }
 
 fn warn_of_removal(members: &[MemberDocument], address: &str, is_dropped: bool) -> Option<String> {
