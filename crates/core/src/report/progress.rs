@@ -341,6 +341,10 @@ fn describe_missing_voters(open: &OpenSeal, facts: &Facts) -> String {
 /// network.
 pub(crate) fn too_few_voters(facts: &Facts) -> Reason {
     let status = &facts.status;
+    if status.has_just_started() {
+        let text = "this node has just started, and has not reached enough voters yet";
+        return Reason::new("votes_missing", text);
+    }
     let text = "no write could be sealed: a third of the voters or more is away or cannot be reached; `hypernode members` \
                 says who";
     let action = status.by_network("Tell their operators", "Keep this node running");

@@ -343,6 +343,21 @@ fn reason_not_to_sign_is_given_only_to_masternodes_that_cannot_sign() {
 }
 
 #[test]
+fn node_that_has_just_started_calls_nobody_away() {
+    let reason_after = |uptime_ms| {
+        let mut facts = Facts::of_status(Status { uptime_ms, ..healthy_status() });
+        facts.lacks_quorum = true;
+        super::judge(&facts).reasons.remove(0)
+    };
+
+    let early = reason_after(STARTUP_GRACE_MS - 1);
+    assert_eq!(early.explain(true).title, "This board is starting");
+    assert_eq!(early.explain(false).title, "This board is starting");
+    assert!(!early.text.contains("away"), "{}", early.text);
+    assert_eq!(reason_after(STARTUP_GRACE_MS).explain(true).title, "Too many voters are away");
+}
+
+#[test]
 fn voters_that_run_are_not_called_away() {
     let mut status = healthy_status();
     let missing = vec!["tB".to_owned(), "tC".to_owned()];

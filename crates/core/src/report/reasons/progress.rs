@@ -4,6 +4,9 @@ use super::kind::AlertKind::SealLate;
 use super::kind::{ReasonKind, degraded, row, starting};
 use crate::report::health::Health::Syncing;
 
+/// A node that has just started has not reached everybody yet, so it blames nobody.
+const LOOKS_FOR_MEMBERS: &str = "It is looking for the other members.";
+
 pub(super) const ROWS: &[ReasonKind] = &[
     degraded("votes_missing", "Too many homes are away")
         .when("[too few voters are heard](../operate/status.md#late-seals) to seal a round")
@@ -20,6 +23,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .about_network()
         .stops_seals()
         .follows_from_restore()
+        .while_starting(LOOKS_FOR_MEMBERS)
         .after_rounds(1),
     degraded("no_seal", "Nothing new becomes final")
         .when(
@@ -36,6 +40,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .about_network()
         .stops_seals()
         .follows_from_restore()
+        .while_starting(LOOKS_FOR_MEMBERS)
         .after_rounds(1),
     degraded("no_blocks", "The network stands still")
         .when("no block has come for three rounds or more")
@@ -49,6 +54,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .about_network()
         .stops_seals()
         .follows_from_restore()
+        .while_starting(LOOKS_FOR_MEMBERS)
         .after_rounds(1),
     degraded("no_peers", "This board reaches no other home")
         .when(
@@ -63,7 +69,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
             "This board reaches no other node",
             "Check its cable, and whether your internet works.",
         )
-        .while_starting("It is looking for the other members.")
+        .while_starting(LOOKS_FOR_MEMBERS)
         .stops_seals(),
     degraded("line_down", "Your internet is down")
         .when("the node has [tested its connection](../friends/outages.md#a-board-tests-its-own-connection), and no server answers")
@@ -116,6 +122,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
             "This board reaches too few nodes",
             "Check its cable, and whether your internet works.",
         )
+        .while_starting(LOOKS_FOR_MEMBERS)
         .after_rounds(1),
     degraded("open_ports_missing", "The network has too few open ports")
         .when(
@@ -123,6 +130,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
              port](../operate/connectivity.md#the-port) with room for it",
         )
         .advice("Nothing is wrong with this board. Tell the network's maintainers.")
+        .while_starting(LOOKS_FOR_MEMBERS)
         .after_rounds(1),
     degraded("tips_differ", "This board disagrees with the others")
         .when("for more than two slots, at most half of the connected members have had our tip")
@@ -134,6 +142,7 @@ pub(super) const ROWS: &[ReasonKind] = &[
             "This board disagrees with the others",
             "This usually ends by itself. If it lasts, restart the board.",
         )
+        .while_starting(LOOKS_FOR_MEMBERS)
         .after_rounds(1),
     row(Syncing, "syncing", "This board is catching up")
         .when("others have blocks that the node lacks")
