@@ -255,7 +255,8 @@ fn import(
         Some(path) => file::read(path, FILE_BYTES_MAX, FILE_NOUN)?,
     };
 
-    let request = MonitorImportRequest { text, remove_others: import.remove_others };
+    let request =
+        MonitorImportRequest { text, remove_others: import.remove_others, preview: false };
     let answer = retry_while_starting(|| api.post(FILE_PATH, &request))?;
     let mut done: MonitorImportDocument = api::parse(&answer)?;
     finish_postponed(api, &request, &mut done)?;

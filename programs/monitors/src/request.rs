@@ -97,6 +97,9 @@ pub struct MonitorImportRequest {
     /// Whether the member's monitors that the file lacks are removed.
     #[serde(default)]
     pub remove_others: bool,
+    /// Whether the answer only says what would happen.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub preview: bool,
 }
 
 /// What the node contributes to a request.

@@ -28,7 +28,11 @@ pub(super) fn export(request: &ApiRequest<'_>) -> ApiResult {
 pub(super) async fn import(request: &ApiRequest<'_>) -> ApiResult {
     let (app, own_key) = (request.app::<MonitorsApp>(), request.engine().public_key());
     let _turn = app.change_lock.lock().await;
-    let ImportPlan { mut changes, mut outcomes, unplaced, placed } = plan(request)?;
+    let order: MonitorImportRequest = request.parse_json_body("bad_monitor")?;
+    let ImportPlan { mut changes, mut outcomes, unplaced, placed } = plan(request, &order)?;
+    if order.preview {
+        return ok("hypernode.monitor-import/1", MonitorImportDocument { monitors: outcomes });
+    }
     let answers = placement::are_at_home(&unplaced).await;
     let answer_for =
         |name: &str| unplaced.iter().position(|it| it.name == name).map(|at| answers[at]);
@@ -50,12 +54,11 @@ pub(super) async fn import(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.monitor-import/1", MonitorImportDocument { monitors: outcomes })
 }
 
-fn plan(request: &ApiRequest<'_>) -> Result<ImportPlan, ApiError> {
+fn plan(request: &ApiRequest<'_>, order: &MonitorImportRequest) -> Result<ImportPlan, ApiError> {
     let refuse = |message: String, action: &str| {
         let advice = format!("{action}; nothing was imported");
         ApiError::bad_request("bad_monitor", message).with_advice(&advice)
     };
-    let order: MonitorImportRequest = request.parse_json_body("bad_monitor")?;
     let file = DeTable::parse(&order.text).map_err(|error| {
         refuse(
             toml_error::describe(&order.text, &error),
