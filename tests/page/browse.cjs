@@ -270,6 +270,10 @@ const STEPS = {
     await tab.fill("[name=text]", `${file}"7m"`);
     await tab.press("#monitor-form .primary");
     await tab.sees("#monitor-form", "1 added", "kept");
+    // The question removes nothing: a later step needs this monitor.
+    await tab.page.click("[name=remove_others]");
+    await tab.press("#monitor-form .primary");
+    await tab.sees("#monitor-form .confirm", "Büro cloud");
     await tab.press("a.back");
     await tab.press("[data-name^='<i>'] a");
     await tab.sees("#monitor", "<i>a/b</i> #1?", "0 3 * * *", "after 7 minutes", "Sun 03:00-03:01");

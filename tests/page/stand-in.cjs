@@ -102,7 +102,11 @@ function village(names = ["anna", "ben", "cleo", "dora"]) {
 }
 
 class StandIn {
-  /** The answer for each path, or a function that makes it from the query. `error.status` makes it a refusal. @type {any} */
+  /**
+   * The answer for each path, or a function that makes it from the query and the request. `error.status` makes it a
+   * refusal.
+   * @type {any}
+   */
   answers = {};
   /** The path and the body of each POST. @type {[string, any][]} */
   posts = [];
@@ -133,7 +137,7 @@ class StandIn {
     const path = pathname.slice(1);
     if (request.method === "POST") this.posts.push([path, JSON.parse((await request.toArray()).join(""))]);
     const known = this.answers[path];
-    const answer = typeof known === "function" ? known(searchParams) : known;
+    const answer = typeof known === "function" ? known(searchParams, request) : known;
     response.statusCode = answer?.error?.status ?? 200;
     return response.setHeader("Content-Type", "application/json").end(JSON.stringify({ ...answer, time: Date.now() }));
   }

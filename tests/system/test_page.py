@@ -1,5 +1,6 @@
 """Uses the web page in Chromium. In tests/page, browse.cjs has the steps in a devnet, states.cjs the rare states, and
 buttons.cjs checks that each button does what the screen shows.
+truths.cjs checks that the screen says only what is so.
 
     tests/system/run test_page.py [--from-disk] [--pictures=DIRECTORY]
 
@@ -13,7 +14,7 @@ import pytest
 from lib.commands import REPOSITORY
 
 
-@pytest.mark.parametrize("script", ["browse", "buttons", "maintainer-states", "notice-states", "states"])
+@pytest.mark.parametrize("script", ["browse", "buttons", "maintainer-states", "notice-states", "states", "truths"])
 def test_member_uses_the_page_in_a_browser(network, pytestconfig, script):
     words = ["node", f"tests/page/{script}.cjs"]
     if pytestconfig.getoption("from_disk"):

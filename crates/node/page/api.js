@@ -16,13 +16,25 @@ export class Failure extends Error {
     this.action = action;
     this.code = code;
   }
+
+  /** Whether the node has given no answer to the question, so that asking again may help. A refusal is an answer. */
+  get isUnanswered() {
+    return this.status === 0 || this.status === 408 || this.status === 429 || this.status >= 500;
+  }
 }
 
 /**
  * `onChange` is called whenever the token changes. `isRevoked` says that the node has refused the last one.
+ * `linkState` says whether the token is that of a link, and has yet to replace the stored one, or has failed to.
  * `changedAt` is when the node was last seen at a change that ends with its restart.
  */
-export const session = { token: remembered(STORED), isRevoked: false, changedAt: 0, onChange() {} };
+export const session = {
+  token: remembered(STORED),
+  isRevoked: false,
+  linkState: /** @type {"on_trial" | "refused" | null} */ (null),
+  changedAt: 0,
+  onChange() {},
+};
 
 /** @param {string} key */
 export function remembered(key) {
@@ -45,18 +57,33 @@ export function remember(key, value) {
 
 /** @param {string | null} token */
 export function setToken(token, isRevoked = false) {
-  Object.assign(session, { token, isRevoked });
+  Object.assign(session, { token, isRevoked, linkState: null });
   remember(STORED, token);
   session.onChange();
 }
 
-/** Logs in if the address is a link of `hypernode page`, and removes the token from the address bar. */
-export function takeTokenFromAddress() {
+/**
+ * Logs in if the address is a link of `hypernode page`, and removes the token from the address bar. An old link must
+ * not cost the present login, so on a page that `hasOverview` that stays stored until the node has accepted the link.
+ * @param {boolean} hasOverview
+ */
+export function takeTokenFromAddress(hasOverview) {
   if (!location.hash.startsWith("#token=")) return;
   const token = location.hash.slice("#token=".length);
   history.replaceState(null, "", location.pathname + location.search);
   // A damaged link can hold characters that no header may have.
-  if (/^[!-~]+$/.test(token)) setToken(token);
+  if (!/^[!-~]+$/.test(token)) return;
+
+  const stored = remembered(STORED);
+  if (hasOverview && stored && stored !== token) Object.assign(session, { token, linkState: "on_trial" });
+  else setToken(token);
+}
+
+/** Goes back to the stored login if the refused token is that of a link, and logs out otherwise. */
+function dropToken() {
+  if (session.linkState !== "on_trial") return setToken(null, true);
+  Object.assign(session, { token: remembered(STORED), linkState: "refused" });
+  session.onChange();
 }
 
 /** Revokes the token. If that fails, the browser keeps it, so that the owner can try again. */
@@ -67,7 +94,7 @@ export async function logOut() {
 
 // Another tab has logged in or out.
 addEventListener("storage", () => {
-  session.token = remembered(STORED);
+  Object.assign(session, { token: remembered(STORED), linkState: null });
   session.onChange();
 });
 
@@ -102,9 +129,14 @@ export async function ask(path, body, headers = {}) {
   } finally {
     clearTimeout(timer);
   }
+  const isOverview = path.split("?")[0] === "overview";
+  if (response.ok && isOverview && session.linkState === "on_trial" && token === session.token) {
+    if (answer.access === "none") dropToken();
+    else setToken(token);
+  }
   if (response.ok) return answer;
-  if (path.split("?")[0] === "overview" && answer?.error?.code === "cannot_start") location.reload();
-  if (response.status === 401 && token && token === session.token) setToken(null, true);
+  if (isOverview && answer?.error?.code === "cannot_start") location.reload();
+  if (response.status === 401 && token && token === session.token) dropToken();
   const { message = `the board answers with status ${response.status}`, action = "", code = "" } = answer?.error ?? {};
   throw new Failure(response.status, message, action, code);
 }

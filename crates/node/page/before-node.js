@@ -17,8 +17,8 @@ export async function follow(board, update, draw) {
     board.error = error ?? null;
     draw();
   }
-  takeTokenFromAddress();
-  addEventListener("hashchange", takeTokenFromAddress);
+  takeTokenFromAddress(false);
+  addEventListener("hashchange", () => takeTokenFromAddress(false));
   session.onChange = refresh;
   draw();
   for (;;) await refresh().then(() => new Promise((resolve) => setTimeout(resolve, 500)));

@@ -1,7 +1,7 @@
 // Blocks, seals and messages to click through. Their addresses, after `#/chain`:
 // `/blocks/HEIGHT` (a list, from that height down), `/block/HEIGHT`, `/seal/INDEX` and `/message/HEIGHT/ID`.
 
-import { count, number, shorten, when } from "./format.js";
+import { bareWhen, count, number, shorten, when } from "./format.js";
 import { useChain, useOverview } from "./live.js";
 import { Card, Problem, html, softText } from "./ui.js";
 
@@ -67,7 +67,7 @@ function Blocks({ top }) {
   const rows = headers.map((it) => [
     blockLink(it.height),
     it.forger_name ?? shorten(it.forger_address, 12),
-    when(it.timestamp),
+    bareWhen(it.timestamp),
     html`<${Finality} height=${it.height} />`,
   ]);
   return html`<${Card} id="blocks" title="Blocks" aside=${steps(oldest > 1 && `/blocks/${oldest - 1}`, newer)}>

@@ -91,8 +91,10 @@ export function StartOver({ overview, tab, isForLine }) {
   const question = html`<${LastQuestion} order=${order} yes=${keepsKey ? "Yes, trust this line" : "Yes, start over"} onCancel=${() => setChoice({})}>
     ${caution(warning)}
   <//>`;
+  const restoreForm = (/** @type {string} */ given) => html`<${RestoreForm} ...${form} given=${given} />`;
+  const isForCoin = overview.public && (isForLine || order.new_key);
   const choice = html`<div hidden=${Boolean(wish)}>
-    <${SetupForm} tab=${tab} host=${overview.members.find((it) => it.own)?.name} ...${form} restoreForm=${html`<${RestoreForm} ...${form} />`} />
+    <${SetupForm} host=${overview.members.find((it) => it.own)?.name} ...${{ ...form, tab, restoreForm, isForCoin }} />
   </div>`;
   return html`<${Card} id="start-over" title=${keepsKey ? "New join line" : wish ? "Start over?" : "Start over"}>
       ${about}<${IfWriting}>${wish && question}<//>

@@ -59,7 +59,7 @@ function Vote({ text, decision, voted, hasWarning, cost, send }) {
 function Tally({ decision: { percent, needed, yes } }) {
   return html`
     <div class="tally" aria-hidden="true"><span style=${{ width: `${percent}%` }} /><i style=${{ left: `${needed}%` }} /></div>
-    <p class="soft small">${list(yes)} ${isOrAre(yes.length)} for it: ${percent}\u00a0% of the votes, and it needs ${needed}\u00a0%.${percent >= needed && " That is enough: it takes effect soon."}</p>
+    <p class="soft small">${list(yes)} ${isOrAre(yes.length)} for it: ${percent}\u00a0% of the votes, and it needs ${needed}\u00a0%.${percent >= needed && " That is enough once the votes are sealed."}</p>
   `;
 }
 

@@ -78,18 +78,35 @@ export function utcMoment(time) {
   return `${utcDate(time)}, ${new Date(time).toISOString().slice(11, 16)} UTC`;
 }
 
+/** The node's own texts are in UTC, so any other clock needs its name. @param {number} time */
+function zoneSuffix(time) {
+  if (new Date(time).getTimezoneOffset() === 0) return "";
+  const parts = new Intl.DateTimeFormat(LOCALE, { timeZoneName: "short" }).formatToParts(time);
+  return ` ${parts.find((part) => part.type === "timeZoneName")?.value}`;
+}
+
 /** @param {number} time */
-export function moment(time) {
+function bareMoment(time) {
   const year = new Date(time).getFullYear();
   return `${day(time)}${year === new Date().getFullYear() ? "" : ` ${year}`}, ${clock(time).slice(0, 5)}`;
 }
 
+/** @param {number} time */
+export function moment(time) {
+  return bareMoment(time) + zoneSuffix(time);
+}
+
 /**
- * The time of day if it is today, and with the date otherwise.
+ * The time of day if it is today, and with the date otherwise. It names no zone, for lists that have no other clock.
  * @param {number} time
  */
+export function bareWhen(time) {
+  return new Date(time).toDateString() === new Date().toDateString() ? clock(time) : bareMoment(time);
+}
+
+/** @param {number} time */
 export function when(time) {
-  return new Date(time).toDateString() === new Date().toDateString() ? clock(time) : moment(time);
+  return bareWhen(time) + zoneSuffix(time);
 }
 
 /**
@@ -104,6 +121,17 @@ export function expected(time, now) {
 /** @param {string} amount a decimal, which may have more digits than a number holds */
 export function coins(amount) {
   return amount.replace(/^\d+/, (whole) => BigInt(whole).toLocaleString(LOCALE));
+}
+
+/** Adds amounts of up to eight decimals without rounding. @param {string[]} amounts */
+export function addCoins(amounts) {
+  let units = 0n;
+  for (const amount of amounts) {
+    const [whole, fraction = ""] = amount.split(".");
+    units += BigInt(whole + fraction.padEnd(8, "0"));
+  }
+  const digits = String(units).padStart(9, "0");
+  return `${digits.slice(0, -8)}.${digits.slice(-8)}`.replace(/\.?0*$/, "");
 }
 
 /** An amount without its last decimals. They are cut off, so it is never too high. @param {string} amount */

@@ -6,13 +6,13 @@ import { ask } from "./api.js";
 import { expected } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
-import { AddressForm, CoinTransaction, Command, WalletField, useMasternode } from "./registration.js";
+import { AddressForm, CoinTransaction, Command, GivenForm, WalletField, useMasternode } from "./registration.js";
 import { Checklist } from "./steps.js";
-import { Confirm, Field, IfWriting, Outcome, Switch, typed, useControls } from "./tools.js";
+import { CONFIGURED, Confirm, Field, IfWriting, Outcome, Switch, typed, useControls } from "./tools.js";
 import { Card, Fold, Problem, caption, caution, hint, html, useState } from "./ui.js";
 
-/** @import { Change, ChangeStep, Masternode } from "./types.js" */
-/** @typedef {{masternode: Masternode, onSaved: () => void}} Props */
+/** @import { Change, ChangeStep, Masternode, Status } from "./types.js" */
+/** @import { Props } from "./registration.js" */
 /** @typedef {{weight?: number, reward?: string, old_node?: string}} Choices */
 /** @typedef {{choices: Choices, onChoose: (choices: Choices, isTyping?: boolean) => void}} Answers */
 
@@ -180,10 +180,48 @@ function OpenStep({ step, change, wallet }) {
   </div>`;
 }
 
+/**
+ * Asks only for the reward address, since an address that is pasted as the owner would ask for a second collateral.
+ * `draft` is what was typed and not saved, or null.
+ * @param {Props & {saved: string, draft: string | null, onDraft: (draft: string | null) => void}} props
+ */
+function CorrectReward({ masternode, onSaved, saved, draft, onDraft }) {
+  /** @param {Masternode} [answer] */
+  function finish(answer) {
+    onSaved(answer);
+    onDraft(null);
+  }
+  const form = html`<${GivenForm} id="addresses" onSaved=${finish}>
+    <${Field} name="reward" label="Your new address for rewards" required pattern=".*\\S.*"
+      value=${draft ?? saved} onInput=${typed(onDraft)} />
+  <//>`;
+  // A text that is folded away would hide the transaction for no visible reason.
+  return html`<${Fold} id="correct" title="Correct the new address" onToggle=${() => onDraft(null)}>
+    ${masternode.given.configured ? hint(CONFIGURED) : form}
+  <//>`;
+}
+
+/** Promises a message only if the board knows that it can send one. */
+function SwitchOffAlert() {
+  /** @type {Status["alerts"] | undefined} */
+  const alerts = usePolled("v1/status", 30).answer?.alerts;
+  if (!alerts) return null;
+  if (!alerts.contact) {
+    return html`<p class="small">
+      <a href="#/settings/alerts">Turn on alerts</a>, to be told when the board is no longer needed.
+    </p>`;
+  }
+  const canSend = alerts.is_sending && alerts.reaches_contact && !alerts.error && !alerts.muted_until;
+  return hint(`${canSend ? "You get an alert" : "This page says"} when the board is no longer needed.`);
+}
+
 /** A change that has begun. @param {Props & {change: Change}} props */
 function Progress({ change, masternode, onSaved }) {
   const { Button, problem, run } = useControls();
-  const hasContact = usePolled("v1/settings", 30).answer?.contact !== null;
+  const [draft, setDraft] = useState(/** @type {string | null} */ (null));
+  const saved = change.reward ?? "";
+  // The transaction has the saved address, so it must not stand beside another.
+  const isUnsaved = draft !== null && draft.trim() !== saved;
   async function close() {
     await ask("v1/masternode/change", { kind: null });
     onSaved();
@@ -191,11 +229,15 @@ function Progress({ change, masternode, onSaved }) {
   }
 
   const open = change.steps.find((it) => !it.is_done);
+  const openStep = isUnsaved
+    ? html`<${Outcome} tone="warn" text="Save the address that you have typed. The step then appears here." />`
+    : html`<${OpenStep} step=${open} change=${change} wallet=${masternode.wallet} />`;
+  const correction = html`<${CorrectReward} ...${{ masternode, onSaved, saved, draft }} onDraft=${setDraft} />`;
   const steps = change.steps.map((step) => ({
     id: step.id,
     title: step.title,
     isDone: step.is_done,
-    body: step === open && html`<${OpenStep} step=${step} change=${change} wallet=${masternode.wallet} />`,
+    body: step === open && openStep,
   }));
   const aside = `${steps.filter((it) => it.isDone).length} of ${steps.length} done`;
   const isToSwitchOff = steps.some((it) => it.id === "switch_off");
@@ -206,9 +248,9 @@ function Progress({ change, masternode, onSaved }) {
   const result = html`<${Outcome} tone="good" text=${change.summary} />
     <${IfWriting}><${Button} id="close" class="primary" action=${close}>Close<//><//>`;
   const waysOut = html`
-    ${isToSwitchOff && (hasContact ? hint("Your phone is told when the board is no longer needed.") : html`<p class="small"><a href="#/settings/alerts">Turn on alerts</a>, and your phone is told when the board is no longer needed.</p>`)}
+    ${isToSwitchOff && html`<${SwitchOffAlert} />`}
     <${Fold} title="What it costs"><${Costs} change=${change} /><//>
-    ${change.kind === "reward" && html`<${IfWriting}><${Fold} id="correct" title="Correct the new address"><${AddressForm} masternode=${masternode} onSaved=${onSaved} /><//><//>`}
+    ${change.kind === "reward" && html`<${IfWriting}>${correction}<//>`}
     <${IfWriting}><div class="fields"><${Confirm} text=${stop} yes=${yes} onYes=${() => run(close)}>
       <p>This takes back no transaction. If you have sent one, go on with the steps, or the board may earn nothing.</p>
     <//></div><//>`;

@@ -3,6 +3,7 @@
 import { advise } from "./advice.js";
 import { session } from "./api.js";
 import { count, isOrAre, list, number, when } from "./format.js";
+import { listUnanswered } from "./live.js";
 import { Fold, Icon, html, legend, sentence, softText } from "./ui.js";
 import { Ways, isEverybodyUp } from "./ways.js";
 
@@ -41,6 +42,19 @@ const FOLLOW_FROM_SILENCE = [
 ];
 /** How long the board may be silent after a change, before we call that trouble. */
 const RESTART_MS = 60000;
+/** What the routes tell, by the second part of their paths. @type {Record<string, string>} */
+const SUBJECTS = {
+  backup: "the state of your backup",
+  days: "the last 30 days",
+  masternode: "your registration",
+  members: "the members",
+  monitors: "the monitors",
+  notices: "notices and polls",
+  payouts: "your payouts",
+  settings: "your settings",
+  status: "the board's status",
+  update: "updates",
+};
 const SIGNS = {
   good: "M7 12.5l3.5 3.5L17 9",
   warn: "M12 7v6M12 17v.01",
@@ -96,7 +110,8 @@ function ownTrouble(overview) {
     const tone = stage.kind === "rejected" ? "warn" : "idle";
     return { tone, title: stage.title, lines: [stage.text, ...clock], details };
   }
-  const lacksVotes = faults.length === 1 && ["votes_missing", "no_seal"].includes(faults[0].code);
+  const lacksVotes =
+    health !== "starting" && faults.length === 1 && ["votes_missing", "no_seal"].includes(faults[0].code);
   if (lacksVotes && !overview.public && isEverybodyUp(overview)) {
     const text =
       "Every board answers, but too few of them vote or agree, so nothing new can be saved. After a restore that takes a few minutes. If it lasts, ask the others what their pages say.";
@@ -104,11 +119,12 @@ function ownTrouble(overview) {
   }
   const { title = "This board needs attention", link } = faults[0] ?? {};
   const isExplained = faults.some((it) => ["line_down", "members_unreachable", "no_ipv4"].includes(it.code));
+  const causes = faults.filter((fault) => !(isExplained && FOLLOW_FROM_SILENCE.includes(fault.code)));
   return {
     tone: TONES[health] ?? "warn",
     title,
     link,
-    lines: faults.filter((it) => !(isExplained && FOLLOW_FROM_SILENCE.includes(it.code))).map((it) => it.text),
+    lines: [...new Set(causes.map((fault) => fault.text))],
     details: faults.flatMap((it) => it.detail ?? []),
   };
 }
@@ -177,8 +193,19 @@ export function Details({ texts }) {
   );
 }
 
+/** Says what the page could not fetch, so that no view has to. */
+export function Unfetched() {
+  const subjects = new Set(listUnanswered().map((path) => SUBJECTS[path.split(/[/?]/)[1]] ?? "some details"));
+  if (subjects.size === 0) return null;
+  return html`<p class="note warn" id="unfetched" role="status">
+    Could not fetch ${list([...subjects])}. What you see may be old or incomplete. The page keeps trying.
+  </p>`;
+}
+
 /** @param {Summary & {children?: unknown}} props */
-export function Banner({ tone, title, lines, details = [], link, children }) {
+export function Banner({ children, ...summary }) {
+  const isUnsure = summary.tone === "good" && listUnanswered().length > 0;
+  const { tone, title, lines, details = [], link } = isUnsure ? say("idle", "No trouble is known") : summary;
   // Only the title is announced: the reasons count seconds, and a screen reader would never stop reading them.
   return html`<section id="health" class=${tone} aria-label="Health">
     <${Icon} path=${SIGNS[tone]} />

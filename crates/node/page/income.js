@@ -1,9 +1,10 @@
 // What a holder has received: the sum, the last payout and the next, and a chart and a list of all payouts.
 
 import { ask } from "./api.js";
-import { coins, count, duration, expected, roughCoins, utcDate, utcMoment, when } from "./format.js";
+import { addCoins, coins, count, duration, expected, roughCoins, utcDate, utcMoment } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
-import { Field, download, useControls } from "./tools.js";
+import { TaxExport } from "./tax-export.js";
+import { download, useControls } from "./tools.js";
 import { Card, Problem, hint, html, legend, useState } from "./ui.js";
 
 /** @import { Income, Masternode, Payout } from "./types.js" */
@@ -13,6 +14,8 @@ const ROWS_AT_FIRST = 5;
 const BARS_MAX = 53;
 /** Fewer bars would be too wide, so empty ones fill the chart. */
 const BARS_MIN = 12;
+/** The stages in which a board has no registration. */
+const UNREGISTERED = ["ending", "ended", "not_sent", "refused"];
 
 /**
  * One figure with its title, and small print below it.
@@ -40,13 +43,20 @@ export function describeNext(next, now) {
   if (is_overdue) return ["overdue", `It was due on ${utcDate(due_at)}. Shares do not expire.`];
 
   const condition = is_planned ? "" : ", if they pay as last time";
-  if (due_at <= now + 1000) return ["due now", `Expected since ${when(due_at)}${condition}`];
-  return [expected(due_at, now).replace("about ", ""), `Expected after ${when(due_at)}${condition}`];
+  if (due_at <= now + 1000) return ["due now", `Expected since ${utcMoment(due_at)}${condition}`];
+  return [expected(due_at, now).replace("about ", ""), `Expected after ${utcMoment(due_at)}${condition}`];
 }
 
 /** @param {Income} income @param {Masternode} masternode @param {number} now @returns {[string, string]} */
-function describeOwnNext({ next, estimate }, { registration, quorum }, now) {
-  if (!estimate && registration.stage === "ended") return ["none", "This board is no longer registered."];
+function describeOwnNext({ next, estimate, is_complete, missing }, { registration, quorum }, now) {
+  const isCatchingUp = !is_complete && missing === 0;
+  if (!next && isCatchingUp) return ["not known yet", "This board is still reading the maintainers' reports."];
+  // Unless the maintainers name an amount, there is no estimate even for a board that has earned.
+  if (!estimate && UNREGISTERED.includes(registration.stage)) {
+    return next?.amount
+      ? ["none", "This board is no longer registered."]
+      : ["unknown", "This board is no longer registered. Its unpaid shares still count."];
+  }
 
   const [due, note] = describeNext(next, now);
   if (!next || quorum.state !== "stalled") return [due, note];
@@ -58,6 +68,9 @@ function describeOwnNext({ next, estimate }, { registration, quorum }, now) {
 export function Earnings({ income, masternode }) {
   const { unit, total, is_complete, since, known_since, last, estimate } = income;
   const [due, dueNote] = describeOwnNext(income, masternode, useOverview().time);
+  const isForOldShares = estimate && UNREGISTERED.includes(masternode.registration.stage);
+  const oldShares = isForOldShares && "The registration has ended. This pays the shares from before that.";
+  const noLast = is_complete && !known_since ? "none yet" : "none known";
   const exactly = roughCoins(total) === coins(total) ? "" : `${coins(total)} `;
 
   return html`<${Card} id="income" title="Your earnings">
@@ -66,10 +79,10 @@ export function Earnings({ income, masternode }) {
         value=${[!is_complete && qualifier("at least"), roughCoins(total)]}
         notes=${[since !== null && `${exactly}in ${count(income.count, "payout")} since ${utcDate(since)}`]} />
       <${Figure} id="last-payout" title="Last payout" unit=${last?.amount && unit}
-        value=${last ? (last.amount ? roughCoins(last.amount) : "unknown") : "none yet"}
+        value=${last ? (last.amount ? roughCoins(last.amount) : "unknown") : noLast}
         notes=${[last && `on ${dateOf(last)}`]} />
       <${Figure} id="next-payout" title="Next payout" value=${due}
-        notes=${[estimate && html`<b>about ${coins(estimate)} ${unit}</b>`, dueNote]} />
+        notes=${[estimate && html`<b>about ${coins(estimate)} ${unit}</b>`, oldShares, dueNote]} />
     </dl>
     ${income.missing > 0 && hint(`This board cannot tell what you got for ${count(income.missing, "period")}. Your wallet shows it.`)}
     ${known_since && hint(`This board knows only the payouts for the time from ${utcDate(known_since)} on.`)}
@@ -111,9 +124,32 @@ export function Chart({ payouts, unit }) {
   </div>`;
 }
 
-/** A payout, which opens to show where to find it. @param {{payout: Payout, unit: string}} props */
-export function PayoutRow({ payout, unit }) {
+/**
+ * One entry for each payout, as the total counts them. The node lists one for each reward address.
+ * @param {Payout[]} rows @returns {{payout: Payout, parts: Payout[]}[]}
+ */
+function joinParts(rows) {
+  /** @type {Map<number, Payout[]>} */
+  const periods = new Map();
+  for (const row of rows) periods.set(row.from, [...(periods.get(row.from) ?? []), row]);
+
+  return [...periods.values()].map((parts) => {
+    if (parts.length === 1) return { payout: parts[0], parts: [] };
+    const amount = addCoins(parts.map((part) => part.amount ?? "0"));
+    return { payout: { ...parts[0], amount, address: null }, parts };
+  });
+}
+
+/**
+ * A payout, which opens to show where to find it. It has `parts` if it went to several addresses.
+ * @param {{payout: Payout, parts?: Payout[], unit: string}} props
+ */
+export function PayoutRow({ payout, parts = [], unit }) {
   const { amount, address, transactions, data } = payout;
+  const partFacts = parts.map(
+    (part) => html`<dt>${coins(part.amount ?? "0")} ${unit} paid to</dt>
+      <dd>${part.address ? html`<code>${part.address}</code>` : "another of your addresses"}</dd>`,
+  );
   const missing = payout.reported_at === null ? "not reported" : "unknown";
   const facts = Object.entries({
     "Paid to": address,
@@ -128,34 +164,10 @@ export function PayoutRow({ payout, unit }) {
     </summary>
     <dl class="small">
       <dt>For the time</dt><dd>${utcMoment(payout.begins_at)} to ${utcMoment(payout.ends_at)}</dd>
+      ${partFacts}
       ${facts.map(([label, value]) => value && html`<dt>${label}</dt><dd><code>${value}</code></dd>`)}
     </dl>
   </details></li>`;
-}
-
-/** The list as a file for a tax tool, which finds a coin's prices by its ticker. @param {{unit: string}} props */
-function TaxExport({ unit }) {
-  const { network } = useOverview();
-  const { Form, Button, problem } = useControls();
-
-  /** @param {{layout: string, ticker: string}} values */
-  async function save({ layout, ticker }) {
-    const query = new URLSearchParams({ csv: "1", layout, ticker: ticker.trim() });
-    download(`payouts-${network}-${layout}.csv`, (await ask(`v1/payouts?${query}`)).csv);
-  }
-
-  return html`<details id="tax-export">
-    <summary>For a tax tool</summary>
-    <${Form} action=${save}>
-      <label>Tax tool
-        <select name="layout"><option value="koinly">Koinly</option><option value="bittytax">BittyTax</option></select>
-      </label>
-      <${Field} name="ticker" label="The coin's ticker" required maxlength="10" defaultValue=${unit === "coins" ? "" : unit} />
-      ${hint("If a row has no amount, fill it in from your wallet.")}
-      ${problem}
-      <${Button}>Download<//>
-    <//>
-  </details>`;
 }
 
 /** @param {{income: Income}} props */
@@ -166,18 +178,19 @@ export function Payouts({ income: { unit, total, missing, last } }) {
   const { answer, error } = usePolled("v1/payouts", 600, total, missing, JSON.stringify(last));
   /** @type {Payout[]} */
   const payouts = answer?.payouts ?? [];
+  const rows = joinParts(payouts);
 
   const save = async () => download(`payouts-${network}.csv`, (await ask("v1/payouts?csv=1")).csv);
   return html`<${Card} id="payouts" title="Payouts" aside=${html`<${Button} id="csv" action=${save}>Download as CSV<//>`}>
     ${problem}<${Problem} error=${error} />
     <${Chart} payouts=${payouts} unit=${unit} />
     <ul class="rows payouts">
-      ${payouts.slice(0, limit).map((it) => html`<${PayoutRow} key="${it.from} ${it.address}" payout=${it} unit=${unit} />`)}
+      ${rows.slice(0, limit).map((row) => html`<${PayoutRow} key=${row.payout.from} ...${row} unit=${unit} />`)}
     </ul>
-    ${payouts.length > limit && html`<button id="all-payouts" onClick=${() => setLimit(Infinity)}>Show all</button>`}
+    ${rows.length > limit && html`<button id="all-payouts" onClick=${() => setLimit(Infinity)}>Show all</button>`}
     ${answer?.unlisted > 0 && hint(`The total also has ${count(answer.unlisted, "older payout")}.`)}
     ${hint("Days are in UTC.")}
-    <${TaxExport} unit=${unit} />
+    <${TaxExport} unit=${unit} payouts=${payouts} />
   <//>`;
 }
 

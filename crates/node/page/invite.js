@@ -99,7 +99,11 @@ export function Invite() {
     // People paste their address as the browser shows it.
     const address = values.address.trim().replace(/^\w+:\/\/|\/.*/g, "");
     // A name also helps the members after a new address. The node refuses to keep a bare address.
-    if (/^[^:]*\.[a-z]/i.test(address)) await ask("v1/reconnect", { name: address }).catch(() => {});
+    if (/^[^:]*\.[a-z]/i.test(address)) {
+      await ask("v1/reconnect", { name: address }).catch((failure) => {
+        if (failure.isUnanswered) throw failure;
+      });
+    }
     setRevoked(false);
     setMade(await ask("v1/invitations", { action: "line", ...(address && { address }) }));
   }

@@ -13,6 +13,7 @@ export const POLL_MS = 1000;
 export const PUBLIC_POLL_MS = 10000;
 /** An overview of this age says nothing about the present, for example after the computer has slept. */
 const OLD_MS = 4000;
+const RETRY_MS = 3000;
 /** Gives the last overview to all views. @type {ReturnType<typeof createContext<Overview & {canWrite: boolean}>>} */
 export const OverviewContext = createContext();
 export const useOverview = () => useContext(OverviewContext);
@@ -80,29 +81,56 @@ export function useLive(token) {
   return live;
 }
 
+/** One entry for each `useAnswer` on the screen whose last request got no answer. @type {Set<{path: string}>} */
+const unanswered = new Set();
+
+/** The paths for which the screen has only an old answer, or none. */
+export const listUnanswered = () => [...unanswered].map((request) => request.path);
+
 /**
  * The answer to a GET, which is repeated whenever `version` changes. The old answer stays until a new one comes.
+ * A request that gets no answer is repeated soon, and until then the top of the page says so.
+ * `replace` takes a newer answer that a POST has brought.
  * @param {string | null} path null asks nothing
  * @param {unknown} version
- * @returns {{answer: any, error: Failure | null}}
+ * @returns {{answer: any, error: Failure | null, replace: (answer: object) => void}}
  */
 export function useAnswer(path, version) {
   const nothing = { path, answer: null, error: /** @type {Failure | null} */ (null) };
   const [state, setState] = useState(nothing);
+  const { answer, error } = state.path === path ? state : nothing;
   // Answers can overtake each other, so requests are numbered.
   const count = useRef({ sent: 0, shown: 0 }).current;
-  useEffect(() => {
+
+  /** @param {number} number @param {any} answer @param {Failure | null} error */
+  function show(number, answer, error = null) {
+    if (number < count.shown) return;
+    count.shown = number;
+    setState((old) => ({ path, answer: error && old.path === path ? old.answer : answer, error }));
+  }
+  function send() {
     if (path === null) return;
     const number = ++count.sent;
-    /** @param {any} answer @param {Failure | null} error */
-    function show(answer, error = null) {
-      if (number < count.shown) return;
-      count.shown = number;
-      setState((old) => ({ path, answer: error && old.path === path ? old.answer : answer, error }));
-    }
-    ask(path).then(show, (error) => show(null, error));
-  }, [path, version]);
-  return state.path === path ? state : nothing;
+    ask(path).then(
+      (answer) => show(number, answer),
+      (error) => show(number, null, error),
+    );
+  }
+  useEffect(send, [path, version]);
+
+  const isUnanswered = Boolean(error?.isUnanswered);
+  const retry = Math.floor(useOverview().time / RETRY_MS);
+  useEffect(() => {
+    if (isUnanswered && count.shown === count.sent) send();
+  }, [retry]);
+  useEffect(() => {
+    if (!isUnanswered || path === null) return;
+    const request = { path };
+    unanswered.add(request);
+    return () => unanswered.delete(request);
+  }, [path, isUnanswered]);
+
+  return { answer, error, replace: (answer) => show(++count.sent, answer) };
 }
 
 /**

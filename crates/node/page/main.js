@@ -6,7 +6,7 @@ import { Chain } from "./chain.js";
 import { Changing } from "./change.js";
 import { Directory } from "./directory.js";
 import { Guide } from "./guide.js";
-import { Health } from "./health.js";
+import { Health, Unfetched } from "./health.js";
 import { History } from "./history.js";
 import { Home } from "./home.js";
 import { OverviewContext, useLive, useOverview } from "./live.js";
@@ -23,6 +23,8 @@ import { Header, Icon, Main, html, renderPage, useEffect } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
 /** @typedef {{title: string, icon: string, views: Record<string, string>}} Tab `views` has the title for each address */
+
+const OLD_LINK = "That link no longer works, so this page goes on with your earlier login.";
 
 /** @param {typeof SCREENS} screens */
 const titles = (screens) => Object.fromEntries(screens.map((it) => [it.id, it.title]));
@@ -120,6 +122,8 @@ function Page({ route, token }) {
     <//>
     <${Main} view="${route} ${token !== null}" isNarrow=${!["home", "maintainer", "node", "settings", ...WIDE_SCREENS.map((it) => it.id)].includes(view)}>
       ${session.isRevoked && html`<p class="note warn" id="revoked" role="alert">Your login has ended. Please log in again.</p>`}
+      ${session.linkState === "refused" && html`<p class="note warn" id="old-link" role="alert">${OLD_LINK}</p>`}
+      ${!live.error && html`<${Unfetched} />`}
       ${canWrite && view === "home" && html`<${ClaimByLink} />`}
       ${overview && view === "home" && !live.error && html`<${Changing} overview=${overview} />`}
       ${
@@ -156,7 +160,8 @@ function draw() {
 }
 
 function followAddress() {
-  takeTokenFromAddress();
+  if (session.linkState === "refused") session.linkState = null;
+  takeTokenFromAddress(true);
   draw();
 }
 

@@ -12,10 +12,12 @@ import { LogIn } from "./login.js";
 import { Needs, findNeeds } from "./needs.js";
 import { OwnNotices } from "./notices.js";
 import { Registered, Registering, useMasternode } from "./registration.js";
-import { Problem, html, useState } from "./ui.js";
+import { Problem, caution, html, useState } from "./ui.js";
 
 /** @import { Summary } from "./health.js" */
 /** @import { Masternode, Monitor, Overview, Reason } from "./types.js" */
+
+const NO_INCOME = "This board cannot read its list of payouts at present. Your wallet shows what you have received.";
 
 /** @type {Record<string, Summary["tone"]>} */
 const STAGE_TONES = { refused: "bad", ending: "warn", ended: "warn", founder: "warn" };
@@ -142,6 +144,7 @@ export function MasternodeHome({ live, overview }) {
     <${Restoring} />
     <${OwnNotices} />
     ${overview.access === "none" && html`<div class="view"><${LogIn} overview=${overview} /></div>`}
+    ${masternode?.shares.income === null && caution(NO_INCOME)}
     ${
       masternode?.shares.income &&
       hasEarnings(masternode) &&

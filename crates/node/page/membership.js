@@ -47,7 +47,7 @@ function Row({ member, membership, vote }) {
   const name = title(member);
   const open = membership.decisions.find((it) => it.kind === "drop" && it.subject === name);
   const tally =
-    open && (open.percent >= open.needed ? "Is removed in a minute or two" : "The other voters have to agree");
+    open && (open.percent >= open.needed ? "Is removed once the votes are sealed" : "The other voters have to agree");
   const voters = membership.members.filter((it) => it.votes).length;
   return html`<li class="item" data-name=${name}>
     <p><b>${name}</b><br /><span class="soft small" role="status">${open?.voted ? tally : member.votes ? "Has a vote" : "Has no vote"}</span></p>

@@ -6,13 +6,15 @@ import { Problem, html, useEffect, useState } from "./ui.js";
 /** @param {{text: string, label: string}} props */
 export function QrCode({ text, label }) {
   const [code, setCode] = useState({ text, rows: /** @type {string[]} */ ([]), error: null });
-  useEffect(() => {
+  function load() {
     ask("v1/qr", { text }).then(
       ({ rows }) => setCode({ text, rows, error: null }),
       (error) => setCode({ text, rows: [], error }),
     );
-  }, [text]);
-  if (code.error) return html`<${Problem} error=${code.error} />`;
+  }
+  useEffect(load, [text]);
+  if (code.error)
+    return html`<${Problem} error=${code.error} /><button type="button" onClick=${load}>Try again</button>`;
   const rows = code.text === text ? code.rows : [];
   const squares = rows.flatMap((row, y) => [...row].map((dark, x) => (dark === "1" ? `M${x} ${y}h1v1h-1z` : "")));
   // Scanners need a light border of four squares.

@@ -11,22 +11,23 @@ import { CONFIGURED, Field, IfWriting, Outcome, Switch, download, useControls } 
 import { Card, Copyable, Fold, caption, hint, html, useRef, useState } from "./ui.js";
 
 /** @import { Masternode, Transaction } from "./types.js" */
-/** @typedef {{masternode: Masternode, onSaved: () => void}} Props */
+/** @typedef {{masternode: Masternode, onSaved: (answer?: Masternode) => void}} Props */
 
 /** The verdicts on a transaction that say nothing against sending it. */
 const UNJUDGED = ["unchecked", "no_owner"];
 
 /**
- * What the node knows of its registration and its earnings. `refresh` asks again at once.
- * @returns {{masternode: Masternode | null, error: import("./api.js").Failure | null, refresh: () => void}}
+ * What the node knows of its registration and its earnings. `refresh` takes the answer to a POST, so that no
+ * transaction with the earlier addresses stays on the screen. Without one it asks again at once.
+ * @returns {{masternode: Masternode | null, error: import("./api.js").Failure | null, refresh: Props["onSaved"]}}
  */
 export function useMasternode() {
-  const { answer, error, refresh } = usePolled(useOverview().access === "none" ? null : "v1/masternode", 3);
-  return { masternode: answer, error, refresh };
+  const { answer, error, refresh, replace } = usePolled(useOverview().access === "none" ? null : "v1/masternode", 3);
+  return { masternode: answer, error, refresh: (saved) => (saved ? replace(saved) : refresh()) };
 }
 
-/** @param {Props & {id: string, children: unknown}} props */
-function GivenForm({ id, onSaved, children }) {
+/** @param {Pick<Props, "onSaved"> & {id: string, children: unknown}} props */
+export function GivenForm({ id, onSaved, children }) {
   const { Form, Button, problem } = useControls();
   const save = (/** @type {object} */ values) => ask("v1/masternode", values).then(onSaved);
   return html`<${IfWriting}><${Form} id=${id} action=${save}>${children}${problem}<${Button} class="primary">Save<//><//><//>`;
@@ -60,11 +61,11 @@ export function AddressForm({ masternode: { given, transaction, register_with, w
 function Addresses({ isNeeded, onEdit, ...props }) {
   const { given, transaction } = props.masternode;
   const frame = useRef(/** @type {HTMLElement | null} */ (null));
-  // The button that was pressed goes away, so the keyboard goes on from here.
-  function onSaved() {
+  /** The button that was pressed goes away, so the keyboard goes on from here. @param {Masternode} [answer] */
+  function onSaved(answer) {
     frame.current?.focus();
     onEdit?.(false);
-    props.onSaved();
+    props.onSaved(answer);
   }
   function onInput() {
     const fields = [...(frame.current?.querySelectorAll("input") ?? [])];

@@ -13,13 +13,17 @@ import { Card, Problem, caption, caution, hint, html, useEffect, useRef, useStat
 
 /** How long the visitor has to stop typing before the board looks at the text. */
 const TYPING_PAUSE_MS = 300;
-const FILE_BYTES_MAX = 2 * 1024 * 1024;
 /** A backup has the network file in hex, and that lists all voters after each restart of the network. */
-const BACKUP_BYTES_MAX = 4_000_000;
-const MODES = { join: { title: "Join one" }, found: { title: "Start a new one" } };
+const FILE_BYTES_MAX = 4_000_000;
+const BACKUP_MARK = "BEGIN-HYPERNODE-BACKUP-";
+const MODES = { join: { title: "Join one" }, found: { title: "Start a new one" }, restore: { title: "Restore" } };
 /** A name that the board has given itself says nothing about its owner. */
 const DEFAULT_HOST = /^(hypernode|raspberrypi|localhost)/;
 
+const NO_JOIN_LINE = {
+  message: "This is a friend's invitation.",
+  action: "To leave your coin for it, choose Start over.",
+};
 const ASK_AGAIN = "Ask your friend for a new invitation.";
 /** Our words for the codes of errors. For any other code the board's own message is shown. @type {Record<string, string>} */
 const PROBLEMS = {
@@ -61,7 +65,7 @@ function useJoinText(previewPath) {
     return preview;
   }
   useEffect(() => {
-    if (!text || preview) return;
+    if (!text || preview || text.includes(BACKUP_MARK)) return;
     const timer = setTimeout(loadPreview, TYPING_PAUSE_MS);
     return () => clearTimeout(timer);
   }, [text, preview]);
@@ -83,8 +87,7 @@ export function FileButton({ kind, onRead, children }) {
     // Otherwise the same file could not be chosen again.
     target.value = "";
     if (file.size === 0) return onRead("", { message: "This file is empty. Download it again." });
-    if (file.size > (kind === "backup" ? BACKUP_BYTES_MAX : FILE_BYTES_MAX))
-      return onRead("", { message: `This file is too large to be a ${kind}.` });
+    if (file.size > FILE_BYTES_MAX) return onRead("", { message: `This file is too large to be a ${kind}.` });
     // Unlike file.text(), a FileReader understands the UTF-16 that Windows may save.
     const reader = new FileReader();
     reader.onloadend = () => {
@@ -97,13 +100,24 @@ export function FileButton({ kind, onRead, children }) {
     <input type="file" hidden ref=${chooser} onChange=${readFile} />`;
 }
 
-/** A chosen file's text goes into the field, as if it was pasted. @param {{text: string, onChange: (text: string, error?: Refusal) => void}} props */
-function JoinField({ text, onChange }) {
-  return html`<label>Invitation or join line
-      <textarea id="invitation" rows="4" required placeholder="hn1… or hnet1…" autocapitalize="none"
+/**
+ * A chosen file's text goes into the field, as if it was pasted.
+ * @param {{text: string, isForCoin?: boolean, refusal: Refusal | null, onChange: (text: string) => void}} props
+ */
+function JoinField({ text, isForCoin, refusal, onChange }) {
+  const [label, placeholder, advice] = isForCoin
+    ? ["Join line", "hnet1…", "Paste the line from your coin's own site."]
+    : [
+        "Invitation or join line",
+        "hn1… or hnet1…",
+        "Paste your friend's whole message, or the line that a coin has published.",
+      ];
+  return html`<label>${label}
+      <textarea id="invitation" rows="4" required placeholder=${placeholder} autocapitalize="none"
         spellcheck=${false} aria-describedby="invitation-hint" value=${text} onInput=${typed(onChange)} />
     </label>
-    <p id="invitation-hint" class="soft small">Paste your friend's whole message, or the line that a coin has published.</p>
+    <${Problem} error=${refusal && explain(refusal)} />
+    <p id="invitation-hint" class="soft small">${advice}</p>
     <${FileButton} kind="network file" onRead=${onChange}>Choose a network file instead<//>`;
 }
 
@@ -140,10 +154,16 @@ function NetworkPreview({ network, id, collateral, trust, warnings, isOwn }) {
 }
 
 /**
- * `failure` says why the board has given up on the last wish.
- * @param {{host: string | null, tab?: string, failure: Refusal | null, onSend: (wish: Wish, isOwn?: boolean) => Promise<void>, restoreForm?: unknown, previewPath?: string}} props
+ * @param {object} props
+ * @param {string | null} props.host
+ * @param {string} [props.tab]
+ * @param {Refusal | null} props.failure why the board has given up on the last wish
+ * @param {(wish: Wish, isOwn?: boolean) => Promise<void>} props.onSend
+ * @param {(file: string) => unknown} props.restoreForm gets the backup that was given in place of a join line, or ""
+ * @param {string} [props.previewPath]
+ * @param {boolean} [props.isForCoin] asks only for a coin's join line
  */
-export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath = "setup/preview" }) {
+export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath = "setup/preview", isForCoin }) {
   const [mode, setMode] = useState(tab === "found" ? tab : "join");
   const [name, setName] = useState(host && !DEFAULT_HOST.test(host) ? host : "");
   const [network, setNetwork] = useState("");
@@ -155,37 +175,57 @@ export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath
   const isJoining = mode === "join";
   const publicNetwork = isJoining && preview?.public;
   const isOwn = isJoining && preview?.own_network;
-  const refusal = (isJoining && preview?.error) || lastFailure;
+  const isBackup = text.includes(BACKUP_MARK);
+  const isInvitation = preview && !preview.public;
+  const textRefusal = preview?.error ?? (isForCoin && isInvitation ? NO_JOIN_LINE : null);
+  const asksName = !publicNetwork && !isForCoin;
 
   /** @param {Record<string, string>} values */
   async function send({ mailbox }) {
     if (isJoining && (!preview || preview.error)) {
       // Nobody joins a public network without having seen whom it trusts.
       const loaded = await loadPreview();
+      // The reason stands below the field, which a phone may have scrolled away.
+      if (loaded.error) document.getElementById("invitation")?.focus();
       if (loaded.error || loaded.public) return;
     }
+    if (isForCoin && !publicNetwork) return;
     setSent({ mode, text });
     const member = publicNetwork ? {} : { name, mailbox: Boolean(mailbox) };
     const target = isJoining ? { join: text } : { network: network.trim() };
     await onSend({ ...target, ...member, ...BROWSER_SETTINGS }, isOwn);
   }
+  function nameButton() {
+    if (publicNetwork) return isOwn ? "Use this line" : `Join ${publicNetwork.network}`;
+    if (isForCoin) return "Check the line";
+    return isJoining ? "Ask to join" : "Start the network";
+  }
+  const joinField = html`<${JoinField} ...${{ text, isForCoin }} refusal=${textRefusal} onChange=${setText} />`;
   const networkField = html`
     <${NameField} key="network" id="network" label="Name of the network" placeholder="village"
       value=${network} onInput=${typed(setNetwork)}>You are its first member, and can invite friends afterwards.<//>`;
   const nameField = html`
     <${NameField} key="name" id="name" label="Your name" placeholder="anna"
       value=${name} onInput=${typed(setName)}>What the other members call you.<//>`;
-  const options = restoreForm ? { ...MODES, restore: { title: "Restore" } } : MODES;
-  const modes = html`<${Switch} label="Network" options=${options} chosen=${mode} onChoose=${setMode} />`;
+  const modes = html`<${Switch} label="Network" options=${MODES} chosen=${mode} onChoose=${setMode} />`;
   // The problem stands above the button, where a phone's keyboard does not hide it.
   const form = html`<${Form} action=${send}>
-    ${isJoining ? html`<${JoinField} text=${text} onChange=${setText} />` : networkField}
-    ${publicNetwork ? html`<${NetworkPreview} ...${publicNetwork} isOwn=${isOwn} />` : nameField}
-    ${!publicNetwork && html`<${MailboxConsent} />`}
-    <${Problem} error=${refusal && explain(refusal)} />
+    ${isJoining ? joinField : networkField}
+    ${publicNetwork && html`<${NetworkPreview} ...${publicNetwork} isOwn=${isOwn} />`}
+    ${asksName && nameField}
+    ${asksName && html`<${MailboxConsent} />`}
+    <${Problem} error=${lastFailure && !(isJoining && textRefusal) && explain(lastFailure)} />
     <${Button} id="send" class="primary">
-      ${isOwn ? "Use this line" : publicNetwork ? `Join ${publicNetwork.network}` : isJoining ? "Ask to join" : "Start the network"}
+      ${nameButton()}
     <//>
   <//>`;
-  return html`<${Card} id="choice" title="Choose a network">${modes}${mode === "restore" ? restoreForm : form}<//>`;
+  const offer = html`<p class="note idle" role="status">This is the backup of a board, and no network file.</p>
+    <div class="stack">
+      <button id="to-restore" class="primary" onClick=${() => setMode("restore")}>Restore it</button>
+      <button onClick=${() => setText("")}>Back</button>
+    </div>`;
+  const choice = isJoining && isBackup ? offer : form;
+  return html`<${Card} id="choice" title=${isForCoin ? "Your coin's join line" : "Choose a network"}>
+    ${(!isForCoin || !isJoining) && modes}${mode === "restore" ? restoreForm(isBackup ? text : "") : choice}
+  <//>`;
 }

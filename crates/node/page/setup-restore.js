@@ -63,10 +63,13 @@ function Ways({ summary }) {
     ${summary.is_public && hint("If the old board was stolen, or may run again, do not restore it. Join with this board, and choose Stolen board on its page.")}`;
 }
 
-/** @param {{failure: Refusal | null, onSend: (wish: Wish) => Promise<void>, previewPath?: string}} props */
-export function RestoreForm({ failure, onSend, previewPath = "setup/restore" }) {
+/**
+ * `given` is the text of a backup that the owner has chosen already, or empty.
+ * @param {{failure: Refusal | null, onSend: (wish: Wish) => Promise<void>, previewPath?: string, given: string}} props
+ */
+export function RestoreForm({ failure, onSend, previewPath = "setup/restore", given }) {
   const [chosen, setChosen] = useState(
-    /** @type {{file: string, unread?: Refusal, isTried?: boolean, summary?: Summary}} */ ({ file: "" }),
+    /** @type {{file: string, unread?: Refusal, isTried?: boolean, summary?: Summary}} */ ({ file: given }),
   );
   const [password, setPassword] = useState("");
   const { Form, Button, isBusy, error } = useControls();

@@ -109,7 +109,7 @@ function SetupPage({ host, login, progress, publishers, error, answeredAt }) {
   const isHandover = error?.status === 0 && step === "progress" && performance.now() - answeredAt < HANDOVER_MS;
   const onSend = (/** @type {Wish} */ wish) => send(wish).then(() => setChanging(false));
   const failure = progress?.state === "failed" ? progress : null;
-  const restoreForm = html`<${RestoreForm} failure=${failure} onSend=${onSend} />`;
+  const restoreForm = (/** @type {string} */ given) => html`<${RestoreForm} ...${{ failure, onSend, given }} />`;
   // While the board works, the form is only hidden, so that it keeps what was typed.
   return html`<${Header} title="Set up ${host ?? "this board"}" />
     <${Main} view=${step}>

@@ -98,7 +98,7 @@ async function readProof(file) {
 /** @param {{file: File, proof: File, pasted: string}} values @param {Steps} steps */
 async function verify({ file, proof, pasted }, steps) {
   const it = await ask("v1/verify", {
-    proof: pasted.trim() || (await readProof(proof)),
+    proof: (!proof.name && pasted.trim()) || (await readProof(proof)),
     digest: await steps.hash(file),
   });
   const renewal = html`<p class="note warn">The members have gone on without somebody since, so outsiders need a renewed proof and the present network file. Keep the old proof too.</p>
@@ -123,6 +123,14 @@ function ForOutsiders() {
   <//>`;
 }
 
+/** A handler that empties another field, so that the form has only the last proof. @param {string} name */
+function clears(name) {
+  return (/** @type {{target: HTMLInputElement}} */ { target }) => {
+    const other = /** @type {HTMLInputElement} */ (target.form?.elements.namedItem(name));
+    if (target.value) other.value = "";
+  };
+}
+
 export function Stamp() {
   const file = html`<${Field} type="file" name="file" label="The file" required />`;
   return html`
@@ -133,9 +141,9 @@ export function Stamp() {
     <${Card} id="verify" title="Check a proof">
       <${FileForm} button="Check it" work=${verify}>
         ${file}
-        <${Field} type="file" name="proof" label="Its proof" />
+        <${Field} type="file" name="proof" label="Its proof" onChange=${clears("pasted")} />
         <${Fold} title="Or paste the proof">
-          <textarea name="pasted" class="line" rows="3" aria-label="The text of the proof" />
+          <textarea name="pasted" class="line" rows="3" aria-label="The text of the proof" onInput=${clears("proof")} />
         <//>
       <//>
     <//>

@@ -46,7 +46,10 @@ export function isEverybodyUp({ members, member_count }) {
 /** The codes of the node's reasons, and some of our own for states that have no reason. @param {Overview} overview */
 function findCodes({ reasons, members, tasks, leaving }) {
   if (leaving === "left") return ["left"];
-  const codes = reasons.map((it) => it.code);
+  // A board that has just started has not reached everybody yet, and nobody is gone.
+  const isEarly = (/** @type {Overview["reasons"][number]} */ { code, health }) =>
+    health === "starting" && (code === "votes_missing" || code === "few_peers");
+  const codes = reasons.filter((reason) => !isEarly(reason)).map((reason) => reason.code);
   // A board outside the network has no peers and no seals, and a restart would not change that.
   const outside = codes.find((it) => it === "dropped") ?? codes.find((it) => it.startsWith("join_"));
   if (outside && !codes.includes("halted")) return [outside];

@@ -9,6 +9,11 @@ import { Card, Problem, html, useRef, useState } from "./ui.js";
 
 const PATH = "v1/monitor-file";
 
+/** @param {Imported[]} monitors */
+function listRemoved(monitors) {
+  return monitors.filter((monitor) => monitor.outcome === "removed").map((monitor) => monitor.name);
+}
+
 /** @param {{monitors: Imported[]}} props */
 function Result({ monitors }) {
   const outcomes = monitors.map((it) => it.outcome);
@@ -22,22 +27,38 @@ export function MonitorFile() {
   const present = useAnswer(PATH, "");
   const [edited, setEdited] = useState(/** @type {string | null} */ (null));
   const [imported, setImported] = useState(/** @type {Imported[]} */ ([]));
+  const [toRemove, setToRemove] = useState(/** @type {string[]} */ ([]));
+  const [unread, setUnread] = useState(/** @type {{message: string} | null} */ (null));
   const { Form, Button, error } = useControls();
   const chooser = useRef();
   const text = edited ?? present.answer?.text ?? "";
   const wrongLine = text.split("\n")[Number(error?.message.match(/^line (\d+)/)?.[1]) - 1];
   /** @param {Record<string, any>} values */
   const save = async ({ secrets }) => download("monitors.toml", (await ask(`${PATH}?secrets=${secrets ? 1 : 0}`)).text);
-  /** @param {Record<string, any>} values */
-  async function send({ remove_others }) {
+  /** Removes only monitors whose names the owner has seen. @param {boolean} remove_others @param {string[]} agreed */
+  async function send(remove_others, agreed) {
     setImported([]);
-    setImported((await ask(PATH, { text, remove_others: !!remove_others })).monitors);
+    setToRemove([]);
+    if (remove_others) {
+      const names = listRemoved((await ask(PATH, { text, remove_others, preview: true })).monitors);
+      if (names.some((name) => !agreed.includes(name))) return setToRemove(names);
+    }
+    setImported((await ask(PATH, { text, remove_others })).monitors);
   }
+  /** @param {Record<string, any>} values */
+  const begin = ({ remove_others }) => send(Boolean(remove_others), []);
+  const question = html`<div class="confirm" role="alert">
+    <p class="content">This removes for good: <b>${toRemove.join(", ")}</b>. A job's secret URL ends with it.</p>
+    <${Button} type="button" class="danger" action=${() => send(true, toRemove)}>Yes, import and remove<//>
+  </div>`;
   /** @param {{target: HTMLInputElement}} event */
   function read({ target }) {
     // Unlike File.text, a FileReader knows the UTF-16 that Windows writes.
     const reader = new FileReader();
-    reader.onload = () => setEdited(`${reader.result}`);
+    reader.onloadend = () => {
+      setUnread(reader.error && { message: "This file cannot be read. Choose it again." });
+      if (!reader.error) setEdited(`${reader.result}`);
+    };
     if (target.files?.[0]) reader.readAsText(target.files[0]);
     target.value = "";
   }
@@ -47,11 +68,11 @@ export function MonitorFile() {
         <label class="choice"><input type="checkbox" name="secrets" />Include the secret URLs of jobs</label>
         <div class="fields"><button name="export">Export</button></div>
       <//>
-      <${Form} action=${send}>
+      <${Form} action=${begin} onInput=${() => setToRemove([])}>
         <label>Edit them here, or choose a file
           <textarea name="text" rows="14" autocapitalize="none" spellcheck=${false} value=${text} onInput=${typed(setEdited)} /></label>
         <label class="choice"><input type="checkbox" name="remove_others" />Remove my monitors that the file lacks</label>
-        <${Problem} error=${error ?? present.error} />
+        <${Problem} error=${unread ?? error ?? present.error} />
         ${wrongLine && html`<code class="content">${wrongLine}</code>`}
         <${Result} monitors=${imported} />
         <div class="fields">
@@ -59,6 +80,7 @@ export function MonitorFile() {
           <button type="button" onClick=${() => chooser.current?.click()}>Choose a file</button>
           <input type="file" hidden ref=${chooser} onChange=${read} />
         </div>
+        ${toRemove.length > 0 && question}
       <//>
     <//>`;
 }

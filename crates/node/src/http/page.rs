@@ -79,6 +79,7 @@ static FILES: &[(&str, &str)] = include_files![
     "setup.js",
     "stamp.js",
     "steps.js",
+    "tax-export.js",
     "tools.css",
     "tools.js",
     "ui.js",
