@@ -6,6 +6,8 @@ use hypernode_base::failure::Failure;
 #[cfg(any(test, not(feature = "side-products")))]
 pub(super) mod app;
 #[cfg(any(test, not(feature = "side-products")))]
+mod monitors;
+#[cfg(any(test, not(feature = "side-products")))]
 mod usage;
 
 /// The code of the error and of the health reason.

@@ -3,13 +3,14 @@
 use std::fs;
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Output, Stdio};
+use std::process::{Command, Output, Stdio};
 
 use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState, UnprovenReason};
 use hypernode_node::disk::sign_state_file::SignStateFile;
 use tempfile::TempDir;
 
 use crate::harness::cli::{command, json, stderr, stdout};
+use crate::harness::mesh::Mesh;
 use crate::harness::sample::{BY_LEDGER, network_text};
 
 const PASSWORD: &str = "correct horse\n";
@@ -257,4 +258,25 @@ fn each_way_that_a_holder_is_offered_works_among_4096_members() {
     board.repair("new-key --yes");
     board.install();
     assert!(board.read("key.pem") != key && board.read("network.toml") == network);
+}
+
+#[test]
+fn lack_of_descriptors_at_any_step_is_no_damage() {
+    let mut mesh = Mesh::new(1, 10, 2, 10);
+    mesh.pass(10);
+    mesh.close(0);
+
+    let mut exits = Vec::new();
+    for descriptors in 4..16 {
+        let script = format!("ulimit -n {descriptors}; exec \"$0\" repair --config . --json");
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", &script, env!("CARGO_BIN_EXE_hypernode")]).env_clear();
+        let output = shell.current_dir(mesh.dir(0)).output().unwrap();
+
+        let said = stdout(&output) + &stderr(&output);
+        assert!(!said.contains("damaged") && !said.contains("ways"), "{descriptors}: {said}");
+        exits.push(output.status.code().unwrap());
+    }
+    exits.dedup();
+    assert_eq!(exits, [75, 0]);
 }

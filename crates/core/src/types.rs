@@ -36,6 +36,7 @@ pub mod seal;
 pub mod shared_list;
 pub mod sign;
 pub mod text;
+pub mod toml_size;
 pub mod tx;
 pub mod version;
 pub mod watch;

@@ -210,6 +210,7 @@ impl Preseed {
                         "there is no {}; on a card, rpi-preseed.example.toml shows how to write it",
                         self.file.display()
                     ),
+                    Exit::Later | Exit::Permission => failure.message_and_advice(),
                     _ => format!("{}; save it as plain text in UTF-8", failure.message()),
                 },
             )?;

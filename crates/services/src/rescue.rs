@@ -153,10 +153,9 @@ pub fn reload(config: &Path) -> Result<Layers, Failure> {
 /// Renews the copy of the configuration and the network file, if nothing speaks against either.
 pub fn save_good_files(config: &Path) {
     let (Ok(layers), Ok(review)) = (Layers::read(Some(config)), Review::of(config)) else { return };
-    let is_network_file_intact = || {
-        examine::network_file(&layers, &LastGood::read(config))
-            .is_intact(examine::sign_state(&layers))
-    };
+    let Ok(copy) = LastGood::read(config) else { return };
+    let is_network_file_intact =
+        || examine::network_file(&layers, &copy).is_intact(examine::sign_state(&layers));
     let is_intact = layers.settings().is_ok()
         && review.finding.is_none()
         && (install::is_starting_over(&layers) || is_network_file_intact());

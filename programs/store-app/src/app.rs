@@ -21,6 +21,7 @@ use hypernode_node::host::child;
 use hypernode_node::host::tasks::Job;
 use hypernode_node::http::api::Access::{Read, WriteData};
 use hypernode_node::http::api::app::{App, AppContext};
+use hypernode_node::http::api::body::discard_body;
 use hypernode_node::http::api::exchange::{self, CONNECTION_TIMEOUT_MS, HttpExchange};
 use hypernode_node::http::api::metrics::MetricsWriter;
 use hypernode_node::http::api::route::{Handler, JSON, Route, get, post};
@@ -203,7 +204,7 @@ async fn forward(client: &HttpExchange<'_>, head: &Parts, body: Incoming) -> Raw
     match prepared.await {
         Ok((_permit, space)) => space.ask(client, head, body).await,
         Err(error) => {
-            exchange::discard_body(body).await;
+            discard_body(body).await;
             Err(error)
         }
     }

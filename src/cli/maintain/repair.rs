@@ -1,6 +1,6 @@
 //! `repair`: the page of a node that cannot start, as a command (`docs/operate/repair.md`).
 
-use std::io::{self, IsTerminal};
+use std::io::{self, BufRead, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
@@ -125,6 +125,7 @@ fn download(node: &StoppedNode<'_>, path: &Path) -> Result<String, Failure> {
 
 /// Reads one line of standard input. A terminal does not show it.
 fn read_password() -> Result<String, Failure> {
+    const PASSWORD_BYTES_MAX: u64 = 16 * 1024;
     let (stdin, mut line) = (io::stdin(), String::new());
     let modes = tcgetattr(&stdin).ok();
     if let Some(mut hidden) = modes.clone() {
@@ -133,7 +134,7 @@ fn read_password() -> Result<String, Failure> {
         let _ = tcsetattr(&stdin, OptionalActions::Now, &hidden);
     }
 
-    let read = stdin.read_line(&mut line);
+    let read = stdin.lock().take(PASSWORD_BYTES_MAX).read_line(&mut line);
     if let Some(modes) = modes {
         let _ = tcsetattr(&stdin, OptionalActions::Now, &modes);
     }

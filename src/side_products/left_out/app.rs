@@ -10,17 +10,20 @@ use hypernode_core::records::filter::Filter;
 use hypernode_core::report::health::Reason;
 use hypernode_core::search::record_search::{PageRequest, RecordSearch};
 use hypernode_core::types::clock::{Height, Timestamp};
+use hypernode_core::types::record::MONITORS_TOPIC;
+use hypernode_node::disk::backup_file::CarriedMonitor;
 use hypernode_node::disk::json_file;
 use hypernode_node::disk::restore_file::PendingRestore;
 use hypernode_node::engine::Engine;
-use hypernode_node::http::api::app::{App, AppContext};
-use hypernode_node::http::api::route::{Handler, Route, get, post};
-use hypernode_node::http::api::{Access, ApiError, NodeHandle, exchange};
+use hypernode_node::http::api::app::{App, AppContext, OwnMonitors};
+use hypernode_node::http::api::body::discard_body;
+use hypernode_node::http::api::route::{BoxFuture, Handler, Route, get, post};
+use hypernode_node::http::api::{Access, ApiError, NodeHandle};
 use serde::{Deserialize, Serialize};
 use smol::Task;
 
 use super::usage::Usage;
-use super::{ADVICE, CODE};
+use super::{ADVICE, CODE, monitors};
 
 /// Remembers what has stopped, so that the owner is told only once.
 const NOTE_FILE: &str = "left-out.json";
@@ -60,7 +63,7 @@ impl App for LeftOutApp {
     fn routes(&self) -> Vec<Route> {
         let refuse = Handler::Raw(|_, _, body| {
             Box::pin(async {
-                exchange::discard_body(body).await;
+                discard_body(body).await;
                 let message = "this node runs a coin's build of hypernode, which leaves out \
                                monitors, the key-value store and other programs";
                 Err(ApiError::new(StatusCode::NOT_FOUND, CODE, message, ADVICE))
@@ -87,6 +90,14 @@ impl App for LeftOutApp {
         })]
     }
 
+    fn add_stopped_monitors<'a>(
+        &'a self,
+        handle: &'a NodeHandle,
+        brought: Vec<CarriedMonitor>,
+    ) -> BoxFuture<'a, OwnMonitors> {
+        Box::pin(list_stopped_monitors(handle, brought))
+    }
+
     fn find_problems(&self, handle: &NodeHandle, _engine: &Engine) -> Vec<Reason> {
         let text = self.stopped.borrow().as_ref().and_then(|it| it.describe(handle.now().wall));
         Vec::from_iter(text.map(|text| Reason::new(CODE, text)))
@@ -106,13 +117,14 @@ impl Stopped {
         Some(format!(
             "{what} stopped on this board, since your coin's build of hypernode is only a \
              masternode. Nothing is deleted. To go on with it, run the full build on a second \
-             node, and keep a backup from before this update"
+             node"
         ))
     }
 }
 
 async fn find_and_note_stopped(handle: &NodeHandle, dir: &Path) -> Option<Stopped> {
-    let usage = read_own_records(handle).await;
+    let mut usage = Usage::default();
+    read_own_records(handle, None, &mut usage).await;
     let has_restored = PendingRestore::read(dir).is_ok_and(|it| !it.monitors.is_empty());
     let monitors = usage.has_monitors() || has_restored;
     let store = usage.has_calls || handle.settings.configured.etcd_listen.is_some();
@@ -125,24 +137,41 @@ async fn find_and_note_stopped(handle: &NodeHandle, dir: &Path) -> Option<Stoppe
     Some(stopped)
 }
 
+/// A backup counts as older than all records, so it brings back no monitor that was removed since.
+async fn list_stopped_monitors(handle: &NodeHandle, brought: Vec<CarriedMonitor>) -> OwnMonitors {
+    let saved = handle.data_dir.as_deref().map(monitors::read_secrets).transpose();
+    let saved = saved
+        .map_err(|error| ApiError::storage_failed(error.to_string(), "see `hypernode check`"))?;
+    let saved = saved.unwrap_or_default();
+
+    let mut usage = Usage::default();
+    for monitor in &brought {
+        usage.add(MONITORS_TOPIC, &monitor.record);
+    }
+    read_own_records(handle, Some(MONITORS_TOPIC), &mut usage).await;
+
+    let owner = handle.engine().public_key();
+    let records = usage.monitors.into_values();
+    Ok(records.map(|record| monitors::with_secrets(record, &owner, &saved, &brought)).collect())
+}
+
 /// Reads our records in the chain, in turn with the node's clients. A failed read ends that early.
-async fn read_own_records(handle: &NodeHandle) -> Usage {
+async fn read_own_records(handle: &NodeHandle, topic: Option<&str>, usage: &mut Usage) {
     let read_page = |(from, skip): (Height, usize)| {
         let engine = handle.engine();
         let node = engine.node().ok()?;
         let sender = Some(node.network().address_of(&node.public_key()));
-        let filter = Filter { topic: None, prefix: None, sender };
+        let filter = Filter { topic: topic.map(str::to_owned), prefix: None, sender };
         let page = PageRequest { count: Some(RECORDS_PER_PAGE), skip };
         engine.read(|db| RecordSearch::new(db, node, &filter).search_forward(Some(from), page)).ok()
     };
 
-    let (mut usage, mut position) = (Usage::default(), Some((Height(1), 0)));
+    let mut position = Some((Height(1), 0));
     while let Some(at) = position {
         let Some(page) = handle.throttle(|| read_page(at)).await else { break };
         page.records.iter().for_each(|it| usage.add(&it.topic, &it.content));
         position = page.searched.next.map(|next| (next, page.skip));
     }
-    usage
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Their files would not tell: a board also probes the monitors of others, and runs the store as
 //! soon as any member has called it.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use hypernode_core::contract::snapshot::is_topic_of_calls;
 use hypernode_core::types::record::MONITORS_TOPIC;
@@ -13,8 +13,8 @@ use serde::Deserialize;
 /// What the records that were seen so far say.
 #[derive(Default)]
 pub(super) struct Usage {
-    /// The names of the monitors that are not removed, in lower case.
-    monitors: BTreeSet<String>,
+    /// The newest record of each monitor that is not removed, by its name in lower case.
+    pub monitors: BTreeMap<String, String>,
     pub has_calls: bool,
 }
 
@@ -31,9 +31,11 @@ impl Usage {
     pub(super) fn add(&mut self, topic: &str, content: &str) {
         if topic == MONITORS_TOPIC {
             match serde_json::from_str(content) {
-                Ok(MonitorChange::Set { name }) => self.monitors.insert(name.to_lowercase()),
+                Ok(MonitorChange::Set { name }) => {
+                    self.monitors.insert(name.to_lowercase(), content.to_owned())
+                }
                 Ok(MonitorChange::Remove(name)) => self.monitors.remove(&name.to_lowercase()),
-                Err(_) => false,
+                Err(_) => None,
             };
         } else if is_topic_of_calls(topic) && !self.has_calls {
             self.has_calls = is_batch(content) && !is_runner_only_record(content);

@@ -8,6 +8,7 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::{Network, NetworkError};
 use hypernode_core::types::text::is_invisible;
+use hypernode_core::types::toml_size::{self, TooManyValues};
 use hypernode_node::disk::toml_error::CURLY_QUOTES;
 use hypernode_node::disk::{cold_key_file, toml_error};
 use serde::Deserialize;
@@ -19,6 +20,8 @@ use crate::failure::Failure;
 
 const FILE_KIND: &str = "cold key file";
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
+/// Repairing a pasted file takes memory for each line. The largest network file has far fewer.
+const LINES_MAX: usize = 500_000;
 
 /// The contents of a cold key file.
 pub struct ColdKeyFile {
@@ -63,11 +66,15 @@ impl ColdKeyFile {
 
     /// Parses a file that may have gone through a mail or a word processor.
     pub fn parse_pasted(text: &str) -> Result<ColdKeyFile, String> {
+        if text.lines().count() > LINES_MAX {
+            return Err(TooManyValues.to_string());
+        }
         ColdKeyFile::parse(text).or_else(|_| ColdKeyFile::parse(&repair_pasted(text)))
     }
 
     /// An error names the line, but nothing that is in it.
     fn parse(text: &str) -> Result<ColdKeyFile, String> {
+        toml_size::check(text).map_err(|error| error.to_string())?;
         let line = |at: usize| toml_error::line_of(text, at);
         let RawColdKeyFile { secret, public_key, peers, network } =
             toml::from_str(text).map_err(|error: toml::de::Error| {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use hypernode_http::text;
 use hypernode_node::disk::draft::Draft;
-use hypernode_node::disk::file_io::read_up_to;
+use hypernode_node::disk::file_io::{is_shortage, read_up_to};
 use hypernode_node::disk::{directory, file_permissions, stored_text};
 
 use crate::exit::Exit;
@@ -43,6 +43,9 @@ fn read_as(
                 (Exit::Permission, "permission", file_permissions::ACTION)
             }
             ErrorKind::InvalidData => (Exit::Configuration, "file", "save it as text in UTF-8"),
+            _ if is_shortage(&error) => {
+                (Exit::Later, "shortage", file_permissions::SHORTAGE_ACTION)
+            }
             _ => (Exit::Configuration, "file", "look at its name, and at the disk"),
         };
         let message = format!("{what} {} cannot be read", path.display());
@@ -157,20 +160,22 @@ fn create_failure(path: &Path, what: &str, error: &io::Error) -> Failure {
     }
 }
 
-/// Converts an IO error into a failure. A full or read-only disk and a lack of permission have
-/// their own codes. Other errors get `code`.
+/// Converts an IO error into a failure. A full or read-only disk, a lack of permission and a
+/// shortage have their own codes. Other errors get `code`.
 pub fn io_failure(code: &'static str, message: String, error: &io::Error) -> Failure {
-    let failure = match error.kind() {
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::ReadOnlyFilesystem => {
-            Failure::new(Exit::Storage, "storage", message)
-                .action("make room, or choose another disk")
-        }
-        ErrorKind::PermissionDenied => {
-            Failure::new(Exit::Permission, "permission", message).action(file_permissions::ACTION)
-        }
-        _ => Failure::new(Exit::Failed, code, message)
-            .action("look at the disk, or choose another place"),
-    };
+    let failure =
+        match error.kind() {
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::ReadOnlyFilesystem => {
+                Failure::new(Exit::Storage, "storage", message)
+                    .action("make room, or choose another disk")
+            }
+            ErrorKind::PermissionDenied => Failure::new(Exit::Permission, "permission", message)
+                .action(file_permissions::ACTION),
+            _ if is_shortage(error) => Failure::new(Exit::Later, "shortage", message)
+                .action(file_permissions::SHORTAGE_ACTION),
+            _ => Failure::new(Exit::Failed, code, message)
+                .action("look at the disk, or choose another place"),
+        };
     failure.with_cause(error)
 }
 

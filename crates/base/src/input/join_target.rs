@@ -86,15 +86,23 @@ impl JoinTarget {
 /// Takes a file out of the message in which it was pasted: out of a chat's code block, and without
 /// the `>` of a reply, curly quotes and Unicode spaces. No value may hold any of these.
 fn unquote_pasted_file(text: &str) -> String {
+    const FENCE: &str = "```";
     let text = text.replace(is_invisible, "").replace(CURLY_QUOTES, "\"");
-    let unquote = |line: &str| {
-        line.replace(char::is_whitespace, " ").trim_start_matches(['>', ' ']).to_owned()
-    };
-    let lines: Vec<String> = text.lines().map(unquote).collect();
-    match lines.split(|line| line.starts_with("```")).collect::<Vec<_>>()[..] {
-        [_, code, _] => code.join("\n"),
-        _ => lines.join("\n"),
+    let text = text.replace(|letter: char| letter.is_whitespace() && letter != '\n', " ");
+    let lines = text.lines().map(|line| line.trim_start_matches(['>', ' ']));
+    let has_code_block = lines.clone().filter(|line| line.starts_with(FENCE)).count() == 2;
+
+    // The lines are not collected, since a text may have millions.
+    let mut file = String::new();
+    let mut is_in_file = !has_code_block;
+    for line in lines {
+        if has_code_block && line.starts_with(FENCE) {
+            is_in_file = !is_in_file;
+        } else if is_in_file {
+            file.extend([line, "\n"]);
+        }
     }
+    file
 }
 
 /// The failure of a command for a network that has no join line.

@@ -8,6 +8,7 @@
 use std::path::Path;
 
 use hypernode_core::types::text::is_invisible;
+use hypernode_core::types::toml_size;
 use toml::de::DeTable;
 
 use super::{file, python_node};
@@ -41,6 +42,9 @@ pub fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
     if let Some((is, action)) = python_node::recognise(&text) {
         return Err(refused(is.to_owned()).action(action));
     }
+    toml_size::check(&text).map_err(|error| {
+        refused(format!("is wrong: {error}")).action("look at its name: this is something else")
+    })?;
     // In a comment any encoding does no harm.
     let is_foreign = |line: &str| {
         classify_chars(line).any(|it| it.0 == '\u{fffd}' && it.1 != SyntaxRegion::Comment)

@@ -66,8 +66,12 @@ impl App for BackupApp {
             post("/v1/backup", Write, LongBody(|it| Box::pin(create(it))))
                 .summary("Make a backup file; needs the password too"),
             get("/v1/restore", Read, Sync(restore::show)).summary("What a restored key waits for"),
-            post("/v1/restore", Write, Sync(restore::confirm))
-                .summary("Tell a restored node that no other member will answer"),
+            post(
+                "/v1/restore",
+                Write,
+                LongBody(|request| Box::pin(async { restore::confirm(request) })),
+            )
+            .summary("Tell a restored node that no other member will answer"),
         ]
     }
 }

@@ -4,13 +4,19 @@
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 
 use zstd::bulk::Compressor;
-use zstd::zstd_safe::zstd_sys::ZSTD_ErrorCode::ZSTD_error_frameParameter_windowTooLarge;
+use zstd::zstd_safe::zstd_sys::ZSTD_ErrorCode::{
+    ZSTD_error_frameParameter_windowTooLarge, ZSTD_error_memory_allocation,
+};
 use zstd::zstd_safe::{DCtx, ErrorCode, InBuffer, OutBuffer, is_error_kind};
 
 /// Most of a chain is signatures, of which a higher level saves nothing.
 const LEVEL: i32 = 1;
 /// The first bytes of a zstd frame.
 const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+
+/// How many bytes may yield nothing, as skippable and empty frames do. Beyond that, compressed data
+/// is never twice as long as its content.
+const IDLE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Whether a file with these first four bytes is zstd. `pzstd` begins with a skippable frame (RFC
 /// 8878, 3.1.2).
@@ -30,17 +36,26 @@ pub(crate) fn compress_frame(plain: &[u8]) -> Vec<u8> {
 }
 
 /// Decompresses a sequence of zstd frames. Unlike the library's reader, it tells damage
-/// (`InvalidData`) and a window above 128 MiB (`Unsupported`) from errors of the source.
+/// (`InvalidData`), a window above 128 MiB (`Unsupported`) and a lack of memory (`OutOfMemory`) from
+/// errors of the source.
 pub(crate) struct Decompressor<R> {
     source: BufReader<R>,
     decoder: DCtx<'static>,
     is_in_frame: bool,
+    packed_bytes: u64,
+    plain_bytes: u64,
 }
 
 impl<R: Read> Decompressor<R> {
     /// `source` must be at the beginning of a frame.
-    pub(crate) fn new(source: R) -> Decompressor<R> {
-        Decompressor { source: BufReader::new(source), decoder: DCtx::create(), is_in_frame: false }
+    pub(crate) fn new(source: R) -> io::Result<Decompressor<R>> {
+        Ok(Decompressor {
+            source: BufReader::new(source),
+            decoder: DCtx::try_create().ok_or(ErrorKind::OutOfMemory)?,
+            is_in_frame: false,
+            packed_bytes: 0,
+            plain_bytes: 0,
+        })
     }
 }
 
@@ -61,6 +76,12 @@ impl<R: Read> Read for Decompressor<R> {
             self.source.consume(read);
             self.is_in_frame = wanted > 0;
 
+            self.packed_bytes += read as u64;
+            self.plain_bytes += written as u64;
+            if self.packed_bytes > IDLE_BYTES_MAX + 2 * self.plain_bytes {
+                return Err(ErrorKind::InvalidData.into());
+            }
+
             if written > 0 {
                 return Ok(written);
             }
@@ -73,9 +94,12 @@ impl<R: Read> Read for Decompressor<R> {
 }
 
 fn classify(code: ErrorCode) -> ErrorKind {
-    match is_error_kind(code, ZSTD_error_frameParameter_windowTooLarge) {
-        true => ErrorKind::Unsupported,
-        false => ErrorKind::InvalidData,
+    if is_error_kind(code, ZSTD_error_frameParameter_windowTooLarge) {
+        ErrorKind::Unsupported
+    } else if is_error_kind(code, ZSTD_error_memory_allocation) {
+        ErrorKind::OutOfMemory
+    } else {
+        ErrorKind::InvalidData
     }
 }
 
@@ -95,8 +119,10 @@ mod tests {
         ]
         .concat();
         assert!(is_compressed(&packed[..4]));
-        assert_eq!(io::read_to_string(Decompressor::new(&packed[..])).unwrap(), "onetwo");
-        assert!(io::read_to_string(Decompressor::new(&packed[..packed.len() - 1])).is_err());
+        assert_eq!(io::read_to_string(Decompressor::new(&packed[..]).unwrap()).unwrap(), "onetwo");
+        assert!(
+            io::read_to_string(Decompressor::new(&packed[..packed.len() - 1]).unwrap()).is_err()
+        );
     }
 
     #[test]
@@ -105,11 +131,28 @@ mod tests {
         let packed: Vec<u8> = parts.iter().flat_map(|it| compress_frame(it)).collect();
         assert!(packed.len() < 2_000);
         let mut read = Vec::new();
-        Decompressor::new(&packed[..]).read_to_end(&mut read).unwrap();
+        Decompressor::new(&packed[..]).unwrap().read_to_end(&mut read).unwrap();
         assert_eq!(read, parts.concat());
 
         let gigabyte = [&MAGIC[..], &[0, 20 << 3, 1, 0, 0]].concat();
-        let error = Decompressor::new(&gigabyte[..]).read_to_end(&mut read).unwrap_err();
+        let error = Decompressor::new(&gigabyte[..]).unwrap().read_to_end(&mut read).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Unsupported);
+    }
+
+    #[test]
+    fn frames_that_yield_nothing_are_not_read_to_their_end() {
+        let endless_skippable = [0x50, 0x2a, 0x4d, 0x18, 0xff, 0xff, 0xff, 0x7f];
+        let mut source = endless_skippable.chain(io::repeat(0)).take(8 * IDLE_BYTES_MAX);
+
+        let error = io::read_to_string(Decompressor::new(&mut source).unwrap()).unwrap_err();
+
+        assert_eq!(error.kind(), ErrorKind::InvalidData);
+        assert!(source.limit() > 6 * IDLE_BYTES_MAX);
+    }
+
+    #[test]
+    fn lack_of_memory_is_no_damage() {
+        let code = (ZSTD_error_memory_allocation as usize).wrapping_neg();
+        assert_eq!(classify(code), ErrorKind::OutOfMemory);
     }
 }

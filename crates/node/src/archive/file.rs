@@ -106,7 +106,10 @@ pub fn import(
     let Header { sealed, owner } = stream.next_required()?;
     let mut loader = BackupImporter::begin(target)?;
     loader.import_stream(&mut stream, &sealed, owner, progress)?;
-    for snapshot in stream.snapshot_list()?.into_iter().filter_map(|it| it.held) {
+    let held = Vec::from_iter(stream.snapshot_list()?.into_iter().filter_map(|entry| entry.held));
+    stream
+        .expect_snapshots(held.iter().map(|snapshot| snapshot.bytes).fold(0, u64::saturating_add));
+    for snapshot in held {
         loader.spaces.stage_snapshot(&snapshot, |_| stream.next_required())?;
     }
     stream.finish()?;

@@ -115,7 +115,9 @@ impl<'a> BackupImporter<'a> {
             let (mut items, mut bytes) = (Vec::new(), 0);
             while bytes < BATCH_BYTES && !is_over {
                 let item: Option<Item> = stream.next()?;
-                (bytes, is_over) = (bytes + codec::encode(&item).len(), item.is_none());
+                // A tiny item takes far more room in memory than in the stream.
+                bytes += codec::encode(&item).len() + size_of::<Item>();
+                is_over = item.is_none();
                 items.extend(item.filter(|it| takes_private || !it.is_private()));
             }
 

@@ -23,7 +23,7 @@ use super::object_store::{ObjectStore, SEGMENTS_FOLDER, Uploader};
 use super::snapshots::{self, Entry, NewestSnapshot};
 use super::source::{self, BackupSource, BackupSummary};
 use super::stored_snapshots;
-use super::stream::{Reader, StreamKind, Writer};
+use super::stream::{Reader, StreamKind, Writer, too_large_error};
 use super::view::{self, ChunkSink};
 use crate::disk::lmdb::ReadOnlyStore as Database;
 
@@ -38,6 +38,8 @@ const README: (&str, &str) = (
 const NETWORK_FILE: &str = "network.toml";
 /// A push to S3 checks that up to this many older segments exist. The sample varies.
 const SEGMENTS_SPOT_CHECKED_MAX: usize = 16;
+/// A head is unpacked into memory as a whole. Most of it is the state, which has 16 MiB at most.
+const HEAD_MEMORY_BYTES_MAX: u64 = 128 << 20;
 
 /// An archive's list of segments, which is the first value in its head.
 #[derive(Serialize, Deserialize)]
@@ -209,8 +211,13 @@ impl ArchiveHead {
     fn decode(bytes: &[u8], network: Hash) -> Result<ArchiveHead, ArchiveError> {
         let mut stream = Reader::open(bytes, StreamKind::Head, network)?;
         let index = stream.next_required()?;
-        let state_items =
-            std::iter::from_fn(|| stream.next().transpose()).collect::<Result<_, _>>()?;
+        let mut state_items = Vec::new();
+        while let Some(item) = stream.next()? {
+            state_items.push(item);
+            if stream.plain_bytes() + size_of_val(&state_items[..]) as u64 > HEAD_MEMORY_BYTES_MAX {
+                return Err(too_large_error());
+            }
+        }
         let snapshots = stream.snapshot_list()?;
         stream.finish().map(|_| ArchiveHead { index, state_items, snapshots })
     }
@@ -310,9 +317,10 @@ fn read_segment(
     let bytes = store.get(&name)?.ok_or_else(|| missing_object(&name))?;
     let found =
         Reader::open(&bytes[..], StreamKind::Segment, network).and_then(|mut it| it.finish());
-    match found.is_ok_and(|found| found == *digest) {
-        true => Ok(bytes),
-        false => Err(ArchiveError::Damaged(format!("{name} is changed or cut off"))),
+    match found {
+        Ok(found) if found == *digest => Ok(bytes),
+        Err(error @ ArchiveError::Io(_)) => Err(error),
+        Ok(_) | Err(_) => Err(ArchiveError::Damaged(format!("{name} is changed or cut off"))),
     }
 }
 

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::disk::file_io::default_unless_shortage;
 use crate::disk::json_file;
 
 const FILE: &str = "archive-state.json";
@@ -32,7 +33,7 @@ impl ArchiveState {
     /// Records that a push begins. A push that is killed cannot record its failure, so the next one
     /// does.
     pub fn record_start(data_dir: &Path, now: u64) -> io::Result<()> {
-        let mut state = ArchiveState::read(data_dir).unwrap_or_default();
+        let mut state = ArchiveState::read_to_change(data_dir)?;
         if state.error.is_none() && state.last_attempt != state.last_success.unwrap_or(0) {
             state.error = Some("the last push was interrupted".to_owned());
         }
@@ -43,10 +44,14 @@ impl ArchiveState {
     pub fn record_end(data_dir: &Path, now: u64, error: Option<&str>) -> io::Result<()> {
         let last_success = match error {
             None => Some(now),
-            Some(_) => ArchiveState::read(data_dir).and_then(|it| it.last_success),
+            Some(_) => ArchiveState::read_to_change(data_dir)?.last_success,
         };
         let error = error.map(|it| it.chars().take(ERROR_CHARS_MAX).collect());
         ArchiveState { last_success, last_attempt: now, error }.write(data_dir)
+    }
+
+    fn read_to_change(data_dir: &Path) -> io::Result<ArchiveState> {
+        default_unless_shortage(json_file::read(&data_dir.join(FILE)))
     }
 
     fn write(&self, data_dir: &Path) -> io::Result<()> {

@@ -95,7 +95,10 @@ pub(super) fn read_part(
     let read =
         |mut stream: Reader<'_>| stream.next_required().and_then(|it| stream.finish().map(|_| it));
     let part = Reader::open(&bytes[..], StreamKind::Part, network).and_then(read);
-    part.map_err(|_| ArchiveError::Damaged(format!("{name} is changed or cut off")))
+    match part {
+        Ok(_) | Err(ArchiveError::Io(_)) => part,
+        Err(_) => Err(ArchiveError::Damaged(format!("{name} is changed or cut off"))),
+    }
 }
 
 fn snapshot_if_still_stored(

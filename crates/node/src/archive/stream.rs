@@ -4,8 +4,13 @@
 //!
 //! Format 2 has a second section, which begins with the list of snapshots. Without snapshots format
 //! 1 is written, which all versions read.
+//!
+//! A few kilobytes of zstd can unpack to a terabyte. So the reader's work is bounded by the bytes that
+//! it has taken from the source, and a refused stream is not read to its end.
 
+use std::cell::Cell;
 use std::io::{self, ErrorKind, Read};
+use std::rc::Rc;
 
 use blake2::digest::consts::U32;
 use blake2::{Blake2b, Digest};
@@ -26,6 +31,13 @@ const FORMAT_WITH_SNAPSHOTS: [u8; 2] = *b"2\n";
 const SECTION_END: [u8; 4] = [0xff; 4];
 /// Plain bytes in one frame of zstd.
 const FRAME_BYTES: usize = 1024 * 1024;
+/// Each message has a signature, which does not compress. So a chain shrinks to a thousandth at most,
+/// even if all its records are as long as they may be, and of one letter.
+const EXPANSION_MAX: u64 = 4_096;
+/// How much more a stream may unpack to, for what has no signatures.
+const FREE_BYTES: u64 = 64 << 20;
+/// The same for snapshots, whose values may be all zeros.
+const FREE_SNAPSHOT_BYTES_MAX: u64 = 1 << 30;
 
 /// What a stream is. The first line is this name, a space, and the format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,6 +130,25 @@ pub(crate) struct Reader<'a> {
     verified_digest: Option<Hash>,
     /// Whether a second section is still to come.
     expects_snapshot_section: bool,
+    /// How many bytes were taken from the source, and what they have unpacked to.
+    source_bytes: Rc<Cell<u64>>,
+    plain_bytes: u64,
+    /// By how much `plain_bytes` may exceed [`EXPANSION_MAX`] times `source_bytes`.
+    free_bytes: u64,
+}
+
+/// A source that counts the bytes that are read from it.
+struct CountedSource<R> {
+    source: R,
+    bytes: Rc<Cell<u64>>,
+}
+
+impl<R: Read> Read for CountedSource<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.source.read(buffer)?;
+        self.bytes.set(self.bytes.get() + count as u64);
+        Ok(count)
+    }
 }
 
 impl<'a> Reader<'a> {
@@ -127,6 +158,8 @@ impl<'a> Reader<'a> {
         kind: StreamKind,
         network: Hash,
     ) -> Result<Reader<'a>, ArchiveError> {
+        let source_bytes = Rc::default();
+        let source = CountedSource { source, bytes: Rc::clone(&source_bytes) };
         let (start, mut plain) = unpack_once(Box::new(source))?;
         let is_packed = compression::is_compressed(&start);
         if is_packed && matches!(kind, StreamKind::Export) {
@@ -139,6 +172,9 @@ impl<'a> Reader<'a> {
             digest: Blake2b::new(),
             verified_digest: None,
             expects_snapshot_section: false,
+            source_bytes,
+            plain_bytes: 0,
+            free_bytes: FREE_BYTES,
         };
 
         match reader.read_bytes(kind.name().len()) {
@@ -180,6 +216,16 @@ impl<'a> Reader<'a> {
         Ok(self.next()?.unwrap_or_default())
     }
 
+    /// Says that this stream goes on with snapshots of so many bytes.
+    pub(crate) fn expect_snapshots(&mut self, bytes: u64) {
+        self.free_bytes = FREE_BYTES + bytes.min(FREE_SNAPSHOT_BYTES_MAX);
+    }
+
+    /// The stream's size so far, after decompression.
+    pub(crate) fn plain_bytes(&self) -> u64 {
+        self.plain_bytes
+    }
+
     /// Reads on to the end, and returns the digest.
     pub(crate) fn finish(&mut self) -> Result<Hash, ArchiveError> {
         loop {
@@ -190,9 +236,18 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads to the end. Returns the stream's own error if it is damaged, and otherwise `error`.
+    /// Returns the stream's own error if what was just read is damaged, and otherwise `error`. That
+    /// shows in the checksum at the end of its frame, so this reads only a little further.
     pub(crate) fn corruption_error_or(&mut self, error: ArchiveError) -> ArchiveError {
-        self.finish().err().unwrap_or(error)
+        let end = self.plain_bytes + 2 * FRAME_BYTES as u64;
+        while self.verified_digest.is_none() && self.plain_bytes < end {
+            match self.next_bytes() {
+                Err(damage @ ArchiveError::Damaged(_)) => return damage,
+                Err(_) => break,
+                Ok(_) => {}
+            }
+        }
+        error
     }
 
     fn next_bytes(&mut self) -> Result<Option<Vec<u8>>, ArchiveError> {
@@ -214,10 +269,13 @@ impl<'a> Reader<'a> {
         if self.read_array()? != digest.0 {
             return Err(corruption_error());
         }
-        if !matches!(self.plain.read(&mut [0]), Ok(0)) {
-            return Err(ArchiveError::Damaged(
-                "its end is cut off, or something follows it".to_owned(),
-            ));
+        match self.plain.read(&mut [0]).map_err(read_error) {
+            Ok(0) => {}
+            Err(error @ ArchiveError::Io(_)) => return Err(error),
+            Ok(_) | Err(_) => {
+                let why = "its end is cut off, or something follows it";
+                return Err(ArchiveError::Damaged(why.to_owned()));
+            }
         }
         self.verified_digest = Some(digest);
         Ok(None)
@@ -228,8 +286,15 @@ impl<'a> Reader<'a> {
     }
 
     fn read_bytes(&mut self, length: usize) -> Result<Vec<u8>, ArchiveError> {
-        let mut bytes = vec![0; length];
+        let mut bytes = Vec::new();
+        bytes.try_reserve_exact(length).map_err(io::Error::from)?;
+        bytes.resize(length, 0);
         self.plain.read_exact(&mut bytes).map_err(read_error)?;
+
+        self.plain_bytes += length as u64;
+        if self.plain_bytes > self.free_bytes + EXPANSION_MAX * self.source_bytes.get() {
+            return Err(too_large_error());
+        }
         self.digest.update(&bytes);
         Ok(bytes)
     }
@@ -244,6 +309,10 @@ fn read_error(error: io::Error) -> ArchiveError {
     }
 }
 
+pub(super) fn too_large_error() -> ArchiveError {
+    ArchiveError::Damaged("it unpacks to far more than a chain can".to_owned())
+}
+
 fn corruption_error() -> ArchiveError {
     ArchiveError::Damaged("it is not what was written".to_owned())
 }
@@ -253,7 +322,7 @@ fn unpack_once<'a>(mut source: Box<dyn Read + 'a>) -> io::Result<(Vec<u8>, Box<d
     let start = read_up_to(&mut source, 4)?;
     let whole = io::Cursor::new(start.clone()).chain(source);
     Ok(match compression::is_compressed(&start) {
-        true => (start, Box::new(Decompressor::new(whole))),
+        true => (start, Box::new(Decompressor::new(whole)?)),
         false => (start, Box::new(whole)),
     })
 }
@@ -275,7 +344,7 @@ mod tests {
         let mut writer = Writer::new(StreamKind::Export, NETWORK, false);
         values.iter().for_each(|value| writer.put(value).unwrap());
         let (packed, mut plain) = (writer.finish().0, Vec::new());
-        Decompressor::new(&packed[..]).read_to_end(&mut plain).unwrap();
+        Decompressor::new(&packed[..]).unwrap().read_to_end(&mut plain).unwrap();
         // This is how `pzstd` packs an export once more.
         let skippable = [0x50, 0x2a, 0x4d, 0x18, 4, 0, 0, 0, 1, 2, 3, 4];
         let twice = [&skippable[..], &compression::compress_frame(&packed)].concat();
@@ -300,6 +369,51 @@ mod tests {
             ));
             let foreign = Reader::open(&bytes[..], StreamKind::Export, Hash([2; 32]));
             assert!(matches!(foreign, Err(ArchiveError::OtherNetwork(NETWORK))));
+        }
+    }
+
+    /// The beginning of an export that is packed twice, and holds so many values of a MiB of zeros.
+    fn zeros_packed_twice(network: Hash, count: usize) -> Vec<u8> {
+        let head = [StreamKind::Export.name().as_bytes(), &FORMAT, &network.0].concat();
+        let value = [&(1_u32 << 20).to_be_bytes()[..], &vec![0; 1 << 20]].concat();
+        let values = compression::compress_frame(&value).repeat(count);
+        compression::compress_frame(&[compression::compress_frame(&head), values].concat())
+    }
+
+    #[test]
+    fn export_of_another_network_is_not_read_to_its_end() {
+        // Whoever reads to its end finds that it is cut off.
+        let bytes = zeros_packed_twice(Hash([2; 32]), 8);
+        assert!(matches!(read(&bytes), Err(ArchiveError::OtherNetwork(_))));
+    }
+
+    #[test]
+    fn small_export_may_unpack_to_much_only_as_far_as_it_has_snapshots() {
+        let bytes = zeros_packed_twice(NETWORK, 100);
+        for (snapshot_bytes, why) in [(0, "it unpacks to far more"), (100 << 20, "it is cut off")] {
+            let mut reader = Reader::open(&bytes[..], StreamKind::Export, NETWORK).unwrap();
+            reader.expect_snapshots(snapshot_bytes);
+            let error = reader.finish().unwrap_err();
+            assert!(
+                matches!(&error, ArchiveError::Damaged(text) if text.starts_with(why)),
+                "{error:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn source_that_fails_at_any_byte_is_not_called_damaged() {
+        struct Failing;
+        impl Read for Failing {
+            fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+                Err(ErrorKind::OutOfMemory.into())
+            }
+        }
+        let bytes = Writer::new(StreamKind::Export, NETWORK, false).finish().0;
+        for length in 0..=bytes.len() {
+            let opened = Reader::open(bytes[..length].chain(Failing), StreamKind::Export, NETWORK);
+            let result = opened.and_then(|mut reader| reader.finish());
+            assert!(matches!(result, Err(ArchiveError::Io(_))), "byte {length}: {result:?}");
         }
     }
 }

@@ -37,7 +37,8 @@ impl CarriedEvidence {
     /// Moves the evidence of the file into the database, if there is such a file.
     pub(crate) fn deliver(data_dir: &Path, store: &mut Store) -> Result<(), StoreError> {
         let path = data_dir.join(FILE);
-        let CarriedEvidence(all) = json_file::read(&path).unwrap_or_default();
+        // A file that cannot be read stays for the next start.
+        let Ok(CarriedEvidence(all)) = json_file::read(&path) else { return Ok(()) };
 
         let mut batch = Batch::default();
         for evidence in &all {

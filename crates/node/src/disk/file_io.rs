@@ -40,6 +40,22 @@ pub(crate) fn is_bad_block(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::UCLEAN | Errno::BADMSG))
 }
 
+/// Whether the machine has run out of descriptors or memory. That says nothing about the file, so
+/// nobody may call it damaged or missing, or act as if it were.
+pub fn is_shortage(error: &io::Error) -> bool {
+    error.kind() == ErrorKind::OutOfMemory
+        || matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS))
+}
+
+/// For a caller that goes on without a file that it cannot read. Only a shortage stays an error,
+/// since the file may be whole, and a later attempt can read it.
+pub fn default_unless_shortage<T: Default>(result: io::Result<T>) -> io::Result<T> {
+    match result {
+        Err(error) if !is_shortage(&error) => Ok(T::default()),
+        result => result,
+    }
+}
+
 /// Reads a file that should be small. Damage can make it any size, and then the rest is left out.
 pub fn read_small(path: &Path) -> io::Result<Vec<u8>> {
     read_up_to(File::open(path)?, SMALL_FILE_BYTES_MAX)

@@ -13,18 +13,30 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 
+use super::file_io::is_shortage;
 use super::path::folder_of;
 
 /// What to do when the user who runs something may not use a file of the node.
 pub const ACTION: &str = "run this as the user of the node, such as `sudo -u hypernode hypernode …`; if some of its files belong to \
                           another user, give them back: `sudo chown -R hypernode: DIRECTORY`";
 
-/// The exit code for an I/O error: 77 if permission was denied, and 74 otherwise.
+/// What to do when the machine has run out of descriptors or memory.
+pub const SHORTAGE_ACTION: &str =
+    "the machine is short of memory or of open files: stop what else runs on it, and try again";
+
+/// The exit code for an I/O error: 77 if permission was denied, 75 for a shortage, and 74 otherwise.
 pub fn exit_code(error: &io::Error) -> u8 {
-    if is_denied(error) { 77 } else { 74 }
+    if is_denied(error) {
+        77
+    } else if is_shortage(error) {
+        75
+    } else {
+        74
+    }
 }
 
-/// Advice for a denied permission, or a full or read-only disk. Other errors get `otherwise`.
+/// Advice for a denied permission, a shortage, or a full or read-only disk. Other errors get
+/// `otherwise`.
 pub fn action(error: &io::Error, otherwise: &'static str) -> &'static str {
     match error.kind() {
         ErrorKind::PermissionDenied => ACTION,
@@ -32,6 +44,7 @@ pub fn action(error: &io::Error, otherwise: &'static str) -> &'static str {
         ErrorKind::ReadOnlyFilesystem => {
             "check the disk: `sudo dmesg` says why it is read-only. If it is not, this service needs the directory in ReadWritePaths"
         }
+        _ if is_shortage(error) => SHORTAGE_ACTION,
         _ => otherwise,
     }
 }

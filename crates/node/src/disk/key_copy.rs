@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use hypernode_core::types::key::SecretKey;
 
-use super::file_io::{read_small, read_with_metadata};
+use super::file_io::{default_unless_shortage, read_small, read_with_metadata};
 use super::small_file::SecondCopy;
 use super::{directory, stored_text};
 use crate::settings::Settings;
@@ -59,28 +59,32 @@ impl KeyFiles {
     }
 
     /// The key in the copy, and how the key file compares with it. `None` without an intact copy.
-    pub fn read_copy(&self) -> Option<(SecretKey, KeyFileState)> {
-        let (text, is_same_file) = match self.second_copy() {
+    /// Only a shortage is an error.
+    pub fn read_copy(&self) -> io::Result<Option<(SecretKey, KeyFileState)>> {
+        let (text, is_same_file) = match self.second_copy()? {
             SecondCopy::Valid { text, .. } => (text, true),
             SecondCopy::Void { text } => (text, false),
-            SecondCopy::Damaged | SecondCopy::Missing => return None,
+            SecondCopy::Damaged | SecondCopy::Missing => return Ok(None),
         };
-        let key = SecretKey::from_pem(&String::from_utf8(text).ok()?).ok()?;
-        let state = match self.compare(&key) {
+        let Some(key) = parse(text) else { return Ok(None) };
+        let state = match self.compare(&key)? {
             KeyFileState::Damaged if !is_same_file => KeyFileState::Gone,
             state => state,
         };
-        Some((key, state))
+        Ok(Some((key, state)))
     }
 
     /// Makes both files hold the key with which a node runs, as far as it may. Returns true if it
     /// rewrites the key file.
     pub(crate) fn maintain(&self, key: &SecretKey) -> io::Result<bool> {
-        let copied = self.read_copy().filter(|(it, _)| it.public() == key.public());
+        let copied = self.read_copy()?.filter(|(it, _)| it.public() == key.public());
         let has_copy = copied.is_some();
-        let state = copied.map_or_else(|| self.compare(key), |(_, state)| state);
+        let state = match copied {
+            Some((_, state)) => state,
+            None => self.compare(key)?,
+        };
         let is_intact = matches!(state, KeyFileState::Intact | KeyFileState::Exposed);
-        if !has_copy || is_intact && !self.second_copy().is_up_to_date(key.to_pem().as_bytes()) {
+        if !has_copy || is_intact && !self.second_copy()?.is_up_to_date(key.to_pem().as_bytes()) {
             self.write_copy(key, state)?;
         }
         if state != KeyFileState::Damaged {
@@ -94,17 +98,20 @@ impl KeyFiles {
         Ok(true)
     }
 
-    pub(crate) fn compare(&self, key: &SecretKey) -> KeyFileState {
-        let Ok(Some((bytes, metadata))) = read_with_metadata(&self.key) else {
-            return KeyFileState::Gone;
+    pub(crate) fn compare(&self, key: &SecretKey) -> io::Result<KeyFileState> {
+        let Some((bytes, metadata)) = default_unless_shortage(read_with_metadata(&self.key))?
+        else {
+            return Ok(KeyFileState::Gone);
         };
-        let Some(found) = parse(bytes) else { return KeyFileState::Damaged };
-        match found.to_pem().bytes().zip(key.to_pem().bytes()).filter(|(a, b)| a != b).count() {
+        let Some(found) = parse(bytes) else { return Ok(KeyFileState::Damaged) };
+        let flipped =
+            found.to_pem().bytes().zip(key.to_pem().bytes()).filter(|(a, b)| a != b).count();
+        Ok(match flipped {
             0 if metadata.mode() & 0o077 == 0 => KeyFileState::Intact,
             0 => KeyFileState::Exposed,
             1..=FLIPPED_CHARACTERS_MAX => KeyFileState::Damaged,
             _ => KeyFileState::Gone,
-        }
+        })
     }
 
     /// A key that its owner keeps on another disk, such as a stick, is not copied from there.
@@ -113,7 +120,7 @@ impl KeyFiles {
         device(&self.key) == device(&self.sign_dir)
     }
 
-    fn second_copy(&self) -> SecondCopy {
+    fn second_copy(&self) -> io::Result<SecondCopy> {
         SecondCopy::read(&self.sign_dir.join(FILE), fs::metadata(&self.key).ok().as_ref())
     }
 
@@ -161,7 +168,7 @@ mod tests {
                     fs::write(files.sign_dir.join(FILE), "").unwrap();
                 }
                 files.maintain(key).unwrap();
-                let (copied, state) = files.read_copy().unwrap();
+                let (copied, state) = files.read_copy().unwrap().unwrap();
                 assert_eq!((copied.public(), state), (key.public(), KeyFileState::Intact), "{bit}");
             }
         });
@@ -178,7 +185,7 @@ mod tests {
             with_files(|files, key| {
                 change(files);
                 assert!(!files.maintain(key).unwrap());
-                assert_eq!(files.read_copy().unwrap().1, KeyFileState::Gone);
+                assert_eq!(files.read_copy().unwrap().unwrap().1, KeyFileState::Gone);
             });
         }
     }

@@ -170,6 +170,8 @@ fn to_fault(error: rusqlite::Error) -> LedgerFault {
         Some(ErrorCode::CannotOpen | ErrorCode::PermissionDenied | ErrorCode::ReadOnly) => {
             LedgerFault::Missing(error.to_string())
         }
+        // The file could not be read, which says nothing about its content.
+        Some(ErrorCode::OutOfMemory) => LedgerFault::Missing(error.to_string()),
         Some(ErrorCode::TooBig) => LedgerFault::Damaged(format!(
             "an address, an amount or a hash in it has more than {} KiB",
             access::ROW_BYTES_MAX / 1024

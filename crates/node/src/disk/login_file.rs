@@ -10,6 +10,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::hash::Hash;
 use serde::{Deserialize, Serialize};
 
+use super::file_io::default_unless_shortage;
 use super::json_file;
 use super::restore_file::LastBackup;
 use super::small_file::{Damage, SmallFile};
@@ -53,13 +54,15 @@ impl LoginFile {
     /// Lets the next visitor from the home network set the password, for an hour. The present
     /// password works until then. A damaged file is replaced.
     pub fn open_claim(&self) -> io::Result<()> {
-        self.write(&LoginRecord { claim_ms_left: CLAIM_MS, ..self.read().unwrap_or_default() })
+        let record = default_unless_shortage(self.read())?;
+        self.write(&LoginRecord { claim_ms_left: CLAIM_MS, ..record })
     }
 
     /// Lets whoever has the token with this digest set the password, once. The present password
     /// works until then. A damaged file is replaced.
     pub fn reserve_claim(&self, token: Hash) -> io::Result<()> {
-        self.write(&LoginRecord { claim_token: Some(token), ..self.read().unwrap_or_default() })
+        let record = default_unless_shortage(self.read())?;
+        self.write(&LoginRecord { claim_token: Some(token), ..record })
     }
 
     /// Whether a password was ever set, or a claim opened. A bad card can lose this file, so any

@@ -81,10 +81,10 @@ impl<'a> SmallFile<'a> {
     /// result is the same then, and the next read tries again.
     pub fn read<T>(self, parse: impl Fn(&[u8]) -> Option<T>) -> io::Result<Contents<T>> {
         let Some((bytes, metadata)) = read_with_metadata(self.path)? else {
-            return Ok(self.read_missing(parse));
+            return self.read_missing(parse);
         };
 
-        let copy = SecondCopy::read(&self.copy_path(), Some(&metadata));
+        let copy = SecondCopy::read(&self.copy_path(), Some(&metadata))?;
         let is_intact = match (checksum::verify(&bytes), &copy) {
             // An editor has saved a new file, and has left the old checksum in it.
             (Some(false), SecondCopy::Void { .. }) => true,
@@ -129,10 +129,10 @@ impl<'a> SmallFile<'a> {
     }
 
     /// What the copy holds, even if the original has been replaced since.
-    pub(crate) fn read_copy<T>(self, parse: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
-        match SecondCopy::read(&self.copy_path(), None) {
-            SecondCopy::Valid { text, .. } | SecondCopy::Void { text } => parse(&text),
-            SecondCopy::Damaged | SecondCopy::Missing => None,
+    pub(crate) fn read_copy<T>(self, parse: impl Fn(&[u8]) -> Option<T>) -> io::Result<Option<T>> {
+        match SecondCopy::read(&self.copy_path(), None)? {
+            SecondCopy::Valid { text, .. } | SecondCopy::Void { text } => Ok(parse(&text)),
+            SecondCopy::Damaged | SecondCopy::Missing => Ok(None),
         }
     }
 
@@ -172,7 +172,8 @@ impl<'a> SmallFile<'a> {
 
     /// Whether the file was written by us, as its copy proves even if the file is damaged.
     pub fn has_valid_copy(self) -> bool {
-        let copy = fs::metadata(self.path).map(|it| SecondCopy::read(&self.copy_path(), Some(&it)));
+        let copy = fs::metadata(self.path)
+            .and_then(|file| SecondCopy::read(&self.copy_path(), Some(&file)));
         matches!(copy, Ok(SecondCopy::Valid { .. }))
     }
 
@@ -180,11 +181,11 @@ impl<'a> SmallFile<'a> {
         add_extension(self.path, COPY_EXTENSION)
     }
 
-    fn read_missing<T>(self, parse: impl Fn(&[u8]) -> Option<T>) -> Contents<T> {
-        let restored = match SecondCopy::read(&self.copy_path(), None) {
-            SecondCopy::Missing => return Contents::Missing,
+    fn read_missing<T>(self, parse: impl Fn(&[u8]) -> Option<T>) -> io::Result<Contents<T>> {
+        let restored = match SecondCopy::read(&self.copy_path(), None)? {
+            SecondCopy::Missing => return Ok(Contents::Missing),
             // Another process has just written both files.
-            _ if self.path.exists() => return Contents::Missing,
+            _ if self.path.exists() => return Ok(Contents::Missing),
             SecondCopy::Valid { text, .. } if self.is_restored_if_missing => {
                 parse(&text).map(|value| (value, text))
             }
@@ -193,10 +194,10 @@ impl<'a> SmallFile<'a> {
         let Some((value, text)) = restored else {
             log::warn!("{} has vanished", self.path.display());
             let _ = rename_as_remains(&self.copy_path(), &Damage::Lost.remains_of(self.path));
-            return Contents::Missing;
+            return Ok(Contents::Missing);
         };
         let _ = self.keep_damaged(&[]).and_then(|()| self.write_both(&text));
-        Contents::Valid(value)
+        Ok(Contents::Valid(value))
     }
 
     fn write_both(self, bytes: &[u8]) -> io::Result<()> {

@@ -58,7 +58,7 @@ impl WayBack {
     pub fn read(data_dir: &Path, network: &Network) -> io::Result<WayBack> {
         let (path, network) = (data_dir.join(FILE), network.id());
         // An older file that somebody has put back outranks its copy, and reading it renews the copy.
-        let copy = SmallFile::at(&path).read_copy(json_file::parse::<WayBack>);
+        let copy = SmallFile::at(&path).read_copy(json_file::parse::<WayBack>)?;
         let mut found = json_file::read_or_restore::<WayBack>(&path)?;
         if found.network != network {
             found = WayBack { network, ..WayBack::default() };

@@ -12,6 +12,7 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::sign::{ProtectionState, SignState, UnprovenReason};
 
 use super::error::RunError;
+use crate::disk::file_io::default_unless_shortage;
 use crate::disk::lmdb::Store;
 use crate::disk::restore_file::PendingRestore;
 use crate::disk::sign_state_mirror;
@@ -59,7 +60,8 @@ pub(super) fn wait_if_all_is_lost(
 ) -> Result<(), RunError> {
     // The node has not adopted the seals of an unfinished round again yet, so ask its database.
     let has_chain = matches!(engine.read(tables::last_seal), Ok(Ok(Some(_))));
-    let before = PendingRestore::read(data_dir).unwrap_or_default();
+    let before =
+        default_unless_shortage(PendingRestore::read(data_dir)).map_err(RunError::System)?;
     let mut pending = before.clone();
 
     if is_all_lost(signed.protection, signed.vote.is_some() || has_chain, way_back.has_had_chain())

@@ -4,13 +4,14 @@ use std::path::{Path, PathBuf};
 
 use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
-use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_units::date::format_day;
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use rustix::system::sysinfo;
 
 use super::{debian_updates, payouts};
+use crate::disk::file_io::is_shortage;
 use crate::disk::file_permissions;
 use crate::disk::key_file::{self, KeyError};
 use crate::disk::publishers::TRUSTED_FILE;
@@ -37,6 +38,8 @@ pub struct MachineHealth {
     key: PathBuf,
     public_key: PublicKey,
     problems: Vec<Reason>,
+    /// What was wrong with the node's files when the key could last be read.
+    file_problem: Option<Reason>,
     next_check_at: Monotonic,
 }
 
@@ -48,6 +51,7 @@ impl MachineHealth {
             key: settings.key.clone(),
             public_key,
             problems: Vec::new(),
+            file_problem: None,
             next_check_at: Monotonic(0),
         }
     }
@@ -58,10 +62,19 @@ impl MachineHealth {
             self.next_check_at = now.mono.plus(CHECK_INTERVAL_MS);
             self.problems = find_hardware_problems(Some(&self.data_dir));
             self.problems.extend(find_system_problems(updater_dir, now.wall));
-            let dirs = [&*self.data_dir, &self.data_dir.join("chain"), &self.sign_dir];
-            self.problems.extend(find_file_problem(&self.key, self.public_key, &dirs));
+            self.note_key(key_file::read_key(&self.key));
+            self.problems.extend(self.file_problem.clone());
         }
         &self.problems
+    }
+
+    /// A shortage says nothing about the files, so the last finding stands.
+    fn note_key(&mut self, key: Result<SecretKey, KeyError>) {
+        if matches!(&key, Err(KeyError::Io { error, .. }) if is_shortage(error)) {
+            return;
+        }
+        let dirs = [&*self.data_dir, &self.data_dir.join("chain"), &self.sign_dir];
+        self.file_problem = find_file_problem(key, self.public_key, &dirs);
     }
 }
 
@@ -84,12 +97,16 @@ pub fn find_hardware_problems(data_dir: Option<&Path>) -> Vec<Reason> {
 }
 
 /// What would keep the node from starting again. It has its files open, so it runs on for now.
-fn find_file_problem(key: &Path, own: PublicKey, dirs: &[&Path]) -> Option<Reason> {
+fn find_file_problem(
+    key: Result<SecretKey, KeyError>,
+    own: PublicKey,
+    dirs: &[&Path],
+) -> Option<Reason> {
     let is_unusable = |dir: &&Path| {
         access(*dir, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK) == Err(Errno::ACCESS)
             || file_permissions::stranger(dir).is_some()
     };
-    let text = match key_file::read_key(key) {
+    let text = match key {
         Err(KeyError::Wide { .. }) => "other users have access to the node's key",
         Err(KeyError::Io { error, .. }) if file_permissions::is_denied(&error) => {
             "the node may no longer read its key"
@@ -189,7 +206,9 @@ mod tests {
             fs::write(&path, text).unwrap();
             fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
             assert_eq!(
-                find_file_problem(&path, own.public(), &[dir.path()]).map(|it| it.code).as_deref(),
+                find_file_problem(key_file::read_key(&path), own.public(), &[dir.path()])
+                    .map(|it| it.code)
+                    .as_deref(),
                 code
             );
         }
@@ -231,5 +250,29 @@ mod tests {
         assert!(!is_expiring(69));
         assert!(is_expiring(70) && is_expiring(99));
         assert!(!is_expiring(100), "the updater then reports a dead end");
+    }
+
+    #[test]
+    fn shortage_neither_blames_the_key_nor_clears_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("key.pem");
+        let mut health = MachineHealth {
+            data_dir: dir.path().to_owned(),
+            sign_dir: dir.path().to_owned(),
+            key: path.clone(),
+            public_key: PublicKey([1; 32]),
+            problems: Vec::new(),
+            file_problem: None,
+            next_check_at: Monotonic(0),
+        };
+        let failed = |errno: Errno| Err(KeyError::Io { path: path.clone(), error: errno.into() });
+
+        for errno in [Errno::MFILE, Errno::NFILE, Errno::NOMEM] {
+            health.note_key(failed(errno));
+            assert!(health.file_problem.is_none(), "{errno}");
+        }
+        health.note_key(failed(Errno::IO));
+        health.note_key(failed(Errno::MFILE));
+        assert_eq!(health.file_problem.unwrap().code, "key_damaged");
     }
 }

@@ -40,6 +40,7 @@ pub(crate) mod absence_causes;
 pub mod access;
 pub mod answer;
 pub mod app;
+pub mod body;
 mod chain;
 pub mod change_state;
 mod cold_key;
@@ -101,7 +102,7 @@ pub use writing::QUOTA_WAIT_MS_MAX;
 /// times: as bytes, as text and as records.
 pub const MEMORY_BYTES: usize = 2
     * (CONNECTIONS_MAX * (HEAD_BYTES_MAX + BODY_BYTES_MAX) + UNREAD_BYTES_MAX)
-    + 3 * service::CONCURRENT_LONG_BODIES_MAX * exchange::LONG_BODY_BYTES_MAX
+    + 3 * service::places::CONCURRENT_LONG_BODIES_MAX * exchange::LONG_BODY_BYTES_MAX
     + stream::ALL_STREAMS_MEMORY_BYTES
     + service::sealed_answers::READ_AHEAD_BYTES_MAX
     + hypernode_core::coin::registry::leavers::DEPARTURES_BYTES
@@ -119,6 +120,8 @@ const CONNECTIONS_MAX: usize = 32;
 const UNREAD_BYTES_MAX: usize = super::client::ANSWER_BYTES_MAX;
 /// The size of the kernel's send buffer for each client of the port.
 const SEND_BUFFER_BYTES: usize = 64 * 1024;
+/// How long a client of the port may leave our bytes unacknowledged.
+const UNACKNOWLEDGED_MS_MAX: u32 = 60_000;
 
 /// A client's request to the core, with the channel for the answer. If the driver drops it without
 /// an answer, the storage has failed.
@@ -217,6 +220,9 @@ impl Api {
             // megabytes.
             let _ = stream.set_nodelay(true);
             let _ = sockopt::set_socket_send_buffer_size(&stream, SEND_BUFFER_BYTES);
+            // Otherwise a client that has vanished from the wifi keeps its stream for a quarter of an
+            // hour.
+            let _ = sockopt::set_tcp_user_timeout(&stream, UNACKNOWLEDGED_MS_MAX);
             let own = stream.local_addr().map_or(port.at.ip, |own| own.ip());
             let via = Listener::Port { port: Rc::clone(&port), client: client.ip(), own };
             Ok(((stream, via), client_id(client.ip())))
@@ -270,6 +276,8 @@ impl Api {
         }
 
         self.next_check = period_end(now, self.pace.tick_ms);
+        // After a failure, the next check tries again.
+        let _ = self.service.handle.settings.read_if_unread(&self.service.handle.context);
         members::forget_old_wish_to_leave(&self.service.handle);
         if now >= self.next_health_check {
             self.next_health_check = period_end(now, self.pace.health_ms);

@@ -21,7 +21,7 @@ use hypernode_base::text::output::print_stderr;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::SecretKey;
 use hypernode_node::disk::draft::Draft;
-use hypernode_node::disk::file_io::{if_found, read_small};
+use hypernode_node::disk::file_io::{default_unless_shortage, if_found, read_small};
 use hypernode_node::disk::settings::{self, SettingsFile};
 use hypernode_node::disk::small_file::{COPY_EXTENSION, SmallFile};
 use hypernode_node::disk::{
@@ -205,7 +205,7 @@ fn new_configuration(
     match plan {
         Plan::ReplaceKey => return Ok(vec![(layers.key(), read_new_key(next)?)]),
         Plan::RestoreConfiguration | Plan::RevertConfiguration => {
-            let mut files = LastGood::read(&config).changed_files(&config);
+            let mut files = LastGood::read(&config)?.changed_files(&config);
             files.retain(|it| it.change == Change::Damaged || plan == Plan::RevertConfiguration);
             return Ok(files.into_iter().map(|it| (it.path, it.good_text)).collect());
         }
@@ -302,9 +302,11 @@ fn replace_data(layers: &Layers, next: &NextFolder, number: u32) -> Result<(), F
         write_private(&next.join(MOVED_MARKER_FILE), b"")?;
     }
     move_all(KEY_DATA, &next.join("sign"), &sign_dir)?;
-    let [old, chosen] = [&data_dir, &next.join(DATA_DIR_NAME)]
-        .map(|dir| SettingsFile::in_dir(dir).read().unwrap_or_default());
-    let written = SettingsFile::in_dir(&data_dir).write(&old.for_new_network(chosen));
+    let [old, chosen] = [&data_dir, &next.join(DATA_DIR_NAME)].map(|dir| {
+        let settings = default_unless_shortage(SettingsFile::in_dir(dir).read());
+        settings.map_err(|error| read_failure(dir, &error))
+    });
+    let written = SettingsFile::in_dir(&data_dir).write(&old?.for_new_network(chosen?));
     written.map_err(|error| file::write_failure(&data_dir, &error))
 }
 

@@ -71,13 +71,15 @@ pub(crate) struct ChangedFile {
 }
 
 impl LastGood {
-    /// Reads the copy that belongs to the main configuration file `config`.
-    pub(crate) fn read(config: &Path) -> LastGood {
+    /// Reads the copy that belongs to the main configuration file `config`. Only a shortage is a
+    /// failure.
+    pub(crate) fn read(config: &Path) -> Result<LastGood, Failure> {
+        let [first, second] = LastGood::paths(config);
         // If the two differ, the older one could lack a setting that guards the node.
-        match LastGood::paths(config).map(|it| LastGood::read_file(&it)) {
+        Ok(match [LastGood::read_file(&first)?, LastGood::read_file(&second)?] {
             [Some(first), Some(second)] if second.last_edit() > first.last_edit() => second,
             [first, second] => first.or(second).unwrap_or_default(),
-        }
+        })
     }
 
     fn last_edit(&self) -> Option<(i64, i64)> {
@@ -107,11 +109,12 @@ impl LastGood {
             copy.configuration.insert(name.to_string(), read(&name, path)?);
         }
         let bytes = serde_json::to_vec(&(copy.checksum(), &copy)).expect("it is plain data");
-        let is_outdated = |path: &&PathBuf| LastGood::read_file(path).as_ref() != Some(&copy);
-        LastGood::paths(config)
-            .iter()
-            .filter(is_outdated)
-            .try_for_each(|it| write_private(it, &bytes))
+        for path in LastGood::paths(config) {
+            if LastGood::read_file(&path)?.as_ref() != Some(&copy) {
+                write_private(&path, &bytes)?;
+            }
+        }
+        Ok(())
     }
 
     /// The configuration files that differ from their copies. A new drop-in is not among them.
@@ -128,8 +131,15 @@ impl LastGood {
         find_change(&layers.network_file()?, self.network.as_ref()?, self.stamps.get(NETWORK_STAMP))
     }
 
-    fn read_file(path: &Path) -> Option<LastGood> {
-        let text = file::read(path, FILE_BYTES_MAX, "copy").ok()?;
+    fn read_file(path: &Path) -> Result<Option<LastGood>, Failure> {
+        match file::read(path, FILE_BYTES_MAX, "copy") {
+            Ok(text) => Ok(LastGood::parse(&text)),
+            Err(failure) if failure.exit() == Exit::Later => Err(failure),
+            Err(_) => Ok(None),
+        }
+    }
+
+    fn parse(text: &str) -> Option<LastGood> {
         let (checksum, copy) = serde_json::from_slice::<(Hash, LastGood)>(text.as_bytes()).ok()?;
         (checksum == copy.checksum()).then_some(copy)
     }
@@ -153,7 +163,8 @@ impl Stamp {
 
 impl Change {
     /// Compares what reading a file has given with its `good` text. `is_untouched` says that it has
-    /// the inode and the time of its copy. `None` if it has that text, or if we may not read it.
+    /// the inode and the time of its copy. `None` if it has that text, or if a lack of
+    /// permission or a shortage keeps us from reading it.
     pub(crate) fn between(
         good: &str,
         found: &Result<String, Failure>,
@@ -161,7 +172,7 @@ impl Change {
     ) -> Option<Change> {
         match found {
             Ok(text) if text == good => None,
-            Err(failure) if failure.exit() == Exit::Permission => None,
+            Err(failure) if matches!(failure.exit(), Exit::Permission | Exit::Later) => None,
             Err(failure) if failure.exit() == Exit::Missing => Some(Change::Cut),
             _ if is_untouched => Some(Change::Damaged),
             Ok(text) if is_mere_beginning(text, good) => Some(Change::Cut),

@@ -154,7 +154,7 @@ pub(crate) fn plan_configuration(
     config: &Path,
     is_only_damage: bool,
 ) -> Result<(), Failure> {
-    let changed = LastGood::read(config).changed_files(config);
+    let changed = LastGood::read(config)?.changed_files(config);
     let named = changed.iter().filter_map(|it| Some((&*it.path, it.path.file_name()?.to_str()?)));
     let plan = if is_only_damage { Plan::RestoreConfiguration } else { Plan::RevertConfiguration };
     begin(layers, &Vec::from_iter(named))?.write_plan(plan)

@@ -103,7 +103,6 @@ fn mistake_is_named_with_its_section_and_what_is_due() {
         ),
         ("[locale]\ntimezone = \"UTC\"\njoin = \"hn1abc\"", "[locale] unknown field \"join\""),
         ("[wlan]\nssid = 1234\npassword = 12345678", "[wlan] password: a text has to be in quotes"),
-        ("[wlan]\nssid = \"home\"\npassword = 'secret\"#1'", "[wlan] password: one with both"),
         (
             "[ssh]\nauthorized_keys = [\"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEh8JcWqQ2Zr19VHPZkYRUw230MBAmurN0+jg6PBVroU\"]",
             "[ssh] there is nobody to log in: add [user] name",

@@ -7,6 +7,7 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::is_name;
+use hypernode_core::types::toml_size;
 use hypernode_node::disk::backup_file::Backup;
 use hypernode_node::settings::contact::parse_contact;
 use hypernode_node::settings::saved::SavedSettings;
@@ -110,6 +111,7 @@ impl Wish {
 
     /// Reads and validates such a file.
     pub(crate) fn from_toml(text: &str) -> Option<Wish> {
+        toml_size::check(text).ok()?;
         toml::from_str::<Wish>(text).ok()?.validated().ok()
     }
 

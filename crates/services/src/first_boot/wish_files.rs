@@ -5,12 +5,13 @@
 //! validates the text again, and never repeats a text that it refuses.
 
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use hypernode_base::failure::Failure;
 use hypernode_base::input::file;
 use hypernode_node::disk::directory;
+use hypernode_node::disk::file_io::default_unless_shortage;
 use rustix::fs::{Mode, OFlags};
 use serde::{Deserialize, Serialize};
 
@@ -84,7 +85,10 @@ impl WishFiles {
         if !self.has_wish() {
             return Ok(());
         }
-        let text = self.read(WISH_FILE);
+        let text =
+            default_unless_shortage(self.try_read(WISH_FILE).map(Some)).map_err(|error| {
+                file::io_failure("file", format!("{WISH_FILE} cannot be read"), &error)
+            })?;
         if let Some(wish) = text.as_deref().and_then(Wish::from_toml) {
             directory::make(directory::folder_of(pending))
                 .map_err(|error| file::write_failure(pending, &error))?;
@@ -102,12 +106,14 @@ impl WishFiles {
     }
 
     fn read(&self, name: &str) -> Option<String> {
+        self.try_read(name).ok()
+    }
+
+    fn try_read(&self, name: &str) -> io::Result<String> {
         // Opening a named pipe must not block.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let file =
-            File::from(rustix::fs::open(self.data_dir.join(name), flags, Mode::empty()).ok()?);
-        let mut text = String::new();
-        file.take(WISH_BYTES_MAX).read_to_string(&mut text).ok().map(|_| text)
+        let file = File::from(rustix::fs::open(self.data_dir.join(name), flags, Mode::empty())?);
+        io::read_to_string(file.take(WISH_BYTES_MAX))
     }
 }
 

@@ -1,7 +1,9 @@
 //! The section `[wlan]`: turns the name and the password of a wifi into the file of wpa_supplicant.
 
 use hypernode_core::types::hex;
+use pbkdf2::pbkdf2_hmac_array;
 use serde::Deserialize;
+use sha1::Sha1;
 
 use super::change::SystemChange;
 
@@ -52,11 +54,14 @@ impl Wlan {
             (Some(name), None) => hex::encode(name.as_bytes()),
             (None, None) => return Err("ssid is missing: the name of the wifi".to_owned()),
         };
-        if !(2..=64).contains(&ssid.len()) || ssid.len() % 2 > 0 || !is_hex(&ssid) {
+        let Some(name) = hex::decode(&ssid.to_ascii_lowercase())
+            .ok()
+            .filter(|name| (1..=32).contains(&name.len()))
+        else {
             return Err("ssid: the name of a wifi has 1 to 32 characters".to_owned());
-        }
+        };
         let country = parse_country_code(self.country.as_deref().unwrap_or("00"))?;
-        let (hidden, key) = (u8::from(self.hidden), self.auth_config_lines()?);
+        let (hidden, key) = (u8::from(self.hidden), self.auth_config_lines(&name)?);
         let text = format!(
             "country={country}\nnetwork={{\n  ssid={ssid}\n  scan_ssid={hidden}\n  {key}\n}}\n"
         );
@@ -70,7 +75,7 @@ impl Wlan {
     }
 
     /// The authentication lines for wpa_supplicant's configuration.
-    fn auth_config_lines(&self) -> Result<String, String> {
+    fn auth_config_lines(&self, ssid: &[u8]) -> Result<String, String> {
         let password = self.password.as_deref().filter(|password| !password.is_empty());
         let Some(password) = password else {
             return match self.key_mgmt {
@@ -85,29 +90,38 @@ impl Wlan {
         if self.password_encrypted && self.key_mgmt == KeyManagement::Sae {
             return Err("password: WPA3 needs the password itself, not an encrypted one".to_owned());
         }
-        if self.password_encrypted {
-            let is_right = password.len() == 64 && is_hex(password);
-            let wrong = || "password: an encrypted one has 64 digits".to_owned();
-            return is_right.then(|| format!("psk={password}")).ok_or_else(wrong);
+        // Imager lets people type the key itself, and does not mark it as encrypted.
+        let is_key = password.len() == 64 && is_hex(password);
+        if self.password_encrypted && !is_key {
+            return Err("password: an encrypted one has 64 digits".to_owned());
         }
-
-        if !(8..=63).contains(&password.len()) || password.contains(char::is_control) {
-            return Err("password: that of a wifi has 8 to 63 characters".to_owned());
+        let is_passphrase =
+            (8..=63).contains(&password.len()) && !password.contains(char::is_control);
+        if !is_key && !is_passphrase {
+            return Err(
+                "password: that of a wifi has 8 to 63 characters, or is a key of 64 digits"
+                    .to_owned(),
+            );
         }
         if self.key_mgmt == KeyManagement::Sae {
             let password = hex::encode(password.as_bytes());
             return Ok(format!("key_mgmt=SAE\n  ieee80211w=2\n  sae_password={password}"));
         }
 
-        // In the file of wpa_supplicant the quote would end the password, and the rest would be a
-        // comment.
-        if password.contains('"') && password.contains('#') {
-            return Err("password: one with both \" and # has to be given as the 64 digits that \
-                        wpa_passphrase prints, with password_encrypted = true"
-                .to_owned());
+        if is_key {
+            return Ok(format!("psk={password}"));
+        }
+        // In the file of wpa_supplicant a quote may end the password, and the rest be a comment.
+        if password.contains('"') {
+            return Ok(format!("psk={}", derive_key(password, ssid)));
         }
         Ok(format!("psk=\"{password}\""))
     }
+}
+
+/// The key that `wpa_passphrase` prints (IEEE 802.11, annex J.4).
+fn derive_key(password: &str, ssid: &[u8]) -> String {
+    hex::encode(&pbkdf2_hmac_array::<Sha1, 32>(password.as_bytes(), ssid, 4096))
 }
 
 /// The code of a country. With one that does not exist, the wifi would lack channels.
@@ -126,4 +140,29 @@ fn parse_country_code(typed: &str) -> Result<String, String> {
 
 fn is_hex(text: &str) -> bool {
     text.bytes().all(|letter| letter.is_ascii_hexdigit())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn auth_lines(section: &str) -> Result<String, String> {
+        toml::from_str::<Wlan>(section).unwrap().auth_config_lines(b"home")
+    }
+
+    #[test]
+    fn password_with_a_quote_becomes_its_key() {
+        // The key is that of Python's `hashlib.pbkdf2_hmac`.
+        let expected = "psk=e8420bbcb7520b25ec7354f10b1018e9661f3873b573e8ebf39ade5853bc792b";
+        assert_eq!(auth_lines(r#"password = 'k7"Qp#2vLx'"#).unwrap(), expected);
+    }
+
+    #[test]
+    fn typed_key_is_taken_as_it_is_and_under_wpa3_as_a_password() {
+        let key = "0123456789abcdeF".repeat(4);
+        assert_eq!(auth_lines(&format!("password = '{key}'")).unwrap(), format!("psk={key}"));
+        let wpa3 = auth_lines(&format!("password = '{key}'\nkey_mgmt = 'sae'")).unwrap();
+        assert!(wpa3.ends_with(&format!("sae_password={}", hex::encode(key.as_bytes()))));
+        assert!(auth_lines(&format!("password = '{}'", "x".repeat(64))).is_err());
+    }
 }

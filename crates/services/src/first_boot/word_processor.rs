@@ -5,6 +5,9 @@ use hypernode_base::input::stored_toml::has_open_quote;
 use hypernode_node::disk::toml_error::CURLY_QUOTES;
 use toml::de::DeTable;
 
+/// The line is read again for each piece. No mail breaks a join line into so many.
+const JOINED_LINES_MAX: usize = 1_000;
+
 /// Repairs curly quotes around a value, and line breaks in an invitation or a join line. Lines keep
 /// their numbers.
 pub(super) fn repair(text: &str) -> String {
@@ -18,6 +21,9 @@ pub(super) fn repair(text: &str) -> String {
             ["hn1", "hnet1"].iter().any(|it| line.to_ascii_lowercase().contains(it))
                 && line.trim_start().starts_with("join");
         while is_invitation && (has_open_quote(&line) || line.matches(CURLY_QUOTES).count() == 1) {
+            if joined == JOINED_LINES_MAX {
+                break;
+            }
             let Some(next) = rest.next_if(|next| !next.contains(['=', '[', '#'])) else { break };
             (line, joined) = (with_straight_quotes(&(line + next.trim())), joined + 1);
         }

@@ -10,6 +10,7 @@ use hypernode_base::exit::Exit;
 use hypernode_base::failure::Failure;
 use hypernode_base::input::{file, network_file};
 use hypernode_core::types::network::Network;
+use hypernode_core::types::toml_size;
 use serde::Deserialize;
 use toml::{Table, Value};
 
@@ -102,6 +103,7 @@ impl OldNetwork {
             Failure::new(Exit::Configuration, "network", message)
                 .action("take the file of another founder; nothing has been changed")
         };
+        toml_size::check(&text).map_err(|error| wrong(&error.to_string()))?;
         let old: OldNetworkFile = toml::from_str(&text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             wrong(&format!("line {}: {}", before.matches('\n').count() + 1, error.message()))

@@ -1,9 +1,12 @@
 //! Makes a backup of a node that cannot start, and takes a damaged file from one.
 
+use std::io;
+
 use hypernode_base::failure::Failure;
 use hypernode_base::input::secret;
 use hypernode_core::types::network::Network;
 use hypernode_node::disk::backup_file::{Backup, BackupError};
+use hypernode_node::disk::file_io::default_unless_shortage;
 use hypernode_node::disk::payout_file;
 use hypernode_node::disk::restore_file::PendingRestore;
 use hypernode_node::disk::settings::SettingsFile;
@@ -12,7 +15,7 @@ use hypernode_node::host::clock::SystemClock;
 use hypernode_node::http::api::ApiError;
 use hypernode_rewards::book::PayoutBook;
 
-use super::board::Board;
+use super::board::{Board, shortage};
 use super::trouble::Damage;
 use crate::change::repair;
 use crate::setup::restore::{BackupSummary, refuse};
@@ -22,10 +25,10 @@ use crate::setup::restore::{BackupSummary, refuse};
 pub(super) fn gather(board: &Board<'_>) -> Result<Backup, Failure> {
     let (key, network) = (board.own_key()?, board.own_network()?);
     let data_dir = board.layers().data_dir();
-    let way_back = WayBack::read(&data_dir, &network).unwrap_or_default();
-    let pending = PendingRestore::read(&data_dir).unwrap_or_default();
+    let way_back = if_readable(WayBack::read(&data_dir, &network))?;
+    let pending = if_readable(PendingRestore::read(&data_dir))?;
     let configured = board.layers().valid_settings(network.clone())?;
-    let saved = SettingsFile::in_dir(&data_dir).read().unwrap_or_default();
+    let saved = if_readable(SettingsFile::in_dir(&data_dir).read())?;
 
     Ok(Backup {
         made_at: SystemClock::start().now().wall,
@@ -34,7 +37,7 @@ pub(super) fn gather(board: &Board<'_>) -> Result<Backup, Failure> {
         port: configured.listen.port,
         key: key.to_pem(),
         settings: saved.for_backup(&configured),
-        payouts: payout_file::read(&data_dir).unwrap_or_default().map(PayoutBook::into_backup),
+        payouts: if_readable(payout_file::read(&data_dir))?.map(PayoutBook::into_backup),
         // A board that is still being restored passes on what its own backup has brought.
         seal: pending.wait.map_or(0, |it| it.seal),
         monitors: pending.monitors,
@@ -43,6 +46,12 @@ pub(super) fn gather(board: &Board<'_>) -> Result<Backup, Failure> {
         cold_key: None,
         registered_reward: None,
     })
+}
+
+/// A failing card must still give a backup, so a part that it has lost is left out. A shortage is a
+/// failure, since the part is still there.
+pub(super) fn if_readable<T: Default>(part: io::Result<T>) -> Result<T, Failure> {
+    default_unless_shortage(part).map_err(|_| shortage())
 }
 
 /// Says whose backup this is. Fails unless it matches the parts of the node that are intact.

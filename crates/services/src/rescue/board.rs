@@ -14,6 +14,7 @@ use hypernode_core::contract::event::StopReason;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
 use hypernode_node::disk::file_io::DiskState;
+use hypernode_node::disk::file_permissions;
 use hypernode_node::disk::repair_note::Repair;
 use hypernode_node::disk::repair_request::RepairRequest;
 use hypernode_node::disk::run_mark::RunMarkFile;
@@ -214,7 +215,7 @@ impl<'a> Board<'a> {
         let files = examine::key_files(self.layers());
         let key = match self.facts().key_origin() {
             Some(Origin::File) => files.read_original(),
-            Some(Origin::Copy) => files.read_copy().map(|(key, _)| key),
+            Some(Origin::Copy) => files.read_copy().map_err(|_| shortage())?.map(|(key, _)| key),
             None => None,
         };
         key.ok_or_else(copy_lost)
@@ -229,7 +230,7 @@ impl<'a> Board<'a> {
     }
 
     fn network_copy(&self) -> Result<String, Failure> {
-        LastGood::read(self.config).network.ok_or_else(copy_lost)
+        LastGood::read(self.config)?.network.ok_or_else(copy_lost)
     }
 
     /// What the configuration or the network file lacks, if the node runs all the same.
@@ -237,7 +238,7 @@ impl<'a> Board<'a> {
         if let Some(Finding::Doubt(text)) = &self.review.finding {
             return Some(text.clone());
         }
-        examine::network_file(self.layers(), &LastGood::read(self.config)).lost_end?;
+        examine::network_file(self.layers(), &LastGood::read(self.config).ok()?).lost_end?;
         Some(self.failure_of(Cause::NetworkFileCut).message_and_advice())
     }
 
@@ -305,6 +306,7 @@ impl<'a> Board<'a> {
                 let advice = "`journalctl -u hypernode` shows how; please report it";
                 Some(Failure::new(Exit::Bug, "crash", message).action(advice))
             }
+            Cause::Shortage => Some(shortage()),
             Cause::StartFailed => self.start_failure.borrow().clone(),
         };
         failure.unwrap_or_else(|| disk_failure("a file could not be read a moment ago"))
@@ -329,6 +331,12 @@ impl<'a> Board<'a> {
             Ok(_) => other_key().action("if you have replaced it, run `hypernode sign-state wait`"),
         }
     }
+}
+
+/// With this exit code, systemd tries again in a moment.
+pub(super) fn shortage() -> Failure {
+    Failure::new(Exit::Later, "shortage", "the node's files cannot be read at present")
+        .action(file_permissions::SHORTAGE_ACTION)
 }
 
 fn classify_failed_start(failure: &Failure) -> FailedStart {

@@ -6,8 +6,10 @@ use std::path::Path;
 use hypernode_base::exit::Exit;
 use hypernode_base::failure::Failure;
 use hypernode_base::input::config::Layers;
+use hypernode_base::input::file;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
+use hypernode_node::disk::file_io::is_shortage;
 use hypernode_node::disk::lmdb::raw::{StoreMetadata, read_metadata};
 use hypernode_node::disk::lmdb::{self, Depth, Inspection, StoreError};
 use hypernode_node::disk::{file_permissions, sign_state_mirror};
@@ -62,6 +64,10 @@ pub(super) fn check(layers: &Layers) -> Checked {
             };
             let key = flaw.key.as_ref().map_or(String::new(), |key| format!(", {key}"));
             (Check::Damaged, format!("{}{key}: {}", flaw.table, flaw.why))
+        }
+        Err(StoreError::Io { source, .. }) if is_shortage(&source) => {
+            let message = format!("the database in {} cannot be checked", dir.display());
+            return Checked::failed(file::io_failure("database", message, &source));
         }
         Err(StoreError::Io { source, .. }) if lmdb::has_bad_journal(&dir.join("chain")) => {
             (Check::JournalUnreadable, format!("its journal cannot be read: {source}"))

@@ -9,7 +9,7 @@ use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::network::trust_list::ListMark;
 use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::sign::{ProtectionState, UnprovenReason};
-use hypernode_node::disk::file_io::DiskState;
+use hypernode_node::disk::file_io::{DiskState, default_unless_shortage, is_shortage};
 use hypernode_node::disk::key_copy::KeyFiles;
 use hypernode_node::disk::key_file::{self, KeyError};
 use hypernode_node::disk::restore_file::PendingRestore;
@@ -42,7 +42,11 @@ pub(super) fn gather_facts(config: &Path, review: &Review, known: Known) -> Fact
     let layers = &review.layers;
     let (data_dir, sign_dir) = (layers.data_dir(), layers.sign_state_dir());
     let copy = LastGood::read(config);
-    let pending = PendingRestore::read(&data_dir).unwrap_or_default();
+    let pending = default_unless_shortage(PendingRestore::read(&data_dir));
+    let key_copy = key_files(layers).read_copy();
+    let has_met_shortage = copy.is_err() || pending.is_err() || key_copy.is_err();
+    let copy = copy.unwrap_or_default();
+    let pending = pending.unwrap_or_default();
 
     let database = Database {
         file: database::find_file(&data_dir),
@@ -54,7 +58,7 @@ pub(super) fn gather_facts(config: &Path, review: &Review, known: Known) -> Fact
         configuration: configuration(config, review, &copy),
         network_file: network_file(layers, &copy),
         key_file: key_file(layers),
-        key_copy: key_files(layers).read_copy().map(|(key, state)| (key.public(), state)),
+        key_copy: key_copy.unwrap_or_default().map(|(key, state)| (key.public(), state)),
         is_database_in_reach: layers.settings().is_ok()
             && mount::check(&sign_dir, &data_dir).is_ok(),
         database,
@@ -64,6 +68,7 @@ pub(super) fn gather_facts(config: &Path, review: &Review, known: Known) -> Fact
         role: role(layers),
         requests: known.requests,
         attempts: known.attempts,
+        has_met_shortage,
     }
 }
 
@@ -90,7 +95,9 @@ pub(super) fn network_file(layers: &Layers, copy: &LastGood) -> NetworkFile {
 
     let contents = match &found {
         Ok(network) => NetworkContents::Valid(network.id()),
-        Err(failure) if failure.exit() == Exit::Permission => NetworkContents::Forbidden,
+        Err(failure) if matches!(failure.exit(), Exit::Permission | Exit::Later) => {
+            NetworkContents::Unknown
+        }
         Err(_) => NetworkContents::Unusable,
     };
     let lost_end = match (&found, &good) {
@@ -115,11 +122,13 @@ fn key_file(layers: &Layers) -> KeyFile {
     let files = key_files(layers);
     match key_file::read_key(&layers.key()) {
         Ok(key) => KeyFile::Holds(key.public()),
-        Err(KeyError::Io { error, .. }) if file_permissions::is_denied(&error) => {
-            KeyFile::Forbidden
+        Err(KeyError::Io { error, .. })
+            if file_permissions::is_denied(&error) || is_shortage(&error) =>
+        {
+            KeyFile::Unknown
         }
         // A repair would copy the key from the disk on which its owner keeps it.
-        Err(KeyError::Wide { .. }) if !files.may_be_copied() => KeyFile::Forbidden,
+        Err(KeyError::Wide { .. }) if !files.may_be_copied() => KeyFile::Unknown,
         Err(KeyError::Wide { .. }) => match files.read_original() {
             Some(key) => KeyFile::Exposes(key.public()),
             None => KeyFile::Unusable,

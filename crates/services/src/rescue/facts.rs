@@ -34,6 +34,9 @@ pub(super) struct Facts {
     pub role: Role,
     pub requests: Requests,
     pub attempts: Attempts,
+    /// Whether the machine had no memory or descriptor to read one of the files. The other facts may
+    /// then be wrong.
+    pub has_met_shortage: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -71,8 +74,8 @@ pub(super) enum NetworkContents {
     Valid(Hash),
     /// It is missing, unreadable or invalid.
     Unusable,
-    /// This user may not read it, which is no damage.
-    Forbidden,
+    /// This user may not read it, or the machine is short of memory or descriptors. Neither is damage.
+    Unknown,
 }
 
 /// What a network file that is still valid has lost with its end.
@@ -90,8 +93,9 @@ pub(super) enum KeyFile {
     Exposes(PublicKey),
     /// It is missing, unreadable, or holds no key.
     Unusable,
-    /// This user may not read it or may not repair its mode, which is no damage.
-    Forbidden,
+    /// This user may not read it or may not repair its mode, or the machine is short of memory or
+    /// descriptors. None of that is damage.
+    Unknown,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -144,7 +148,7 @@ pub(super) enum SignState {
     /// It has no page that is readable and whole.
     Damaged,
     Missing,
-    /// This user may not read it, or a later release has written it.
+    /// It could not be opened, or a later release has written it.
     Foreign,
 }
 
@@ -281,7 +285,7 @@ impl KeyFile {
     pub(super) fn key(self) -> Option<PublicKey> {
         match self {
             KeyFile::Holds(key) | KeyFile::Exposes(key) => Some(key),
-            KeyFile::Unusable | KeyFile::Forbidden => None,
+            KeyFile::Unusable | KeyFile::Unknown => None,
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hypernode_base::failure::Failure;
 use hypernode_base::input::config::Layers;
 use hypernode_base::input::host_name;
 use hypernode_core::types::name::Name;
@@ -13,6 +14,7 @@ use hypernode_node::settings::Settings;
 use serde_json::{Value, json};
 use smol::Timer;
 
+use super::backup::if_readable;
 use super::board::Board;
 use super::trouble::Way;
 use crate::change::prepare::Preparer;
@@ -24,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) async fn plan(board: &Board<'_>, way: Way) -> Result<(), ApiError> {
     let settings = board.layers().settings()?;
     let mut preparer = Preparer::new(Layers::read(Some(board.config))?, &settings);
-    preparer.save_wish(&wish(&settings, way))?;
+    preparer.save_wish(&wish(&settings, way)?)?;
     let progress = loop {
         match preparer.make_node()? {
             Some(progress) => break progress,
@@ -42,12 +44,14 @@ pub(super) async fn plan(board: &Board<'_>, way: Way) -> Result<(), ApiError> {
 
 /// Anybody may join a coin's network. Friends would have to invite the new key, so there it begins a
 /// network of its own, whose page takes an invitation.
-fn wish(settings: &Settings, way: Way) -> Value {
+fn wish(settings: &Settings, way: Way) -> Result<Value, Failure> {
     let network = &*settings.network;
     if network.source == Source::Ledger {
-        let way_back = WayBack::read(&settings.data_dir, network).unwrap_or_default();
+        let way_back = if_readable(WayBack::read(&settings.data_dir, network))?;
         let peer = settings.peers.iter().chain(&way_back.hosts).next().map(ToString::to_string);
-        return json!({ "join": way_back.network_in_force(network.clone()).to_toml(), "peer": peer });
+        return Ok(
+            json!({ "join": way_back.network_in_force(network.clone()).to_toml(), "peer": peer }),
+        );
     }
 
     // Only a board that was alone is known to be the founder.
@@ -55,5 +59,5 @@ fn wish(settings: &Settings, way: Way) -> Value {
         Way::NewNetwork => network.founders.first().and_then(|it| it.name),
         _ => host_name::from_hostname("").ok().or_else(|| Name::parse("board").ok()),
     };
-    json!({ "network": network.name, "name": name })
+    Ok(json!({ "network": network.name, "name": name }))
 }

@@ -43,6 +43,12 @@ pub(super) enum Next {
 }
 
 pub(super) fn next_step(facts: &Facts) -> Next {
+    // A node that has stopped for its twin must stay down, whatever else is known.
+    let has_twin = facts.attempts.failed_start.is_some_and(|start| start.exit == Exit::Elsewhere);
+    if facts.has_met_shortage && !has_twin {
+        return Next::Exit(Cause::Shortage);
+    }
+
     let next = match facts.attempts.failed_start {
         Some(failure) => judge_failed_start(facts, failure),
         None => judge_files(facts).unwrap_or(Next::Start),
@@ -119,7 +125,7 @@ fn judge_network_file(facts: &Facts) -> Option<Next> {
     let is_damaged = file.change == Some(Change::Damaged);
     let cause = match file.contents {
         _ if is_damaged => Cause::NetworkFileDamaged,
-        NetworkContents::Forbidden => return None,
+        NetworkContents::Unknown => return None,
         NetworkContents::Unusable => Cause::NetworkFileUnusable,
         NetworkContents::Valid(id) if !facts.sign_state.allows(id) => Cause::OtherNetwork,
         NetworkContents::Valid(_) => match file.lost_end? {
@@ -142,7 +148,7 @@ fn judge_key(facts: &Facts) -> Option<Next> {
     let (origin, beside_copy) = (facts.key_origin(), facts.key_file_beside_copy());
     let is_known = facts.own_key().is_some() || beside_copy.is_some();
     let cause = match facts.key_file {
-        KeyFile::Forbidden => return None,
+        KeyFile::Unknown => return None,
         KeyFile::Unusable => Cause::KeyUnusable,
         KeyFile::Holds(_) | KeyFile::Exposes(_) if origin != Some(Origin::File) => Cause::OtherKey,
         KeyFile::Exposes(_) if is_known => Cause::KeyExposed,

@@ -39,6 +39,8 @@ pub(super) enum Cause {
     DiedTwice,
     CheckFailed,
     StartFailed,
+    /// The machine had no memory or descriptor to read a file.
+    Shortage,
 }
 
 /// The part that has to be repaired first. Each repair relies on the parts listed before it.

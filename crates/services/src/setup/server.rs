@@ -1,6 +1,7 @@
 //! The HTTP server of a board whose node does not run. `/login` and `/claim` are as on the node,
 //! and so are the checks of who may ask. The setup page and the rescue page add their [`Routes`].
 
+use std::cell::Cell;
 use std::net::IpAddr;
 use std::path::Path;
 use std::rc::Rc;
@@ -15,7 +16,7 @@ use hypernode_http::server::{self, Connections, FullResponse};
 use hypernode_http::{RequestSender, timeout};
 use hypernode_node::disk::tokens::TokenFile;
 use hypernode_node::host::clock::SystemClock;
-use hypernode_node::http::api::{self, ApiError, exchange};
+use hypernode_node::http::api::{self, ApiError, body, exchange};
 use hypernode_node::http::login::{self, Login, PasswordOrder, Visitor};
 use hypernode_node::http::page::{PUBLIC_LIST_PATH, PageFiles};
 use hypernode_node::settings::value::HttpPortConfig;
@@ -99,20 +100,25 @@ impl<'a, R: Routes> Server<'a, R> {
         result
     }
 
-    async fn serve_connection(&self, stream: TcpStream, client: IpAddr) {
+    async fn serve_connection(&self, mut stream: TcpStream, client: IpAddr) {
         let local_ip = stream.local_addr().map_or(self.port.at.ip, |it| it.ip());
+        let is_refused = Cell::new(false);
         let respond = async |request| {
             let answer = self.answer(request, client, local_ip).await;
+            is_refused.set(answer.is_err());
             answer.unwrap_or_else(|error| exchange::error_response(&error))
         };
         let serving = server::serve_http1(
-            stream,
+            &mut stream,
             CONNECTION_TIMEOUT,
             |http| http.max_buf_size(HEAD_BYTES_MAX).keep_alive(false),
             respond,
         );
         // A browser that has gone asks again.
         let _ = timeout(CONNECTION_TIMEOUT, serving).await;
+        if is_refused.get() {
+            body::linger(stream).await;
+        }
     }
 
     async fn answer(
@@ -180,8 +186,6 @@ impl<'a, R: Routes> Server<'a, R> {
             let most = usize::try_from(WISH_BYTES_MAX).expect("it is a few MiB");
             return read_json(head, body, most).await;
         }
-        // Closing with unread bytes makes a reset, which would overtake our answer.
-        let _ = exchange::read_body(body, BODY_BYTES_MAX).await;
         let (status, message) = (StatusCode::UNAUTHORIZED, "only the owner may do this");
         Err(ApiError::new(status, "no_token", message, "log in"))
     }
@@ -211,6 +215,7 @@ async fn read_json<T: DeserializeOwned>(
 ) -> Result<T, ApiError> {
     let bytes = exchange::read_body(body, most).await?;
     login::require_json(head)?;
+    body::check_json_size(&bytes)?;
     serde_json::from_slice(&bytes).map_err(|it| ApiError::bad_request("bad_body", it.to_string()))
 }
 

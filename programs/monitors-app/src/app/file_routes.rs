@@ -1,5 +1,6 @@
 //! The routes that export this member's monitors as a file, and import such a file.
 
+use hypernode_core::types::toml_size;
 use hypernode_monitors::definition::MonitorId;
 use hypernode_monitors::document::{ImportOutcome, MonitorFileDocument, MonitorImportDocument};
 use hypernode_monitors::file::{
@@ -59,6 +60,8 @@ fn plan(request: &ApiRequest<'_>, order: &MonitorImportRequest) -> Result<Import
         let advice = format!("{action}; nothing was imported");
         ApiError::bad_request("bad_monitor", message).with_advice(&advice)
     };
+    toml_size::check(&order.text)
+        .map_err(|error| refuse(error.to_string(), "choose the file of an export"))?;
     let file = DeTable::parse(&order.text).map_err(|error| {
         refuse(
             toml_error::describe(&order.text, &error),

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use hypernode_core::types::hash::hash;
 use hypernode_monitors::definition::{Check, MonitorId, Secrets};
 use hypernode_monitors::{SavedHistory, SavedState};
+use hypernode_node::disk::file_io::is_shortage;
 use hypernode_node::disk::{directory, json_file, small_file};
 use serde::{Deserialize, Serialize};
 
@@ -77,6 +78,10 @@ impl MonitorFiles {
         let why = match std::fs::read(&path).map(|bytes| decode(&bytes)) {
             Ok(Some(value)) => return value,
             Err(error) if error.kind() == ErrorKind::NotFound => return T::default(),
+            Err(error) if is_shortage(&error) => {
+                log::warn!("the monitors start without {}: {error}", path.display());
+                return T::default();
+            }
             Ok(None) => "it is damaged".to_owned(),
             Err(error) => error.to_string(),
         };

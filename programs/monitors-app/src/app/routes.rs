@@ -22,12 +22,12 @@ use hypernode_monitors::request::{MonitorAction, MonitorRequest, RequestError};
 use hypernode_monitors::{HistoryDepth, JobSignal};
 use hypernode_node::documents::find_member;
 use hypernode_node::http::api::Access::{self, Owner, Read, Write};
+use hypernode_node::http::api::body::discard_body;
 use hypernode_node::http::api::metrics::{MetricsWriter, label, seconds};
 use hypernode_node::http::api::route::Handler::{Async, LongBody, PageFile, Raw, Sync};
 use hypernode_node::http::api::route::{Route, get, post};
 use hypernode_node::http::api::{
-    ApiContext, ApiError, ApiRequest, ApiResult, HttpExchange, RawResult, exchange, lookup, ok,
-    writing,
+    ApiContext, ApiError, ApiRequest, ApiResult, HttpExchange, RawResult, lookup, ok, writing,
 };
 
 use super::changes::{commit, request_context, write_order};
@@ -135,7 +135,7 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
 /// Ignores the body of a job's report, in which clients of Healthchecks send a log.
 async fn answer_ping(http: &HttpExchange<'_>, head: &Parts, body: Incoming) -> RawResult {
     let taken = http.throttle(|| take_ping(http, &head.uri)).await;
-    exchange::discard_body(body).await;
+    discard_body(body).await;
     taken.map(|()| (StatusCode::OK, TEXT, "OK\n".into()))
 }
 

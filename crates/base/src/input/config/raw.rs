@@ -108,7 +108,10 @@ impl Raw {
 
     /// Applies the contents of one file. Errors are collected in [`Raw::faults`].
     pub fn read_text(&mut self, path: &Path, text: &str) {
-        let line = |start: usize| toml_error::line_of(text, start);
+        // A file that is no configuration may have thousands of errors, so the lines are found once.
+        let breaks = Vec::from_iter(text.match_indices('\n').map(|(at, _)| at));
+        let last_line = text.lines().count().max(1);
+        let line = |start: usize| (breaks.partition_point(|at| *at < start) + 1).min(last_line);
         let (table, errors) = DeTable::parse_recoverable(text);
 
         let mut faults: BTreeMap<usize, Fault> = BTreeMap::new();

@@ -26,6 +26,7 @@ use crate::types::key::PublicKey;
 use crate::types::name::Name;
 use crate::types::pow::AddressForms;
 use crate::types::pow::coin::Coin;
+use crate::types::toml_size;
 
 /// The longest definition of a network, in bytes: 4,096 founders of 55 bytes, and 1 KiB for the
 /// rest.
@@ -164,6 +165,8 @@ impl Network {
 
     /// Reads a network from the text of its file, and checks every bound.
     pub fn parse(text: &str) -> Result<Network, NetworkError> {
+        toml_size::check(text)
+            .map_err(|error| NetworkError::Syntax { line: None, why: error.to_string() })?;
         let file: NetworkFile = toml::from_str(text).map_err(|error| syntax_error(text, &error))?;
         let profile =
             Profile::from_file_text(text).map_err(|why| value_error("Rules 2 for", why))?;

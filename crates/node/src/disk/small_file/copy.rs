@@ -12,7 +12,7 @@ use std::time::UNIX_EPOCH;
 
 use super::checksum;
 use crate::disk::directory;
-use crate::disk::file_io::read_with_metadata;
+use crate::disk::file_io::{default_unless_shortage, read_with_metadata};
 
 /// What was found in the place of a copy.
 pub(in crate::disk) enum SecondCopy {
@@ -29,17 +29,23 @@ pub(in crate::disk) enum SecondCopy {
 }
 
 impl SecondCopy {
-    /// `original` is `None` if that file is missing.
-    pub(in crate::disk) fn read(path: &Path, original: Option<&Metadata>) -> SecondCopy {
-        let Ok(Some((bytes, own))) = read_with_metadata(path) else { return SecondCopy::Missing };
+    /// `original` is `None` if that file is missing. A copy that can never be opened counts as
+    /// missing, so that a new one takes its place. Only a shortage is an error.
+    pub(in crate::disk) fn read(
+        path: &Path,
+        original: Option<&Metadata>,
+    ) -> io::Result<SecondCopy> {
+        let Some((bytes, own)) = default_unless_shortage(read_with_metadata(path))? else {
+            return Ok(SecondCopy::Missing);
+        };
         let checked = checksum::strip(&bytes).unwrap_or_default();
         let parts: Vec<&[u8]> = checked.splitn(3, |it| *it == b'\n').collect();
-        let [original_id, own_id, text] = parts[..] else { return SecondCopy::Damaged };
+        let [original_id, own_id, text] = parts[..] else { return Ok(SecondCopy::Damaged) };
         let was_moved = own_id != identify(&own).as_bytes();
-        match was_moved || original.is_none_or(|it| original_id == identify(it).as_bytes()) {
-            true => SecondCopy::Valid { text: text.to_vec(), was_moved },
-            false => SecondCopy::Void { text: text.to_vec() },
+        if was_moved || original.is_none_or(|file| original_id == identify(file).as_bytes()) {
+            return Ok(SecondCopy::Valid { text: text.to_vec(), was_moved });
         }
+        Ok(SecondCopy::Void { text: text.to_vec() })
     }
 
     pub(in crate::disk) fn write(

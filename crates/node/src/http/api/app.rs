@@ -72,6 +72,16 @@ pub trait App {
         None
     }
 
+    /// In a program without monitors: updates the monitors that a backup has `brought` with those
+    /// that an earlier program has run on this board.
+    fn add_stopped_monitors<'a>(
+        &'a self,
+        _handle: &'a NodeHandle,
+        brought: Vec<CarriedMonitor>,
+    ) -> BoxFuture<'a, OwnMonitors> {
+        Box::pin(async { Ok(brought) })
+    }
+
     /// Saves what is only in memory. Its tasks have ended by then.
     fn close(&self, _now: Now) {}
 }

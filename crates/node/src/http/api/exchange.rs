@@ -2,9 +2,7 @@
 //! writes the answer, all within the connection's deadline.
 
 use std::cell::Cell;
-use std::future::poll_fn;
 use std::io::ErrorKind;
-use std::pin::Pin;
 use std::time::Duration;
 
 use hyper::body::{Body, Bytes, Incoming};
@@ -29,8 +27,9 @@ use super::node_handle::NodeHandle;
 use super::request::{ApiRequest, Query};
 use super::route::{self, Handler, JSON};
 use super::service::ApiState;
+use super::service::places::{Claimant, LongBodyPermit};
 use super::stream::{self, RecordStream};
-use super::{public_list, writing};
+use super::{body, public_list, writing};
 use crate::http::page::{self, PageFile};
 
 /// The longest head of a request.
@@ -124,9 +123,10 @@ impl HttpExchange<'_> {
     /// stream, and writes nothing.
     async fn serve(
         &self,
-        stream: impl AsyncRead + AsyncWrite + Unpin,
+        mut stream: impl AsyncRead + AsyncWrite + Unpin,
         may_send: impl Fn(usize) -> bool,
     ) -> Option<EventStream> {
+        let is_too_large = Cell::new(false);
         let (hand_over, handed) = smol::channel::bounded(1);
         let respond = async |request| match self.dispatch(request).await {
             Ok(Reply::Whole(_, _, bytes) | Reply::File(_, PageFile { bytes, .. }))
@@ -142,18 +142,24 @@ impl HttpExchange<'_> {
                 smol::future::pending().await
             }
             Ok(Reply::Redirect(location)) => redirect_response(&location),
-            Err(error) => error_response(&error),
+            Err(error) => {
+                is_too_large.set(error.status == StatusCode::PAYLOAD_TOO_LARGE);
+                error_response(&error)
+            }
         };
 
         let answered = async {
             let serving = server::serve_http1(
-                stream,
+                &mut stream,
                 Duration::from_millis(CONNECTION_TIMEOUT_MS),
                 |http| http.max_buf_size(HEAD_BYTES_MAX).keep_alive(false),
                 respond,
             );
             if let Err(error) = serving.await {
                 log::debug!("the API lost a connection: {error}");
+            }
+            if is_too_large.get() {
+                body::linger(&mut stream).await;
             }
             None
         };
@@ -198,11 +204,12 @@ impl HttpExchange<'_> {
                 if needed >= Access::Write {
                     self.close_after(SLOW_WORK_TIMEOUT_MS);
                 }
-                let _permit = acquire_long_body_permit(&incoming, &service.long_body_permits).await;
+                let _permit = self.wait_for_long_body(&incoming, client.access).await?;
                 handler(&request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?).await?
             }
             Handler::WriteRecords => {
-                self.write_records(incoming, request, header("idempotency-key")).await?
+                self.write_records(incoming, client.access, request, header("idempotency-key"))
+                    .await?
             }
             Handler::Stream if head.method == Method::HEAD => {
                 self.throttle(|| RecordStream::open(&request(Bytes::new())?, None)).await?;
@@ -238,8 +245,33 @@ impl HttpExchange<'_> {
     }
 
     fn start_stream(&self, events: EventStream) -> Result<Reply, ApiError> {
-        self.service.mark_long_lived(self.connection)?;
+        self.mark_long_lived(match events {
+            EventStream::Health(_) => Claimant::Service,
+            EventStream::Records(_) => Claimant::LocalProgram,
+        })?;
         Ok(Reply::Stream(Box::new(events)))
+    }
+
+    /// `on_socket` is what the client counts as if it has connected there.
+    fn mark_long_lived(&self, on_socket: Claimant) -> Result<(), ApiError> {
+        let claimant = match self.listener {
+            Listener::Socket => on_socket,
+            Listener::Port { .. } => Claimant::Guest,
+        };
+        self.service.places.mark_long_lived(self.connection, claimant)
+    }
+
+    /// Waits for a permit, unless the body is short. One that is too long is refused at once.
+    async fn wait_for_long_body(
+        &self,
+        incoming: &Incoming,
+        access: Access,
+    ) -> Result<Option<LongBodyPermit<'_>>, ApiError> {
+        body::check_announced_length(incoming, LONG_BODY_BYTES_MAX)?;
+        if is_short(incoming) {
+            return Ok(None);
+        }
+        Ok(Some(self.service.places.wait_for_long_body(access).await))
     }
 
     async fn serve_page_file(&self, head: &Parts) -> Result<Reply, ApiError> {
@@ -269,6 +301,7 @@ impl HttpExchange<'_> {
     async fn write_records<'r>(
         &self,
         incoming: Incoming,
+        access: Access,
         request: impl Fn(Bytes) -> Result<ApiRequest<'r>, ApiError>,
         key: Option<&[u8]>,
     ) -> ApiResult {
@@ -283,10 +316,9 @@ impl HttpExchange<'_> {
             }
             smol::future::pending().await
         };
-        let permit = acquire_long_body_permit(&incoming, &service.long_body_permits)
-            .or(extend_deadline)
-            .await;
+        let permit = self.wait_for_long_body(&incoming, access).or(extend_deadline).await;
         connection.is_request_queued.set(false);
+        let permit = permit?;
         self.close_after(CONNECTION_TIMEOUT_MS);
 
         let request = request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?;
@@ -330,7 +362,7 @@ impl HttpExchange<'_> {
 
     /// Lets the connection outlast a wait. Fails if too many others are waiting.
     pub fn keep_open_for(&self, wait_ms: u64) -> Result<(), ApiError> {
-        self.service.mark_long_lived(self.connection)?;
+        self.mark_long_lived(Claimant::LocalProgram)?;
         self.close_after(wait_ms + CONNECTION_TIMEOUT_MS);
         Ok(())
     }
@@ -382,8 +414,11 @@ pub async fn acquire_long_body_permit<'a>(
     body: &Incoming,
     permits: &'a Semaphore,
 ) -> Option<SemaphoreGuard<'a>> {
-    let is_short = body.size_hint().upper().is_some_and(|it| it <= BODY_BYTES_MAX as u64);
-    if is_short { None } else { Some(permits.acquire().await) }
+    if is_short(body) { None } else { Some(permits.acquire().await) }
+}
+
+fn is_short(body: &Incoming) -> bool {
+    body.size_hint().upper().is_some_and(|length| length <= BODY_BYTES_MAX as u64)
 }
 
 /// Refuses a compressed body. The node does not unpack any, and a parser would blame its content.
@@ -405,11 +440,6 @@ pub fn refuse_compressed(headers: &HeaderMap) -> Result<(), ApiError> {
         ));
     }
     Ok(())
-}
-
-/// Reads a body to its end. Closing with unread bytes makes a reset, which would overtake the answer.
-pub async fn discard_body(mut body: Incoming) {
-    while let Some(Ok(_)) = poll_fn(|waker| Pin::new(&mut body).poll_frame(waker)).await {}
 }
 
 fn busy_error() -> ApiError {
@@ -461,12 +491,11 @@ pub fn file_response(status: StatusCode, file: PageFile) -> FullResponse {
     response
 }
 
-pub async fn read_body(body: Incoming, bytes_max: usize) -> Result<Bytes, ApiError> {
-    hypernode_http::read_body(body, bytes_max).await.map_err(|error| match error.kind() {
-        ErrorKind::FileTooLarge => {
-            let message = format!("the body is longer than {} KiB", bytes_max / 1024);
-            ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message, "send less")
-        }
+/// Reads a whole body. One that announces more than `bytes_max` is refused before it arrives.
+pub async fn read_body(incoming: Incoming, bytes_max: usize) -> Result<Bytes, ApiError> {
+    body::check_announced_length(&incoming, bytes_max)?;
+    hypernode_http::read_body(incoming, bytes_max).await.map_err(|error| match error.kind() {
+        ErrorKind::FileTooLarge => body::too_long_error(bytes_max),
         _ => ApiError::bad_request("bad_body", "the body did not arrive whole"),
     })
 }

@@ -86,7 +86,8 @@ pub struct SessionDocument {
 impl Visitor {
     /// A client of the Unix socket. It is not at home, so it cannot claim: the socket's group must
     /// not get the password, which guards the cold key.
-    pub const ON_SOCKET: Visitor = Visitor { id: 0, is_at_home: false, token: None };
+    pub const ON_SOCKET: Visitor =
+        Visitor { id: attempts::OWNER_CLIENT, is_at_home: false, token: None };
 
     /// The sender of a request from the address `client` to our address `own`.
     pub fn new(request: &Parts, client: IpAddr, own: IpAddr) -> Visitor {

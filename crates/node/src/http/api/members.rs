@@ -1,17 +1,20 @@
 //! The routes about members: their list and outages, watching them, votes, and recovery when voters
 //! are gone for good.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::status::Status;
 use hypernode_core::node::{Node, OutageView, SwitchStatus};
 use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::address::Address;
+use hypernode_core::types::checkpoint::REGISTRY_MAX;
 use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Listed, Network};
-use hypernode_units::short_form::Purpose;
+use hypernode_units::short_form::{self, Purpose};
 
 use super::access::Access;
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
@@ -20,8 +23,9 @@ use super::request::ApiRequest;
 use super::{ApiContext, ApiError, lookup};
 use crate::documents::wallet::AddressBook;
 use crate::documents::{
-    LineDocument, ListingDocument, MemberQuery, MembersDocument, OutagesDocument, OwnerDocument,
-    RecoveryOrder, VoteError, VoteOrder, WantedDecision, WatchDocument, WatchOrder, find_member,
+    LineDocument, ListingDocument, MemberNames, MemberQuery, MembersDocument, OutagesDocument,
+    OwnerDocument, RecoveryOrder, VoteError, VoteOrder, WantedDecision, WatchDocument, WatchOrder,
+    find_member,
 };
 
 /// The members, and what they are deciding.
@@ -265,19 +269,43 @@ pub(super) async fn recovery_checkpoint(
 /// Looks up the addresses of the members that are said to be gone. Fails if one of them is
 /// connected.
 fn resolve_lost_members(node: &Node, names: &[String], now: Now) -> Result<Vec<Address>, ApiError> {
-    let find = |who: &String| {
-        let who = &lookup::expand_member(node, who, Purpose::Vote)?;
-        let member = find_member(node.sealed_state().members(), who);
+    if names.len() > REGISTRY_MAX {
+        return Err(ApiError::bad_request(
+            "bad_recovery",
+            "these are more than a network has members",
+        ));
+    }
+    // Thousands may be named, so each address is written only once.
+    let founders = MemberNames::of(node.network());
+    let mut titles = Vec::new();
+    let mut addresses = BTreeMap::new();
+    for member in node.sealed_state().members() {
+        let text = member.address.to_string();
+        let name = founders.name(member.name, &text);
+        addresses.extend(name.map(|name| (name.as_str().to_owned(), member.address)));
+        addresses.insert(text.clone(), member.address);
+        titles.push((name, text));
+    }
+    let connected =
+        BTreeSet::from_iter(node.peers(now).into_iter().filter_map(|peer| peer.address));
+
+    let mut lost = Vec::new();
+    for who in names {
+        let mut who = who.trim().to_owned();
+        if !addresses.contains_key(&who) {
+            who = short_form::expand_address(&who, &mut titles.iter().cloned(), Purpose::Vote)?;
+        }
+        let found = addresses.get(&who).or_else(|| addresses.get(&who.to_ascii_lowercase()));
         let address =
-            member.ok_or_else(|| ApiError::bad_vote(&VoteError::NoMember(who.clone())))?.address;
-        if is_connected(node, &address, now) {
+            *found.ok_or_else(|| ApiError::bad_vote(&VoteError::NoMember(who.clone())))?;
+        if address == node.address() || connected.contains(&address.to_string()) {
             let message = format!("{who} is not gone: its node is running");
             let action = "name only members that will never come back";
             return Err(ApiError::unprocessable("not_gone", message, action));
         }
-        Ok(address)
-    };
-    names.iter().map(find).collect()
+        lost.push(address);
+    }
+    Ok(lost)
 }
 
 /// Checks that a recovery is needed and would work: the voters that are not `gone` have too little

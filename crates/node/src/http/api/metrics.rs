@@ -349,7 +349,7 @@ impl MetricsWriter {
         self.write_optional("disk_written_bytes_total", help, process::bytes_written());
 
         let help = "Streams, and writers that wait for a seal.";
-        self.write_value("api_streams", help, service.long_lived_count());
+        self.write_value("api_streams", help, service.places.long_lived_count());
         let help = "CPU time of the process.";
         self.write_value("process_cpu_seconds_total", help, seconds(process::cpu_ms()));
         let help = "Memory of the process, without mapped files.";

@@ -22,6 +22,7 @@ use super::node_handle::NodeHandle;
 use super::request::ApiRequest;
 use super::{ApiError, ApiState, members};
 use crate::disk::carried_evidence::CarriedEvidence;
+use crate::disk::file_io::default_unless_shortage;
 use crate::disk::json_file;
 use crate::disk::repair_request::RepairRequest;
 use crate::disk::restore_file::PendingRestore;
@@ -396,7 +397,10 @@ fn disk_error(error: impl std::fmt::Display) -> ApiError {
 async fn vote_to_drop_gone_members(service: &ApiState) -> bool {
     let Some(dir) = &service.handle.data_dir else { return true };
     let path = dir.join(MEMBERS_TO_DROP_FILE);
-    for who in json_file::read::<Vec<String>>(&path).unwrap_or_default() {
+    let Ok(gone) = default_unless_shortage(json_file::read::<Vec<String>>(&path)) else {
+        return false;
+    };
+    for who in gone {
         let found = match service.handle.engine().node() {
             Ok(node) => find_member(node.sealed_state().members(), &who).map(|it| it.address),
             Err(_) => return false,

@@ -10,9 +10,10 @@ use hypernode_http::server::Connection;
 use hypernode_rewards::book::PayoutBook;
 use serde::de::DeserializeOwned;
 
-use super::access::AuthorizedClient;
+use super::access::{Access, AuthorizedClient};
 use super::service::ApiState;
-use super::{ApiContext, ApiError, NodeHandle};
+use super::service::places::Claimant;
+use super::{ApiContext, ApiError, NodeHandle, body};
 use crate::disk::restore_file::LastBackup;
 use crate::engine::Engine;
 
@@ -76,9 +77,12 @@ impl ApiRequest<'_> {
         self.service.login()?.has_changed_since(backup)
     }
 
-    /// Lets this request wait for long. Fails if too many do so already.
+    /// Lets the request of one of the board's own services wait for long. Fails if too many do so
+    /// already.
     pub fn mark_long_lived(&self) -> Result<(), ApiError> {
-        self.service.mark_long_lived(self.connection)
+        let is_on_socket = self.client.access == Access::Owner;
+        let claimant = if is_on_socket { Claimant::Service } else { Claimant::Guest };
+        self.service.places.mark_long_lived(self.connection, claimant)
     }
 
     /// Parses the body as JSON, which may have a byte order mark, also that of UTF-16. `code` is the
@@ -86,6 +90,7 @@ impl ApiRequest<'_> {
     pub fn parse_json_body<T: DeserializeOwned>(&self, code: &'static str) -> Result<T, ApiError> {
         let bad = |why: &dyn std::fmt::Display| ApiError::bad_request(code, why.to_string());
         let text = hypernode_http::text::decode(&self.body).map_err(|error| bad(&error))?;
+        body::check_json_size(text.as_bytes())?;
         serde_json::from_slice(text.as_bytes()).map_err(|error| bad(&error))
     }
 }

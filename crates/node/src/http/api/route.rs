@@ -184,8 +184,12 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("An entry for the network file, when seals have stopped")
             .numeric_options(&["round", "seen_since"])
             .numeric_options(&Parameter::ALL.map(Parameter::name)),
-        post("/v1/recovery", Write, Async(|it| Box::pin(members::build_recovery_checkpoint(it))))
-            .summary("The checkpoint with which the network goes on without some members"),
+        post(
+            "/v1/recovery",
+            Write,
+            LongBody(|it| Box::pin(members::build_recovery_checkpoint(it))),
+        )
+        .summary("The checkpoint with which the network goes on without some members"),
         get("/v1/node", Write, Sync(node_change::show)).summary("How far a change of this node is"),
         post("/v1/node", Write, LongBody(|it| Box::pin(node_change::begin(it))))
             .summary("Start over, go on without some members, sign again, or restart this node"),

@@ -11,9 +11,8 @@ use hypernode_core::node::Node;
 use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::{Height, Monotonic};
 use hypernode_core::types::point::SealRef;
-use hypernode_http::server::Connection;
 use hypernode_http::signal::Signal;
-use smol::lock::{Mutex, Semaphore};
+use smol::lock::Mutex;
 
 use super::change_state::NodeChange;
 use super::error::ApiError;
@@ -36,19 +35,17 @@ use crate::settings::value::HttpPortConfig;
 use block_cache::BlockCache;
 use notices::NoticeCache;
 use payouts::Payouts;
+use places::Places;
 use sealed_answers::SealedAnswers;
 use traffic::RecentTraffic;
 
 pub(crate) mod block_cache;
 pub(super) mod notices;
 mod payouts;
+pub(super) mod places;
 pub(super) mod sealed_answers;
 mod traffic;
 
-/// The most long-lived connections, such as streams and writers that wait for a seal.
-pub(crate) const LONG_LIVED_CONNECTIONS_MAX: usize = 256;
-/// The most long bodies with records that are read at the same time. Further writers wait.
-pub(crate) const CONCURRENT_LONG_BODIES_MAX: usize = 3;
 /// No client gets a health report whose problems were looked for longer ago than this.
 const HEALTH_AGE_MS_MAX: u64 = 2_000;
 
@@ -69,7 +66,7 @@ pub struct ApiState {
     pub(super) notice_writer: Mutex<()>,
     departures: RefCell<Departures>,
     pub change: NodeChange,
-    pub long_body_permits: Semaphore,
+    pub(super) places: Places,
     pub apps: Vec<MountedApp>,
     pub(super) page: PageFiles,
     /// Where the updater leaves its status.
@@ -79,9 +76,6 @@ pub struct ApiState {
     pub machine: RefCell<Option<MachineHealth>>,
     tokens: Option<TokenFile>,
     login: Option<Login>,
-    /// Each long-lived connection holds a clone, so the reference count gives their number. It
-    /// never exceeds `LONG_LIVED_CONNECTIONS_MAX` + 1.
-    long_lived_connections: Rc<()>,
     sealed_height: Cell<Height>,
     last_round_seal_index: Cell<u64>,
     seal_signal: Signal,
@@ -115,7 +109,7 @@ impl ApiState {
             notice_writer: Mutex::new(()),
             departures: RefCell::default(),
             change: NodeChange::new(),
-            long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),
+            places: Places::new(),
             page: PageFiles::with_screens(apps.iter().filter_map(|it| it.app.screen())),
             apps,
             updater_dir: update_status::DIRECTORY.into(),
@@ -123,7 +117,6 @@ impl ApiState {
             machine: RefCell::default(),
             tokens: data_dir.map(TokenFile::in_dir),
             login: data_dir.map(|dir| Login::new(dir, Rc::clone(&context.clock))),
-            long_lived_connections: Rc::new(()),
             sealed_height: Cell::default(),
             last_round_seal_index: Cell::default(),
             seal_signal: Signal::default(),
@@ -166,22 +159,6 @@ impl ApiState {
     /// A future that completes at the first seal after this call.
     pub(crate) fn next_seal(&self) -> impl Future<Output = ()> + use<> {
         self.seal_signal.next()
-    }
-
-    /// Counts a connection as long-lived until it closes. Fails if there are too many of those.
-    pub(crate) fn mark_long_lived(&self, connection: &Connection) -> Result<(), ApiError> {
-        debug_assert!(self.long_lived_count() <= LONG_LIVED_CONNECTIONS_MAX);
-        if self.long_lived_count() < LONG_LIVED_CONNECTIONS_MAX {
-            connection.long_lived_permit.get_or_init(|| Rc::clone(&self.long_lived_connections));
-            return Ok(());
-        }
-        let message = format!("{LONG_LIVED_CONNECTIONS_MAX} clients wait for seals already");
-        let error = ApiError::unavailable("busy", message, "close a stream, or try again later");
-        Err(ApiError { retry_after: Some(5), ..error })
-    }
-
-    pub(crate) fn long_lived_count(&self) -> usize {
-        Rc::strong_count(&self.long_lived_connections) - 1
     }
 
     /// Updates the problems that health reports name beside those of the core.
@@ -235,16 +212,21 @@ impl ApiState {
     }
 
     /// The monitors that go into a backup, or to a new node. A program without monitors passes on
-    /// those that a backup has brought to it.
+    /// those that have stopped on this board, and those that a backup has brought to it.
     pub(crate) async fn list_own_monitors(&self) -> Result<Vec<CarriedMonitor>, ApiError> {
         if let Some(keeper) = MountedApp::find_monitor_keeper(&self.apps) {
             return keeper.list_own(&self.handle).await;
         }
 
-        match self.handle.data_dir.as_deref().map(PendingRestore::read).transpose() {
-            Ok(pending) => Ok(pending.unwrap_or_default().monitors),
-            Err(error) => Err(ApiError::storage_failed(error.to_string(), "see `hypernode check`")),
+        let pending = self.handle.data_dir.as_deref().map(PendingRestore::read).transpose();
+        let pending = pending.map_err(|error| {
+            ApiError::storage_failed(error.to_string(), "see `hypernode check`")
+        })?;
+        let mut monitors = pending.unwrap_or_default().monitors;
+        for mounted in &self.apps {
+            monitors = mounted.app.add_stopped_monitors(&self.handle, monitors).await?;
         }
+        Ok(monitors)
     }
 
     /// The state of an application, for its own handlers.

@@ -25,8 +25,9 @@ use smol::future::FutureExt;
 use super::access::{self, Access, AuthorizedClient};
 use super::error::ApiError;
 use super::request::{ApiRequest, parse_number};
+use super::service::ApiState;
 use super::service::block_cache::{self, RecordEvent};
-use super::service::{ApiState, LONG_LIVED_CONNECTIONS_MAX};
+use super::service::places::LONG_LIVED_CONNECTIONS_MAX;
 use super::{past, records};
 use crate::documents::Document;
 

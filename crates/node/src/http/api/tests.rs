@@ -297,6 +297,37 @@ fn undecodable_message_is_refused_before_the_core() {
 }
 
 #[test]
+fn body_that_announces_a_terabyte_is_refused_by_each_route_before_it_arrives() {
+    let paths = route::all(&[]).filter(|route| route.method == "POST").map(|route| route.path);
+    let paths = Vec::from_iter(paths);
+    serve(Vec::new(), move |socket| {
+        for path in paths {
+            let mut stream = std::os::unix::net::UnixStream::connect(socket).expect("it listens");
+            let head = format!("POST {path} HTTP/1.1\r\ncontent-length: {}\r\n\r\n", 1_u64 << 40);
+            stream.write_all(head.as_bytes()).expect("it reads");
+            let answer = std::io::read_to_string(stream).expect("text");
+            assert!(answer.starts_with("HTTP/1.1 413"), "{path}: {answer}");
+        }
+    });
+}
+
+#[test]
+fn health_stream_is_served_when_other_streams_have_taken_all_their_places() {
+    let statuses = serve(Vec::new(), |socket| {
+        let open = |path: &str| {
+            let mut stream = std::os::unix::net::UnixStream::connect(socket).expect("it listens");
+            write!(stream, "GET {path} HTTP/1.1\r\n\r\n").expect("it reads");
+            let mut start = [0; 12];
+            stream.read_exact(&mut start).expect("it answers");
+            (stream, String::from_utf8_lossy(&start[9..]).into_owned())
+        };
+        let _streams = Vec::from_iter((0..260).map(|_| open("/v1/stream")));
+        [open("/v1/stream").1, open("/v1/health/stream").1]
+    });
+    assert_eq!(statuses, ["503", "200"]);
+}
+
+#[test]
 fn head_is_answered_like_get_without_the_body() {
     let [get, head] = ["GET", "HEAD"].map(|method| {
         serve(Vec::new(), move |socket| {

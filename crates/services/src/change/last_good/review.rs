@@ -72,13 +72,16 @@ pub(crate) struct Texts {
 }
 
 impl Review {
-    /// Fails if neither the files nor their copy can be used.
+    /// Fails if neither the files nor their copy can be used, or if a shortage hides one of them.
     pub fn of(config: &Path) -> Result<Review, Failure> {
-        Review::judge(config, &Texts::read(config))
+        Review::judge(config, &Texts::read(config)?)
     }
 
     /// Like [`Review::of`], for files that have been read.
     pub(crate) fn judge(config: &Path, texts: &Texts) -> Result<Review, Failure> {
+        if let Some(shortage) = texts.find_shortage() {
+            return Err(shortage.clone());
+        }
         let texts = &texts.without_broken_page_lines();
         let found = texts.merge_with_copies(config, &[Change::Damaged]);
         let uncut = texts.merge_with_copies(config, &[Change::Damaged, Change::Cut]);
@@ -140,18 +143,27 @@ impl Finding {
 }
 
 impl Texts {
-    fn read(config: &Path) -> Texts {
+    fn read(config: &Path) -> Result<Texts, Failure> {
         let read_all = |drop_ins: Vec<PathBuf>| {
             let paths = [config.to_owned()].into_iter().chain(drop_ins);
             paths.map(|path| (path.clone(), read_text(&path))).collect()
         };
-        let copy = LastGood::read(config);
+        let copy = LastGood::read(config)?;
         let with_path =
             |(name, text): (&String, &String)| (config.with_file_name(name), text.clone());
-        Texts {
+        Ok(Texts {
             found: drop_in_files(config).map(read_all),
             copies: copy.configuration.iter().map(with_path).collect(),
             changed: copy.changed_files(config),
+        })
+    }
+
+    /// The failure of a read for which the machine had no memory or descriptor.
+    fn find_shortage(&self) -> Option<&Failure> {
+        let is_shortage = |failure: &&Failure| failure.exit() == Exit::Later;
+        match &self.found {
+            Ok(files) => files.values().filter_map(|text| text.as_ref().err()).find(is_shortage),
+            Err(failure) => Some(failure).filter(is_shortage),
         }
     }
 

@@ -4,7 +4,7 @@ use std::fs::File;
 
 use hypernode_node::settings::SettingKey;
 
-use super::review::{Finding, Review, would_lose_page};
+use super::review::{Finding, Review, Texts, would_lose_page};
 use super::*;
 
 const MAIN: &str = "key = 'k.pem'\nhttp = 'home:80'\nlog = 'warn'\nrequire_token = 'on'\n";
@@ -186,4 +186,21 @@ fn checksum_covers_the_texts_and_not_the_stamps() {
         let (checksum, copy) = serde_json::from_slice::<(Hash, Texts)>(&bytes).unwrap();
         assert_eq!(checksum, hash("last good", &[&serde_json::to_vec(&copy).unwrap()]));
     });
+}
+
+#[test]
+fn file_that_a_shortage_hides_is_neither_damaged_nor_edited() {
+    let no_memory = std::io::ErrorKind::OutOfMemory.into();
+    let found = Err(file::io_failure("file", "it cannot be read".to_owned(), &no_memory));
+    for is_untouched in [true, false] {
+        assert_eq!(Change::between(MAIN, &found, is_untouched), None);
+    }
+
+    let config = Path::new("hypernode.toml");
+    let texts = Texts {
+        found: Ok([(config.to_owned(), found)].into()),
+        copies: [(config.to_owned(), MAIN.to_owned())].into(),
+        changed: Vec::new(),
+    };
+    assert!(Review::judge(config, &texts).is_err_and(|failure| failure.exit() == Exit::Later));
 }

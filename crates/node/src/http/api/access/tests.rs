@@ -66,9 +66,10 @@ impl Board {
         let body = body.to_string();
         let request =
             format!("{line} HTTP/1.1\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len());
-        ours.write_all(request.as_bytes()).await.unwrap();
         let (listener, connection) = (port(client), Connection::default());
-        exchange::serve_connection(theirs, &self.service, &listener, &connection, |_| true).await;
+        let serving =
+            exchange::serve_connection(theirs, &self.service, &listener, &connection, |_| true);
+        zip(ours.write_all(request.as_bytes()), serving).await.0.unwrap();
         let mut answer = String::new();
         ours.read_to_string(&mut answer).await.unwrap();
         serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap()
@@ -390,4 +391,15 @@ fn changed_or_reset_password_outdates_the_backup_until_the_next_one() {
     let mut restored = make_backup(3);
     restored.has_other_password = true;
     assert!(is_outdated(&restored), "it comes from a board with another password");
+}
+
+#[test]
+fn ways_out_take_the_addresses_of_all_members() {
+    let (board, owner) = Board::claimed();
+    let gone = json!({"gone": vec!["H".repeat(34); 4_096]});
+
+    for (path, expected) in [("/v1/restore", "not_asked"), ("/v1/recovery", "no_member")] {
+        let answer = board.ask(HOME, &format!("POST {path}"), &owner, gone.clone());
+        assert_eq!(code(&answer), expected, "{path}");
+    }
 }

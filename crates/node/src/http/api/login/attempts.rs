@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use hypernode_core::types::allowance::Allowance;
 use hypernode_core::types::clock::Monotonic;
 
+/// The id of a client on the socket. It has only its own limit, so that guests cannot lock it out.
+pub(super) const OWNER_CLIENT: u32 = 0;
 const PER_CLIENT: Rate = Rate { burst: 5, interval_ms: 60_000 };
 const OVERALL: Rate = Rate { burst: 20, interval_ms: 20_000 };
 
@@ -30,12 +32,19 @@ impl AttemptLimiter {
         self.by_client.retain(|_, it| !it.is_full(now.0));
         let own = self.by_client.get(&client).copied().unwrap_or_default();
         let own_at = own.available_at_ms(PER_CLIENT.burst, PER_CLIENT.interval_ms);
-        let overall_at = self.overall.available_at_ms(OVERALL.burst, OVERALL.interval_ms);
+        let is_guest = client != OWNER_CLIENT;
+        let overall_at = if is_guest {
+            self.overall.available_at_ms(OVERALL.burst, OVERALL.interval_ms)
+        } else {
+            0
+        };
         if let wait_ms @ 1.. = Monotonic(own_at.max(overall_at)).since(now) {
             return Err(wait_ms);
         }
         self.by_client.entry(client).or_default().spend(now.0, PER_CLIENT.interval_ms);
-        self.overall.spend(now.0, OVERALL.interval_ms);
+        if is_guest {
+            self.overall.spend(now.0, OVERALL.interval_ms);
+        }
         Ok(())
     }
 
@@ -44,7 +53,9 @@ impl AttemptLimiter {
         if let Some(own) = self.by_client.get_mut(&client) {
             own.refund(PER_CLIENT.interval_ms);
         }
-        self.overall.refund(OVERALL.interval_ms);
+        if client != OWNER_CLIENT {
+            self.overall.refund(OVERALL.interval_ms);
+        }
     }
 }
 
@@ -68,7 +79,17 @@ mod tests {
     fn many_addresses_share_one_limit_and_fill_no_memory() {
         let mut limiter = AttemptLimiter::default();
         let each_second = |it: &u32| limiter.count(*it, Monotonic(u64::from(*it) * 1_000)).is_ok();
-        assert_eq!((0..=3_600).filter(each_second).count(), 20 + 180);
+        assert_eq!((1..=3_601).filter(each_second).count(), 20 + 180);
         assert!(limiter.by_client.len() <= 3);
+    }
+
+    #[test]
+    fn guests_do_not_use_up_the_attempts_of_the_socket() {
+        let mut limiter = AttemptLimiter::default();
+        (1..=20).for_each(|guest| limiter.count(guest, Monotonic(0)).unwrap());
+        assert!(limiter.count(21, Monotonic(0)).is_err());
+
+        (0..5).for_each(|_| limiter.count(OWNER_CLIENT, Monotonic(0)).unwrap());
+        assert!(limiter.count(OWNER_CLIENT, Monotonic(0)).is_err());
     }
 }

@@ -1,6 +1,7 @@
 //! Keeps the settings that the API may change: on disk, in memory, and in force in the engine.
 
-use std::cell::{Ref, RefCell};
+use std::cell::{Cell, Ref, RefCell};
+use std::io;
 use std::path::Path;
 use std::rc::Rc;
 
@@ -13,6 +14,7 @@ use hypernode_units::time_zone;
 use jiff::tz::TimeZone;
 
 use super::watched_owners::WatchedOwners;
+use crate::disk::file_io::is_shortage;
 use crate::disk::settings::SettingsFile;
 use crate::http::api::{ApiContext, ApiError};
 use crate::settings::Settings;
@@ -23,6 +25,8 @@ pub struct OwnerSettings {
     file: Option<SettingsFile>,
     /// Invariant: the file has these too, unless it could not be read at the start.
     saved: RefCell<SavedSettings>,
+    /// Whether a shortage has kept the file from being read so far.
+    is_unread: Cell<bool>,
     /// What the configuration says. The API cannot change what is set there.
     pub configured: Settings,
     in_force: RefCell<Rc<Settings>>,
@@ -37,20 +41,38 @@ impl OwnerSettings {
         data_dir: Option<&Path>,
         configured: Settings,
     ) -> OwnerSettings {
-        let file = data_dir.map(SettingsFile::in_dir);
-        let saved = file.as_ref().map(SettingsFile::read).transpose().unwrap_or_else(|error| {
-            log::error!("settings.json cannot be read; set the contact on the page again: {error}");
-            None
-        });
         let settings = OwnerSettings {
-            file,
-            saved: RefCell::new(saved.unwrap_or_default()),
+            file: data_dir.map(SettingsFile::in_dir),
+            saved: RefCell::default(),
+            is_unread: Cell::new(true),
             in_force: RefCell::new(Rc::new(configured.clone())),
             configured,
             watched: RefCell::new(WatchedOwners::load(data_dir)),
         };
-        settings.apply(context);
+        if settings.read_if_unread(context).is_err() {
+            settings.apply(context);
+        }
         settings
+    }
+
+    /// Reads the file and puts it in force, unless that has been done. Fails during a shortage.
+    pub(crate) fn read_if_unread(&self, context: &ApiContext) -> io::Result<()> {
+        if !self.is_unread.get() {
+            return Ok(());
+        }
+        match self.file.as_ref().map(SettingsFile::read) {
+            Some(Ok(saved)) => *self.saved.borrow_mut() = saved,
+            Some(Err(error)) if is_shortage(&error) => return Err(error),
+            Some(Err(error)) => {
+                log::error!(
+                    "settings.json cannot be read; set the contact on the page again: {error}"
+                );
+            }
+            None => {}
+        }
+        self.is_unread.set(false);
+        self.apply(context);
+        Ok(())
     }
 
     pub(crate) fn saved(&self) -> Ref<'_, SavedSettings> {
@@ -105,6 +127,10 @@ impl OwnerSettings {
         context: &ApiContext,
         edit: impl FnOnce(&mut SavedSettings),
     ) -> Result<(), ApiError> {
+        self.read_if_unread(context).map_err(|error| {
+            let message = format!("the node cannot read its file settings.json: {error}");
+            ApiError::storage_failed(message, "try again in a moment")
+        })?;
         let mut changed = self.saved().clone();
         edit(&mut changed);
         if changed == *self.saved() {

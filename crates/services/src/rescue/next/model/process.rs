@@ -326,6 +326,7 @@ impl Process {
             },
             key_copy: world.key_copy.map(|copy| (copy.public(), compare_key(world.key, copy))),
             is_database_in_reach: true,
+            has_met_shortage: false,
             database: Database {
                 file: database_file(world),
                 voter: (world.database.vote > 0).then(|| Key::Own.public()),
