@@ -166,7 +166,7 @@ impl Bench {
                 Request::Fresh => Answer::Fresh(None),
                 Request::SnapshotPart { .. } => Answer::SnapshotPart(None),
                 Request::Write(_) => Answer::Written(Ok(1)),
-                Request::Watch(_) | Request::Sending(_) => Answer::Watched(Vec::new()),
+                Request::Watch(_) | Request::Sending(_) | Request::Delegation(_) => Answer::Watched(Vec::new()),
             };
             // The client may have gone.
             let _ = answer.send(said).await;

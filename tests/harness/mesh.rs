@@ -70,17 +70,39 @@ pub struct Mesh {
     links: Links,
     /// The virtual time since the network's origin.
     ms: u64,
+    /// By how much the clock of a node is ahead, if it is wrong.
+    pub clock_errors_ms: BTreeMap<usize, i64>,
     pub folder: Folder,
+}
+
+/// When a story begins, in Unix seconds, and how long its slots are.
+#[derive(Clone, Copy)]
+pub struct Timing {
+    /// It is part of the network's id, on which all draws depend.
+    pub origin: u64,
+    pub slot_seconds: u64,
+}
+
+impl Timing {
+    pub fn usual() -> Timing {
+        let origin = 1_700_000_000 + hypernode_seeds::first_seed().unwrap_or(0) % 1_000_000;
+        Timing { origin, slot_seconds: 10 }
+    }
 }
 
 impl Mesh {
     /// Opens the founders of a network with 3 slots of 10 s, which does the same in each run.
     /// `settings` are lines of its file, and must name its source.
     pub fn story(founders: usize, settings: &str) -> Mesh {
-        // The origin is part of the network's id, on which all draws depend.
-        let origin = 1_700_000_000 + hypernode_seeds::first_seed().unwrap_or(0) % 1_000_000;
+        Mesh::story_with_timing(founders, Timing::usual(), settings)
+    }
+
+    /// Like [`Mesh::story`], with another start or with slots of another length.
+    pub fn story_with_timing(founders: usize, timing: Timing, settings: &str) -> Mesh {
+        let Timing { origin, slot_seconds } = timing;
         let endpoints = (1..=NODES).map(|it| format!("127.1.0.{it}:6969"));
-        let head = format!("origin = {origin}\nslot_seconds = 10\nslots = 3\n{settings}");
+        let head =
+            format!("origin = {origin}\nslot_seconds = {slot_seconds}\nslots = 3\n{settings}");
         Mesh::found(founders, &head, endpoints)
     }
 
@@ -128,6 +150,7 @@ impl Mesh {
             nodes: BTreeMap::new(),
             links: Links::new(endpoints),
             ms: 0,
+            clock_errors_ms: BTreeMap::new(),
             folder: Folder::in_memory(),
         };
         (0..founders).for_each(|node| mesh.open(node, Keep::All));
@@ -170,7 +193,7 @@ impl Mesh {
             is_metered: false,
         };
         let seed = hash("mesh", &[&id.0, &key(node).public().0, &self.ms.to_be_bytes()]);
-        let opened = VirtualNode::open(parts, &dir.join("data"), self.now(), seed).unwrap();
+        let opened = VirtualNode::open(parts, &dir.join("data"), self.now_at(node), seed).unwrap();
         opened.engine().set_keep(keep);
         self.nodes.insert(node, opened);
         self.links.plug_in(node);
@@ -193,6 +216,15 @@ impl Mesh {
         self.links.silenced = node;
     }
 
+    /// Keeps two nodes from connecting, until [`Mesh::reunite`].
+    pub fn separate(&mut self, one: usize, other: usize) {
+        self.links.separate(one, other);
+    }
+
+    pub fn reunite(&mut self) {
+        self.links.reunite();
+    }
+
     /// Stops all nodes, and hands their directories over.
     pub fn into_folder(mut self) -> Folder {
         for node in self.running() {
@@ -212,7 +244,7 @@ impl Mesh {
     }
 
     pub fn status(&self, node: usize) -> Status {
-        self.engine(node).node_status(self.now()).unwrap()
+        self.engine(node).node_status(self.now_at(node)).unwrap()
     }
 
     pub fn endpoint(&self, node: usize) -> Endpoint {
@@ -230,6 +262,18 @@ impl Mesh {
             mono: Monotonic(self.ms),
             synchronised: true,
         }
+    }
+
+    /// The virtual time by the clock of a node.
+    pub fn now_at(&self, node: usize) -> Now {
+        let now = self.now();
+        let error_ms = self.clock_errors_ms.get(&node).copied().unwrap_or(0);
+        Now { wall: Timestamp(now.wall.0.saturating_add_signed(error_ms)), ..now }
+    }
+
+    /// What changes whenever the node's alert service has something to do.
+    pub fn alert_digest(&self, node: usize) -> Option<Hash> {
+        Some(self.nodes.get(&node)?.health_event(self.now_at(node)).digest)
     }
 
     /// Runs all nodes for `rounds` rounds.
@@ -259,6 +303,13 @@ impl Mesh {
         self.step_until(u64::MAX);
     }
 
+    /// Handles all inputs that wait, without letting time pass.
+    pub fn deliver_inputs(&mut self) {
+        while let Some((node, input)) = self.links.inputs.pop_front() {
+            self.handle(node, input);
+        }
+    }
+
     fn step_until(&mut self, end: u64) {
         if let Some((node, input)) = self.links.inputs.pop_front() {
             self.handle(node, input);
@@ -273,7 +324,7 @@ impl Mesh {
 
     /// Gives an input to a node, if it runs. Returns the answer if the input was a request.
     pub fn handle(&mut self, node: usize, input: Input) -> Option<Answer> {
-        let (running, now) = (self.nodes.get(&node)?, self.now());
+        let (running, now) = (self.nodes.get(&node)?, self.now_at(node));
         let outputs = logs::capture(|| self.log(node), self.ms, || running.step(now, input));
         self.links.carry(node, outputs.unwrap())
     }

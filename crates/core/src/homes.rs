@@ -4,6 +4,7 @@
 //! May import: `types`, `rules`, `contract`, `p2p`.
 
 pub mod alert_limits;
+pub mod delegation;
 pub mod line;
 pub mod outages;
 pub mod presence;

@@ -389,7 +389,7 @@ impl Node {
         }
         members.read_cold_orders(ctx, replica, storage.record_index());
         members.send_ballot(ctx, replica, storage, signing);
-        let watchers = availability.watchers().readers_to_visit(ctx.now);
+        let watchers = availability.ask_readers(ctx, replica);
         members.track_registry(ctx, replica, connections, watchers);
         signing.advance_consensus(
             ctx,
@@ -412,7 +412,7 @@ impl Node {
         connections.review_addresses(ctx, replica, signing, availability.presence());
         connections.review_substitutes(replica, ctx.now.mono);
         members.inquire(ctx, replica, connections);
-        availability.watch_members(ctx, replica, members.registry_sources().readers);
+        availability.watch_members(ctx, replica, signing, members.registry_sources().readers);
         replica.peers.tick(ctx);
 
         for closed in replica.peers.take_closed() {

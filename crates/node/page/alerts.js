@@ -69,7 +69,7 @@ function Subscribe({ contact, isNew, id = "subscribe" }) {
 }
 
 /** @param {NonNullable<Status["alerts"]>} props */
-function WhoTells({ watchers, cannot_send, is_sending, error }) {
+function WhoTells({ watchers, cannot_send, is_sending, reaches_contact, delegates, error }) {
   const { public: isPublic, member_count } = useOverview();
   const nobody =
     member_count < 2 && !isPublic
@@ -77,12 +77,24 @@ function WhoTells({ watchers, cannot_send, is_sending, error }) {
       : cannot_send.length > 0
         ? `Nobody: ${list(cannot_send.map(shortName))} cannot send there.`
         : `Nobody yet: no ${isPublic ? "reader" : "other board"} has taken that on.`;
-  const sending = error ? "This board tries to tell you, but has a problem." : "This board tells you.";
+  const ownWay = error ? "This board tries to tell you, but has a problem." : "This board tells you.";
+  const otherWay =
+    delegates.length > 0
+      ? `This board cannot send there, so you hear from ${list(delegates.map(shortName))}.`
+      : "Nobody tells you: this board cannot send there. Choose another way, such as ntfy.";
+  const sending = reaches_contact ? ownWay : otherWay;
   return html`
-    <dt>${isPublic ? "If your registration ends, or this board misses its turns" : `If ${withMonitors("a monitor or ")}a friend is down`}</dt><dd>${is_sending ? sending : "Nobody tells you: this board's sender is not running."}</dd>
+    <dt>${isPublic ? "If there is a notice, your registration ends, or this board needs you" : `If ${withMonitors("a monitor or ")}a friend is down`}</dt><dd>${is_sending ? sending : "Nobody tells you: this board's sender is not running."}</dd>
     <dt>If this board vanishes</dt><dd>${watchers.length > 0 ? `You hear from ${list(watchers.map(shortName))}.` : nobody}</dd>
     ${error && html`<dt>The problem with sending</dt><dd class="over">${sentence(error)}</dd>`}
   `;
+}
+
+/** @param {{last_test: {by: string}, watchers: string[]}} watch */
+function describeTest({ last_test: { by }, watchers }) {
+  const sent = `The test was sent by ${shortName(by)}.`;
+  if (!watchers.includes(by)) return `${sent} Look whether it has arrived.`;
+  return `${sent} A second one tests this board's own alerts. Look whether both arrive.`;
 }
 
 function TestAndMute() {
@@ -94,7 +106,7 @@ function TestAndMute() {
   const [tone, text] = !test
     ? []
     : isSent
-      ? ["good", `The test was sent by ${answer.last_test.by}. Look whether it has arrived.`]
+      ? ["good", describeTest(answer)]
       : time < test.at + TEST_WAIT_MS
         ? ["idle", "Sending a test. If a board cannot, the next one tries a minute later."]
         : ["bad", "No board could send the test. Check the address, and try again."];

@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 mod attendance;
 mod bis_link;
 pub mod change;
+mod delegation;
 mod halt;
 mod history;
 mod invitation;
@@ -59,6 +60,8 @@ mod watch;
 
 pub(crate) use attendance::Attendance;
 pub use bis_link::bis_link;
+pub use delegation::DelegatedRequest;
+pub use delegation::DelegationDocument;
 pub use halt::Evidence;
 pub use halt::HaltDocument;
 pub use history::HistoryDocument;

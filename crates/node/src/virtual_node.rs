@@ -1,7 +1,7 @@
 //! A node's engine and API without the driver. The caller sets the time and carries the messages,
 //! so a test can give real commands to a whole network that never waits for a clock.
 //!
-//! May import: `host`, `disk`, `net`, `engine`, `http`.
+//! May import: `host`, `disk`, `net`, `engine`, `documents`, `http`.
 
 use std::cell::{RefCell, RefMut};
 use std::path::Path;
@@ -14,8 +14,10 @@ use smol::LocalExecutor;
 use smol::channel::Receiver;
 
 use crate::disk::lmdb::StoreError;
+use crate::documents::HealthEvent;
 use crate::engine::{Engine, EngineError, Failure, Parts};
 use crate::host::clock::SystemClock;
+use crate::http::api::health_stream::present_event;
 use crate::http::api::{self, Api, ApiContext, ApiState, SocketError, Submission};
 use crate::net::connection_limits::Refused;
 
@@ -45,9 +47,26 @@ impl VirtualNode {
 
     /// Passes an input to the core, and returns its outputs for peers and clients.
     pub fn step(&self, now: Now, input: Input) -> Result<Vec<Output>, Failure> {
+        let mut received = None;
+        if let Input::Received { peer, message, .. } = &input {
+            received = Some((*peer, Rc::clone(message)));
+        }
         let mut engine = self.engine();
         let outcome = engine.step(now, input, Vec::new());
-        engine.node().map(|_| outcome.outward).map_err(Failure::clone)
+        let node = engine.node().map_err(Failure::clone)?;
+
+        let mut watched = self.service.handle.settings.watched.borrow_mut();
+        if let Some((peer, message)) = received {
+            watched.on_message(node, peer, &message);
+        }
+        watched.save(node, now.mono);
+        Ok(outcome.outward)
+    }
+
+    /// What the stream of health would say now.
+    pub fn health_event(&self, now: Now) -> HealthEvent {
+        self.service.handle.context.clock.set_virtual_time(now);
+        present_event(&self.service, now).0
     }
 
     /// Answers on a socket until the result is stopped. For the API, the time stays at `now`.

@@ -1,11 +1,12 @@
 //! Sends messages to owners. Each takes the same way: `copies` makes one for each contact, `queue`
-//! and `quota` decide when, `sender` checks the address, and `delivery` or the owner's own program
-//! hands it to a server.
+//! and `quota` decide when, `courier` gives it a thread, `sender` checks the address, and
+//! `delivery` or the owner's own program hands it to a server.
 //!
 //! May import: no other service.
 
 pub(super) mod copies;
-pub(crate) mod delivery;
+pub(super) mod courier;
+pub mod delivery;
 pub mod message;
 pub(super) mod outbox;
 pub mod queue;

@@ -11,6 +11,8 @@
 //! when this command restarts. A list of events in the node would be simpler. But a client that
 //! starts late would miss some of them, or report them twice.
 //!
+//! This file has the clock and the threads. `poller` asks the node, and `dispatcher` decides.
+//!
 //! May import: `alerts`, `update`.
 
 use std::path::{Path, PathBuf};
@@ -20,36 +22,36 @@ use hypernode_base::failure::{CommandResult, Failure};
 use hypernode_base::input::api::ApiClient;
 use hypernode_base::input::config::Layers;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::watch::{Delivery, Occasion};
-use hypernode_node::documents::{OwnerDocument, SentNotice, WatchOrder};
+use hypernode_core::types::watch::Delivery;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::outbound::instant;
 use hypernode_node::settings::SettingKey;
 use smol::future::FutureExt;
 use smol::{Timer, future};
 
+use super::alerts::courier::Courier;
 use super::alerts::message::{Envelope, Message, Source};
-use super::alerts::queue::{AlertQueue, Attempt};
+use super::alerts::queue::Attempt;
 use super::alerts::sender::Sender;
-use condition::PollFindings;
-use memory::Memory;
-use poller::{PollRequest, PollResult, Poller};
+use dispatcher::Dispatcher;
+use poller::{PollResult, Poller, SenderChecks};
+use rest::Changes;
 pub use rest::POLL_INTERVAL;
-use rest::{Changes, Rest};
 use side_alerts::{ChangePoll, SideAlerts, WorkerChannels};
 
 mod coin;
 pub mod condition;
+mod delegated;
+pub mod dispatcher;
+mod fixed_texts;
 mod memory;
+mod obstacles;
 mod outages;
-mod poller;
+pub mod poller;
 mod rest;
 pub mod side_alerts;
 mod switch_off;
 
-/// For this long, a fallback reports nothing about its own node. The owner's service may only be
-/// restarting, and would say the same.
-const FALLBACK_SILENT_SECONDS: u64 = 60;
 /// How long alerts about monitors wait for the node's first answer, which names second contacts.
 const FIRST_ANSWER_SECONDS_MAX: u64 = 8;
 
@@ -58,16 +60,10 @@ type Print<'a> = &'a mut dyn FnMut(&Message) -> Result<(), Failure>;
 
 /// The running watch service.
 pub struct WatchService {
+    dispatcher: Dispatcher,
     /// `None` if messages are only printed.
-    queue: Option<AlertQueue>,
-    memory: Memory,
-    /// The owners to whom we write, as the node last described them.
-    owners: Vec<OwnerDocument>,
-    /// Messages to the owners of other members that were sent, and not yet reported to the node.
-    unreported_sent_notices: Vec<SentNotice>,
+    courier: Option<Courier>,
     started_at: Instant,
-    /// When the last outage of this home ended.
-    home_back_at: Option<Timestamp>,
     /// Whether the node has started this service, because its owner runs none.
     is_fallback: bool,
     worker: Option<WorkerChannels>,
@@ -75,7 +71,6 @@ pub struct WatchService {
     poll_changes: Option<ChangePoll>,
     /// The text of the last alert about monitors. The node repeats an alert until it is sent.
     last_printed_alert: String,
-    rest: Rest,
 }
 
 /// What the service can be woken by while it waits for a `T`.
@@ -92,30 +87,20 @@ impl WatchService {
         state_file: Option<&Path>,
         is_fallback: bool,
     ) -> Result<WatchService, Failure> {
-        let memory = Memory::read(state_file)?;
-        let mut queue = sender.map(AlertQueue::new);
-        if let Some(queue) = &mut queue {
-            queue.quota = memory.quota.clone();
-        }
-
         Ok(WatchService {
-            queue,
-            memory,
-            owners: Vec::new(),
-            unreported_sent_notices: Vec::new(),
+            dispatcher: Dispatcher::new(sender.is_some(), state_file, is_fallback)?,
+            courier: sender.map(Courier::new),
             started_at: instant(),
-            home_back_at: None,
             is_fallback,
             worker: None,
             poll_changes: None,
             last_printed_alert: String::new(),
-            rest: Rest::default(),
         })
     }
 
     /// Lets a side product take part. `api` is a second client of the node.
     pub fn add_side_alerts(&mut self, side: SideAlerts, api: ApiClient) -> Result<(), Failure> {
-        if self.queue.is_some() && api.require_local().is_ok() {
+        if self.courier.is_some() && api.require_local().is_ok() {
             self.worker = Some((side.start_worker)(api, self.is_fallback)?);
         } else {
             self.poll_changes = Some(side.poll_changes);
@@ -131,24 +116,31 @@ impl WatchService {
         configured
             .extend(layers.value(SettingKey::SecondContact, |it| it.second_contact).ok().flatten());
         configured.dedup();
-        if !configured.iter().all(|it| self.memory.owner.contacts.contains(it)) {
-            self.memory.owner.contacts = configured;
-        }
+        self.dispatcher.assume_contacts(configured);
     }
 
     /// Polls the node until an error occurs, and passes each new message to `print`.
     #[allow(clippy::disallowed_methods, reason = "a poll blocks")]
     pub fn run(mut self, api: ApiClient, config: Option<PathBuf>, print: Print) -> CommandResult {
-        let (mut poller, mut changes) = (Poller::new(api.clone(), config), None);
-        poller.has_unreported_loss = self.memory.was_lost;
+        let mut poller = Poller::new(api.clone());
+        poller.has_unreported_loss = self.dispatcher.was_memory_lost();
         poller.poll_changes = self.poll_changes.take();
-        let sends_alerts = self.queue.is_some() && !self.is_fallback;
+        let sends_alerts = self.courier.is_some() && !self.is_fallback;
+        let mut changes = None;
 
         loop {
             // The poll blocks, so it runs on another thread while this one goes on sending alerts.
-            let request = self.prepare_poll();
-            let reported = request.order.sent.len();
-            let mut poll = smol::unblock(move || (poller.poll(request), poller));
+            let request = self.dispatcher.prepare_poll(self.uptime());
+            let sender = self.courier.as_ref().map(|courier| courier.sender.clone());
+            let config = config.clone();
+            let mut poll = smol::unblock(move || {
+                let checks = sender.as_ref().map(|sender| sender as &dyn SenderChecks);
+                let mut result = poller.poll(request, checks, SystemClock::start().now().wall);
+                if let Ok((facts, _)) = &mut result {
+                    facts.add_machine_conditions(config.as_deref());
+                }
+                (result, poller)
+            });
             let result: PollResult;
             (result, poller) = loop {
                 if let Some(done) = self.serve_once(&mut poll, print)? {
@@ -157,13 +149,16 @@ impl WatchService {
             };
 
             let (facts, side_messages) = result?;
-            if facts.node_answered {
-                self.unreported_sent_notices.drain(..reported);
+            if let Some(courier) = &mut self.courier {
+                if !facts.home_ips.is_empty() {
+                    courier.sender.home_ips.clone_from(&facts.home_ips);
+                }
             }
-            let messages = self.handle_findings(&facts);
+            let messages = self.dispatcher.handle_findings(self.uptime(), &facts);
+            self.start_sending();
             messages.iter().chain(&side_messages).try_for_each(&mut *print)?;
 
-            let mut pause = match self.rest.is_on(self.uptime()) {
+            let mut pause = match self.dispatcher.is_resting(self.uptime()) {
                 true => changes
                     .get_or_insert_with(|| Changes::follow(api.clone(), sends_alerts))
                     .next()
@@ -171,8 +166,7 @@ impl WatchService {
                 false => async { _ = Timer::after(POLL_INTERVAL).await }.boxed(),
             };
             loop {
-                // The node must learn of a sent notice at once, or another member would write as well.
-                let must_report = facts.node_answered && !self.unreported_sent_notices.is_empty();
+                let must_report = facts.node_answered && self.dispatcher.must_report();
                 if must_report || self.serve_once(&mut pause, print)?.is_some() {
                     break;
                 }
@@ -187,11 +181,12 @@ impl WatchService {
         print: Print,
     ) -> Result<Option<T>, Failure> {
         let attempt = async {
-            let Some(queue) = &self.queue else { return future::pending().await };
-            Wakeup::AttemptEnded(queue.next_attempt().await)
+            let Some(courier) = &self.courier else { return future::pending().await };
+            Wakeup::AttemptEnded(courier.next_attempt().await)
         };
         let alert = async {
-            let may_send = !self.owners.is_empty() || self.uptime() >= FIRST_ANSWER_SECONDS_MAX;
+            let may_send =
+                self.dispatcher.knows_owners() || self.uptime() >= FIRST_ANSWER_SECONDS_MAX;
             let worker = self.worker.as_ref().filter(|_| may_send);
             let Some(worker) = worker else { return future::pending().await };
             Wakeup::SideAlert(worker.alerts.recv().await.expect("the worker never ends"))
@@ -202,88 +197,21 @@ impl WatchService {
             Wakeup::SideAlert(alert) => self.send_alert(alert, print)?,
             Wakeup::AttemptEnded(attempt) => self.finish_attempt(attempt),
         }
+        self.start_sending();
         Ok(None)
     }
 
-    fn prepare_poll(&mut self) -> PollRequest {
-        let now = self.uptime();
-        let own_contacts = self.memory.owner.contacts.clone();
-        let is_outbox_empty = self.memory.outbox.is_empty();
-        let order = WatchOrder {
-            can_tell: self.queue.is_some(),
-            sending: self.queue.as_mut().map(|it| it.report(now, is_outbox_empty, &own_contacts)),
-            sent: self.unreported_sent_notices.clone(),
-            is_fallback: self.is_fallback,
-            ..WatchOrder::default()
-        };
-        PollRequest {
-            now,
-            is_resting: self.rest.is_on(now),
-            order,
-            sender: self.queue.as_ref().map(|it| it.sender.clone()),
-            own_contacts,
-            has_untold_absence: self.memory.has_untold_absence(),
-        }
-    }
-
-    /// Sends the messages that are due after a poll, and returns the new ones for our own owner.
-    fn handle_findings(&mut self, facts: &PollFindings) -> Vec<Message> {
-        let (uptime, has_new_contacts) = (self.uptime(), self.memory.update_owner(facts));
-        self.memory.outbox.has_no_contact &= !has_new_contacts;
-        if let Some(queue) = self.queue.as_mut().filter(|_| facts.node_answered) {
-            let back_at = facts.own_outages().last().map(|it| it.to);
-            if std::mem::replace(&mut self.home_back_at, back_at) != back_at || has_new_contacts {
-                queue.forget_failures();
-            }
-            if !facts.home_ips.is_empty() {
-                queue.sender.home_ips.clone_from(&facts.home_ips);
-            }
-            if facts.is_public {
-                queue.quota.advance_to(facts.time);
-            }
-            self.owners.clone_from(&facts.owners);
-            queue.forget_former_contacts(&self.owners);
-            self.memory.copies.retry(uptime, facts.time, queue, &self.owners);
-        }
-        for envelope in self.memory.notice_timer.due(uptime, facts) {
-            let mut sent = self.unreported_sent_notices.iter();
-            if !sent.any(|it| Source::Notice(it.public_key, it.event) == envelope.source) {
-                self.offer(envelope);
-            }
-        }
-        let mut messages = Vec::new();
-        // A fallback speaks only to an owner who has set a contact.
-        if !self.is_fallback
-            || !self.memory.owner.contacts.is_empty() && uptime >= FALLBACK_SILENT_SECONDS
-        {
-            messages = self.memory.queue_alerts_for_changes(uptime, facts);
-            self.notify_own_owner(facts.time);
-        }
-        self.memory.write();
-        self.rest.update(uptime, facts, self.memory.outbox.len());
-        messages
-    }
-
-    fn notify_own_owner(&mut self, time: Timestamp) {
-        let (uptime, mut needs_no_sending) = (self.uptime(), false);
-        let Memory { outbox, owner, muted_until, copies, doubted, .. } = &mut self.memory;
-        outbox.offer_next(time.0 / 1000, Some(time) < *muted_until, doubted, |message, except| {
-            let mut contacts = owner.contacts.clone();
-            contacts.retain(|it| !except.contains(it));
-            let is_told_by_watchers = contacts.is_empty() && !owner.contacts.is_empty();
-            let queue = self.queue.as_mut().filter(|_| !is_told_by_watchers);
-            needs_no_sending = queue.is_none();
-            let envelope = Envelope::new(message, None).with_board_name(owner);
-            queue.is_none_or(|it| copies.offer(uptime, it, envelope, &contacts))
-        });
-        if needs_no_sending {
-            outbox.finish(time.0 / 1000, Delivery::Sent);
+    fn start_sending(&mut self) {
+        let Some(courier) = &self.courier else { return };
+        for envelope in self.dispatcher.take_released() {
+            courier.start(envelope);
         }
     }
 
     fn send_alert(&mut self, envelope: Envelope, print: Print) -> Result<(), Failure> {
-        if !self.offer(envelope.clone()) {
-            self.report_delivery(envelope.source, Delivery::Failed);
+        let is_accepted = self.dispatcher.offer(self.uptime(), envelope.clone());
+        if let (false, Source::Monitors(ticket)) = (is_accepted, envelope.source) {
+            self.report_to_worker(ticket, Delivery::Failed);
         }
         if envelope.recipient.is_none() && envelope.message.text != self.last_printed_alert {
             print(&envelope.message)?;
@@ -292,45 +220,17 @@ impl WatchService {
         Ok(())
     }
 
-    /// Queues a message of the node for the contact that it names, and for its owner's second one.
-    fn offer(&mut self, envelope: Envelope) -> bool {
-        let (uptime, mut contacts) = (self.uptime(), Vec::from_iter(envelope.contact.clone()));
-        let second = envelope.find_owner(&self.owners).and_then(|it| it.contacts.get(1));
-        // A contact at home has had no alarm, and gets the report of the outage instead.
-        let is_all_clear = matches!(envelope.source, Source::Notice(_, Occasion::Back));
-        contacts.extend(second.filter(|it| it.is_public() || !is_all_clear).cloned());
-        contacts.dedup();
-
-        let envelope = match envelope.find_owner(&self.owners) {
-            Some(owner) => envelope.with_board_name(owner),
-            None => envelope,
-        };
-        self.queue
-            .as_mut()
-            .is_some_and(|it| self.memory.copies.offer(uptime, it, envelope, &contacts))
-    }
-
     fn finish_attempt(&mut self, attempt: Attempt) {
-        let (uptime, time) = (self.uptime(), Timestamp::from_secs(now()));
-        let Some(queue) = &mut self.queue else { return };
-        let (sources, delivery) = self.memory.copies.finish(uptime, time, queue, attempt);
-        self.memory.quota = queue.quota.clone();
-        sources.into_iter().for_each(|it| self.report_delivery(it, delivery));
-        self.memory.write();
+        let time = Timestamp::from_secs(now());
+        for (ticket, delivery) in self.dispatcher.finish_attempt(self.uptime(), time, attempt) {
+            self.report_to_worker(ticket, delivery);
+        }
     }
 
-    /// Tells the source of a message what has become of it.
-    fn report_delivery(&mut self, source: Source, delivery: Delivery) {
-        match source {
-            Source::Outbox => self.memory.outbox.finish(now(), delivery),
-            Source::Monitors(ticket) => {
-                // If the channel is full, the node offers the alert again.
-                let _ = self.worker.as_ref().map(|it| it.deliveries.try_send((ticket, delivery)));
-            }
-            Source::Notice(public_key, event) if delivery == Delivery::Sent => {
-                self.unreported_sent_notices.push(SentNotice { public_key, event });
-            }
-            Source::Notice(..) | Source::Owed(_) => {}
+    fn report_to_worker(&self, ticket: u64, delivery: Delivery) {
+        if let Some(worker) = &self.worker {
+            // If the channel is full, the node offers the alert again.
+            let _ = worker.deliveries.try_send((ticket, delivery));
         }
     }
 

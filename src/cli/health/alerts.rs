@@ -41,10 +41,22 @@ pub(crate) fn describe(status: &Status) -> Vec<Finding> {
     // While the board runs, it reports its troubles itself.
     if let Some(error) = &alerts.error {
         let text = format!("this board cannot send a message: {error}");
-        let advice = "see `journalctl -u hypernode-watch`, or without the package the node's log";
+        let advice = if status.ledger.is_some()
+            && has_mail_contact(alerts)
+            && alerts.delegates.is_empty()
+        {
+            "no reader has confirmed that it would send mail for this board. If that lasts, you \
+             hear of no notice: use an https contact, such as one at ntfy.sh"
+        } else {
+            "see `journalctl -u hypernode-watch`, or without the package the node's log"
+        };
         findings.push(Finding::warning(SUBJECT, text, advice));
     } else if alerts.reaches_contact {
         findings.push(Finding::good(SUBJECT, "this board tells you about its own troubles"));
+    } else if alerts.is_sending && !alerts.delegates.is_empty() {
+        let text = "the readers tell you about notices and this board's troubles, since it cannot \
+                    send to your contact itself";
+        findings.push(Finding::good(SUBJECT, text));
     } else if alerts.contact.is_some() && !alerts.is_sending {
         let text = "nobody would tell you about troubles of this node: it sends no messages";
         findings.push(Finding::note(SUBJECT, text).with_action(START_WATCH_COMMAND));
@@ -55,6 +67,21 @@ pub(crate) fn describe(status: &Status) -> Vec<Finding> {
         findings.push(muted.with_action("`hypernode watch --mute 0s` ends that"));
     }
     findings
+}
+
+fn has_mail_contact(alerts: &AlertStatus) -> bool {
+    alerts.contact.as_ref().is_some_and(|contact| contact.web_host().is_none())
+}
+
+/// Why the alerts that this board raises itself would not reach the owner, if that is known.
+pub(crate) fn why_own_alerts_fail(alerts: &AlertStatus) -> Option<String> {
+    if !alerts.is_sending {
+        return Some(format!("it sends no messages; run {START_WATCH_COMMAND}"));
+    }
+    if alerts.reaches_contact || !alerts.delegates.is_empty() {
+        return None;
+    }
+    Some("it cannot send to your contact; `hypernode status` says why".to_owned())
 }
 
 /// Describes which members would alert the owner if this node went offline.
@@ -81,7 +108,7 @@ fn explain_no_watchers(status: &Status, alerts: &AlertStatus) -> Finding {
         true => "no reader has confirmed your contact yet",
         false => "no member that sends messages was found yet",
     };
-    let is_mail = alerts.contact.as_ref().is_some_and(|it| it.web_host().is_none());
+    let is_mail = has_mail_contact(alerts);
 
     if is_public && !status.masternode {
         note("others watch it only while it is registered")

@@ -21,6 +21,7 @@ use hypernode_services::rescue;
 use hypernode_services::watch::{POLL_INTERVAL, WatchService, now};
 use hypernode_units::date;
 
+use super::alerts::why_own_alerts_fail;
 use crate::cli::input::contact;
 use crate::side_products::SIDE_PRODUCTS;
 
@@ -61,7 +62,7 @@ pub(crate) struct Watch {
     #[argh(switch)]
     pub tell: bool,
 
-    /// have another member write to you now, to see whether it arrives
+    /// have another member and this board write to you now, to see whether it arrives
     #[argh(switch)]
     pub test: bool,
 
@@ -97,8 +98,37 @@ impl Watch {
         })
     }
 
+    fn changes_settings(&self) -> bool {
+        let settings = [&self.contact, &self.second_contact, &self.time_zone, &self.board_name];
+        settings.iter().any(|setting| setting.is_some())
+    }
+
+    /// The command does one of several things, and would ignore the options of the others.
+    fn refuse_unused_options(&self) -> Result<(), Failure> {
+        let watches =
+            self.send || self.fallback || self.on_change.is_some() || self.remember.is_some();
+        let tasks = [watches, self.tell, self.test, self.mute.is_some(), self.changes_settings()];
+        if tasks.into_iter().filter(|is_asked| *is_asked).count() > 1 {
+            if self.changes_settings() {
+                let message = "set contacts, the time zone and the name in a command of their own";
+                return Err(Failure::usage(message));
+            }
+            if self.mute.is_some() && self.test {
+                return Err(Failure::usage("--mute and --test exclude each other"));
+            }
+            return Err(Failure::usage(
+                "--mute, --test and --tell each need a command of their own",
+            ));
+        }
+        if self.check_program && self.on_change.is_none() && !self.tell {
+            return Err(Failure::usage("--check-program goes with --on-change or --tell"));
+        }
+        Ok(())
+    }
+
     /// Watches until it is stopped. With `--tell`, `--test`, `--mute` or a setting it does only that.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        self.refuse_unused_options()?;
         if self.tell {
             let Err(error) = sender::tell(self.check_program) else { return Ok(Exit::Done) };
             // We are the child of another `watch`, which passes this line on to `status`.
@@ -107,12 +137,7 @@ impl Watch {
         }
 
         let api = self.client(global)?;
-        if self.mute.is_some() && self.test {
-            return Err(Failure::usage("--mute and --test exclude each other"));
-        }
-
-        let settings = [&self.contact, &self.second_contact, &self.time_zone, &self.board_name];
-        if settings.iter().any(|it| it.is_some()) {
+        if self.changes_settings() {
             return self.change_settings(&api, global.json, out);
         }
 
@@ -153,17 +178,6 @@ impl Watch {
 
     /// Saves the contacts and the time zone in the node, and shows what is in force.
     fn change_settings(&self, api: &ApiClient, json: bool, out: &mut Output) -> CommandResult {
-        if self.send
-            || self.fallback
-            || self.test
-            || self.on_change.is_some()
-            || self.mute.is_some()
-        {
-            return Err(Failure::usage(
-                "set contacts, the time zone and the name in a command of their own",
-            ));
-        }
-
         let change = serde_json::json!({
             "contact": contact::read_option("--contact", self.contact.as_deref())?,
             "second_contact":
@@ -188,14 +202,17 @@ impl Watch {
         if let Some(name) = settings["board_name"].as_str() {
             out.line(format_args!("board name      {name}"))?;
         }
+        let has_contact = settings["contact"].is_string() || settings["second_contact"].is_string();
+        if has_contact && (self.contact.is_some() || self.second_contact.is_some()) {
+            out.line("In a minute, `hypernode watch --test` shows whether alerts arrive there.")?;
+        }
         Ok(Exit::Done)
     }
 
     /// Runs as a child of the node. The node takes the end of our standard input for our exit, so
     /// we must keep it open, and give each of our children another.
     fn become_fallback(&self, global: &GlobalOptions, api: &ApiClient) -> Result<(), Failure> {
-        let has_program = self.on_change.is_some() || self.check_program;
-        if has_program || self.mute.is_some() || self.test || global.json {
+        if self.on_change.is_some() || global.json {
             return Err(Failure::usage("--fallback goes only with --config, --api or --remember"));
         }
         api.require_local()?;
@@ -275,20 +292,13 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
         if let Some(sent) = answer.last_test.filter(|sent| sent.at >= Timestamp::from_secs(begun)) {
             if json {
                 out.line(text)?;
-                return Ok(Exit::Done);
+            } else {
+                out.line(format_args!(
+                    "{} has sent a message to {contact}. Check that it has arrived.",
+                    sent.by
+                ))?;
             }
-
-            out.line(format_args!(
-                "{} has sent a message to {contact}. Check that it has arrived.",
-                sent.by
-            ))?;
-            if sent.by == own {
-                print_stderr(
-                    "warning: your own board has sent it, and no other member, so you may not hear \
-                     of a power cut; `hypernode status` says why",
-                );
-            }
-            return Ok(Exit::Done);
+            return explain_test(api, sent.by == own, json, out);
         }
 
         sleep(POLL_INTERVAL);
@@ -300,4 +310,24 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
         Some(_) => "look at the contact; `hypernode status` says whether the readers can send there",
         None => "look at the contact; on the boards of these members `journalctl -u hypernode-watch` says why",
     }))
+}
+
+/// Says what a test that was sent leaves open. A power cut is told by another member, and all else by
+/// this board.
+fn explain_test(api: &ApiClient, is_own: bool, json: bool, out: &mut Output) -> CommandResult {
+    if is_own {
+        print_stderr(
+            "warning: your own board has sent it, and no other member, so you may not hear of a \
+             power cut; `hypernode status` says why",
+        );
+    } else if let Some(why) = api.status()?.alerts.as_ref().and_then(why_own_alerts_fail) {
+        print_stderr(format_args!(
+            "warning: you would hear of a power cut, but of nothing that this board has to say: {why}"
+        ));
+    } else if !json {
+        out.line(
+            "A second test follows, in the way that this board's own alerts take. You need both.",
+        )?;
+    }
+    Ok(Exit::Done)
 }

@@ -16,11 +16,20 @@ impl Mesh {
     /// Gives a command to a node that runs in virtual time. Time stands still meanwhile, so the
     /// command must not wait for a block or a seal.
     pub fn on(&mut self, node: usize, arguments: &[&str]) -> Output {
-        let (executor, socket) = (Rc::new(LocalExecutor::new()), self.dir(node).join("api.sock"));
-        let api = self.nodes[&node].serve(&executor, &socket, self.now()).unwrap();
-        let submissions = self.nodes[&node].submissions.clone();
         let mut command = self.command(node, arguments);
-        let output = smol::unblock(move || command.output().unwrap());
+        self.serve(node, move || command.output().unwrap())
+    }
+
+    /// Lets a node answer on its socket while `client` runs on another thread.
+    pub fn serve<T: Send + 'static>(
+        &mut self,
+        node: usize,
+        client: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let (executor, socket) = (Rc::new(LocalExecutor::new()), self.dir(node).join("api.sock"));
+        let api = self.nodes[&node].serve(&executor, &socket, self.now_at(node)).unwrap();
+        let submissions = self.nodes[&node].submissions.clone();
+        let output = smol::unblock(client);
         let answering = async {
             loop {
                 let submission = submissions.recv().await.unwrap();

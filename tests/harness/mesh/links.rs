@@ -17,6 +17,8 @@ pub struct Links {
     /// What the nodes are still to get, oldest first.
     pub inputs: VecDeque<(usize, Input)>,
     pub silenced: Option<usize>,
+    /// The pairs that cannot connect, the lower number first.
+    separated: BTreeSet<(usize, usize)>,
     listening: BTreeSet<usize>,
     /// The node at each end of a connection. The two ends differ in their last bit.
     ends: BTreeMap<u64, usize>,
@@ -38,6 +40,22 @@ impl Links {
         let ends = self.ends.iter().filter(|(_, at)| **at == node).map(|(end, _)| *end);
         ends.collect::<Vec<_>>().into_iter().for_each(|end| self.hang_up(end));
         self.inputs.retain(|(to, _)| *to != node);
+    }
+
+    /// Ends the connections between two nodes, and lets them make no new one.
+    pub fn separate(&mut self, one: usize, other: usize) {
+        self.separated.insert((one.min(other), one.max(other)));
+        for (end, node) in self.ends.clone() {
+            if node == one && self.ends.get(&(end ^ 1)) == Some(&other) {
+                self.hang_up(end);
+                let lost = Input::Disconnected { peer: PeerId(end), fault: Fault::None };
+                self.inputs.push_back((one, lost));
+            }
+        }
+    }
+
+    pub fn reunite(&mut self) {
+        self.separated.clear();
     }
 
     /// Carries out a node's outputs, and returns the answer to a request if one is among them.
@@ -70,7 +88,11 @@ impl Links {
     }
 
     fn dial(&mut self, from: usize, endpoint: Endpoint) {
-        let Some(&to) = self.listening.iter().find(|it| self.endpoints[**it] == endpoint) else {
+        let is_target = |to: &&usize| {
+            self.endpoints[**to] == endpoint
+                && !self.separated.contains(&(from.min(**to), from.max(**to)))
+        };
+        let Some(&to) = self.listening.iter().find(is_target) else {
             let refused = Input::DialFailed { endpoint, why: DialFailure::Refused };
             return self.inputs.push_back((from, refused));
         };

@@ -1,6 +1,7 @@
 //! Members that are registered on a PoW ledger join and leave. The ledger rolls back, stands still,
 //! lags, is missing, or differs. Blocks and seals go on throughout, and all nodes agree.
 
+mod alerts;
 mod coin;
 mod holders;
 mod keepers;

@@ -14,6 +14,7 @@ KINDS = {
     "a member is back": r"(\w+)'s board is back",
     "somebody wants to join": r"(?:[\w, ]+ would like to admit )?(\w+)(?: wants to join|\. Your board's page)",
     "test": r"This is a test that was asked for on (\w+)",
+    "second test": r"This is the second test\. The alerts that your board (\w+)",
     "alone": r"Your board cannot reach the other boards",
     "not alone any more": r"Your board reaches the other boards again",
     "missed slots": r"Your board has missed",
@@ -55,7 +56,7 @@ def why_false(message, truth):
     kind, member = classify(message)
     if kind == "somebody wants to join":
         return None if member in truth.applicants else "nobody of that name has asked"
-    if kind == "test":
+    if kind in ("test", "second test"):
         return None if member in truth.asked_for_test else "nobody has asked for it"
     outage = truth.trouble_at(message.at)
     if kind == "your board was away":

@@ -33,6 +33,11 @@ RELEASED = "The network no longer needs your board"
 MISSED_SLOTS = "Your board has missed"
 
 
+def without_name(message):
+    """A founder's alerts begin with the name of its server."""
+    return message.text.removeprefix(f"{message.owner}: ")
+
+
 @dataclass
 class Trouble:
     kind: str
@@ -82,11 +87,11 @@ class Alerts:
                 trouble, is_all_clear = fitting[0]
                 unsent.remove(fitting[0])
                 unsent += [] if is_all_clear else [(trouble, True)]
-            elif re.search(REPORT, message.text) and (untold := self._untold_power_cuts(unsent, owner, message)):
+            elif re.search(REPORT, without_name(message)) and (untold := self._untold_power_cuts(unsent, owner, message)):
                 unsent.remove(untold[-1])
-            elif message.text.startswith(RELEASED) and owner in unreleased:
+            elif without_name(message).startswith(RELEASED) and owner in unreleased:
                 unreleased.remove(owner)
-            elif not (message.text.startswith(MISSED_SLOTS) and self._has_missed_slots(owner)):
+            elif not (without_name(message).startswith(MISSED_SLOTS) and self._has_missed_slots(owner)):
                 found.append(f'false or repeated message to {owner}: "{message.text}"')
         return found
 
@@ -116,7 +121,7 @@ class Alerts:
         is_in_time = message.at >= trouble.ended if is_all_clear else trouble.began <= message.at <= late
         who = rf"({trouble.about}|{self.stage.facts[trouble.about].address[:8]}\S*)"
         pattern = TEXTS[trouble.kind][is_all_clear].replace("WHO", who)
-        return message.owner == trouble.owner.name and is_in_time and re.search(pattern, message.text)
+        return message.owner == trouble.owner.name and is_in_time and re.search(pattern, without_name(message))
 
     def _has_missed_slots(self, board):
         """On a busy machine a node can miss a short slot without any help from the story."""

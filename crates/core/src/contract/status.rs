@@ -543,9 +543,12 @@ pub struct AlertStatus {
     pub is_sending: bool,
     /// Whether the sender of alerts on this machine can deliver to our owner's contact.
     pub reaches_contact: bool,
+    /// The readers that send this board's own alerts if it cannot reach the contact itself.
+    #[serde(default)]
+    pub delegates: Vec<String>,
     /// Why the last alert from this machine could not be sent. Null if it was sent.
     pub error: Option<String>,
-    /// Whether other holders' boards have learned one of the contacts under an earlier release.
+    /// Whether one of the contacts is known to a reader that was removed, or to other holders' boards.
     #[serde(default)]
     pub is_exposed: bool,
 }

@@ -22,7 +22,7 @@
 //! A node that is shut down in order says goodbye with a signed message. It may only be restarting,
 //! so it has more time to come back.
 //!
-//! Silence does not always mean that the member is down. In three cases we do not call it away:
+//! Silence does not always mean that the member is down. In four cases we do not call it away:
 //!
 //! - No member is connected any more, or searches for more than half of all members stay
 //!   unanswered. Our own uplink is the more likely cause, so we are *cut off*. The members that we
@@ -33,7 +33,9 @@
 //! - We reached the member only through others, and no open port is within our reach any more. It
 //!   would be silent also if it ran, so it is *stranded*, and nothing is known about it.
 //! - Many of our peers in a large network answer late. Until that overload is over, we do not search.
+//! - Our clock may be wrong, so that searches or their answers are dropped (`presence/clock.rs`).
 
+mod clock;
 mod minute_counter;
 mod relaying;
 mod roll_call;
@@ -103,6 +105,8 @@ pub struct Presence {
     connected_since: Option<Monotonic>,
     /// Whether we or a connected member had an open port at the last check.
     has_open_port: bool,
+    /// Whether our clock may have been wrong at the last check.
+    doubts_own_clock: bool,
     own_life_sign: Option<LifeSign>,
     /// Whether a client of this node can send messages to owners.
     can_notify_owners: bool,
@@ -482,7 +486,8 @@ impl Presence {
         is_watched: impl Fn(&PublicKey) -> bool,
     ) {
         // Heartbeats that we have missed take a while to come from new peers.
-        if !peers.is_large_network() || self.connected_ms(now.mono) < network.clock.slot_ms {
+        let lacks_heartbeats = self.connected_ms(now.mono) < network.clock.slot_ms;
+        if !peers.is_large_network() || lacks_heartbeats || self.doubts_own_clock {
             self.roll_call = RollCall::default();
             return;
         }
@@ -540,7 +545,7 @@ impl Presence {
     fn check_missing_members(&mut self, ctx: &mut EventContext, peers: &Peers) {
         let now = ctx.now.mono;
         self.due = now.plus(MINUTE_MS);
-        let is_overloaded = peers.is_overloaded(now);
+        let is_search_useless = peers.is_overloaded(now) || self.doubts_own_clock;
         let lacks_open_port = peers.is_large_network() && !peers.surely_reaches_open_port();
         for (key, member) in &mut self.members {
             let is_stranded = member.has_no_way_to_reach_us(self.has_open_port);
@@ -555,8 +560,8 @@ impl Presence {
                     now.plus(SEARCH_AGAIN_MS + GRACE_BEFORE_SEARCH_MS + SEARCH_TIMEOUT_MS),
                 );
             }
-            if is_overloaded {
-                // The answer may be stuck in a queue. Its time begins with the next search.
+            if is_search_useless {
+                // The answer may be stuck in a queue, or dropped. Its time begins with the next search.
                 absence.restart_deadlines(now, SEARCH_AGAIN_MS);
             }
             let is_far_off = lacks_open_port
@@ -583,7 +588,7 @@ impl Presence {
                 absence.next_search_at = now.plus(SEARCH_AGAIN_MS);
                 member.searched_at = Some(now);
                 let search = WatchMessage::Search { member: *key, lost_at: absence.noticed_at };
-                if !is_overloaded {
+                if !is_search_useless {
                     send_to_all(ctx, peers, None, search);
                 }
             }

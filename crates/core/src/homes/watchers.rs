@@ -168,6 +168,12 @@ impl Watched {
         if day <= now.plus(AHEAD_MS) && now < day.plus(DAY_MS) { count } else { 0 }
     }
 
+    fn count_sent(&mut self, now: Timestamp) {
+        let count = self.sent_today(now);
+        let day = if count == 0 { now } else { self.sent.0 };
+        self.sent = (day, count + 1);
+    }
+
     /// Replaces statements from a time when the clock was ahead with our own, dated now. They would
     /// count as the last word until that date. Returns whether there were any.
     fn redate_future_statements(&mut self, now: Timestamp, identity: Identity<'_>) -> bool {
@@ -332,6 +338,25 @@ impl Watchers {
         self.client_expires_at.is_some_and(|until| now < until)
     }
 
+    /// Whether our client runs, and can send to contacts of this kind.
+    pub(super) fn can_send_to(&self, contact: &Contact, now: Monotonic) -> bool {
+        self.has_client(now) && self.capabilities_for(&self.own_key).has_channel_for(contact)
+    }
+
+    /// Whether the owner of a member has had as many messages from us today as is allowed.
+    pub(super) fn is_over_daily_limit(&self, member: &PublicKey, now: Timestamp) -> bool {
+        let sent = self.watched.get(member).map_or(0, |watched| watched.sent_today(now));
+        sent >= DAILY_ALERTS_PER_MEMBER_MAX
+    }
+
+    /// Counts a message that a member has delegated to us towards its daily limit.
+    pub(super) fn count_sent(&mut self, member: &PublicKey, now: Timestamp) {
+        if let Some(watched) = self.watched.get_mut(member) {
+            watched.count_sent(now);
+            self.unsaved_members.insert(*member);
+        }
+    }
+
     /// A client polls: it reports what it has sent, and may ask for silence or for a test message.
     /// Returns the messages that it should send now.
     pub fn call(
@@ -422,12 +447,16 @@ impl Watchers {
                 let back_at = Timestamp(now.wall.0.saturating_sub(now.mono.since(since)));
                 let at = if occasion == Occasion::Back { at.min(back_at) } else { at };
                 let contact = contact.clone();
-                notices.push(Notice { member: *member, contact, occasion, at, is_leaving });
+                let notice = Notice { member: *member, contact, occasion, at, is_leaving };
+                notices.push((wait_ms, notice));
             }
         }
 
         self.alerts_pending_since = pending_since;
-        notices
+        // A client may send only a few at a time. It begins with those for which we are the first
+        // watcher, so that two watchers do not pick the same.
+        notices.sort_by_key(|(wait_ms, _)| *wait_ms);
+        notices.into_iter().map(|(_, notice)| notice).collect()
     }
 
     /// How long a message about a watched member must have been due before we send it.
@@ -460,7 +489,7 @@ impl Watchers {
         // The all-clear for an alarm of our own never waits. Another watcher's may be made up.
         let ends_our_alarm = occasion == Occasion::Back
             && watched.last_notification().is_some_and(|told| told.by == self.own_key);
-        if watched.sent_today(now) >= DAILY_ALERTS_PER_MEMBER_MAX && !ends_our_alarm {
+        if self.is_over_daily_limit(member, now) && !ends_our_alarm {
             wait_ms += OVER_LIMIT_WAIT_MS;
         }
         wait_ms
@@ -518,15 +547,24 @@ impl Watchers {
         };
     }
 
-    /// After a seal: forgets former members.
-    pub fn sealed(&mut self, ctx: &mut EventContext, state: &SealedState, network: &Network) {
+    /// After a seal: forgets former members. Returns those that we have watched as a coin's reader.
+    pub fn sealed(
+        &mut self,
+        ctx: &mut EventContext,
+        state: &SealedState,
+        network: &Network,
+    ) -> Vec<PublicKey> {
         let is_member = |key: &PublicKey| state.member(&network.address_of(key)).is_some();
-        self.watched.retain(|key, _| {
-            let stays = *key == self.own_key || is_member(key);
-            if !stays {
-                ctx.db.delete(Table::Watched, key.0.to_vec());
+        let mut left = Vec::new();
+        self.watched.retain(|key, watched| {
+            if *key == self.own_key || is_member(key) {
+                return true;
             }
-            stays
+            if self.readers.is_some() && watched.request.watchers.contains(&self.own_key) {
+                left.push(*key);
+            }
+            ctx.db.delete(Table::Watched, key.0.to_vec());
+            false
         });
         self.recent_alert_reports.retain(|key, _| is_member(key));
         self.member_alert_channels.retain(|key, _| is_member(key));
@@ -536,6 +574,7 @@ impl Watchers {
         let own = self.watched.entry(self.own_key).or_default();
         own.request.watchers.retain(is_member);
         self.readers.iter_mut().for_each(ReaderWatchers::on_seal);
+        left
     }
 
     /// A member has connected. Tells it whether it is a watcher of ours, and what owners have been

@@ -19,6 +19,7 @@ use crate::coin::registry::readers::Readers;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
+use crate::homes::delegation::Delegation;
 use crate::homes::outages::{History, LostConnection, Outages};
 use crate::homes::presence::Presence;
 use crate::homes::watchers::Watchers;
@@ -33,6 +34,7 @@ use crate::types::contact::Contact;
 use crate::types::key::PublicKey;
 use crate::types::member_test::TestMessage;
 use crate::types::message::ByeReason;
+use crate::types::message::delegation::{DelegationCall, DelegationMessage};
 use crate::types::message::outage::OutageMessage;
 use crate::types::message::preferences::OwnerWishes;
 use crate::types::network::Source;
@@ -46,6 +48,7 @@ use observer::Observer;
 pub(super) struct Availability {
     presence: Presence,
     watchers: Watchers,
+    delegation: Delegation,
     outages: Outages,
     observer: Observer,
     member_tests: MemberTests,
@@ -82,6 +85,7 @@ impl Availability {
         Availability {
             presence: Presence::default(),
             watchers,
+            delegation: Delegation::open(replica.key.public(), db),
             outages: Outages::open(replica.own_address, now, newest_block_at, db),
             observer: Observer::default(),
             member_tests: MemberTests::new(replica.own_address, setup.is_metered, setup.seed),
@@ -103,6 +107,10 @@ impl Availability {
         &self.watchers
     }
 
+    pub(super) fn delegation(&self) -> &Delegation {
+        &self.delegation
+    }
+
     pub(super) fn outages(&self) -> &Outages {
         &self.outages
     }
@@ -111,17 +119,20 @@ impl Availability {
         &self.progress
     }
 
-    /// When presence, the record of outages or a test between members next has work.
+    /// When presence, a delegated alert, the record of outages or a test between members next has
+    /// work.
     pub(super) fn due(&self, replica: &Replica, signing: &Signing, now: Now) -> Option<Monotonic> {
         let presence = should_watch_members(replica).then(|| self.presence.due(&replica.peers));
         let outages = self.outages.due().filter(|_| should_record_outages(replica, signing));
         let test = self.member_tests.due(now.wall).map(|at| now.mono.plus(at.since(now.wall)));
-        [presence, outages, test].into_iter().flatten().min()
+        [presence, self.delegation.asking.due(), outages, test].into_iter().flatten().min()
     }
 
     pub(super) fn on_seal_adopted(&mut self, ctx: &mut EventContext, replica: &Replica) {
         self.presence.sealed(ctx, replica.sealed_state(), &replica.network);
-        self.watchers.sealed(ctx, replica.sealed_state(), &replica.network);
+        let left = self.watchers.sealed(ctx, replica.sealed_state(), &replica.network);
+        let sealed_at = replica.network.clock.start_of(replica.sealed_state().round, Slot(0));
+        self.delegation.serving.on_seal(&mut ctx.db, sealed_at, &left);
     }
 
     /// Lets the outages of a member follow it to its new key.
@@ -131,6 +142,9 @@ impl Availability {
 
     pub(super) fn on_disconnected(&mut self, now: Now, peers: &Peers, closed: &ClosedPeer) {
         let ClosedPeer { peer, is_rotated } = closed;
+        if let Some(key) = peer.key.filter(|key| peers.connection_with(key).is_none()) {
+            self.delegation.serving.on_disconnected(&key, now.mono);
+        }
         if peer.is_visit {
             return;
         }
@@ -263,11 +277,48 @@ impl Availability {
         self.watchers.call(ctx, call, &self.presence, known)
     }
 
+    /// Takes what our `hypernode watch` wants delegated, and what it has sent for other boards.
+    pub(super) fn delegate_alerts(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        call: &DelegationCall,
+    ) {
+        self.delegation.call(ctx, call, &mut self.watchers, &replica.peers);
+    }
+
+    pub(super) fn on_delegation_message(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        from: PeerId,
+        message: &DelegationMessage,
+    ) {
+        if let Some(peer) = replica.peers.get(from) {
+            self.delegation.on_message(ctx, peer, message, &self.watchers);
+        }
+    }
+
+    /// Hands delegated alerts to the readers that are connected. Returns the readers that our alerts
+    /// need a connection with.
+    pub(super) fn ask_readers(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+    ) -> Vec<PublicKey> {
+        self.delegation.asking.tick(ctx, &replica.peers);
+
+        let mut readers = self.watchers.readers_to_visit(ctx.now);
+        readers.extend(self.delegation.asking.readers_to_visit());
+        readers
+    }
+
     /// Finds out which members are missing, and whose owners we must alert.
     pub(super) fn watch_members(
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
+        signing: &Signing,
         readers: &Readers,
     ) {
         let readers = readers.list().map(|reader| reader.key);
@@ -281,6 +332,7 @@ impl Availability {
             return;
         }
 
+        self.presence.check_clock(ctx.now, signing.is_clock_trusted(), &replica.peers);
         let sealed = replica.chain().sealed().clone();
         self.presence.call_roll(
             ctx.now,

@@ -13,6 +13,7 @@ use crate::contract::tables::{self, Reader};
 use crate::finality::halt::HaltRecord;
 use crate::friends::admission::AdmissionProgress;
 use crate::friends::join_requests::Invited;
+use crate::homes::delegation::Delegation;
 use crate::homes::outages::History;
 use crate::homes::presence::Presence;
 use crate::homes::watchers::Watchers;
@@ -335,6 +336,11 @@ impl Node {
     /// The members that alert our owner when this node is down.
     pub fn watchers(&self) -> &Watchers {
         self.availability.watchers()
+    }
+
+    /// The alerts that this node has delegated to its readers, and those delegated to it.
+    pub fn delegation(&self) -> &Delegation {
+        self.availability.delegation()
     }
 
     /// The message that the driver sends to all peers before a clean stop, so that nobody takes the

@@ -103,6 +103,10 @@ impl Node {
                 availability.on_own_alert_channels(ctx, replica, *report);
                 Answer::Watched(Vec::new())
             }
+            Request::Delegation(call) => {
+                availability.delegate_alerts(ctx, replica, &call);
+                Answer::Watched(Vec::new())
+            }
             Request::Invitation(order) => {
                 Answer::Acknowledged(self.joining.handle_invitation(ctx, replica, members, *order))
             }
@@ -208,6 +212,9 @@ impl Node {
             }
             Message::Sending(sending) => {
                 availability.on_peer_alert_channels(ctx.now, replica, from, *sending)
+            }
+            Message::Delegation(message) => {
+                availability.on_delegation_message(ctx, replica, from, message)
             }
             Message::Watch(message) => availability.on_watch_message(ctx, replica, from, message),
             Message::Space(message) => {

@@ -5,6 +5,7 @@
 //! `message/frame.rs`.
 
 pub mod compact;
+pub mod delegation;
 mod frame;
 pub mod inquiry;
 pub mod join;
@@ -38,6 +39,7 @@ use super::version;
 use super::watch::{Sending, WatchMessage};
 
 use compact::CompactMessage;
+use delegation::DelegationMessage;
 use inquiry::InquiryMessage;
 use join::JoinMessage;
 use outage::OutageMessage;
@@ -251,6 +253,8 @@ pub enum Message {
     Trust(TrustMessage),
     /// A shorter form of what grows with the number of a coin's members.
     Compact(CompactMessage),
+    /// Asks a reader to send an alert for a board, or says what has become of it (§15).
+    Delegation(DelegationMessage),
 
     // The rest is for the driver and its applications. The core only charges the sender.
     /// What the monitors of two members tell each other (§23).

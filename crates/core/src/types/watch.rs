@@ -139,7 +139,12 @@ pub struct SendingReport {
 impl Sending {
     /// Whether a message to this contact can be expected to arrive.
     pub(crate) fn reaches(&self, contact: &Contact) -> bool {
-        !self.has_failed && if contact.web_host().is_some() { self.pages } else { self.mail }
+        !self.has_failed && self.has_channel_for(contact)
+    }
+
+    /// Whether the member can send to contacts of this kind.
+    pub(crate) fn has_channel_for(&self, contact: &Contact) -> bool {
+        if contact.web_host().is_some() { self.pages } else { self.mail }
     }
 }
 

@@ -1,14 +1,18 @@
 //! Which members are offline, and which alerts must be sent to their owners.
 
+use std::collections::BTreeMap;
+
 use hypernode_core::homes::presence::Away;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::delegation::DelegationCall;
 use hypernode_core::types::message::preferences::AlertPreferences;
 use hypernode_core::types::watch::{Notice, Occasion, SendingReport, WatchCall};
 use serde::{Deserialize, Serialize};
 
+use super::DelegationDocument;
 use super::names::display_name;
 
 /// The members that are offline, and the alerts to send (`hypernode.watch/1`).
@@ -35,6 +39,9 @@ pub struct WatchDocument {
     /// of the members that we watch.
     pub owners: Vec<OwnerDocument>,
     pub causes: KnownCauses,
+    /// Null unless a program that sends alerts polls a node of a coin's network.
+    #[serde(default)]
+    pub delegation: Option<DelegationDocument>,
 }
 
 /// The missing members that have neither had an outage nor been switched off.
@@ -64,6 +71,12 @@ pub struct OwnerDocument {
     pub alarmed_at: Option<Timestamp>,
     /// When a watcher has last written that the member is back.
     pub cleared_at: Option<Timestamp>,
+    /// For our own owner: the contacts that a watcher's alarm would reach if this node stopped now.
+    #[serde(default)]
+    pub watched_contacts: Vec<Contact>,
+    /// For our own owner: the names of the founders that the owner follows, by address.
+    #[serde(default)]
+    pub founder_names: BTreeMap<String, String>,
 }
 
 /// A member that is away.
@@ -111,6 +124,9 @@ pub struct WatchOrder {
     /// Which kinds of alert the program can send. If this is absent, the node assumes all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sending: Option<SendingReport>,
+    /// The alerts that readers are to send for this board, and those sent for other boards.
+    #[serde(skip_serializing_if = "DelegationCall::is_empty")]
+    pub delegation: DelegationCall,
     /// Whether the node itself has started the program, for want of another.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_fallback: bool,
@@ -137,7 +153,7 @@ impl WatchOrder {
 
 impl WatchDocument {
     /// Describes the node's view of who is offline, together with the alerts to send. It has no
-    /// `owners` and `causes`, which the core does not know.
+    /// `owners`, `causes` and `delegation`, which the core does not know.
     pub(crate) fn new(node: &Node, now: Timestamp, notices: &[Notice]) -> WatchDocument {
         let names = node.names();
         let (presence, watchers) = (node.presence(), node.watchers());
@@ -157,6 +173,7 @@ impl WatchDocument {
             suspected: list_absent(node, &|member| presence.suspected_away(member)),
             owners: Vec::new(),
             causes: KnownCauses::default(),
+            delegation: None,
         }
     }
 }
@@ -165,6 +182,11 @@ impl OwnerDocument {
     /// What this owner's alerts call the member that the node calls `member`.
     pub fn title<'a>(&'a self, member: &'a str) -> &'a str {
         self.board_name.as_deref().unwrap_or(member)
+    }
+
+    /// What this owner's alerts call another member.
+    pub fn title_of_other<'a>(&'a self, member: &'a str) -> &'a str {
+        self.founder_names.get(member).map_or(member, String::as_str)
     }
 
     pub(crate) fn new(
@@ -186,6 +208,8 @@ impl OwnerDocument {
             board_name,
             alarmed_at: watchers.notified_at(member, Occasion::Away),
             cleared_at: watchers.notified_at(member, Occasion::Back),
+            watched_contacts: Vec::new(),
+            founder_names: BTreeMap::new(),
         }
     }
 }

@@ -47,7 +47,7 @@ mod cold_key;
 mod error;
 pub mod exchange;
 mod figures;
-mod health_stream;
+pub(crate) mod health_stream;
 mod history;
 mod invitations;
 pub mod login;

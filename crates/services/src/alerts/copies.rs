@@ -120,6 +120,12 @@ impl Copies {
         }
     }
 
+    /// Gives up the copies for a contact of our own owner.
+    pub(crate) fn give_up(&mut self, contact: &Contact) {
+        self.owed
+            .retain(|(_, copy)| copy.recipient.is_some() || copy.contact.as_ref() != Some(contact));
+    }
+
     fn owe(&mut self, time: Timestamp, copy: Envelope) {
         let same = |at: &usize| self.owed[*at].1.has_same_destination(&copy);
         if let Some(oldest) = (0..self.owed.len()).rev().filter(same).nth(OWED_PER_CONTACT_MAX - 1)

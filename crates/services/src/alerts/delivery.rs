@@ -49,7 +49,8 @@ pub struct SendError {
     pub needs_contact: bool,
 }
 
-pub(crate) type SendResult = Result<(), SendError>;
+/// How an attempt to send has ended.
+pub type SendResult = Result<(), SendError>;
 
 impl From<String> for SendError {
     fn from(why: String) -> SendError {

@@ -4,6 +4,7 @@ use std::fmt;
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
+use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::text::plain;
 use hypernode_core::types::watch::Occasion;
@@ -69,6 +70,8 @@ pub enum Source {
     Outbox,
     /// The node, as a watcher of this member.
     Notice(PublicKey, Occasion),
+    /// Another board, which cannot reach its owner itself.
+    Delegated { id: Hash, is_notice: bool },
     /// The node's monitors, with the alert's ticket.
     Monitors(u64),
     /// The owner's other contact has the message already. The number tells such copies apart.

@@ -117,35 +117,13 @@ impl Outbox {
             return;
         }
 
-        // Times in the future are from a clock that was ahead, so they are not kept.
-        self.counts.retain(|_, (day, _)| (*day..*day + DAY_SECONDS).contains(&now));
-        for waiting in &mut self.waiting {
-            waiting.since = Some(waiting.since.unwrap_or(now).min(now));
-        }
+        self.mark_held(now, is_muted, doubted);
+        let mut free =
+            self.waiting.iter().filter(|next| !self.is_held(next, now, is_muted, doubted));
+        let Some(next) = free.next() else { return };
 
-        let is_muted = is_muted || self.has_no_contact;
-        let left_today = |message: &Message| {
-            let sent = self.counts.get(&rate_limit_key(message)).map_or(0, |(_, count)| *count);
-            daily_max(message.event).saturating_sub(sent)
-        };
-        let is_held_now = |it: &Waiting| {
-            let is_doubted = it.condition.as_ref().is_some_and(|key| doubted.contains(key));
-            let has_waited = it.since.is_some_and(|at| now >= at + OVER_LIMIT_WAIT_MS / 1000);
-            is_muted || is_doubted || (left_today(&it.message) == 0 && !has_waited)
-        };
-
-        // The mark stays, so that `end_condition` drops an alarm that was ever held back.
-        self.waiting.iter_mut().for_each(|it| it.is_held |= is_held_now(it));
-        // These report a single event. Nothing of them can still hold later, so they do not wait.
-        self.waiting.retain(|it| {
-            let is_single_event =
-                matches!(it.message.event, Event::SlotMissed | Event::Outage | Event::Test);
-            !(it.is_held && is_single_event)
-        });
-
-        let Some(next) = self.waiting.iter().find(|it| !is_held_now(it)) else { return };
         let mut message = next.message.clone();
-        if left_today(&message) == 1 {
+        if self.left_today(&message) == 1 {
             message.text += " There were many messages like this one. For a day, you hear only of what lasts half an hour.";
         }
         if offer(message, &next.except) {
@@ -153,16 +131,101 @@ impl Outbox {
         }
     }
 
+    /// Offers each message that may go to `take`, with its condition, once for each of the owner's
+    /// `contacts`. A message leaves when all its contacts are taken care of.
+    pub(crate) fn hand_over(
+        &mut self,
+        now: u64,
+        doubted: &[String],
+        contacts: &[Contact],
+        mut take: impl FnMut(&Message, Option<&str>, &Contact) -> bool,
+    ) {
+        let is_muted = false;
+        self.mark_held(now, is_muted, doubted);
+
+        for mut waiting in std::mem::take(&mut self.waiting) {
+            let is_sending = self.sending.as_ref() == Some(&waiting.message);
+            let mut is_taken = false;
+            if !is_sending && !self.is_held(&waiting, now, is_muted, doubted) {
+                for contact in contacts {
+                    let condition = waiting.condition.as_deref();
+                    if !waiting.except.contains(contact)
+                        && take(&waiting.message, condition, contact)
+                    {
+                        waiting.except.push(contact.clone());
+                        is_taken = true;
+                    }
+                }
+            }
+
+            if is_taken && contacts.iter().all(|contact| waiting.except.contains(contact)) {
+                self.count(now, &waiting.message);
+            } else {
+                self.waiting.push_back(waiting);
+            }
+        }
+    }
+
+    /// Takes back a message that was handed over. It may still wait here for another contact.
+    pub(crate) fn put_back(
+        &mut self,
+        condition: Option<&str>,
+        message: Message,
+        except: &[Contact],
+    ) {
+        match self.waiting.iter_mut().find(|waiting| waiting.message == message) {
+            Some(waiting) => waiting.except.retain(|contact| except.contains(contact)),
+            None => self.push(condition, message, except),
+        }
+    }
+
+    fn mark_held(&mut self, now: u64, is_muted: bool, doubted: &[String]) {
+        // Times in the future are from a clock that was ahead, so they are not kept.
+        self.counts.retain(|_, (day, _)| (*day..*day + DAY_SECONDS).contains(&now));
+
+        for mut waiting in std::mem::take(&mut self.waiting) {
+            waiting.since = Some(waiting.since.unwrap_or(now).min(now));
+            // The mark stays, so that `end_condition` drops an alarm that was ever held back.
+            waiting.is_held |= self.is_held(&waiting, now, is_muted, doubted);
+
+            // These report a single event. Nothing of them can still hold later, so they do not wait.
+            let is_single_event =
+                matches!(waiting.message.event, Event::SlotMissed | Event::Outage | Event::Test);
+            if !(waiting.is_held && is_single_event) {
+                self.waiting.push_back(waiting);
+            }
+        }
+    }
+
+    fn is_held(&self, waiting: &Waiting, now: u64, is_muted: bool, doubted: &[String]) -> bool {
+        let is_doubted = waiting.condition.as_ref().is_some_and(|key| doubted.contains(key));
+        let has_waited = waiting.since.is_some_and(|at| now >= at + OVER_LIMIT_WAIT_MS / 1000);
+        let is_over_limit = self.left_today(&waiting.message) == 0 && !has_waited;
+        is_muted || self.has_no_contact || is_doubted || is_over_limit
+    }
+
+    fn left_today(&self, message: &Message) -> u32 {
+        let sent = self.counts.get(&rate_limit_key(message)).map_or(0, |(_, count)| *count);
+        daily_max(message.event).saturating_sub(sent)
+    }
+
+    /// Counts a message towards the daily limit. Those that wait past the limit begin to wait anew.
+    fn count(&mut self, now: u64, message: &Message) {
+        let key = rate_limit_key(message);
+        for waiting in &mut self.waiting {
+            if rate_limit_key(&waiting.message) == key {
+                waiting.since = None;
+            }
+        }
+        self.counts.entry(key).or_insert((now, 0)).1 += 1;
+    }
+
     /// Notes what has become of the message that was being sent.
     pub(crate) fn finish(&mut self, now: u64, delivery: Delivery) {
         let Some(message) = self.sending.take() else { return };
         match delivery {
             Delivery::Sent => {
-                let key = rate_limit_key(&message);
-                let similar =
-                    self.waiting.iter_mut().filter(|it| rate_limit_key(&it.message) == key);
-                similar.for_each(|it| it.since = None);
-                self.counts.entry(key).or_insert((now, 0)).1 += 1;
+                self.count(now, &message);
                 if let Some(at) = self.waiting.iter().position(|it| it.message == message) {
                     self.waiting.remove(at);
                 }

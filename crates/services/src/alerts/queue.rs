@@ -5,35 +5,34 @@
 //! A message leaves the queue after one attempt, and its [`Source`] offers it again if that has
 //! failed. Only the source knows whether it is still true, or whether another board has sent it.
 
-use hypernode_base::text::output::print_stderr;
 use hypernode_core::homes::alert_limits::{MONITOR_RETRY_MS, RETRY_MS, SEND_MS_MAX};
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::contact::Contact;
-use hypernode_core::types::text::plain;
 use hypernode_core::types::watch::{Delivery, SendingReport};
 use hypernode_node::documents::OwnerDocument;
-use smol::channel::{self, Receiver};
 
 use super::delivery::SendResult;
 use super::message::{Envelope, Source};
 use super::quota::Quota;
-use super::sender::{Sender, summarise_error};
+use super::sender::summarise_error;
 
 /// The most messages that wait or are being sent: to our own owner, and again to all others.
 pub const QUEUED_MAX: usize = 32;
 /// The most members with undelivered messages that are reported to the node.
 const FAILURES_REPORTED_MAX: usize = 64;
+/// Our own attempts at a contact keep failing once their pause has grown to this, after seven minutes.
+const KEEPS_FAILING_DELAY_MS: u64 = 8 * 60_000;
 
 /// An attempt to send that has ended.
-pub(crate) type Attempt = (Envelope, SendResult);
+pub type Attempt = (Envelope, SendResult);
 
 /// The messages that are on their way. Times are seconds since the service has started.
 pub(crate) struct AlertQueue {
-    pub sender: Sender,
     pub quota: Quota,
     /// Messages in their order of arrival. The first for each contact is being sent.
     queued: Vec<Envelope>,
-    ended: (channel::Sender<Attempt>, Receiver<Attempt>),
+    /// Those of them whose turn has come, and that nobody has begun to send.
+    released: Vec<Envelope>,
     /// At most one for each contact and source, the newest last. They are not saved, so whoever
     /// has repaired something can restart the command to retry at once.
     failures: Vec<FailedAttempt>,
@@ -49,10 +48,14 @@ struct FailedAttempt {
 }
 
 impl AlertQueue {
-    pub(crate) fn new(sender: Sender) -> AlertQueue {
-        let (quota, queued, failures) = Default::default();
-        let ended = channel::bounded(QUEUED_MAX);
-        AlertQueue { sender, quota, queued, ended, failures, owed_count: 0 }
+    pub(crate) fn new(quota: Quota) -> AlertQueue {
+        AlertQueue {
+            quota,
+            queued: Vec::new(),
+            released: Vec::new(),
+            failures: Vec::new(),
+            owed_count: 0,
+        }
     }
 
     /// Whether the message may be sent now. Monitors offer theirs only once, and time their own
@@ -71,15 +74,24 @@ impl AlertQueue {
             return false;
         }
         if self.first_for(&envelope).is_none() {
-            self.start(envelope.clone());
+            self.released.push(envelope.clone());
         }
         self.queued.push(envelope);
         true
     }
 
-    /// Waits until an attempt has ended. The caller must pass it to [`Self::finish`].
-    pub(crate) async fn next_attempt(&self) -> Attempt {
-        self.ended.1.recv().await.expect("the queue holds its own sender")
+    /// The messages to send now. The caller must pass each attempt to [`Self::finish`].
+    pub(crate) fn take_released(&mut self) -> Vec<Envelope> {
+        std::mem::take(&mut self.released)
+    }
+
+    /// Whether our messages to this contact of our own owner have failed several times in a row.
+    pub(crate) fn keeps_failing(&self, contact: &Contact) -> bool {
+        self.failures.iter().any(|failure| {
+            failure.envelope.recipient.is_none()
+                && failure.envelope.contact.as_ref() == Some(contact)
+                && failure.retry_delay_ms >= KEEPS_FAILING_DELAY_MS
+        })
     }
 
     /// Notes how an attempt has ended. Returns the messages that leave the queue, and their fate.
@@ -87,13 +99,10 @@ impl AlertQueue {
         let (envelope, result) = attempt;
         // The source may have changed meanwhile.
         let envelope = self.first_for(&envelope).cloned().unwrap_or(envelope);
-        let Envelope { recipient, subject, source, .. } = &envelope;
+        let source = &envelope.source;
 
         let delivery = match result {
             Ok(()) => {
-                let (member, subject) =
-                    (recipient.as_deref().unwrap_or("this node"), plain(subject));
-                print_stderr(format_args!("told the owner of {}: {subject}", plain(member)));
                 self.failures.retain(|it| !it.envelope.has_same_destination(&envelope));
                 Delivery::Sent
             }
@@ -117,7 +126,7 @@ impl AlertQueue {
         }
 
         if let Some(next) = self.first_for(&envelope) {
-            self.start(next.clone());
+            self.released.push(next.clone());
         }
         (ended, delivery)
     }
@@ -163,12 +172,16 @@ impl AlertQueue {
             // The member needs to know for a while, so that it chooses another watcher.
             Source::Notice(..) => it.is_pausing(now, DAY_MS),
             // If no retry has ended by then, the message is no longer needed.
-            Source::Monitors(_) | Source::Owed(_) => it.is_pausing(now, 2 * SEND_MS_MAX),
+            Source::Monitors(_) | Source::Delegated { .. } | Source::Owed(_) => {
+                it.is_pausing(now, 2 * SEND_MS_MAX)
+            }
         });
         let failure = self.failures.iter().max_by_key(|it| it.envelope.recipient.is_none());
         let failed = self.failures.iter().filter_map(|it| match it.envelope.source {
             Source::Notice(member, _) => Some(member),
-            Source::Outbox | Source::Monitors(_) | Source::Owed(_) => None,
+            Source::Outbox | Source::Monitors(_) | Source::Delegated { .. } | Source::Owed(_) => {
+                None
+            }
         });
         SendingReport {
             mail: true,
@@ -185,22 +198,11 @@ impl AlertQueue {
         self.queued.iter().find(|it| it.has_same_destination(like))
     }
 
-    #[allow(clippy::disallowed_methods, reason = "a slow server must not delay other work")]
-    fn start(&self, envelope: Envelope) {
-        let (sender, ended) = (self.sender.clone(), self.ended.0.clone());
-        let send = move || {
-            let result = sender.send(&envelope);
-            ended.send_blocking((envelope, result)).is_ok()
-        };
-        smol::unblock(send).detach();
-    }
-
     fn record_failure(&mut self, at: u64, envelope: &Envelope, mut why: String) {
-        let Envelope { recipient, source, subject, .. } = envelope;
+        let Envelope { recipient, source, .. } = envelope;
         if let Some(member) = recipient {
             why = format!("to the owner of {member}: {why}");
         }
-        print_stderr(format_args!("{subject:?} could not be sent: {}", plain(&why)));
         let before = self.failures.iter().position(|it| it.concerns(envelope));
         let last_delay_ms = before.map_or(0, |it| self.failures.remove(it).retry_delay_ms);
         let (min, max) = if matches!(source, Source::Monitors(_) | Source::Owed(_)) {
@@ -250,13 +252,13 @@ mod tests {
 
     #[test]
     fn failed_message_is_reported_and_tried_ever_more_seldom() {
-        let mut queue =
-            AlertQueue::new(Sender::with_program("/bin/false".as_ref(), false).unwrap());
+        let mut queue = AlertQueue::new(Quota::default());
         let message = Message { event: Event::CutOff, member: None, at: 7, text: String::new() };
         let mut tries = Vec::new();
         for now in 0..1_000 {
             if queue.offer(now, Envelope::new(message.clone(), None)) {
-                queue.finish(now, smol::block_on(queue.next_attempt()));
+                let envelope = queue.take_released().remove(0);
+                queue.finish(now, (envelope, Err("it is down".to_owned().into())));
                 tries.push(now);
             }
         }

@@ -1,26 +1,28 @@
 //! Keeps a coin's reader within what a service takes from one sender.
 //!
 //! A reader writes for thousands of boards from one IP address. ntfy.sh takes 250 messages a day from
-//! it, and 60 at once, and bans a sender that goes on. A few flapping boards would use that up, and
-//! the reader's own "payouts have stopped" would wait until midnight.
+//! it, and bans a sender that goes on. A few flapping boards would use that up, and the reader's own
+//! "payouts have stopped" would wait until midnight. ntfy may also push only five messages of one
+//! sender to phones at once, and then one a minute. It accepts the others, but no phone rings.
 //!
 //! So a fifth of both limits is kept for our own owner. And when half of the day's messages are gone,
 //! each board gets only one more: a test, or the alarm about an absence that has lasted an hour. The
 //! node goes on asking for what is held back, and meanwhile the next reader takes its turn.
+//!
+//! All boards without a mail account ask for a notice at once. So notices have a smaller budget, and
+//! never take what is rationed. They may need days to reach everybody.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::message::{Envelope, Event};
+use super::message::{Envelope, Event, Source};
 
 const DAILY_MESSAGES: u32 = 250;
 const DAILY_MESSAGES_FOR_OTHERS: u32 = DAILY_MESSAGES / 5 * 4;
 const DAILY_MESSAGES_UNRATIONED: u32 = DAILY_MESSAGES / 2;
-const BURST_FOR_OTHERS: u64 = 60 / 5 * 4;
-/// After a burst, ntfy.sh takes one request in this time.
-const SECONDS_PER_MESSAGE: u64 = 10;
+const DAILY_NOTICES: u32 = 80;
 /// How long an absence must have lasted once messages are rationed.
 const RATIONED_ABSENCE_SECONDS: u64 = 3_600;
 
@@ -50,6 +52,8 @@ pub(crate) struct Quota {
 struct Usage {
     /// With the messages that are on their way.
     messages: u32,
+    /// How many of them were notices for other boards.
+    notices: u32,
     /// The members whose owners have had their one message since half of the quota was gone.
     rationed: BTreeSet<String>,
     /// When the service will take a whole burst again.
@@ -73,20 +77,23 @@ impl Quota {
         let Some((time, service)) = self.time.zip(Service::of(envelope)) else { return true };
         let usage = self.used.entry(service).or_default();
 
-        if let Some(member) = &envelope.recipient {
-            let has_room = usage.messages < DAILY_MESSAGES_FOR_OTHERS
-                && usage.rested_at.saturating_sub(now) < BURST_FOR_OTHERS * SECONDS_PER_MESSAGE;
-            let is_free = usage.messages < DAILY_MESSAGES_UNRATIONED;
-            let is_allowed = has_room
-                && (is_free
-                    || is_worth_a_ration(envelope, time) && usage.rationed.insert(member.clone()));
+        let (burst, seconds_per_message) = service.pace();
+
+        if envelope.recipient.is_some() {
+            let burst_used = usage.rested_at.saturating_sub(now) / seconds_per_message;
+            let is_allowed = if is_notice(envelope) {
+                burst_used < burst / 2 && usage.has_room_for_notice()
+            } else {
+                burst_used < burst / 5 * 4 && usage.take_room_for_alarm(envelope, time)
+            };
             if !is_allowed {
                 return false;
             }
         }
 
         usage.messages += 1;
-        usage.rested_at = usage.rested_at.max(now) + SECONDS_PER_MESSAGE;
+        usage.notices += u32::from(is_notice(envelope));
+        usage.rested_at = usage.rested_at.max(now) + seconds_per_message;
         true
     }
 
@@ -96,11 +103,50 @@ impl Quota {
             return;
         };
         usage.messages = usage.messages.saturating_sub(1);
-        usage.rationed.retain(|member| Some(member) != envelope.recipient.as_ref());
+        if is_notice(envelope) {
+            usage.notices = usage.notices.saturating_sub(1);
+        } else {
+            usage.rationed.remove(&ration_key(envelope));
+        }
+    }
+}
+
+impl Usage {
+    fn has_room_for_notice(&self) -> bool {
+        self.notices < DAILY_NOTICES && !self.is_rationed()
+    }
+
+    /// Whether another owner may get this message. It may use up that owner's ration.
+    fn take_room_for_alarm(&mut self, envelope: &Envelope, time: Timestamp) -> bool {
+        if self.messages >= DAILY_MESSAGES_FOR_OTHERS {
+            return false;
+        }
+        if !self.is_rationed() {
+            return true;
+        }
+        if !is_worth_a_ration(envelope, time) {
+            return false;
+        }
+        self.rationed.insert(ration_key(envelope))
+    }
+
+    /// Of what the notices leave, the same part is rationed as on a day without notices.
+    fn is_rationed(&self) -> bool {
+        let alarms = self.messages.saturating_sub(self.notices);
+        let room = DAILY_MESSAGES_FOR_OTHERS.saturating_sub(self.notices);
+        alarms * DAILY_MESSAGES_FOR_OTHERS >= room * DAILY_MESSAGES_UNRATIONED
     }
 }
 
 impl Service {
+    /// How many messages the service takes at once, and the seconds in which it takes one more.
+    fn pace(self) -> (u64, u64) {
+        match self {
+            Service::NtfySh => (5, 60),
+            Service::Mail => (60, 10),
+        }
+    }
+
     fn of(envelope: &Envelope) -> Option<Service> {
         match envelope.contact.as_ref()?.web_host() {
             Some(host) => host.eq_ignore_ascii_case("ntfy.sh").then_some(Service::NtfySh),
@@ -109,14 +155,32 @@ impl Service {
     }
 }
 
-fn is_worth_a_ration(Envelope { message, .. }: &Envelope, time: Timestamp) -> bool {
+fn is_notice(envelope: &Envelope) -> bool {
+    matches!(envelope.source, Source::Delegated { is_notice: true, .. })
+}
+
+fn is_delegated(envelope: &Envelope) -> bool {
+    matches!(envelope.source, Source::Delegated { .. })
+}
+
+/// What a board asks for has a ration of its own, or it would use up the alarm about that board.
+fn ration_key(envelope: &Envelope) -> String {
+    let member = envelope.recipient.as_deref().unwrap_or_default();
+    if is_delegated(envelope) { format!("{member} delegated") } else { member.to_owned() }
+}
+
+fn is_worth_a_ration(envelope: &Envelope, time: Timestamp) -> bool {
+    let message = &envelope.message;
     let has_lasted = time.0 / 1000 >= message.at + RATIONED_ABSENCE_SECONDS;
-    message.event == Event::Test || message.event == Event::MemberAway && has_lasted
+    message.event == Event::Test
+        || message.event == Event::MemberAway && has_lasted
+        || is_delegated(envelope)
 }
 
 #[cfg(test)]
 mod tests {
     use hypernode_core::types::contact::Contact;
+    use hypernode_core::types::hash::Hash;
 
     use super::super::message::Message;
     use super::*;
@@ -170,13 +234,32 @@ mod tests {
             }
         }
         assert_eq!(times.len(), 200);
-        assert_eq!(times[46..51], [4_000, 4_000, 4_005, 4_015, 4_025]);
+        assert_eq!(times[..6], [4_000, 4_000, 4_000, 4_000, 4_005, 4_065]);
 
         let own = letter(None, Event::Trouble, 0, NTFY);
         assert!((0..50).all(|_| offer(&mut quota, 20_000, &own)));
         for other_service in ["mailto:anna@example.org", "https://ntfy.example.org/topic"] {
             assert!(offer(&mut quota, 20_000, &letter(Some(1), Event::Test, 0, other_service)));
         }
+    }
+
+    #[test]
+    fn notice_for_thousands_takes_days_and_silences_no_alarm() {
+        let mail = |board, event| letter(Some(board), event, 0, "mailto:anna@example.org");
+        let source = Source::Delegated { id: Hash([0; 32]), is_notice: true };
+        let notice = |board| Envelope { source, ..mail(board, Event::Update) };
+        let mut quota = Quota::default();
+
+        let at_once = (0..100).filter(|board| offer(&mut quota, 4_000, &notice(*board))).count();
+        assert_eq!(at_once, 30);
+        assert!(offer(&mut quota, 4_000, &mail(1, Event::MemberAway)));
+        let later = (100..4_000).filter(|n| offer(&mut quota, 4_000 + 10 * n, &notice(*n))).count();
+        assert_eq!(at_once + later, 80);
+
+        let alarms =
+            (2..400).filter(|n| offer(&mut quota, 50_000 + 10 * n, &mail(*n, Event::MemberAway)));
+        assert_eq!(alarms.count(), 119);
+        assert!(offer(&mut quota, 86_400, &notice(4_001)), "a new day has begun");
     }
 
     #[test]

@@ -122,6 +122,13 @@ pub(crate) fn test_text(member: &str) -> String {
     format!("This is a test that was asked for on {member}. Alerts reach you here.")
 }
 
+/// The second test, which takes the way of the board's own alerts.
+pub(crate) fn own_test_text(member: &str) -> String {
+    format!(
+        "This is the second test. The alerts that your board {member} raises itself reach you too."
+    )
+}
+
 /// Cuts a text that was written for a terminal before its first clause with a command, a path, a
 /// setting or a slot. Returns `None` if there is no such clause.
 pub(crate) fn cut_technical_details(text: &str) -> Option<&str> {

@@ -16,22 +16,24 @@ use hypernode_core::report::health::{Health, Reason, Verdict};
 use hypernode_core::report::holder::{HolderStatus, Stage};
 use hypernode_core::report::reasons::{AlertKind, ReasonKind, is_unsteady};
 use hypernode_core::report::turns::PastTurn;
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::name::title;
 use hypernode_core::types::peer_record::PortState;
 use hypernode_core::types::text::plain;
 use hypernode_node::disk::run_mark::RunMarkFile;
 use hypernode_node::documents::{
-    AwayDocument, DecisionDocument, KnownCauses, LineDocument, MasternodeDocument, MemberDocument,
-    MembersDocument, NoticeDocument, OwnerDocument, StatusDocument, WatchDocument,
+    AwayDocument, DecisionDocument, DelegationDocument, KnownCauses, LineDocument,
+    MasternodeDocument, MemberDocument, MembersDocument, NoticeDocument, OwnerDocument,
+    StatusDocument, WatchDocument,
 };
 use hypernode_node::health::machine::find_hardware_problems;
-use hypernode_node::host::clock::SystemClock;
 use hypernode_notices::document::NoticeText;
+use hypernode_notices::notice::NOTICE_DAYS_MAX;
 use hypernode_units::date;
 use serde::{Deserialize, Serialize};
 
+use super::obstacles::Obstacles;
 use super::{coin, switch_off};
 use crate::alerts::message::{Event, Message};
 use crate::alerts::wording::{AbsenceCause, Board, PastOutage, Wording, cut_technical_details};
@@ -49,6 +51,10 @@ const SETTLED_AFTER_MS: u64 = 120_000;
 const NOTABLE_DECISION_PERCENT: u64 = 34;
 /// In the subject of a one-off reason, this stands between its code and its text.
 const ONE_OFF_SEPARATOR: char = '\t';
+/// The subject of a notice or poll is this, followed by its id.
+const NOTICE_PREFIX: &str = "notice ";
+/// A notice is remembered for as long as any can last, and a week more in case our clock goes back.
+const NOTICE_MEMORY_MS: u64 = (NOTICE_DAYS_MAX + 7) * DAY_MS;
 const SEE_PAGE: &str = "Your board's page says more.";
 
 /// An ongoing situation that the owner should know about.
@@ -80,63 +86,79 @@ pub(crate) enum IsolationLevel {
 
 /// The results of one poll of the node and its machine.
 #[derive(Debug, Default)]
-pub(crate) struct PollFindings {
-    pub conditions: Vec<Condition>,
+pub struct PollFindings {
+    pub(super) conditions: Vec<Condition>,
     /// This node's last finished slots, the oldest first. Earlier polls may have had them too.
-    pub slots: Vec<Duty>,
+    pub(super) slots: Vec<Duty>,
     /// What the sealed chain says about them. Empty if the node cannot read it.
-    pub turns: Vec<PastTurn>,
+    pub(super) turns: Vec<PastTurn>,
     /// The members that are known to be online.
-    pub there: Vec<String>,
+    pub(super) there: Vec<String>,
     /// The members about which the owner gets alerts.
-    pub members: Vec<String>,
+    pub(super) members: Vec<String>,
     /// Whether the members are strangers to each other.
-    pub is_public: bool,
+    pub(super) is_public: bool,
     /// The length of a round on a coin's network, and 0 among friends.
-    pub coin_round_seconds: u64,
+    pub(super) coin_round_seconds: u64,
     /// Whether the node has run long enough, with connections, to know what is wrong elsewhere.
-    pub is_settled: bool,
+    pub(super) is_settled: bool,
     /// All reasons for which the node is not healthy, also those that are not reported: event and
     /// code.
-    pub reasons: Vec<(Event, String)>,
+    pub(super) reasons: Vec<(Event, String)>,
     /// Whether the node starts or fetches blocks. Then it does not know yet how the network is.
-    pub is_starting_or_syncing: bool,
+    pub(super) is_starting_or_syncing: bool,
     /// Whether the node is degraded, or worse.
-    pub is_unwell: bool,
-    pub isolation: IsolationLevel,
+    pub(super) is_unwell: bool,
+    pub(super) isolation: IsolationLevel,
     /// The addresses at which the other members see this home.
-    pub home_ips: Vec<IpAddr>,
+    pub(super) home_ips: Vec<IpAddr>,
     /// Whether the node answered. Without an answer, no condition can be declared over.
-    pub node_answered: bool,
+    pub(super) node_answered: bool,
     /// Whether the node does not even take connections.
-    pub is_node_stopped: bool,
+    pub(super) is_node_stopped: bool,
     /// Whether the node has started so lately that members may still be looking for it.
-    pub has_just_started: bool,
+    pub(super) has_just_started: bool,
     /// Whether so many friends are missing that the rest cannot seal.
-    pub lacks_friends: bool,
+    pub(super) lacks_friends: bool,
     /// Whether our own line may be why members seem to be away.
-    pub doubts_own_line: bool,
-    pub causes: KnownCauses,
-    pub has_watchers: bool,
-    /// Whether one of our watchers is known to be online.
-    pub is_watched: bool,
+    pub(super) doubts_own_line: bool,
+    pub(super) causes: KnownCauses,
+    pub(super) has_watchers: bool,
+    /// Whether the node can tell only its health.
+    pub(super) has_storage_failed: bool,
+    /// Whether the node lacks blocks, so that what it shows may be long out of date.
+    pub(super) is_behind: bool,
+    /// The notices and polls that the node shows.
+    pub(super) maintainers_notices: Vec<NoticeText>,
+    /// `None` unless we send alerts on a coin's network, and the node has answered.
+    pub(super) delegation: Option<DelegationDocument>,
+    pub(super) obstacles: Obstacles,
     /// The node's verdicts on lines and power.
-    pub line: Option<LineDocument>,
+    pub(super) line: Option<LineDocument>,
     /// The messages that the node wants sent as a watcher.
-    pub notices: Vec<NoticeDocument>,
+    pub(super) notices: Vec<NoticeDocument>,
     /// Our own owner, and then those that we watch. Empty if the node did not answer.
-    pub owners: Vec<OwnerDocument>,
-    pub muted_until: Option<Timestamp>,
+    pub(super) owners: Vec<OwnerDocument>,
+    pub(super) muted_until: Option<Timestamp>,
     /// When another member has last sent a test to our owner.
-    pub tested_at: Option<Timestamp>,
-    pub time: Timestamp,
+    pub(super) tested_at: Option<Timestamp>,
+    pub(super) time: Timestamp,
 }
 
 impl Condition {
     /// The code of the reason, if the condition is made from one.
     pub(super) fn code(&self) -> &str {
-        let subject = self.subject.as_deref().unwrap_or_default();
-        subject.split_once(ONE_OFF_SEPARATOR).map_or(subject, |(code, _)| code)
+        code_in_subject(self.subject.as_deref().unwrap_or_default())
+    }
+
+    /// What the memory and the outbox call the condition.
+    pub(super) fn key(&self) -> String {
+        format!("{} {}", self.event, self.subject.as_deref().unwrap_or_default())
+    }
+
+    /// Whether the condition is a notice or a poll of a coin's maintainers.
+    pub(super) fn is_notice(&self) -> bool {
+        self.code().starts_with(NOTICE_PREFIX)
     }
 
     /// Whether the condition reports something that has happened, and so cannot be over.
@@ -174,26 +196,35 @@ impl Condition {
     }
 }
 
+/// The code of the reason, in the key of a condition that is made from one.
+pub(super) fn code_in_key(key: &str) -> &str {
+    code_in_subject(key.split_once(' ').map_or("", |(_, subject)| subject))
+}
+
+/// The id of the notice, in the key of a condition that is one.
+pub(super) fn notice_id_in_key(key: &str) -> Option<&str> {
+    code_in_key(key).strip_prefix(NOTICE_PREFIX)
+}
+
+fn code_in_subject(subject: &str) -> &str {
+    subject.split_once(ONE_OFF_SEPARATOR).map_or(subject, |(code, _)| code)
+}
+
 impl PollFindings {
-    /// Asks the node and looks at the machine. `answer` is what the node said a moment ago.
+    /// Asks the node. `answer` is what it said a moment ago.
     pub(crate) fn gather(
         api: &ApiClient,
-        config: Option<&Path>,
         answer: Result<WatchDocument, Failure>,
+        time: Timestamp,
     ) -> PollFindings {
         let is_node_stopped = answer.as_ref().is_err_and(|it| it.exit() == Exit::Unreachable);
-        let time = SystemClock::start().now().wall;
         let mut facts = PollFindings { is_node_stopped, time, ..PollFindings::default() };
-
-        let news = update::news().into_iter();
-        facts.conditions.extend(news.map(|text| {
-            Condition::new(Event::Update, Some(text.clone()), word_for_phone(&text, SEE_PAGE))
-        }));
 
         let status = api.fetch_json("/v1/status");
         let members = api.fetch_json::<MembersDocument>("/v1/members?followed=1&figures=0");
         if let Some(failure) = status.as_ref().ok().and_then(storage_condition) {
             facts.conditions.push(failure);
+            facts.has_storage_failed = true;
             return facts;
         }
 
@@ -203,6 +234,7 @@ impl PollFindings {
             facts.line = fetch_line(api);
             let own = status.status.as_ref().map(|it| (it.public_key, it.round_ms));
             facts.conditions.extend(status.notices.iter().map(maintainers_condition));
+            facts.maintainers_notices = std::mem::take(&mut status.notices);
             facts.add_node_conditions(&answer, status, &members);
             facts.add_absences(answer);
 
@@ -239,12 +271,19 @@ impl PollFindings {
             facts.conditions.push(Condition::new(Event::Trouble, Some(subject.to_owned()), text));
         }
 
-        facts.add_hardware_conditions(config);
         facts
     }
 
-    /// Looks at the hardware, since a node that is down does not report on it.
-    fn add_hardware_conditions(&mut self, config: Option<&Path>) {
+    /// Adds the updater's news, and looks at the hardware, since a node that is down does not.
+    pub(super) fn add_machine_conditions(&mut self, config: Option<&Path>) {
+        for text in update::news() {
+            let words = word_for_phone(&text, SEE_PAGE);
+            self.conditions.push(Condition::new(Event::Update, Some(text), words));
+        }
+        if self.has_storage_failed {
+            return;
+        }
+
         let data_dir = Layers::read(config).ok().map(|layers| layers.data_dir());
         for reason in find_hardware_problems(data_dir.as_deref()) {
             if self.conditions.iter().all(|it| it.subject.as_ref() != Some(&reason.code)) {
@@ -344,8 +383,14 @@ impl PollFindings {
         let is_listed = |list: &[String]| subject.is_some_and(|subject| list.contains(subject));
         let mut reasons = self.reasons.iter().filter(|(event, _)| *event == condition.event);
 
-        // A notice must not be sent again just because the node has restarted.
-        if condition.event == Event::Over {
+        // A node that fetches its chain again lacks a notice for a while, and so does one whose
+        // readers are being changed.
+        if condition.is_notice() {
+            let alerted_at = Timestamp::from_secs(condition.since.unwrap_or_default());
+            return self.time.since(alerted_at) < NOTICE_MEMORY_MS || self.is_clock_wrong();
+        }
+        // These must not be sent again just because the node has restarted.
+        if matches!(condition.event, Event::Over | Event::DecisionOpen) {
             return !self.is_settled;
         }
         if condition.event == Event::SealLate {
@@ -421,7 +466,7 @@ impl PollFindings {
         self.muted_until = watch.muted_until;
 
         self.has_watchers = !watch.watchers.is_empty();
-        self.is_watched = watch.watchers.iter().any(|it| watch.there.contains(it));
+        self.delegation = watch.delegation;
         let Some(own) = self.owners.first().cloned() else { return };
         self.tested_at = watch.last_test.filter(|it| it.by != own.member).map(|it| it.at);
 
@@ -431,7 +476,8 @@ impl PollFindings {
         let followed = absent.filter(|it| !self.is_public || self.members.contains(&it.member));
         for AwayDocument { member, since, switched_off } in followed {
             let Some(cause) = self.cause_of_absence(member, *switched_off) else { continue };
-            let text = Wording::for_owner(&own).alarm(Board::Other(member), *since, cause);
+            let board = Board::Other(own.title_of_other(member));
+            let text = Wording::for_owner(&own).alarm(board, *since, cause);
             self.conditions.push(Condition {
                 since: Some(since.0 / 1000),
                 is_certain: self.time.since(*since) >= ALARM_AFTER_MS,
@@ -494,7 +540,8 @@ impl PollFindings {
         let told = told.filter(|it| !(is_reachable && it.code == "port_closed"));
         self.conditions.extend(told.map(|reason| health_condition(reason, self.is_public)));
 
-        if let Some(Status { duties, disk, uptime_ms, ports, .. }) = status.status {
+        if let Some(Status { duties, disk, uptime_ms, ports, sync, .. }) = status.status {
+            self.is_behind = sync.behind;
             let own = members.members.iter().find(|it| it.address == members.own);
             self.home_ips = own.map(|it| it.ips.clone()).unwrap_or_default();
             self.home_ips.extend(ports.iter().map(|it| it.endpoint.ip));
@@ -565,7 +612,7 @@ pub(super) fn maintainers_condition(notice: &NoticeText) -> Condition {
             (Event::DecisionOpen, format!("Your coin's maintainers ask: {} {how}", notice.text))
         }
     };
-    let condition = Condition::new(event, Some(format!("notice {}", notice.id)), text);
+    let condition = Condition::new(event, Some(format!("{NOTICE_PREFIX}{}", notice.id)), text);
     Condition { is_certain: true, ..condition }
 }
 

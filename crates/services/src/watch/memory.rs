@@ -20,13 +20,14 @@ use hypernode_node::documents::OwnerDocument;
 use serde::{Deserialize, Serialize};
 
 use super::condition::{Condition, PollFindings};
+use super::delegated::{Delegated, Situation};
 use super::outages::{Aftermath, CAUSE_WAIT_SECONDS, NoticeTimer, OwnOutages};
 use super::{coin, switch_off};
 use crate::alerts::copies::Copies;
 use crate::alerts::message::{Event, Message};
 use crate::alerts::outbox::Outbox;
 use crate::alerts::quota::Quota;
-use crate::alerts::wording::{Board, PastOutage, Wording, test_text};
+use crate::alerts::wording::{Board, PastOutage, Wording, own_test_text, test_text};
 
 /// Problems that may end by themselves are reported only after this many seconds.
 pub(super) const ALERT_GRACE_SECONDS: u64 = 120;
@@ -71,14 +72,12 @@ pub(crate) struct Memory {
     /// The reported conditions whose alarms must wait, if they have not been sent yet.
     #[serde(skip)]
     pub doubted: Vec<String>,
-    /// Whether a watcher was online when the node last answered.
-    #[serde(skip)]
-    is_watched: bool,
     own_outages: OwnOutages,
     pub(super) notice_timer: NoticeTimer,
     /// When another member has last sent a test to our owner.
     tested_at: Option<Timestamp>,
     pub copies: Copies,
+    pub(super) delegated: Delegated,
     /// A copy of the queue's, so that a restart does not begin the day anew.
     pub quota: Quota,
     /// The newest slot of this node that was looked at.
@@ -146,7 +145,7 @@ impl Memory {
     /// Keeps what the node has said about our owner. Returns whether the contacts have changed.
     pub(super) fn update_owner(&mut self, facts: &PollFindings) -> bool {
         let Some(owner) = facts.owners.first() else { return false };
-        (self.muted_until, self.is_watched) = (facts.muted_until, facts.is_watched);
+        self.muted_until = facts.muted_until;
         self.contact = owner.contacts.first().cloned();
         std::mem::replace(&mut self.owner, owner.clone()).contacts != owner.contacts
     }
@@ -213,7 +212,7 @@ impl Memory {
 
         for condition in &facts.conditions {
             let (event, subject) = (condition.event, condition.subject.as_deref());
-            let key = format!("{event} {}", subject.unwrap_or_default());
+            let key = condition.key();
             let begun = before.get(&key).copied().unwrap_or(now);
             self.lasting.insert(key.clone(), begun);
 
@@ -243,9 +242,9 @@ impl Memory {
             }
 
             let mut condition = condition.clone();
-            // A watcher sees that our node has stopped, and writes to the public contacts itself.
-            if subject == Some("node") && facts.is_node_stopped && self.is_watched {
-                condition.except = self.public_contacts();
+            // A watcher sees that our node has stopped, and writes to the contacts that it can reach.
+            if subject == Some("node") && facts.is_node_stopped {
+                condition.except.clone_from(&self.owner.watched_contacts);
             }
             let since =
                 *condition.since.get_or_insert((facts.time.0 / 1000).saturating_sub(now - begun));
@@ -265,7 +264,14 @@ impl Memory {
         for (key, condition) in self.said.clone() {
             // While an outage hides a trouble, nobody knows whether it is over.
             let is_hidden = condition.needs_members() && facts.doubts_own_line;
-            if self.lasting.contains_key(&key) || facts.may_still_apply(&condition) || is_hidden {
+            if self.lasting.contains_key(&key) {
+                continue;
+            }
+            if facts.may_still_apply(&condition) || is_hidden {
+                // A notice may have been withdrawn, so an alarm that has not gone yet waits.
+                if condition.is_notice() {
+                    self.doubted.push(key);
+                }
                 continue;
             }
 
@@ -304,14 +310,41 @@ impl Memory {
             let alarm = condition.is_one_off().then(|| condition.message(from.0 / 1000));
             let report = report.or(alarm);
             self.outbox.end_condition(&key, all_clear.clone(), report, &condition.except);
+            self.delegated.end_condition(&key, condition.is_one_off());
             self.said.remove(&key);
             messages.extend(all_clear);
         }
         messages
     }
 
-    /// Whether an outage or our own clock may be the only cause of a condition.
+    /// Hands the messages that this board cannot send to the readers, and takes back what they do not.
+    pub(super) fn delegate(&mut self, situation: &Situation) {
+        let Memory { outbox, delegated, copies, owner, doubted, .. } = self;
+        let time = situation.facts.time;
+        delegated.review(situation, &owner.contacts, outbox);
+        for contact in &owner.contacts {
+            if situation.is_left_to_readers(contact) {
+                copies.give_up(contact);
+            }
+        }
+        if Some(time) < self.muted_until {
+            return;
+        }
+
+        outbox.hand_over(time.0 / 1000, doubted, &owner.contacts, |message, condition, contact| {
+            delegated.take(situation, message, condition, contact, &owner.contacts)
+        });
+        delegated.begin_attempts(situation.now, doubted);
+    }
+
+    /// Whether an outage, our own clock or an old part of the chain may be the only cause of a
+    /// condition.
     fn is_doubted(&self, now: u64, condition: &Condition, facts: &PollFindings) -> bool {
+        let is_from_chain = condition.is_notice() || condition.event == Event::DecisionOpen;
+        if is_from_chain && facts.is_behind {
+            return true;
+        }
+
         condition.event == Event::MemberAway && !facts.can_judge_others()
             || condition.event == Event::CutOff
                 && facts.was_home_out_within(CUT_OFF_GRACE_SECONDS * 1000)
@@ -343,16 +376,28 @@ impl Memory {
         self.owner.contacts.iter().filter(|it| it.is_public()).cloned().collect()
     }
 
-    /// Repeats a watcher's test for a contact to which only we may write.
+    /// Follows a watcher's test with one of our own, since most alerts take that way. For a contact to
+    /// which only we may write, it is the only one.
     fn pass_on_test(&mut self, facts: &PollFindings) {
-        let is_new = std::mem::replace(&mut self.tested_at, facts.tested_at) != facts.tested_at;
-        if let Some(at) =
-            facts.tested_at.filter(|at| is_new && facts.time.since(*at) < TEST_AGE_MS_MAX)
+        if facts.tested_at == self.tested_at {
+            return;
+        }
+        self.tested_at = facts.tested_at;
+        let Some(at) = facts.tested_at.filter(|at| facts.time.since(*at) < TEST_AGE_MS_MAX) else {
+            return;
+        };
+
+        let (public, private): (Vec<Contact>, Vec<Contact>) =
+            self.owner.contacts.iter().cloned().partition(Contact::is_public);
+        let board = self.owner.title(&self.owner.member);
+        for (text, to, except) in
+            [(test_text(board), &private, &public), (own_test_text(board), &public, &private)]
         {
-            let (member, text) =
-                (Some(self.owner.member.clone()), test_text(self.owner.title(&self.owner.member)));
-            let message = Message { event: Event::Test, member, at: at.0 / 1000, text };
-            self.outbox.push(None, message, &self.public_contacts());
+            if !to.is_empty() {
+                let member = Some(self.owner.member.clone());
+                let message = Message { event: Event::Test, member, at: at.0 / 1000, text };
+                self.outbox.push(None, message, except);
+            }
         }
     }
 
@@ -428,7 +473,8 @@ fn closing_messages(
     let all_clear = match condition.event {
         Event::MemberAway => {
             let member = condition.subject.clone();
-            let text = wording.all_clear(Board::Other(member.as_ref()?), Some(outage));
+            let text = wording
+                .all_clear(Board::Other(owner.title_of_other(member.as_ref()?)), Some(outage));
             let message = Message { event: Event::MemberBack, member, at, text };
             return Some((message.clone(), message));
         }

@@ -1,18 +1,18 @@
 //! The part of a poll that blocks: requests to the node, and checks of what we can send. It runs on
 //! another thread, so that no alert about a monitor waits for it.
 
-use std::path::PathBuf;
-
 use hypernode_base::exit::Exit;
 use hypernode_base::failure::Failure;
 use hypernode_base::input::api::{self, ApiClient};
 use hypernode_base::text::output::print_stderr;
 use hypernode_core::homes::line::LineState;
+use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::watch::Occasion;
 use hypernode_node::documents::{WatchDocument, WatchOrder};
 
 use super::condition::{IsolationLevel, PollFindings};
+use super::obstacles::Obstacles;
 use super::side_alerts::ChangePoll;
 use crate::alerts::message::Message;
 use crate::alerts::queue::describe_failure;
@@ -24,44 +24,67 @@ const SELF_CHECK_INTERVAL_SECONDS: u64 = 60;
 /// The same during a rest, unless our owner cannot be reached. A check starts other programs.
 const RESTING_SELF_CHECK_INTERVAL_SECONDS: u64 = 3_600;
 
+/// What a poll must find out about the means by which this machine sends.
+pub trait SenderChecks {
+    /// Why nothing can be sent to contacts that begin with `scheme`, if that is known.
+    fn why_unable(&self, scheme: &str) -> Option<String>;
+    /// Whether [`Self::can_reach`] can find out anything.
+    fn can_check(&self) -> bool;
+    /// Whether the server of a contact answers.
+    fn can_reach(&self, to: &Contact, is_own: bool) -> bool;
+}
+
 /// What is kept from one poll to the next.
-pub(super) struct Poller {
+pub struct Poller {
     api: ApiClient,
-    config: Option<PathBuf>,
-    pub poll_changes: Option<ChangePoll>,
+    pub(super) poll_changes: Option<ChangePoll>,
     /// Whether the node has yet to learn that our memory was damaged.
-    pub has_unreported_loss: bool,
+    pub(super) has_unreported_loss: bool,
     uplink: Uplink,
     /// Whether the node answered the last poll. `None` before the first.
     has_answered: Option<bool>,
     /// The isolation found by the last poll.
     isolation: IsolationLevel,
-    /// Why this machine cannot send mail, and why it cannot call webhooks.
-    obstacles: [Option<String>; 2],
+    obstacles: Obstacles,
     is_owner_unreachable: bool,
     self_checked_at: Option<u64>,
 }
 
 /// What the service knows when it begins a poll.
-pub(super) struct PollRequest {
+pub struct PollRequest {
     /// Seconds since the service has started.
-    pub now: u64,
-    pub order: WatchOrder,
-    pub sender: Option<Sender>,
-    pub own_contacts: Vec<Contact>,
+    pub(super) now: u64,
+    pub(super) order: WatchOrder,
+    pub(super) own_contacts: Vec<Contact>,
+    /// Those of them to which the readers would write for us.
+    pub(super) served_contacts: Vec<Contact>,
     /// Whether our own owner has yet to be told of an absence.
-    pub has_untold_absence: bool,
-    pub is_resting: bool,
+    pub(super) has_untold_absence: bool,
+    pub(super) is_resting: bool,
 }
 
 /// The findings of a poll, and the messages of side products that are only printed.
-pub(super) type PollResult = Result<(PollFindings, Vec<Message>), Failure>;
+pub type PollResult = Result<(PollFindings, Vec<Message>), Failure>;
+
+impl SenderChecks for Sender {
+    fn why_unable(&self, scheme: &str) -> Option<String> {
+        Sender::why_unable(self, scheme)
+    }
+
+    fn can_check(&self) -> bool {
+        self.can_check
+    }
+
+    fn can_reach(&self, to: &Contact, is_own: bool) -> bool {
+        Sender::can_reach(self, to, is_own)
+    }
+}
 
 impl Poller {
-    pub(super) fn new(api: ApiClient, config: Option<PathBuf>) -> Poller {
+    /// A poller that has not asked the node yet.
+    pub fn new(api: ApiClient) -> Poller {
         Poller {
             api,
-            config,
             poll_changes: None,
             has_unreported_loss: false,
             uplink: Uplink::default(),
@@ -74,8 +97,15 @@ impl Poller {
     }
 
     /// Only the first poll can fail. Later, the node may just be restarting.
-    pub(super) fn poll(&mut self, mut request: PollRequest) -> PollResult {
-        self.report_obstacles(&mut request);
+    pub fn poll(
+        &mut self,
+        mut request: PollRequest,
+        sender: Option<&dyn SenderChecks>,
+        time: Timestamp,
+    ) -> PollResult {
+        if let Some(sender) = sender {
+            self.report_obstacles(&mut request, sender);
+        }
         let text = self.api.post("/v1/watch", &request.order);
         let answer = text.and_then(|text| api::parse::<WatchDocument>(&text));
         let answer = match (self.has_answered.replace(answer.is_ok()), answer) {
@@ -96,53 +126,61 @@ impl Poller {
             self.has_unreported_loss = report.is_err();
         }
 
-        let mut facts = PollFindings::gather(&self.api, self.config.as_deref(), answer);
+        let mut facts = PollFindings::gather(&self.api, answer, time);
+        facts.obstacles = self.obstacles.clone();
         // The node may have reconnected between two requests of this poll, so the previous poll
         // counts too.
         let isolation = facts.isolation.max(self.isolation);
         self.isolation = facts.isolation;
         facts.doubts_own_line = !facts.node_answered
-            || (isolation != IsolationLevel::None && !self.does_line_work(&request, &facts));
+            || (isolation != IsolationLevel::None
+                && !self.does_line_work(&request, sender, &facts));
 
         let poll_changes = self.poll_changes.as_mut().filter(|_| facts.node_answered);
         let messages = poll_changes.map(|poll| poll(&self.api, facts.time.0 / 1000));
         Ok((facts, messages.unwrap_or_default()))
     }
 
-    fn report_obstacles(&mut self, request: &mut PollRequest) {
-        let (Some(sender), Some(report)) = (&request.sender, &mut request.order.sending) else {
-            return;
-        };
+    fn report_obstacles(&mut self, request: &mut PollRequest, sender: &dyn SenderChecks) {
+        let Some(report) = &mut request.order.sending else { return };
         let interval = match request.is_resting && !self.is_owner_unreachable {
             true => RESTING_SELF_CHECK_INTERVAL_SECONDS,
             false => SELF_CHECK_INTERVAL_SECONDS,
         };
         if self.self_checked_at.is_none_or(|at| request.now >= at + interval) {
-            self.obstacles = ["mailto:", "https://"].map(|it| sender.why_unable(it));
+            self.obstacles.mail = sender.why_unable("mailto:");
+            self.obstacles.pages = sender.why_unable("https://");
             self.self_checked_at = Some(request.now);
         }
 
-        let [mail, pages] = &self.obstacles;
-        (report.mail, report.pages) = (mail.is_none(), pages.is_none());
+        report.mail = self.obstacles.mail.is_none();
+        report.pages = self.obstacles.pages.is_none();
+        // It is no fault that we cannot write to a contact to which the readers write for us.
         let own_contacts = &request.own_contacts;
-        let obstacle = |to: &Contact| {
-            let why = if to.web_host().is_some() { pages } else { mail };
-            why.as_deref().map(|why| describe_failure(why, Some(to), own_contacts))
-        };
-        report.error = own_contacts.iter().find_map(obstacle).or(report.error.take());
+        let mut unserved = own_contacts.iter().filter(|to| !request.served_contacts.contains(to));
+        let obstacle = unserved.find_map(|to| {
+            let why = self.obstacles.for_contact(to)?;
+            Some(describe_failure(why, Some(to), own_contacts))
+        });
+        report.error = obstacle.or(report.error.take());
         self.is_owner_unreachable = report.error.is_some();
     }
 
     /// The node's verdict counts. Where it has none, as with mail alone, we try the server that
     /// would get a waiting alarm.
-    fn does_line_work(&mut self, request: &PollRequest, facts: &PollFindings) -> bool {
+    fn does_line_work(
+        &mut self,
+        request: &PollRequest,
+        sender: Option<&dyn SenderChecks>,
+        facts: &PollFindings,
+    ) -> bool {
         if let Some(line) = facts.line.as_ref().filter(|it| it.state != LineState::Unknown) {
             return line.state == LineState::Works && line.is_settled;
         }
         let notice = facts.notices.iter().find(|it| it.event == Occasion::Away);
         let server = notice.map(|it| &it.contact).or(request.own_contacts.first());
-        match (&request.sender, server) {
-            (Some(sender), Some(to)) if sender.can_check => {
+        match (sender, server) {
+            (Some(sender), Some(to)) if sender.can_check() => {
                 let connect = || sender.can_reach(to, notice.is_none());
                 (notice.is_some() || request.has_untold_absence)
                     && self.uplink.is_steady(request.now, to, connect)

@@ -44,8 +44,16 @@ pub(super) struct Changes(Receiver<()>);
 
 impl Rest {
     /// Takes the findings of a poll, after which so many messages still wait to be sent.
-    pub(super) fn update(&mut self, now: u64, facts: &PollFindings, waiting_messages: usize) {
-        let is_calm = facts.coin_round_seconds > 0 && facts.is_settled && facts.notices.is_empty();
+    pub(super) fn update(
+        &mut self,
+        now: u64,
+        facts: &PollFindings,
+        waiting_messages: usize,
+        is_delegating: bool,
+    ) {
+        let has_requests = facts.delegation.as_ref().is_some_and(|all| !all.requests.is_empty());
+        let is_busy = is_delegating || has_requests || !facts.notices.is_empty();
+        let is_calm = facts.coin_round_seconds > 0 && facts.is_settled && !is_busy;
         let conditions = facts.conditions.iter().map(|it| (it.event, it.subject.clone())).collect();
         let situation = is_calm.then_some(Situation { conditions, waiting_messages });
         if situation != self.situation {
@@ -111,11 +119,11 @@ mod tests {
     #[test]
     fn new_warning_ends_the_rest_until_its_alarm_is_due_and_a_standing_one_does_not() {
         let mut rest = Rest::default();
-        rest.update(0, &on_a_coin(&[]), 0);
+        rest.update(0, &on_a_coin(&[]), 0, false);
         assert!(rest.is_on(1_000));
 
-        rest.update(1_000, &on_a_coin(&["power"]), 0);
-        rest.update(1_100, &on_a_coin(&["power"]), 0);
+        rest.update(1_000, &on_a_coin(&["power"]), 0, false);
+        rest.update(1_100, &on_a_coin(&["power"]), 0, false);
         assert!(!rest.is_on(1_000 + ALERT_GRACE_SECONDS));
         assert!(rest.is_on(1_000 + REST_AFTER_SECONDS));
     }
@@ -123,8 +131,8 @@ mod tests {
     #[test]
     fn message_that_nobody_can_take_keeps_the_service_awake_only_for_a_while() {
         let mut rest = Rest::default();
-        rest.update(0, &on_a_coin(&["power"]), 0);
-        rest.update(500, &on_a_coin(&["power"]), 1);
+        rest.update(0, &on_a_coin(&["power"]), 0, false);
+        rest.update(500, &on_a_coin(&["power"]), 1, false);
 
         assert!(!rest.is_on(505));
         assert!(rest.is_on(500 + REST_AFTER_SECONDS));
@@ -137,7 +145,7 @@ mod tests {
             PollFindings { is_settled: false, ..on_a_coin(&[]) },
         ] {
             let mut rest = Rest::default();
-            rest.update(0, &facts, 0);
+            rest.update(0, &facts, 0, false);
             assert!(!rest.is_on(1_000_000), "{facts:?}");
         }
     }

@@ -7,7 +7,7 @@ use hypernode_core::report::holder::{HolderStatus, Stage};
 use hypernode_node::documents::change::ChangeDocument;
 use hypernode_node::settings::change::ChangeKind;
 
-const OWN_BOARD: &str = "own_board";
+pub(super) const OWN_BOARD: &str = "own_board";
 const OWN_TEXT: &str = "The network no longer needs your board. It may be switched off.";
 
 /// A message that is sent once, and has no all-clear.

@@ -10,7 +10,7 @@ use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::types::clock::{Slot, Timestamp};
 use hypernode_node::disk::ledger::{DummyLedger, LedgerFile};
 
-use crate::harness::mesh::{ANNA, EVE, FAY, Mesh, PATIENCE_ROUNDS};
+use crate::harness::mesh::{ANNA, EVE, FAY, Mesh, PATIENCE_ROUNDS, Timing};
 use crate::harness::process::{hypernode, text};
 
 /// The ledger to which transactions are sent.
@@ -57,6 +57,11 @@ impl Coin {
 
     /// Like [`Coin::launch`], with more lines above the tables of the network file.
     pub fn launch_with(ledgers: [Option<&str>; 6], lines: &str) -> Coin {
+        Coin::launch_with_timing(ledgers, Timing::usual(), lines)
+    }
+
+    /// Like [`Coin::launch_with`], with another start or with slots of another length.
+    pub fn launch_with_timing(ledgers: [Option<&str>; 6], timing: Timing, lines: &str) -> Coin {
         let settings = format!(
             "source = \"ledger\"\n{lines}[ledger]\ndepth = 2\nstep = 1\nfirst_height = 1\n\
              controller = \"{CONTROLLER}\"\naddresses = \"all\"\n"
@@ -65,7 +70,7 @@ impl Coin {
             mining: Mining::Copied,
             step_ms: 10_000,
             files: BTreeMap::new(),
-            mesh: Mesh::story(5, &settings),
+            mesh: Mesh::story_with_timing(5, timing, &settings),
         };
         let files = (0..)
             .zip(ledgers)
@@ -149,11 +154,16 @@ impl Coin {
         let end = self.mesh.now().wall.plus(PATIENCE_ROUNDS * self.mesh.network.clock.round_ms());
         while !is_so(&mut self.mesh) {
             assert!(self.mesh.now().wall < end, "{what}: not within {PATIENCE_ROUNDS} rounds");
-            if self.mesh.now().mono.0 % self.mesh.network.clock.slot_ms == 0 {
-                self.begin_slot();
-            }
-            self.mesh.pass_ms(self.step_ms);
+            self.pass_step();
         }
+    }
+
+    /// Runs for `step_ms`.
+    pub fn pass_step(&mut self) {
+        if self.mesh.now().mono.0 % self.mesh.network.clock.slot_ms == 0 {
+            self.begin_slot();
+        }
+        self.mesh.pass_ms(self.step_ms);
     }
 
     #[track_caller]

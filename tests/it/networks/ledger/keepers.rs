@@ -11,7 +11,7 @@ use hypernode_core::types::network::Network;
 use serde_json::{Value, json};
 
 use super::coin::{Coin, MAIN};
-use crate::harness::mesh::{ANNA, BEN, CLEO, DORA, EVE, FAY, key};
+use crate::harness::mesh::{ANNA, BEN, CLEO, DORA, EVE, FAY, Timing, key};
 use crate::harness::process::hypernode;
 use crate::harness::released::json_in;
 
@@ -31,12 +31,17 @@ pub(super) fn launch() -> Coin {
 
 /// The same, with so many of the first founders as readers.
 pub(super) fn launch_with_readers(count: usize) -> Coin {
+    launch_with_readers_and_timing(count, Timing::usual())
+}
+
+/// The same, with another start or with slots of another length.
+pub(super) fn launch_with_readers_and_timing(count: usize, timing: Timing) -> Coin {
     let keys = [1, 2, 3].map(|it| keeper(it).public().to_string());
     let reader = |node| format!("{}@127.1.0.{}", key(node).public(), node + 1);
     let readers = Vec::from_iter((0..count).map(reader));
     let lines = format!("readers = {readers:?}\nrestart_keys = {keys:?}\n[rules]\n");
     let ledgers = std::array::from_fn(|node| (node < count.max(2)).then_some(MAIN));
-    let mut coin = Coin::launch_with(ledgers, &lines);
+    let mut coin = Coin::launch_with_timing(ledgers, timing, &lines);
     for number in 1..=4 {
         let path = coin.mesh.folder.path().join(format!("{number}.pem"));
         fs::write(&path, keeper(number).to_pem()).unwrap();

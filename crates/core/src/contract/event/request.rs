@@ -8,6 +8,7 @@ use crate::types::decision::Decision;
 use crate::types::hash::{Hash, TxId};
 use crate::types::invitation::OpenInvitation;
 use crate::types::key::PublicKey;
+use crate::types::message::delegation::DelegationCall;
 use crate::types::message::space::SnapshotPart;
 use crate::types::tx::Tx;
 use crate::types::watch::{Notice, SendingReport, WatchCall};
@@ -50,6 +51,9 @@ pub enum Request {
     /// Fetch a part of a snapshot from a connected member. `source` picks which. The answer comes
     /// in a later event.
     SnapshotPart { part: Box<SnapshotPart>, source: usize },
+    /// Say which alerts the readers are to send for us, and which we have sent for other boards. The
+    /// answer is an empty `Watched`.
+    Delegation(Box<DelegationCall>),
 }
 
 /// What an operator does about invitations.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::clock::time_of_peers;
 use super::minute_counter::MinuteCounter;
 use super::{
     AHEAD_MS, Absence, CHANGED_LIFE_SIGN_GAP_MIN_MS, GRACE_BEFORE_SEARCH_MS, Identity,
@@ -43,16 +44,20 @@ impl Presence {
         let (key, network, _) = identity;
         let is_member = state.member(&network.address_of(&sought)).is_some();
         let Some(searcher) = peers.get(from).and_then(|peer| peer.key) else { return };
+        if sought == key.public() {
+            let now = time_of_peers(ctx.now, peers);
+            if lost_at <= now.wall.plus(AHEAD_MS) {
+                let sign = self.life_sign(now, identity);
+                send(ctx, from, WatchMessage::LifeSign(sign));
+            }
+            return;
+        }
         if lost_at > ctx.now.wall.plus(AHEAD_MS) {
             return;
         }
         // An honest search begins `GRACE_BEFORE_SEARCH_MS` after the loss. A hostile one may name a
         // time for which the member cannot have a life sign yet.
         let lost_at = lost_at.min(Timestamp(ctx.now.wall.0.saturating_sub(GRACE_BEFORE_SEARCH_MS)));
-        if sought == key.public() {
-            let sign = self.life_sign(ctx.now, identity);
-            return send(ctx, from, WatchMessage::LifeSign(sign));
-        }
         if !is_member {
             return;
         }

@@ -128,11 +128,20 @@ impl Watchers {
         watchers
     }
 
-    /// Remembers which contacts the inherited watchers have.
+    /// Remembers which contacts are known to inherited watchers, or to a reader that was removed.
     fn note_exposure(&mut self, ctx: &mut EventContext) {
-        let Some(first) = self.readers.as_mut().and_then(|it| it.find_inherited()) else { return };
-        for contact in [Some(first), self.second_contact().cloned()].into_iter().flatten() {
-            self.exposure.add(&mut ctx.db, &contact);
+        let Some(readers) = &mut self.readers else { return };
+        let own = &self.watched[&self.own_key].request;
+
+        let mut exposed = Vec::from_iter(readers.find_inherited());
+        if readers.take_removed().iter().any(|key| own.watchers.contains(key)) {
+            exposed.extend(own.contact.clone());
+        }
+        if !exposed.is_empty() {
+            exposed.extend(self.second_contact().cloned());
+        }
+        for contact in &exposed {
+            self.exposure.add(&mut ctx.db, contact);
         }
     }
 
@@ -200,6 +209,59 @@ impl Watchers {
         self.readers.as_ref().is_some_and(|it| it.is_reader(member))
     }
 
+    /// The registered readers, without ourselves.
+    pub(crate) fn other_readers(&self) -> impl Iterator<Item = &PublicKey> {
+        self.readers.iter().flat_map(|readers| readers.keys())
+    }
+
+    /// Those of our watchers that are readers, in their order. A former member chooses none, so if it
+    /// has lost its database, it takes those that it would have chosen first.
+    pub(crate) fn own_readers(&self) -> Vec<PublicKey> {
+        let mut readers = self.own_request().watchers.clone();
+        readers.retain(|key| self.is_reader(key));
+        if readers.is_empty() {
+            readers.extend(self.other_readers().take(WATCHERS_MAX));
+        }
+        readers
+    }
+
+    /// The readers that have confirmed that they would send our own alerts to this contact.
+    pub fn delegates_for(
+        &self,
+        contact: &Contact,
+        presence: &Presence,
+        now: Monotonic,
+    ) -> Vec<PublicKey> {
+        let Some(readers) = &self.readers else { return Vec::new() };
+
+        let mut delegates = self.own_request().watchers.clone();
+        delegates.retain(|key| {
+            let answer = readers.answer_of(key, presence, now);
+            contact.is_public()
+                && readers.takes_delegated_alerts(key)
+                && answer.is_some_and(|sending| sending.reaches(contact))
+        });
+        delegates
+    }
+
+    /// Whether the alarm would reach this contact of our owner if our node stopped now. It comes from
+    /// the first watcher that can write to the first contact.
+    pub fn would_alarm_reach(
+        &self,
+        contact: &Contact,
+        presence: &Presence,
+        now: Monotonic,
+    ) -> bool {
+        let is_able = |key: &&PublicKey| {
+            presence.is_there(key) && self.can_alert_our_owner(key, presence, now)
+        };
+        let Some(sender) = self.own_request().watchers.iter().find(is_able) else { return false };
+
+        let of_reader = self.readers.as_ref().and_then(|all| all.answer_of(sender, presence, now));
+        let sending = of_reader.or(self.member_alert_channels.get(sender).copied());
+        contact.is_public() && sending.is_none_or(|sending| sending.has_channel_for(contact))
+    }
+
     /// Sends our request to a reader that we visit, if that is due.
     pub(super) fn renew_request(
         &mut self,
@@ -246,7 +308,7 @@ impl Watchers {
         }
 
         if let Some(readers) = &mut self.readers {
-            readers.on_request_sent(&member, is_old(peer));
+            readers.on_request_sent(&member, peer.version);
         }
     }
 
@@ -310,6 +372,10 @@ impl Watchers {
         let is_sending = self.has_client(now.mono);
         let reaches = |contact| self.capabilities_for(&self.own_key).reaches(contact);
         let report = self.own_alert_channels.as_ref().filter(|_| is_sending);
+        let delegates = match &own.contact {
+            Some(contact) => self.delegates_for(contact, presence, now.mono),
+            None => Vec::new(),
+        };
         AlertStatus {
             contact: self.owner_contact.clone(),
             muted_until: Some(own.muted_until).filter(|until| *until > now.wall),
@@ -317,6 +383,7 @@ impl Watchers {
             cannot_send: unable.take(MEMBERS_IN_STATUS_MAX).map(called).collect(),
             is_sending,
             reaches_contact: is_sending && self.owner_contact.as_ref().is_some_and(reaches),
+            delegates: delegates.iter().map(called).collect(),
             error: report.and_then(|it| it.error.clone()),
             is_exposed: has_only_readers && contacts.any(|it| self.exposure.contains(it)),
         }

@@ -1,7 +1,8 @@
 //! Remembers the contacts that strangers have learned, so that the owner is asked for new ones.
 //!
-//! Up to release 0.7.0, a coin's board gave its contact to any members. They delete it when we ask,
-//! but nobody can check that. The rows have the form that `outages/rows.rs` explains:
+//! A reader that was removed may have been stolen, and its thief could read the owner's alerts or
+//! forge some. And up to release 0.7.0, a coin's board gave its contact to any members. They delete it
+//! when we ask, but nobody can check that. The rows have the form that `outages/rows.rs` explains:
 //!
 //! `"exposed contact" ‖ hash of the contact`
 

@@ -16,6 +16,7 @@ use crate::homes::presence::Presence;
 use crate::types::clock::Monotonic;
 use crate::types::contact::Contact;
 use crate::types::key::PublicKey;
+use crate::types::version::{FIRST_WATCHED_BY_READERS, FIRST_WITH_DELEGATION};
 use crate::types::watch::{Entrusted, Sending, WATCHERS_MAX};
 
 /// How many readers must have confirmed before the inherited watchers go.
@@ -37,6 +38,8 @@ pub(super) struct ReaderWatchers {
     /// The registered readers without ourselves, in the order in which they write to our owner.
     others: Vec<Reader>,
     is_reader_itself: bool,
+    /// The readers that a list has removed since the last review.
+    removed: Vec<PublicKey>,
     /// The contact and the watchers that were stored at the start. From the first review on, it has
     /// only the inherited watchers that we keep.
     stored: Entrusted,
@@ -55,8 +58,8 @@ struct Reader {
     request: Handover,
     /// Until when we visit the reader only to hand over the request.
     visit_until: Monotonic,
-    /// Whether the reader runs release 0.7.0, and so does not leave all-clears to boards.
-    is_old: bool,
+    /// The release that the reader ran when it last got our request.
+    version: Option<u32>,
 }
 
 /// How far our present request has got with a reader.
@@ -74,6 +77,7 @@ impl ReaderWatchers {
             named: None,
             others: Vec::new(),
             is_reader_itself: false,
+            removed: Vec::new(),
             stored,
             is_reviewed: false,
             was_alone: false,
@@ -97,7 +101,7 @@ impl ReaderWatchers {
         }
         self.named = Some(named.clone().collect());
 
-        let mut keys: Vec<PublicKey> = named.filter(is_member).collect();
+        let mut keys: Vec<PublicKey> = named.clone().filter(is_member).collect();
         self.is_reader_itself = keys.contains(&self.own_key);
         keys.retain(|key| *key != self.own_key);
         keys.sort_by_key(|key| rank(&self.own_key, key));
@@ -108,6 +112,24 @@ impl ReaderWatchers {
             let kept = former.iter().position(|it| it.key == key).map(|at| former.remove(at));
             self.others.push(kept.unwrap_or_else(|| Reader::new(key, now)));
         }
+
+        for reader in former {
+            if named.clone().all(|key| key != reader.key) && !self.removed.contains(&reader.key) {
+                // It must not pass for an inherited watcher, which would stay.
+                self.stored.watchers.retain(|key| *key != reader.key);
+                self.removed.push(reader.key);
+            }
+        }
+    }
+
+    /// The readers that were removed since the last call.
+    pub(super) fn take_removed(&mut self) -> Vec<PublicKey> {
+        std::mem::take(&mut self.removed)
+    }
+
+    /// Whether a reader is known to run a release that takes delegated alerts.
+    pub(super) fn takes_delegated_alerts(&self, key: &PublicKey) -> bool {
+        self.find(key).is_some_and(|reader| reader.version >= Some(FIRST_WITH_DELEGATION))
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &PublicKey> {
@@ -129,7 +151,7 @@ impl ReaderWatchers {
 
     /// Whether all these watchers wait for us to end an alarm about us.
     pub(super) fn leave_all_clear_to_us(&self, watchers: &[PublicKey]) -> bool {
-        watchers.iter().all(|key| self.find(key).is_some_and(|reader| !reader.is_old))
+        watchers.iter().all(|key| self.find(key).is_some_and(|reader| !reader.is_old()))
     }
 
     /// Whether a member may be given this contact: it is a reader, or has got the contact before.
@@ -252,9 +274,10 @@ impl ReaderWatchers {
         reader.request != Handover::Confirmed || own.contact.as_ref().is_some_and(is_stale)
     }
 
-    pub(super) fn on_request_sent(&mut self, key: &PublicKey, is_old: bool) {
+    pub(super) fn on_request_sent(&mut self, key: &PublicKey, version: Option<u32>) {
         if let Some(reader) = self.find_mut(key) {
-            (reader.request, reader.is_old) = (Handover::Sent, is_old);
+            reader.request = Handover::Sent;
+            reader.version = version;
         }
     }
 
@@ -286,7 +309,12 @@ impl Reader {
             answered_at: now,
             request: Handover::Unsent,
             visit_until: Monotonic(0),
-            is_old: false,
+            version: None,
         }
+    }
+
+    /// Whether the reader runs release 0.7.0, and so does not leave all-clears to boards.
+    fn is_old(&self) -> bool {
+        self.version.is_some_and(|version| version < FIRST_WATCHED_BY_READERS)
     }
 }

@@ -59,8 +59,7 @@ impl Watchers {
         let is_for_us = !is_own || occasion == Occasion::Test || is_own_all_clear;
         let Some(watched) = self.watched.get_mut(&member).filter(|_| is_for_us) else { return };
 
-        let count = watched.sent_today(now);
-        watched.sent = (if count == 0 { now } else { watched.sent.0 }, count + 1);
+        watched.count_sent(now);
         let told = Told::sign(identity, member, occasion, now);
         watched.told.insert(occasion, told);
         if is_own {

@@ -124,3 +124,52 @@ fn reader_that_cannot_send_is_replaced_only_by_one_that_may() {
     board.settle();
     assert_eq!(board.chosen(), second);
 }
+
+#[test]
+fn contact_is_exposed_when_a_reader_that_knows_it_is_removed() {
+    for (removed, is_exposed) in [(2, true), (9, false)] {
+        let mut board = Board::start(&[2, 3, 4], &[], NEW);
+        board.settle();
+        for readers in
+            [vec![2, 3, 4, 9], [2, 3, 4, 9].into_iter().filter(|n| *n != removed).collect()]
+        {
+            let (state, network) = (&board.chain.anchor.state, &board.chain.network);
+            board.watchers.follow_readers(
+                Monotonic(0),
+                readers.into_iter().map(key),
+                state,
+                network,
+            );
+            board.settle();
+        }
+
+        assert_eq!(board.watchers.exposure.contains(&NEW.parse().unwrap()), is_exposed);
+        assert!(!board.chosen().contains(&removed));
+    }
+}
+
+/// Otherwise a board without a clock chip would send a second all-clear after each power cut.
+#[test]
+fn statement_that_comes_before_the_clock_is_set_counts_afterwards() {
+    let mut board = Board::start(&[2, 3], &[], NEW);
+    board.settle();
+    let Board { chain, peers, watchers } = &mut board;
+    let disk = Disk::default();
+    let (own_key, reader_key) = (fixture::key(1), fixture::key(2));
+
+    let true_time = chain.network.clock.origin.plus(600_000);
+    let reader = (&reader_key, &*chain.network, &chain.verifier);
+    let all_clear = Told::sign(reader, key(1), Occasion::Back, true_time);
+    let mut ctx = fixture::event_context(&chain.network, 0, &disk);
+    let own = (&own_key, &*chain.network, &chain.verifier);
+    assert!(watchers.told(&mut ctx, PeerId(2), &all_clear, &chain.anchor.state, (peers, own)));
+
+    // Waiting alone shows nothing about the clock.
+    let mut ctx = fixture::event_context(&chain.network, 600_000, &disk);
+    watchers.tick(&mut ctx, &Presence::default(), peers);
+    assert_eq!(watchers.notified_at(&key(1), Occasion::Back), None);
+
+    ctx.now.wall = true_time.plus(600_000);
+    watchers.tick(&mut ctx, &Presence::default(), peers);
+    assert_eq!(watchers.notified_at(&key(1), Occasion::Back), Some(true_time));
+}

@@ -24,6 +24,7 @@ use crate::types::key::{Signature, Verifier};
 use crate::types::message::compact::{
     CompactMessage, EqualVotes, PackedVotes, Positions, RegistryChanges, Series, VotersTag,
 };
+use crate::types::message::delegation::{AlertTopic, DelegatedAlert, DelegationMessage};
 use crate::types::message::inquiry::{
     EndCause, Ending, Facts, InquiryMessage, LedgerReport, Question, RefusedRow, Reply,
 };
@@ -346,6 +347,23 @@ fn add_driver_frames(frames: &mut Frames) {
     }
 }
 
+fn add_delegations(frames: &mut Frames) {
+    let mut add = |name, message| frames.add(name, Message::Delegation(message));
+    let contact = Contact::parse("mailto:anna@example.org").unwrap();
+    let notice = AlertTopic::Notice { id: "0123456789abcdef".to_owned() };
+    let trouble = AlertTopic::Board { code: "not_heard".to_owned(), since: Timestamp(7_000) };
+
+    let alert = DelegatedAlert { contact, topic: notice };
+    let id = alert.id(&key(1).public());
+    add("delegation_notice", DelegationMessage::Request(alert.clone()));
+    add(
+        "delegation_trouble",
+        DelegationMessage::Request(DelegatedAlert { topic: trouble, ..alert }),
+    );
+    add("delegation_sent", DelegationMessage::Sent(id));
+    add("delegation_declined", DelegationMessage::Declined(id));
+}
+
 fn add_readings(frames: &mut Frames) {
     let mut add = |name, message| frames.add(name, Message::Reading(message));
     add("reading_subscribe", ReadingMessage::Subscribe);
@@ -457,6 +475,7 @@ fn frames_of_every_later_kind_keep_their_bytes() {
     add_joins(&mut frames);
     add_records(&mut frames);
     add_driver_frames(&mut frames);
+    add_delegations(&mut frames);
     add_readings(&mut frames);
     add_restarts(&mut frames);
     add_inquiries(&mut frames);

@@ -2,6 +2,7 @@
 
 use super::{Peer, Peers};
 use crate::types::clock::Now;
+use crate::types::network::Source;
 
 impl Peers {
     /// By how much the set clocks of all connected peers are ahead of ours, as a median.
@@ -13,6 +14,24 @@ impl Peers {
         let mut offsets: Vec<i64> = offsets.collect();
         offsets.sort();
         offsets.get(offsets.len() / 2).copied()
+    }
+
+    /// By how much the clocks of more than half of the connected members are ahead of ours at least.
+    /// It is negative if so many are behind, and 0 if there is no such majority.
+    pub(crate) fn members_clock_offset_ms(&self, now: Now) -> i64 {
+        let with_set_clock = self.masternodes().filter(|peer| peer.has_set_clock());
+        let mut offsets: Vec<i64> =
+            with_set_clock.filter_map(|peer| peer.clock_offset_ms(now)).collect();
+        // Of two friends whose clocks differ, each would yield to the other, and nobody would alert.
+        let needed = if self.network.source == Source::Ledger { 1 } else { 2 };
+        if offsets.len() < needed {
+            return 0;
+        }
+
+        offsets.sort_unstable();
+        let lower_median = offsets[(offsets.len() - 1) / 2];
+        let upper_median = offsets[offsets.len() / 2];
+        0.clamp(lower_median, upper_median)
     }
 
     /// Whether our clock is ahead of more than half of the dial list by more than a slot (§3).

@@ -142,6 +142,14 @@ pub fn is_wait(reason: &Reason) -> bool {
 }
 
 impl ReasonKind {
+    /// The reason's title on a coin's network. `None` for a code that is not in the table.
+    pub fn public_title(&self) -> Option<&'static str> {
+        if self.code.is_empty() {
+            return None;
+        }
+        Some(self.public_words.map_or(self.words.title, |(title, _)| title))
+    }
+
     /// Runs the checks of this row, and returns the reasons that they find.
     pub(crate) fn find(&self, facts: &Facts) -> impl Iterator<Item = Reason> {
         let of_ports = facts.status.ports.iter().filter_map(self.port_check);

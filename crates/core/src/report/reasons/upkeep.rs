@@ -104,8 +104,8 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .check(unwatched_hint)
         .alerts()
         .local(),
-    task("contact_exposed", "Strangers know where your alerts go")
-        .when("on a coin's network, release 0.7.0 or an earlier one has given a web contact to other holders")
+    task("contact_exposed", "Strangers may know where your alerts go")
+        .when("on a coin's network, a web contact is known to a reader that was removed, or release 0.7.0 has given it to other holders")
         .advice(
             "Make a new ntfy topic, webhook or token, also for a second contact. Only the coin's \
              readers will learn it.",
@@ -214,8 +214,9 @@ fn unwatched_hint(Facts { status, .. }: &Facts) -> Option<String> {
 }
 
 fn exposed_contact_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    let text = "an earlier release has given your contact to other holders' boards; set a new one \
-                with `hypernode watch --contact ADDRESS`, and replace a second contact too";
+    let text = "a machine that is none of the coin's readers knows your contact, and could read your \
+                alerts or forge some. Set a new contact, and replace a second one too; \
+                `hypernode watch --contact -` asks for it";
     status.alerts.as_ref()?.is_exposed.then(|| text.to_owned())
 }
 

@@ -188,6 +188,7 @@ impl Message {
             Message::Trust(message) => mode.encode_with(114, || bundled::encode_trust(message)),
             Message::Compact(message) => mode.encode_with(114, || bundled::encode_compact(message)),
             Message::Preferences(preferences) => mode.encode(115, preferences),
+            Message::Delegation(message) => mode.encode(116, message),
         }
     }
 
@@ -265,6 +266,7 @@ impl Message {
             113 => return Ok(bundled::decode_kind_113(body.decode()?)),
             114 => return Ok(bundled::decode_kind_114(body.decode()?)),
             115 => Message::Preferences(body.decode()?),
+            116 => Message::Delegation(body.decode()?),
             _ => return Ok(None),
         }))
     }
@@ -323,6 +325,7 @@ impl Message {
             Message::Restart(message) => message.is_within_limits(),
             Message::Inquiry(message) => message.is_within_limits(),
             Message::Preferences(preferences) => preferences.is_within_limits(),
+            Message::Delegation(message) => message.is_within_limits(),
             _ => true,
         }
     }

@@ -13,7 +13,7 @@ use super::error::ApiError;
 use super::request::ApiRequest;
 use super::service::ApiState;
 use super::stream;
-use crate::documents::{Document, HealthEvent, OwnerDocument};
+use crate::documents::{DelegationDocument, Document, HealthEvent};
 use crate::host::idle_pace::IdlePace;
 use crate::host::ticker::period_end;
 
@@ -69,7 +69,8 @@ impl HealthStream {
     }
 }
 
-fn present_event(service: &ApiState, now: Now) -> (HealthEvent, Monotonic) {
+/// The event for this time, and until when it holds.
+pub(crate) fn present_event(service: &ApiState, now: Now) -> (HealthEvent, Monotonic) {
     if let Some(shared) = service.health_event.get().filter(|(_, until)| now.mono < *until) {
         return shared;
     }
@@ -97,17 +98,19 @@ fn present_event(service: &ApiState, now: Now) -> (HealthEvent, Monotonic) {
 fn digest_situation(service: &ApiState, verdict: &Verdict, node: Option<&Node>, now: Now) -> Hash {
     let codes = Vec::from_iter(verdict.reasons.iter().map(|it| &it.code));
     let of_node = node.map(|node| {
-        let (presence, watchers, own) = (node.presence(), node.watchers(), node.public_key());
+        let presence = node.presence();
+        let watchers = node.watchers();
         let settings = &service.handle.settings;
-        let preferences = settings.preferences_of(node, &own);
-        let owner = OwnerDocument::new(node, &own, preferences, settings.board_name_of(node, &own));
+        let owner = settings.describe_own_owner(node, now.mono);
+        let delegation = DelegationDocument::new(node, now.mono, &owner.contacts, |_| None);
         let known = presence.known_members().map(|(key, _)| key);
         let away = Vec::from_iter(known.filter(|key| presence.away(key).is_some()));
 
         // Whose turn it is to send an alert depends on the time, so the digest does too.
         let alerts_wait_at = watchers.has_alerts_to_send(presence, now.wall).then_some(now.mono.0);
         let wishes = (watchers.own_request(), settings.in_force().follow.clone());
-        (node.newest_seal().index, owner, wishes, away, presence.cut_off(), alerts_wait_at)
+        let alerts = (alerts_wait_at, delegation);
+        (node.newest_seal().index, owner, wishes, away, presence.cut_off(), alerts)
     });
 
     let json = serde_json::to_vec(&(verdict.health, codes, of_node)).expect("it is plain data");

@@ -12,8 +12,9 @@ use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::REGISTRY_MAX;
 use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::decision::Decision;
+use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::title;
-use hypernode_core::types::network::{Listed, Network};
+use hypernode_core::types::network::{Listed, Network, Source};
 use hypernode_units::short_form::{self, Purpose};
 
 use super::access::Access;
@@ -23,9 +24,9 @@ use super::request::ApiRequest;
 use super::{ApiContext, ApiError, lookup};
 use crate::documents::wallet::AddressBook;
 use crate::documents::{
-    LineDocument, ListingDocument, MemberNames, MemberQuery, MembersDocument, OutagesDocument,
-    OwnerDocument, RecoveryOrder, VoteError, VoteOrder, WantedDecision, WatchDocument, WatchOrder,
-    find_member,
+    DelegationDocument, LineDocument, ListingDocument, MemberNames, MemberQuery, MembersDocument,
+    OutagesDocument, RecoveryOrder, VoteError, VoteOrder, WantedDecision, WatchDocument,
+    WatchOrder, find_member,
 };
 
 /// The members, and what they are deciding.
@@ -113,6 +114,12 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
     if can_tell && !order.is_fallback && request.client.access == Access::Owner {
         request.handle.alert_service.on_poll(request.now().mono);
     }
+    // Only this program knows which alerts are wanted, so another client must not end them.
+    let delegates = can_tell && request.engine().network().source == Source::Ledger;
+    if delegates {
+        let call = Box::new(order.delegation.clone());
+        ask_core(request.context(), Request::Delegation(call)).await?;
+    }
     let Answer::Watched(notices) =
         ask_core(request.context(), Request::Watch(Box::new(order.call()))).await?
     else {
@@ -121,16 +128,22 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
 
     let engine = request.engine();
     let node = engine.node()?;
-    let watched = node.watchers().members_for_client(request.now().wall);
-    let watched = watched.copied().take_while(|_| can_tell);
-    let owners = [node.public_key()].into_iter().chain(watched).map(|member| {
-        let settings = &request.handle.settings;
-        let preferences = settings.preferences_of(node, &member);
-        OwnerDocument::new(node, &member, preferences, settings.board_name_of(node, &member))
-    });
-    let document = WatchDocument::new(node, request.now().wall, &notices);
-    let causes = request.handle.absence_causes.borrow().describe(node, request.now());
-    ok("hypernode.watch/1", WatchDocument { owners: owners.collect(), causes, ..document })
+    let now = request.now();
+    let settings = &request.handle.settings;
+    let mut document = WatchDocument::new(node, now.wall, &notices);
+    document.causes = request.handle.absence_causes.borrow().describe(node, now);
+
+    let own = settings.describe_own_owner(node, now.mono);
+    if delegates {
+        let name_of = |board: &PublicKey| settings.board_name_of(node, board);
+        document.delegation = Some(DelegationDocument::new(node, now.mono, &own.contacts, name_of));
+    }
+    document.owners.push(own);
+    if can_tell {
+        let watched = node.watchers().members_for_client(now.wall);
+        document.owners.extend(watched.map(|member| settings.describe_owner(node, member)));
+    }
+    ok("hypernode.watch/1", document)
 }
 
 /// Votes for a decision, or takes the vote back.

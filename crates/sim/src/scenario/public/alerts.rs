@@ -10,10 +10,11 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::codec;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::rng::Rng;
+use hypernode_core::types::sign::SignState;
 use hypernode_core::types::watch::Occasion::{Away, Back, Test};
 use hypernode_core::types::watch::{Entrusted, Occasion, Told, WatchCall};
 
-use super::closed_crowd::{SLOT_MS, launch};
+use super::closed_crowd::{SLOT_MS, launch, launch_with_slots};
 use super::stage::{READERS, SERVERS, Stage};
 
 const MINUTE_MS: u64 = 60_000;
@@ -71,18 +72,6 @@ impl Stage {
         self.world.hosts[host].contact = Contact::parse(NEW_CONTACT).ok();
         self.set_contact(host, NEW_CONTACT);
         self.run_for(2_000);
-    }
-
-    /// Starts a host whose clock has stood still for ten minutes, and sets that after `wait_ms`.
-    /// Returns what is sent until half a minute later.
-    fn return_without_clock_chip(&mut self, host: usize, wait_ms: u64) -> Vec<Sent> {
-        let (all, behind_ms) = (0..self.world.hosts.len(), 600_000);
-        self.world.step_clock(host, -behind_ms);
-        self.world.start_at(host, self.world.now);
-        let before = self.watch(all.clone(), wait_ms);
-
-        self.world.step_clock(host, behind_ms);
-        [before, self.watch(all, MINUTE_MS / 2)].concat()
     }
 
     fn alert_status(&self, host: usize) -> AlertStatus {
@@ -187,39 +176,27 @@ fn owner_gets_one_alarm_from_a_reader_and_one_all_clear_from_the_board() {
 }
 
 #[test]
-fn owner_gets_one_all_clear_when_the_board_connects_before_its_clock_is_set() {
-    let mut stage = watched_crowd("late clock", 20, 5);
-    for board in [15, READERS[0]] {
-        stage.use_web_contact(board);
-        for clock_wait_ms in [MINUTE_MS, 6 * MINUTE_MS] {
-            stage.world.switch_off(board);
-            assert_eq!(events(&stage.watch(0..20, 10 * MINUTE_MS)), [(board, Away)]);
+fn wrong_clock_of_a_reader_or_a_board_gets_no_running_board_called_away() {
+    // Each seal ends an absence, so the rounds must be longer than a search.
+    let (reader, board, dead) = (READERS[0], 15, 16);
+    for (host, error_ms) in
+        [(reader, -3_600_000), (reader, -150_000), (reader, 150_000), (board, -3_600_000)]
+    {
+        let mut stage = launch_with_slots("wrong clock", 20, 5, 1, 180_000);
+        assert_eq!(stage.watch(0..SERVERS, stage.round_ms()), []);
 
-            let sent = stage.return_without_clock_chip(board, clock_wait_ms);
-            assert_eq!(events(&sent), [(board, Back)]);
+        // With a sign state that is new, only its peers can show a node that its clock is behind.
+        stage.world.switch_off(host);
+        stage.world.hosts[host].disk.signed = SignState::default();
+        stage.world.step_clock(host, error_ms);
+        stage.world.start_at(host, stage.world.now);
+        assert_eq!(stage.watch(0..SERVERS, 2 * stage.round_ms()), [], "{host}: {error_ms} ms");
 
-            // The real sender reports the outage a minute after the clock was set, unless it knows this.
-            let key = stage.world.hosts[board].public_key();
-            let told_at = |occasion| stage.node(board).watchers().notified_at(&key, occasion);
-            assert!(told_at(Back) > told_at(Away), "{sent:?}");
-            assert_eq!(stage.watch(0..20, 10 * MINUTE_MS), []);
-        }
+        stage.world.switch_off(dead);
+        assert_eq!(events(&stage.watch(0..SERVERS, stage.round_ms())), [(dead, Away)]);
+        stage.world.step_clock(host, -error_ms);
+        assert_eq!(stage.watch(0..SERVERS, stage.round_ms()), [], "{host}: {error_ms} ms");
     }
-}
-
-#[test]
-fn reader_that_connects_before_its_clock_is_set_repeats_no_alarm() {
-    let (mut stage, reader, board) = (watched_crowd("late reader", 20, 5), READERS[0], 15);
-    stage.world.switch_off(reader);
-    assert_eq!(events(&stage.watch(0..20, 5 * MINUTE_MS)), [(reader, Away)]);
-    stage.world.switch_off(board);
-    assert_eq!(events(&stage.watch(0..20, 5 * MINUTE_MS)), [(board, Away)]);
-
-    assert_eq!(events(&stage.return_without_clock_chip(reader, MINUTE_MS)), [(reader, Back)]);
-
-    let key = stage.world.hosts[board].public_key();
-    assert!(stage.node(reader).watchers().notified_at(&key, Away).is_some());
-    assert_eq!(stage.watch(0..20, 15 * MINUTE_MS), []);
 }
 
 #[test]

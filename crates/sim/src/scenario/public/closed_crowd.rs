@@ -23,11 +23,22 @@ const STARVED_SLOWDOWN: u64 = 7_000;
 
 /// A network in which all vote. The first `open` hosts have an open port.
 pub(super) fn launch(seed: &str, members: usize, open: usize, forge_peers_min: u32) -> Stage {
+    launch_with_slots(seed, members, open, forge_peers_min, SLOT_MS)
+}
+
+/// The same, with slots of another length.
+pub(super) fn launch_with_slots(
+    seed: &str,
+    members: usize,
+    open: usize,
+    forge_peers_min: u32,
+    slot_ms: u64,
+) -> Stage {
     let mut rng = Rng::from_text(seed);
     let spec = NetworkSpec {
         strangers: members - SERVERS,
         slots: 3,
-        slot_seconds: SLOT_MS / 1_000,
+        slot_seconds: slot_ms / 1_000,
         tests_per_slot: 1,
         forge_peers_min,
         ..NetworkSpec::new(SERVERS)

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::IntendedRegistration;
 use hypernode_core::node::Node;
+use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::preferences::{AlertPreferences, OwnerWishes};
 use hypernode_core::types::network::Source;
@@ -16,6 +17,7 @@ use jiff::tz::TimeZone;
 use super::watched_owners::WatchedOwners;
 use crate::disk::file_io::is_shortage;
 use crate::disk::settings::SettingsFile;
+use crate::documents::{MemberNames, OwnerDocument};
 use crate::http::api::{ApiContext, ApiError};
 use crate::settings::Settings;
 use crate::settings::saved::SavedSettings;
@@ -111,14 +113,49 @@ impl OwnerSettings {
         time_zone::find_or_utc(self.preferences_of(node, member).time_zone.as_deref())
     }
 
-    /// What the owner calls our own board, or that of a member that we watch. Among friends, members
-    /// have names already.
+    /// What the owner calls our own board, or that of a member that we watch. A founder's board has
+    /// the founder's name until then. Among friends, members have names already.
     pub(crate) fn board_name_of(&self, node: &Node, member: &PublicKey) -> Option<String> {
-        let name = match *member == node.public_key() {
-            true => self.in_force().board_name.clone(),
-            false => self.watched.borrow().board_name(member),
+        let network = node.network();
+        if network.source != Source::Ledger {
+            return None;
+        }
+
+        let given = if *member == node.public_key() {
+            self.in_force().board_name.clone()
+        } else {
+            self.watched.borrow().board_name(member)
         };
-        name.filter(|_| node.network().source == Source::Ledger)
+        let founder = network.founders.iter().find(|founder| founder.public_key == *member);
+        given.or_else(|| Some(founder?.name?.to_string()))
+    }
+
+    /// Describes the owner of a member that we watch, for the program that sends alerts.
+    pub(crate) fn describe_owner(&self, node: &Node, member: &PublicKey) -> OwnerDocument {
+        let preferences = self.preferences_of(node, member);
+        OwnerDocument::new(node, member, preferences, self.board_name_of(node, member))
+    }
+
+    /// The same for our own owner, of whom we know more.
+    pub(crate) fn describe_own_owner(&self, node: &Node, now: Monotonic) -> OwnerDocument {
+        let mut owner = self.describe_owner(node, &node.public_key());
+
+        for contact in &owner.contacts {
+            if node.watchers().would_alarm_reach(contact, node.presence(), now) {
+                owner.watched_contacts.push(contact.clone());
+            }
+        }
+
+        let followed = &self.in_force().follow;
+        if !followed.is_empty() {
+            let names = MemberNames::of(node.network());
+            for address in followed {
+                if let Some(name) = names.name(None, address) {
+                    owner.founder_names.insert(address.clone(), name.to_string());
+                }
+            }
+        }
+        owner
     }
 
     /// Saves a change, and then puts it in force. The engine must not be borrowed.

@@ -65,6 +65,10 @@ impl WatchedOwners {
         }
     }
 
+    fn count_second_contacts(&self) -> usize {
+        self.entries.values().filter(|owner| owner.preferences.second_contact.is_some()).count()
+    }
+
     /// Changes the entry of a peer, if it is a member that we watch.
     fn change(&mut self, node: &Node, peer: PeerId, edit: impl FnOnce(&mut WatchedOwner)) {
         let is_watched = |member: &PublicKey| node.watchers().request_of(member).is_some();
@@ -86,8 +90,16 @@ impl WatchedOwners {
 
         self.next_cleanup = now.plus(SAVE_INTERVAL_MS);
         let count = self.entries.len();
-        self.entries.retain(|member, _| node.watchers().request_of(member).is_some());
-        self.is_changed |= self.entries.len() < count;
+        let contacts = self.count_second_contacts();
+        self.entries.retain(|member, owner| {
+            if node.watchers().request_of(member).is_some() {
+                return true;
+            }
+            // The alert about the end of its registration still needs the board's name.
+            owner.preferences = AlertPreferences::default();
+            node.delegation().serving.is_former_member(member)
+        });
+        self.is_changed |= self.entries.len() < count || self.count_second_contacts() < contacts;
 
         let Some(path) = self.path.as_ref().filter(|_| self.is_changed) else { return };
         self.next_save = now.plus(SAVE_INTERVAL_MS);

@@ -1,0 +1,77 @@
+//! A model of a coin's alerts and notices, judged by what reaches the holders' phones.
+//!
+//! Five nodes run with their real engine, API and database, and each has the shipped alert service.
+//! Only time, connections and the servers that take messages are simulated. A seed draws the contacts,
+//! who can send to them, and a series of troubles. `../../../alerts_model` goes deeper into notices.
+//!
+//! `TEST_SCALE=300 cargo test --release --test it drawn_alerts` runs 300 of them.
+
+mod judge;
+mod service;
+mod troubles;
+mod world;
+
+use hypernode_core::types::rng::Rng;
+use serde_json::json;
+
+use crate::harness::mesh::{ANNA, BEN, CLEO, DORA, EVE};
+use service::{Means, Web};
+use troubles::Trouble;
+use world::{MINUTE_MS, World};
+
+const READERS: [usize; 3] = [ANNA, BEN, CLEO];
+const BOARDS: [usize; 2] = [DORA, EVE];
+const TROUBLES_PER_RUN: usize = 5;
+
+#[test]
+fn drawn_alerts_arrive_once_and_are_true() {
+    for seed in hypernode_seeds::seeds(0..10) {
+        let mut rng = Rng::from_text(&format!("alerts {seed}"));
+        let mut world = World::draw(seed, &mut rng);
+        for _ in 0..TROUBLES_PER_RUN {
+            Trouble::draw(&world, &mut rng).happen(&mut world);
+            world.pass(rng.below(4 * MINUTE_MS));
+        }
+        world.settle_and_judge();
+    }
+}
+
+/// Eve's board has no mail account, and her contact is a mail address. The readers can send there.
+fn with_mail_contact() -> World {
+    let mut world = World::launch(0, READERS.len());
+    for reader in READERS {
+        world.set_means(reader, Means { mail: true, web: Web::Works });
+    }
+    world.set_contacts(EVE, &["mailto:eve@example.org"]);
+    world.pass(2 * MINUTE_MS);
+    world
+}
+
+#[test]
+fn readers_mail_a_notice_and_the_end_of_a_registration_that_ends_while_the_board_is_off() {
+    let mut world = with_mail_contact();
+    let alerts = world.coin.says(EVE, "status")["alerts"].take();
+    assert_eq!(alerts["delegates"].as_array().map(Vec::len), Some(3), "{alerts}");
+    assert_eq!(alerts["error"], json!(null));
+
+    Trouble::Notices { count: 1 }.happen(&mut world);
+    Trouble::RegistrationEnds { while_off: true }.happen(&mut world);
+    world.settle_and_judge();
+    assert_eq!(world.count_messages(EVE, "The registration of your board eve has ended"), 1);
+}
+
+#[test]
+fn test_takes_the_way_of_a_readers_alarm_and_that_of_the_boards_own_alerts() {
+    let mut world = with_mail_contact();
+    world.set_contacts(DORA, &["https://example.org/dora"]);
+    world.pass(MINUTE_MS);
+
+    for board in BOARDS {
+        world.post(board, "/v1/watch", json!({"test": true}));
+    }
+    world.pass(3 * MINUTE_MS);
+    for board in BOARDS {
+        assert_eq!(world.count_messages(board, "This is a test"), 1);
+        assert_eq!(world.count_messages(board, "This is the second test"), 1);
+    }
+}
