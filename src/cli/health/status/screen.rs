@@ -6,7 +6,7 @@
 use hypernode_base::text::wrap::{COLUMNS, width, wrap};
 use hypernode_core::contract::status::Status;
 use hypernode_core::report::ages::seal_age;
-use hypernode_core::report::health::Health;
+use hypernode_core::report::health::{Health, Reason};
 use hypernode_core::report::holder::Stage;
 use hypernode_core::types::text::plain;
 use hypernode_node::documents::{MasternodeDocument, StatusDocument};
@@ -24,6 +24,8 @@ use crate::cli::health::duties::{describe_counts, schedule_may_change};
 const ROWS: usize = 22;
 /// The most rows of one daily answer.
 const ANSWER_ROWS_MAX: usize = 4;
+/// The most rows of the one notice that comes before all advice.
+const NOTICE_ROWS_MAX: usize = 2;
 /// The lines that say how to register. A part of them would mislead, so all or none are shown.
 const TRANSACTION_LABELS: [&str; 11] = [
     "weight",
@@ -92,14 +94,20 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
     // The reasons for the present health come first, and those that are no trouble come last.
     let mut reasons: Vec<_> = answer.verdict.reasons.iter().collect();
     reasons.sort_by_key(|it| (it.health != health, it.health == Health::Healthy));
-    for reason in reasons {
-        let lines = wrapped(&reason.text).into_iter();
-        let lines: Vec<_> =
-            lines.map(|it| format!("{:10}{}", "", paint(reason.health, &it, style))).collect();
-        screen.extend(spare.fit(cut(&lines.join("\n"), spare_rows)));
+    let (troubles, hints): (Vec<&Reason>, Vec<&Reason>) =
+        reasons.into_iter().partition(|reason| reason.health > Health::Healthy);
+    for reason in troubles {
+        screen.extend(spare.fit(cut(&reason_rows(reason, full), spare_rows)));
+    }
+    // A board nearly always has some hint or advice, which must not hide that there is a notice.
+    let notice =
+        first_notice(full).and_then(|notice| spare.fit(cut(&notice.text, NOTICE_ROWS_MAX)));
+    for reason in hints {
+        screen.extend(spare.fit(cut(&reason_rows(reason, full), spare_rows)));
     }
 
     screen.push(daily);
+    screen.extend(notice);
     // The first warning is about money, and the notes after it would mislead without it. So it is
     // shown even if the top of the screen then scrolls away.
     let mut notes = notes(full).into_iter();
@@ -121,6 +129,18 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
     screen.join("\n")
 }
 
+fn reason_rows(reason: &Reason, full: &Lines) -> String {
+    let mut rows = Vec::new();
+    for line in wrapped(&reason.text) {
+        rows.push(format!("{:10}{}", "", paint(reason.health, &line, full.style)));
+    }
+    rows.join("\n")
+}
+
+fn first_notice(full: &Lines) -> Option<&Paragraph> {
+    full.paragraphs.iter().find(|paragraph| ["notice", "poll"].contains(&paragraph.label.as_str()))
+}
+
 /// What the long status says beyond the daily answers, and the owner should see. Urgent first.
 fn notes(full: &Lines) -> Vec<String> {
     let labelled = |labels: &'static [&str]| {
@@ -134,6 +154,7 @@ fn notes(full: &Lines) -> Vec<String> {
     let is_changing = labelled(&["now"]).next().is_some();
     let is_said = |it: &Paragraph| {
         ["warning", "verdict", "today", "week", "away", "next pay"].contains(&it.label.as_str())
+            || first_notice(full).is_some_and(|notice| notice.text == it.text)
     };
     let problems = full.paragraphs.iter().filter(|it| it.is_problem && !is_said(it));
     labelled(&["warning"])
@@ -294,6 +315,19 @@ mod tests {
         let verdict = Verdict::storage_failed("the card is gone", "replace it");
         let screen = render(&StatusDocument::of_core(verdict, None), &full);
         assert!(screen.contains("owner") && !screen.contains("new key"), "{screen}");
+    }
+
+    #[test]
+    fn notice_is_shown_once_although_hints_and_advice_fill_the_screen() {
+        let mut full = Lines::new(Style::for_terminal(false));
+        full.add("next", &"advice ".repeat(40), false);
+        full.add("notice", "The coin forks.", false);
+        let reasons = vec![Reason::new("ledger_stale", "a long hint ".repeat(12)); 12];
+        let verdict = Verdict { health: Health::Healthy, reasons };
+
+        let screen = render(&StatusDocument::of_core(verdict, None), &full);
+        assert!(rows(&screen) <= ROWS && screen.contains("more notes"), "{screen}");
+        assert_eq!(screen.matches("The coin forks.").count(), 1, "{screen}");
     }
 
     #[test]
