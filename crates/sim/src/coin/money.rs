@@ -20,7 +20,9 @@ use crate::world::World;
 pub(crate) fn check_payouts(world: &mut World) -> u64 {
     let (seals, mut compared, mut wrong) = (common_seals(world), 0, Vec::new());
     let (whole, half) = (&seals[..], seals.len() / 2);
-    let periods = [whole, &whole[..=half], &whole[half..]].into_iter().chain(whole.windows(2));
+    // There is no seal if no honest host runs.
+    let first_half = whole.get(..=half).unwrap_or_default();
+    let periods = [whole, first_half, &whole[half..]].into_iter().chain(whole.windows(2));
     for seals in periods.filter(|seals| seals.len() > 1) {
         let expected = world.checks.oracle.payout(seals);
         // A node that has jumped to a recent seal refuses to pay for the rounds before that.

@@ -62,3 +62,11 @@ fn coins_networks_have_a_way_out_of_some_sequences() {
         }
     }
 }
+
+#[test]
+fn coins_network_without_an_honest_node_ends_with_a_verdict() {
+    let faults = "byzantine=8".parse().unwrap();
+    let run = run_coin(&Options { seed: "1".to_owned(), nodes: 4, rounds: 1, faults });
+    let found = Vec::from_iter(run.report.violations.iter().map(|violation| &violation.what));
+    assert_eq!(found, ["no node can compute a payout"]);
+}
