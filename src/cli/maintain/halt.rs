@@ -104,7 +104,7 @@ impl Clear {
         } else if document.unreadable {
             out.line("cleared: a record of a halt that could not be read; the node starts again")?;
         } else if document.halted {
-            out.line("cleared: the node goes on when it is started again")?;
+            out.line("cleared: start the node. It halts again if the cause is still there")?;
         } else {
             out.line("nothing to clear: this node has not halted")?;
         }
@@ -125,7 +125,10 @@ fn print(evidence: &Evidence, out: &mut Output) -> Result<(), Failure> {
     for quorum in &evidence.certificates {
         let votes = quorum.signatures.len();
         out.line(checkpoint("certificate", &quorum.checkpoint))?;
-        out.line(format_args!("{:<12} {votes} of {} voters", "", evidence.voters.len()))?;
+        // A restart stands in for a certificate, and has no votes.
+        if votes > 0 {
+            out.line(format_args!("{:<12} {votes} of {} voters", "", evidence.voters.len()))?;
+        }
     }
     if let Some(listed) = &evidence.listed {
         out.line(checkpoint("listed", listed))?;
@@ -134,6 +137,9 @@ fn print(evidence: &Evidence, out: &mut Output) -> Result<(), Failure> {
         out.line(format_args!("{:<12} {state}", "our state"))?;
     }
 
+    if evidence.listed.is_some() {
+        out.line("If a restart is the cause, clearing the halt does not help: keep the node running, and see `hypernode status`.")?;
+    }
     out.line("The node forges and votes no more. `halt show --json` has all the evidence: give it to the operators of")?;
     out.line(
         "the other members before you do anything. What to do: docs/operate/sign-state.md#halt",
