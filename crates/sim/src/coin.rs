@@ -8,6 +8,7 @@
 //! | what the keepers of the restart keys do | `coin/keepers.rs` |
 //! | how they follow the advice of `network restart` | `coin/way_out.rs` |
 //! | the commands with which they do it | `coin/commands.rs` |
+//! | what they do when too few readers answer | `coin/readers.rs` |
 //! | whether the voters seal when they can, and so whether a restart was needed | `coin/need.rs` |
 //! | restarts by hasty keepers and by thieves | `coin/strays.rs` |
 //! | what nodes say in a standstill | `coin/standstill.rs` |
@@ -24,6 +25,7 @@ mod log;
 pub(crate) mod money;
 mod need;
 mod owners;
+pub(crate) mod readers;
 #[cfg(feature = "scenarios")]
 pub(crate) mod search;
 mod standstill;

@@ -27,6 +27,7 @@ use crate::types::codec;
 use crate::types::hash::Hash;
 use crate::types::message::Message;
 use crate::types::message::trust::{TrustMessage, TrustSummary};
+use crate::types::network::rival_changes::RivalChanges;
 use crate::types::network::trust_list::{ListMark, SignedList, TRUST_LISTS_MAX, TrustList};
 use crate::types::network::{Network, Source};
 
@@ -49,6 +50,8 @@ pub(crate) struct TrustLists {
     earlier: Vec<Rc<Network>>,
     /// Another list with the number of ours, which a peer has shown and the same keys have signed.
     rival: Option<TrustList>,
+    /// What that list, and each rival before it, has changed.
+    rival_changes: RivalChanges,
 }
 
 impl TrustLists {
@@ -60,6 +63,7 @@ impl TrustLists {
             network: file,
             earlier: Vec::new(),
             rival: None,
+            rival_changes: RivalChanges::default(),
         };
         (0..=u8::MAX).map_while(|position| read(db, position)).for_each(|it| lists.insert(it));
         lists.follow_chain();
@@ -80,6 +84,10 @@ impl TrustLists {
 
     pub(crate) fn rival(&self) -> Option<&TrustList> {
         self.rival.as_ref()
+    }
+
+    pub(crate) fn rival_changes(&self) -> &RivalChanges {
+        &self.rival_changes
     }
 
     /// Tells a new peer whom we trust, and which lists we hold. Call it before the peer is told our
@@ -177,6 +185,7 @@ impl TrustLists {
                 self.earlier.insert(0, std::mem::replace(&mut self.network, Rc::new(next)));
                 self.earlier.truncate(EARLIER_NETWORKS_MAX);
                 self.rival = None;
+                self.rival_changes = RivalChanges::default();
             }
         }
         !Rc::ptr_eq(&before, &self.network)
@@ -192,6 +201,7 @@ impl TrustLists {
             && !is_overruled
             && before.is_some_and(|it| successor(it, &signed, []).is_some())
         {
+            self.rival_changes.note(&signed, &self.network, &self.earlier);
             self.rival = Some(signed.list);
         }
     }

@@ -28,6 +28,7 @@ use crate::types::clock::Now;
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::message::restart::VoidedRestart;
+use crate::types::message::trust::TrustSummary;
 use crate::types::network::trust_list::{ListRefusal, RestartRisk, SignedList, TrustList};
 
 /// What a keeper has agreed to.
@@ -39,6 +40,10 @@ pub struct Consent {
     pub may_undo_seals: bool,
     /// `--may-halt`: the restarts that a list names are wanted, whoever has signed them.
     pub may_halt: bool,
+    /// `--alone` or `--force`: the node has the newest list, although no member confirms that.
+    pub may_be_alone: bool,
+    /// `--without-rival-keys` or `--force`: the nodes that follow other keys may stay apart.
+    pub may_leave_rival: bool,
 }
 
 impl Node {
@@ -61,6 +66,11 @@ impl Node {
         now: Now,
     ) -> Result<(), ListRefusal> {
         signed.check(self.network())?;
+        if !consent.may_be_alone {
+            self.check_members_confirm_our_list(consent, now)?;
+        }
+        self.check_trusted_keys(signed, consent)?;
+
         let named = &signed.list.restarts;
 
         let needed = self.next_list(now).restarts;
@@ -83,6 +93,13 @@ impl Node {
             Some(seals) => Err(ListRefusal::UndoesSeals(seals)),
             None => Ok(()),
         }
+    }
+
+    /// Whether the network has other members, and none of them is connected.
+    pub fn is_alone(&self) -> bool {
+        let own = self.address();
+        let mut members = self.sealed_state().members();
+        self.replica.member_peers().next().is_none() && members.any(|member| member.address != own)
     }
 
     /// Whether the network goes on without this node's chain, so that the node must fetch theirs.
@@ -134,7 +151,7 @@ impl Node {
     }
 
     /// Whether the keepers must send a list before a restart from this node could help.
-    pub(super) fn needs_list(&self, now: Now) -> bool {
+    pub fn needs_list(&self, now: Now) -> bool {
         let is_own_chain_in_dispute =
             self.division(now).is_some_and(|it| it != Division::OthersFollowVoided);
         is_own_chain_in_dispute || self.trust.has_rival_list()
@@ -165,6 +182,58 @@ impl Node {
     /// Whether the voters of our own restart have sealed on without it, so that our chain cannot win.
     pub(super) fn is_restart_ignored(&self) -> bool {
         self.halting_restart().is_some_and(|it| it.is_adopted)
+    }
+
+    /// A list that is drafted from an outdated one would undo the changes that its node has missed.
+    fn check_members_confirm_our_list(
+        &self,
+        consent: Consent,
+        now: Now,
+    ) -> Result<(), ListRefusal> {
+        if self.is_alone() {
+            return Err(ListRefusal::Alone);
+        }
+
+        // A node that has begun with the file of its list cannot verify a rival of that list.
+        let ours = TrustSummary::of(self.network());
+        let mut summaries = self.replica.member_peers().filter_map(|peer| peer.trust);
+        let has_other = summaries.any(|other| other.number >= ours.number.max(1) && other != ours);
+        let reunites = consent.is_reunion || self.needs_list(now);
+        if has_other && reunites && !self.trust.has_rival_list() {
+            return Err(ListRefusal::UnknownList);
+        }
+        Ok(())
+    }
+
+    /// Checks that a list which reunites the nodes brings no removed reader or key back.
+    fn check_trusted_keys(&self, signed: &SignedList, consent: Consent) -> Result<(), ListRefusal> {
+        // The nodes of the other side take each list that their keys have signed.
+        let rival = self.rival_list();
+        let reaches_rival =
+            rival.is_some_and(|list| signed.missing_signatures(&list.restart_keys) == 0);
+        let may_leave_rival = consent.may_leave_rival && !reaches_rival;
+        if let Some(key) = self.rival_changes().find_removed(&signed.list, may_leave_rival) {
+            return Err(ListRefusal::BringsBack(key));
+        }
+
+        // A file from another keeper may hold any list. One that has all its signatures is only
+        // being repeated.
+        if !consent.is_reunion || signed.is_signed_for(self.network()) {
+            return Ok(());
+        }
+        let network = self.network();
+        let changes = self.rival_changes();
+        for reader in &signed.list.readers {
+            if !network.readers().contains(reader) && !changes.added_readers.contains(reader) {
+                return Err(ListRefusal::AddsKey(reader.key));
+            }
+        }
+        for key in &signed.list.restart_keys {
+            if !network.restart_keys().contains(key) && !changes.added_keys.contains(key) {
+                return Err(ListRefusal::AddsKey(*key));
+            }
+        }
+        Ok(())
     }
 
     /// The restart over which this node has halted. The halt may name an ordinary seal of that

@@ -168,6 +168,16 @@ impl<'a> Standstill<'a> {
         self.node.seals_to_undo(self.now)
     }
 
+    /// The members that would vote, and that a restart leaves out.
+    pub fn left_out_by(&self, restart: &Restart, db: &dyn Reader) -> Vec<Voter> {
+        let Some(mut ours) = self.draft_at(restart.checkpoint.point(), db) else {
+            return Vec::new();
+        };
+        let kept = keys_of(&restart.voters);
+        ours.voters.retain(|voter| !kept.contains(&voter.public_key));
+        ours.voters
+    }
+
     /// An unsigned restart whose voters are all members that would vote. It seals the last finished
     /// round that has blocks, so that all rounds up to it earn their shares.
     fn draft(&self, db: &dyn Reader) -> Result<Restart, RestartRefusal> {
@@ -188,7 +198,8 @@ impl<'a> Standstill<'a> {
             let are_both_main = chain.is_main(&prepared, db) && chain.is_main(&point, db);
             prepared == point || are_both_main && prepared.height < point.height
         };
-        let stays = |it: &Heard| has_voter(&restart.voters, &it.public_key);
+        let voters = keys_of(&restart.voters);
+        let stays = |member: &Heard| voters.contains(&member.public_key);
         let ours = chain.checkpoint_with_new_voters(point, stays, &[], db);
         if ours != Some(restart.to_listed()) || !self.prepared_block(db).is_none_or(keeps) {
             return Err(RestartRefusal::Outdated);
@@ -218,7 +229,8 @@ impl<'a> Standstill<'a> {
     ) -> Result<(), RestartRefusal> {
         self.check(restart, db)?;
         let ours = self.draft_at(restart.checkpoint.point(), db).ok_or(RestartRefusal::Outdated)?;
-        let (kept, all) = weigh(&ours.voters, |key| has_voter(&restart.voters, key));
+        let voters = keys_of(&restart.voters);
+        let (kept, all) = weigh(&ours.voters, |key| voters.contains(key));
         is_two_thirds(kept, all).then_some(()).ok_or(RestartRefusal::LeavesOut { kept, all })
     }
 
@@ -304,6 +316,10 @@ impl<'a> Standstill<'a> {
 
 fn has_voter(voters: &[Voter], key: &PublicKey) -> bool {
     voters.iter().any(|voter| voter.public_key == *key)
+}
+
+fn keys_of(voters: &[Voter]) -> BTreeSet<PublicKey> {
+    voters.iter().map(|voter| voter.public_key).collect()
 }
 
 /// The weight of the voters that pass `counts`, and that of all.

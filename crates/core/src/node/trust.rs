@@ -15,6 +15,7 @@ use crate::types::clock::Now;
 use crate::types::host_port::HostPort;
 use crate::types::message::restart::{Restart, RestartMessage};
 use crate::types::message::trust::{TrustMessage, TrustSummary};
+use crate::types::network::rival_changes::RivalChanges;
 use crate::types::network::trust_list::{SignedList, TrustList};
 use crate::types::network::{Network, Source};
 
@@ -102,6 +103,11 @@ impl Node {
     /// Another signed list with the number of the node's own, if a peer has shown one.
     pub fn rival_list(&self) -> Option<&TrustList> {
         self.trust.lists.rival()
+    }
+
+    /// What the next list must take over from such lists.
+    pub fn rival_changes(&self) -> &RivalChanges {
+        self.trust.lists.rival_changes()
     }
 
     /// The lists that the node holds, sorted by number.

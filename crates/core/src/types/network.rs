@@ -23,6 +23,7 @@ mod listed;
 mod parameter;
 mod profile;
 mod register_command;
+pub mod rival_changes;
 mod rule_set;
 pub mod trust_list;
 pub(crate) mod trusted;

@@ -3,6 +3,7 @@
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::message::restart::Restart;
 use hypernode_core::types::name::Name;
+use hypernode_core::types::network::rival_changes::RivalChanges;
 use hypernode_core::types::network::trust_list::{SignedList, TrustList};
 use serde::{Deserialize, Serialize};
 
@@ -52,6 +53,15 @@ pub struct TrustDocument {
     pub network: String,
     /// Another signed list with the number of the one in force, if a peer has shown one.
     pub rival: Option<TrustList>,
+    /// What the next list must take over from such lists.
+    #[serde(default, skip_serializing_if = "RivalChanges::is_empty")]
+    pub rival_changes: RivalChanges,
+    /// Whether the node's chain is in dispute, so that its next list makes that chain win.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub divided: bool,
+    /// Whether the network has other members, and none of them is connected.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub alone: bool,
     /// The ids of restarts that the node follows, although the list in force has voided them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub voided: Vec<Hash>,

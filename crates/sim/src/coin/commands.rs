@@ -13,12 +13,22 @@ use hypernode_core::types::network::trust_list::{ListRefusal, SignedList, TrustL
 use crate::participants::restart_keys;
 use crate::world::World;
 
-/// `network restart` without options, and with `--force`.
-pub(crate) const PLAIN: Consent =
-    Consent { is_reunion: true, may_undo_seals: false, may_halt: false };
-pub(crate) const FORCE: Consent = Consent { may_undo_seals: true, ..PLAIN };
-/// `network trust` without options.
-pub(crate) const TRUST: Consent = Consent { is_reunion: false, ..PLAIN };
+/// `network restart` without options, with `--alone`, and with `--force`.
+pub(crate) const PLAIN: Consent = Consent { is_reunion: true, ..TRUST };
+pub(crate) const ALONE: Consent = Consent { may_be_alone: true, ..PLAIN };
+pub(crate) const FORCE: Consent = Consent { may_undo_seals: true, may_leave_rival: true, ..ALONE };
+/// `network trust` without options, and with `--alone`.
+pub(crate) const TRUST: Consent = Consent {
+    is_reunion: false,
+    may_undo_seals: false,
+    may_halt: false,
+    may_be_alone: false,
+    may_leave_rival: false,
+};
+#[cfg(feature = "scenarios")]
+pub(crate) const TRUST_ALONE: Consent = Consent { may_be_alone: true, ..TRUST };
+/// `network restart --force --may-halt`, which repeats a list that a halted node has missed.
+pub(crate) const REPEAT: Consent = Consent { may_halt: true, ..FORCE };
 
 /// What the keys have signed.
 #[derive(Debug, Clone, PartialEq)]
@@ -107,9 +117,17 @@ impl<'a> Call<'a> {
         change: impl FnOnce(&mut TrustList),
     ) -> Result<Signed, Refusal> {
         let now = world.hosts[self.host].clock.now(world.now);
-        let mut list = node_of(world, self.host).next_list(now);
+        let node = node_of(world, self.host);
+        let mut list = node.next_list(now);
+        node.rival_changes().apply_to(&mut list, self.consent.may_leave_rival);
         change(&mut list);
         self.sign_list(world, list)
+    }
+
+    /// Whether the node takes a file with a list that has all its signatures.
+    pub(crate) fn check_repeat(&self, world: &World, list: &SignedList) -> Result<(), Refusal> {
+        let now = world.hosts[self.host].clock.now(world.now);
+        node_of(world, self.host).check_list(list, self.consent, now).map_err(Refusal::List)
     }
 
     fn sign_list(&self, world: &World, list: TrustList) -> Result<Signed, Refusal> {

@@ -12,10 +12,12 @@ use hypernode_core::types::rng::Rng;
 use super::ROUND_MS;
 use super::attendance::Attendance;
 use super::commands::{
-    Call, FORCE, Signed, TRUST, first_keys, later_keys, node_of, replace_keys, running_hosts,
+    Call, FORCE, REPEAT, Signed, TRUST, first_keys, later_keys, node_of, replace_keys,
+    running_hosts,
 };
 use super::log::Log;
 use super::need::is_restart_needed;
+use super::readers::let_stopped_readers_sign;
 use super::way_out::{Remedy, WayOut, advises_restart};
 use crate::world::World;
 
@@ -113,6 +115,9 @@ impl Keepers {
         self.away_until = now + self.rng.below(ROUND_MS / 2);
 
         let host = nodes[self.rng.index(nodes.len())];
+        if now >= self.careful_from {
+            let_stopped_readers_sign(world, host, log);
+        }
         if let Some(remedy) = self.half_signed.take() {
             self.sign_and_send(world, remedy, host, attendance, log);
         } else if !self.repeat_list(world, host, log)
@@ -138,13 +143,22 @@ impl Keepers {
         };
 
         // Otherwise the node refuses it, and gets it from its peers.
-        let is_next = missed.list.number == number + 1 && node_of(world, host).halted().is_none();
+        let is_next = missed.list.number == number + 1
+            && (node_of(world, host).halted().is_none() || self.is_lost(world, host, missed));
         if is_next {
             log.count("lists_repeated");
             log.tell(world.now, format!("list {} is repeated at host {host}", missed.list.number));
             Signed::List(missed.clone()).send(world, host);
         }
         is_next
+    }
+
+    /// Whether a list has reached no node that runs, and the command repeats it beside this host.
+    fn is_lost(&self, world: &World, host: usize, list: &SignedList) -> bool {
+        let mut numbers =
+            running_hosts(world).map(|host| node_of(world, host).network().list_number());
+        numbers.all(|number| number < list.list.number)
+            && Call::new(host, &self.keys, REPEAT).check_repeat(world, list).is_ok()
     }
 
     /// Sends a list that the keepers have meant to, if their node allows it. Returns whether it has.

@@ -28,6 +28,9 @@ impl Log {
     pub(super) fn tell_statuses(&mut self, world: &World) {
         for host in 0..world.hosts.len() {
             let Some((status, verdict)) = world.status(host).zip(world.verdict(host)) else {
+                if !world.hosts[host].is_unplugged {
+                    self.tell(world.now, format!("host {host} does not run"));
+                }
                 continue;
             };
             let reasons = verdict.reasons.iter().map(|it| format!("; {}: {}", it.code, it.text));

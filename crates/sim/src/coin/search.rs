@@ -16,7 +16,7 @@ use hypernode_core::types::network::trust_list::TrustList;
 use hypernode_core::types::rng::Rng;
 
 use super::commands::{
-    Call, TRUST, first_keys, later_keys, node_of, replace_keys, running_hosts, says,
+    Call, TRUST_ALONE, first_keys, later_keys, node_of, replace_keys, running_hosts, says,
 };
 use super::log::Log;
 use super::strays::{Author, Strays};
@@ -234,7 +234,7 @@ impl Trial {
             }
         };
         let signers = [keys, new_keys].concat();
-        let Ok(signed) = Call::new(host, &signers, TRUST).trust(&self.world, change) else {
+        let Ok(signed) = Call::new(host, &signers, TRUST_ALONE).trust(&self.world, change) else {
             return false;
         };
 

@@ -8,7 +8,7 @@ use hypernode_core::node::{Consent, RestartRefusal};
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::trust_list::{ListRefusal, RestartRisk};
 
-use super::commands::{Call, FORCE, PLAIN, Refusal, Signed, node_of, running_hosts, says};
+use super::commands::{ALONE, Call, FORCE, PLAIN, Refusal, Signed, node_of, running_hosts, says};
 use crate::honest_network::{adopted_seal_index, round_ms};
 use crate::world::World;
 
@@ -41,6 +41,8 @@ enum Advice {
     CheckElsewhere,
     /// Add `--force` if the voters still do not agree later.
     ForceLater,
+    /// Wait for a peer, or use another node. If that does not help, add `--alone`.
+    FindCompany,
 }
 
 /// A keeper's memory between two calls of the command.
@@ -57,6 +59,7 @@ impl Remedy {
     pub(super) fn command(&self) -> &'static str {
         match self.consent {
             PLAIN => "network restart",
+            ALONE => "network restart --alone",
             FORCE => "network restart --force",
             _ => "network restart --may-halt",
         }
@@ -83,7 +86,7 @@ impl WayOut {
             match self.try_beside(world, host, keys) {
                 Ok(remedy) => return Some(remedy),
                 Err(Advice::KeepOrUndoSeals) => return self.choose_chain(world, host, keys),
-                Err(Advice::UseAnotherNode) => has_other_chain = true,
+                Err(Advice::UseAnotherNode | Advice::FindCompany) => has_other_chain = true,
                 Err(Advice::AvoidThief) => thiefs_follower = thiefs_follower.or(Some(host)),
                 Err(Advice::AwaitBlock) if self.has_lost_hope(world) => {}
                 Err(
@@ -96,7 +99,7 @@ impl WayOut {
         if !are_all_running(world) && !self.has_lost_hope(world) {
             return None;
         }
-        self.call(world, Call::new(host, keys, Consent { may_halt: true, ..PLAIN })).ok()
+        self.call(world, Call::new(host, keys, Consent { may_halt: true, ..ALONE })).ok()
     }
 
     fn has_lost_hope(&mut self, world: &World) -> bool {
@@ -124,7 +127,12 @@ impl WayOut {
                 Err(
                     Advice::Wait | Advice::AwaitBlock | Advice::CheckElsewhere | Advice::ForceLater,
                 ) => return None,
-                Err(Advice::UseAnotherNode | Advice::AvoidThief | Advice::KeepOrUndoSeals) => {}
+                Err(
+                    Advice::UseAnotherNode
+                    | Advice::AvoidThief
+                    | Advice::KeepOrUndoSeals
+                    | Advice::FindCompany,
+                ) => {}
             }
         }
         self.call(world, Call::new(own, keys, FORCE)).ok()
@@ -141,6 +149,12 @@ impl WayOut {
             Ok(remedy) => return Ok(remedy),
             Err(advice) => advice,
         };
+        if advice == Advice::FindCompany {
+            let is_last = running_members(world).all(|other| other == host);
+            if is_last || self.has_lost_hope(world) {
+                return self.call(world, Call::new(host, keys, ALONE));
+            }
+        }
 
         let may_force = match advice {
             Advice::CheckElsewhere => {
@@ -155,6 +169,7 @@ impl WayOut {
             | Advice::UseAnotherNode
             | Advice::AvoidThief
             | Advice::AwaitBlock
+            | Advice::FindCompany
             | Advice::KeepOrUndoSeals => false,
         };
         if may_force { self.call(world, Call::new(host, keys, FORCE)) } else { Err(advice) }
@@ -178,6 +193,7 @@ impl Advice {
             Refusal::List(ListRefusal::AddsRestart(_, RestartRisk::ReplacedKeys)) => {
                 Advice::AvoidThief
             }
+            Refusal::List(ListRefusal::Alone | ListRefusal::UnknownList) => Advice::FindCompany,
             Refusal::Restart(RestartRefusal::MayBeCutOff) => Advice::CheckElsewhere,
             Refusal::Restart(RestartRefusal::VotersPresent) => Advice::ForceLater,
             Refusal::Restart(RestartRefusal::NoBlock) => Advice::AwaitBlock,

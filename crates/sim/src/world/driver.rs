@@ -47,7 +47,7 @@ impl World {
         if host.supervisor.is_none() {
             host.clock.reset_monotonic(self.now);
         }
-        if !host.honest {
+        if !host.honest && host.disk.signed.protection != ProtectionState::Waiting {
             // An attacker knows that its key signs elsewhere, and overrides the protection.
             host.disk.signed.protection = ProtectionState::Proven;
         }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use hypernode_base::exit::Exit;
 use hypernode_base::failure::Failure;
 use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::{api, file, secret};
+use hypernode_base::input::{api, file, network_file, secret};
 use hypernode_base::text::output::{escape_path, print_stderr, shell_quote};
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::network::Network;
@@ -117,7 +117,9 @@ impl<'a> Keys<'a> {
         if let Some((path, _)) = self.0.iter().find(|(_, key)| !allowed.contains(&key.public())) {
             let message = format!("{} is no restart key of {}", escape_path(path), network.name);
             return Err(Failure::new(Exit::Failed, "not_a_restart_key", message).action(format!(
-                "compare `hypernode key show {}` with what `hypernode network trust` shows",
+                "compare `hypernode key show {}` with what `hypernode network trust` shows. If this \
+                 node has missed the list that has added the key, repeat that list here with \
+                 `hypernode network trust --file FILE`",
                 shell_quote(path)
             )));
         }
@@ -141,6 +143,28 @@ pub(super) fn ask_own_node<T: DeserializeOwned>(
         Err(failure) if failure.is_not_running() => Ok(None),
         answer => api::parse(&answer?).map(Some),
     }
+}
+
+/// Writes the network file that the keepers publish, and warns if no program would read it.
+pub(super) fn write_network_file(path: &Path, text: &str) -> Result<(), Failure> {
+    file::create(path, text, FILE_MODE, "network file")?;
+    if text.len() as u64 > network_file::FILE_BYTES_MAX {
+        print_stderr(format_args!(
+            "warning: with the voters of all restarts, {} is too large for a network file. Do not \
+             publish it: the nodes follow without it",
+            escape_path(path)
+        ));
+    }
+    Ok(())
+}
+
+/// Refuses `--unchecked` without the file that it is about.
+pub(super) fn check_unchecked(is_unchecked: bool, file: Option<&Path>) -> Result<(), Failure> {
+    if is_unchecked && file.is_none() {
+        return Err(Failure::usage("--unchecked is for a file that your node has checked")
+            .action("name that file with --file, or leave --unchecked out"));
+    }
+    Ok(())
 }
 
 /// The failure when keys have signed, more have to, and no file would keep the signatures.

@@ -7,6 +7,7 @@
 //!
 //! If the node answers that the nodes are divided, the command makes a trust list instead.
 
+use std::cmp::Reverse;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::message::restart;
 use hypernode_core::types::network::Network;
+use hypernode_node::documents::VoterDocument;
 use hypernode_node::documents::keepers::{
     RestartDocument, RestartOrder, TrustDocument, VoteChanges,
 };
@@ -30,11 +32,14 @@ use hypernode_units::duration::words;
 use hypernode_units::number::format_count;
 use serde::Serialize;
 
-use super::keeper::{self, FILE_MODE, FileKind, Keys};
+use super::keeper::{self, FileKind, Keys};
 use super::trust::{Purpose, Trust};
 
 const FILE: FileKind =
     FileKind { name: "restart", schema: "hypernode.restart/1", code: "bad_restart" };
+/// So many members that gain a vote are printed, and so many that lose one. Thousands would push
+/// the restart's id off the screen.
+const VOTE_CHANGES_SHOWN: usize = 20;
 
 /// Bring the seals of a public network back, on the chain of this node. More than half of the restart
 /// keys sign, and all nodes follow by themselves. The members that run and vote become the voters.
@@ -71,6 +76,10 @@ pub(crate) struct Restart {
     /// keep a restart that replaced keys have signed, because no other chain can go on
     #[argh(switch)]
     pub may_halt: bool,
+
+    /// send a trust list, although no connected member confirms the one that your node has
+    #[argh(switch)]
+    pub alone: bool,
 }
 
 #[derive(Serialize)]
@@ -92,6 +101,7 @@ struct RestartReport {
 
 impl Restart {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        keeper::check_unchecked(self.unchecked, self.file.as_deref())?;
         let keys = Keys::read(&self.key)?;
         // Divided nodes need a trust list instead of a restart. The file may hold one already, or the
         // node asks for one by `needs_list`.
@@ -157,7 +167,16 @@ impl Restart {
 
     /// Drafts, signs or sends the list that makes the chain of the keeper's node win.
     fn reunite(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let Restart { key, file, out: network_file, force, unchecked, may_halt, .. } = self;
+        let Restart { key, file, out: network_file, force, without, unchecked, may_halt, alone } =
+            self;
+        if !without.is_empty() {
+            let message =
+                "the nodes are divided, and the trust list that reunites them names no voters";
+            return Err(Failure::usage(message).action(
+                "leave --without out now. Give it again if a restart is still needed afterwards",
+            ));
+        }
+
         let list = Trust {
             key,
             file,
@@ -165,6 +184,8 @@ impl Restart {
             unchecked,
             may_halt,
             without_rival_keys: force,
+            no_readers: force,
+            alone: alone || force,
             ..Trust::default()
         };
         list.run_for(Purpose::Reunite { may_undo_seals: force }, global, out)
@@ -188,6 +209,10 @@ impl Restart {
         let order = self.order(Some(&given.restart));
         let answer = keeper::ask_own_node::<RestartDocument>(global, "/v1/restart/check", &order)?;
         let Some(checked) = answer else {
+            if !self.without.is_empty() {
+                return Err(Failure::usage("--without needs a node, and none runs here")
+                    .action("leave it out: the voters in the file stay as they are"));
+            }
             FILE.go_on_unchecked(
                 self.unchecked || self.key.is_empty() || network.list_number() == 0,
             )?;
@@ -261,7 +286,8 @@ impl Restart {
         if !Network::parse(&text).is_ok_and(|it| it.checkpoints.contains(&listed)) {
             text = format!("{text}\n{}", listed.to_toml());
         }
-        file::create(&path, &text, FILE_MODE, "network file").map(|()| Some(path))
+        keeper::write_network_file(&path, &text)?;
+        Ok(Some(path))
     }
 
     fn network_file(&self, restart: &restart::Restart) -> PathBuf {
@@ -305,12 +331,8 @@ impl Restart {
         }
         if let Some(VoteChanges { gained, lost }) = &report.votes {
             for (change, voters) in [("loses its vote", lost), ("gains a vote", gained)] {
-                for voter in voters {
-                    let name = voter.name.as_ref().map_or(String::new(), |it| format!("  {it}"));
-                    out.line(format_args!(
-                        "  {change:14}  {}  weight {}{name}",
-                        voter.address, voter.weight
-                    ))?;
+                for line in list_vote_changes(change, voters) {
+                    out.line(line)?;
                 }
             }
         }
@@ -337,8 +359,49 @@ impl Restart {
     }
 }
 
+/// A line for each of the heaviest voters, and one for all others.
+fn list_vote_changes(change: &str, voters: &[VoterDocument]) -> Vec<String> {
+    let mut voters = Vec::from_iter(voters);
+    voters.sort_by_key(|voter| Reverse(voter.weight));
+    let (shown, others) = voters.split_at(voters.len().min(VOTE_CHANGES_SHOWN));
+
+    let mut lines = Vec::new();
+    for voter in shown {
+        let name = voter.name.as_ref().map_or(String::new(), |name| format!("  {name}"));
+        lines.push(format!("  {change:14}  {}  weight {}{name}", voter.address, voter.weight));
+    }
+    if !others.is_empty() {
+        let count = format_count(others.len() as u64, "more member");
+        let weight: u64 = others.iter().map(|voter| u64::from(voter.weight)).sum();
+        lines.push(format!("  {change:14}  {count}, with a weight of {weight}. --json lists all"));
+    }
+    lines
+}
+
 fn needs_heaviest(voters: &[Voter]) -> bool {
     let weights = || voters.iter().map(|it| u64::from(it.weight));
     let (all, heaviest) = (weights().sum(), weights().max().unwrap_or(0));
     !is_two_thirds(all - heaviest, all)
+}
+
+#[cfg(test)]
+mod tests {
+    use hypernode_core::types::key::PublicKey;
+
+    use super::*;
+
+    #[test]
+    fn thousands_of_lost_votes_fit_on_a_screen_with_the_heaviest_first() {
+        let voters = Vec::from_iter((0..900).map(|number| VoterDocument {
+            address: format!("member-{number}"),
+            name: None,
+            public_key: PublicKey([1; 32]),
+            weight: if number == 700 { 3 } else { 1 },
+            signed: None,
+        }));
+        let lines = list_vote_changes("loses its vote", &voters);
+        assert_eq!(lines.len(), VOTE_CHANGES_SHOWN + 1);
+        assert!(lines[0].ends_with("member-700  weight 3"), "{lines:?}");
+        assert!(lines[20].contains("880 more members, with a weight of 880"), "{lines:?}");
+    }
 }

@@ -10,7 +10,7 @@ mod notices;
 mod signers;
 mod text;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_base::exit::Exit;
@@ -25,8 +25,9 @@ use hypernode_core::types::network::{LedgerReader, Network};
 use hypernode_node::documents::keepers::{MemberElsewhere, TrustDocument};
 use serde::Serialize;
 
-use super::keeper::{self, FILE_MODE, FileKind, Keys};
+use super::keeper::{self, FileKind, Keys};
 use signers::Signers;
+use text::Reach;
 
 const FILE: FileKind =
     FileKind { name: "trust list", schema: "hypernode.trust/1", code: "bad_list" };
@@ -90,7 +91,11 @@ pub(crate) struct Trust {
     #[argh(switch)]
     pub no_readers: bool,
 
-    /// all four options above
+    /// go on although no connected member confirms the list that your node has
+    #[argh(switch)]
+    pub alone: bool,
+
+    /// all five options above
     #[argh(switch)]
     pub force: bool,
 
@@ -124,6 +129,8 @@ struct TrustReport {
     elsewhere: Vec<MemberElsewhere>,
     /// The new network file. Null if the list was not sent.
     network_file: Option<PathBuf>,
+    /// The file from which the list can be sent again. Null if the list was not sent.
+    list_file: Option<PathBuf>,
 }
 
 impl Trust {
@@ -137,6 +144,7 @@ impl Trust {
         global: &GlobalOptions,
         out: &mut Output,
     ) -> CommandResult {
+        self.check_options(purpose)?;
         let keys = Keys::read(&self.key)?;
         let given = self.read_or_draft(purpose, global)?;
         let (mut document, is_checked_by_node) = self.check(purpose, global, given)?;
@@ -146,7 +154,7 @@ impl Trust {
         // If the network has this list's number already, nothing is left to sign or to save.
         let is_in_force = network.list_number() == document.next.list.number;
         if !is_in_force {
-            self.check_readers_stay(&document.next.list, &network)?;
+            self.check_readers_stay(purpose, &document.next.list, &network)?;
             for key in keys.among(&signers.all(), &network)? {
                 document.next.sign(key, &network);
             }
@@ -156,16 +164,7 @@ impl Trust {
         // The members that show another last seal stay out of the file, since each keeper must learn
         // of them from a node.
         report.elsewhere = std::mem::take(&mut document.elsewhere);
-        if purpose == Purpose::Change {
-            report.warnings.extend(document.voided.iter().map(|id| {
-                format!("this node follows restart {id}, but the list in force has voided it: see `hypernode status`")
-            }));
-        }
-        if self.may_halt {
-            let text = "with --may-halt, nobody checks the restarts that this list adds: each node that has sealed without one halts";
-            report.warnings.push(text.to_owned());
-        }
-
+        report.warnings.extend(self.list_risks(purpose, &document));
         if is_checked_by_node {
             report.warnings.extend(self.check_new_readers(&report.list, &network, global)?);
             report.warnings.extend(notices::list_changes(&report.list, &network, global));
@@ -173,7 +172,9 @@ impl Trust {
 
         match report.missing_signatures {
             0 if is_checked_by_node => {
-                report.network_file = Some(self.submit(purpose, global, &document)?)
+                let network_file = self.submit(purpose, global, &document)?;
+                report.list_file = Some(self.keep_list(&document, &network_file)?);
+                report.network_file = Some(network_file);
             }
             // No signature is lost: the file keeps them for the next keeper, or no key has signed.
             _ if self.file.is_some() || self.key.is_empty() => {}
@@ -194,7 +195,8 @@ impl Trust {
         } else if self.only_shows(purpose) {
             text::print_in_force(&report, &network, out)?;
         } else {
-            text::print_new_list(&report, &network, purpose, self.file.as_deref(), out)?;
+            let reach = Reach::of(&document);
+            text::print_new_list(&report, &network, purpose, reach, self.file.as_deref(), out)?;
         }
         Ok(Exit::Done)
     }
@@ -207,12 +209,61 @@ impl Trust {
             && self.key.is_empty()
     }
 
+    /// Refuses the options that would have no effect.
+    fn check_options(&self, purpose: Purpose) -> Result<(), Failure> {
+        keeper::check_unchecked(self.unchecked, self.file.as_deref())?;
+        if !self.only_shows(purpose) {
+            return Ok(());
+        }
+
+        let options = [
+            ("--out", self.out.is_some()),
+            ("--without-added-keys", self.without_added_keys),
+            ("--without-rival-keys", self.without_rival_keys),
+            ("--no-visit", self.no_visit),
+            ("--no-readers", self.no_readers),
+            ("--alone", self.alone),
+            ("--force", self.force),
+            ("--may-halt", self.may_halt),
+        ];
+        match options.iter().find(|(_, is_given)| *is_given) {
+            Some((option, _)) => Err(Failure::usage(format!("{option} is for a new list"))
+                .action("give a change, --key or --file, or leave it out")),
+            None => Ok(()),
+        }
+    }
+
+    fn may_leave_rival(&self) -> bool {
+        self.without_rival_keys || self.force
+    }
+
+    /// What a list does besides its changes, and what nobody has checked.
+    fn list_risks(&self, purpose: Purpose, document: &TrustDocument) -> Vec<String> {
+        let mut risks = Vec::new();
+        if purpose == Purpose::Change {
+            risks.extend(document.voided.iter().map(|id| {
+                format!("this node follows restart {id}, but the list in force has voided it: see `hypernode status`")
+            }));
+            if document.divided {
+                let text = "the nodes are divided, and a list from this node also makes its chain win. To choose the chain, run `hypernode network restart` first";
+                risks.push(text.to_owned());
+            }
+        }
+        if self.may_halt {
+            let text = "with --may-halt, nobody checks the restarts that this list adds: each node that has sealed without one halts";
+            risks.push(text.to_owned());
+        }
+        risks
+    }
+
     /// The route with the risks that the keeper has accepted.
     fn route(&self, purpose: Purpose, path: &str) -> String {
         let options = [
             ("may_halt=1", self.may_halt),
             ("reunite=1", purpose != Purpose::Change),
             ("force=1", purpose == Purpose::Reunite { may_undo_seals: true }),
+            ("alone=1", self.alone || self.force),
+            ("without_rival=1", self.may_leave_rival()),
         ];
         let query = Vec::from_iter(options.iter().filter(|(_, is_set)| *is_set).map(|(it, _)| *it));
         if query.is_empty() { path.to_owned() } else { format!("{path}?{}", query.join("&")) }
@@ -232,15 +283,27 @@ impl Trust {
         Ok(warnings)
     }
 
-    fn check_readers_stay(&self, list: &TrustList, network: &Network) -> Result<(), Failure> {
+    fn check_readers_stay(
+        &self,
+        purpose: Purpose,
+        list: &TrustList,
+        network: &Network,
+    ) -> Result<(), Failure> {
         if !list.readers.is_empty() || network.readers().is_empty() || self.no_readers || self.force
         {
             return Ok(());
         }
         let message = "this list removes the last reader, so boards could let nobody join or leave";
-        Err(Failure::new(Exit::Failed, "no_readers", message).action(
-            "name a new one with --add-reader. If all voters have a ledger, add --no-readers",
-        ))
+        let action = match purpose {
+            Purpose::Change => {
+                "name a new one with --add-reader. If all voters have a ledger, add --no-readers"
+            }
+            Purpose::Reunite { .. } => {
+                "the two lists have removed all readers between them. Add --force, and then name \
+                 new ones with `hypernode network trust`"
+            }
+        };
+        Err(Failure::new(Exit::Failed, "no_readers", message).action(action))
     }
 
     fn read_or_draft(
@@ -263,6 +326,9 @@ impl Trust {
 
             let mut draft: TrustDocument = global.client()?.fetch_json("/v1/trust")?;
             let network = FILE.parse_network(&draft.network)?;
+            if !self.only_shows(purpose) {
+                draft.rival_changes.apply_to(&mut draft.next.list, self.may_leave_rival());
+            }
             return self.edit(&mut draft.next.list, &network).map(|()| draft);
         };
 
@@ -271,6 +337,7 @@ impl Trust {
         let network = FILE.parse_network(&given.network)?;
         let mut wanted = TrustList::after(&network);
         wanted.restarts.clone_from(&given.next.list.restarts);
+        given.rival_changes.apply_to(&mut wanted, self.may_leave_rival());
         self.edit(&mut wanted, &network)?;
         if self.has_changes() && wanted != given.next.list {
             return Err(Failure::usage("the file holds a list with other changes")
@@ -303,8 +370,9 @@ impl Trust {
         };
 
         FILE.own_network(&own.network, &network)?;
-        let TrustDocument { network, elsewhere, .. } = own;
-        Ok((TrustDocument { network, rival: own.rival.or(given.rival), elsewhere, ..given }, true))
+        let TrustDocument { network, elsewhere, divided, alone, .. } = own;
+        let rival = own.rival.or(given.rival);
+        Ok((TrustDocument { network, rival, divided, alone, elsewhere, ..given }, true))
     }
 
     /// Gives the list to the node, writes the new network file, and returns its path.
@@ -324,8 +392,21 @@ impl Trust {
         let answer: TrustDocument =
             api::parse(&global.client()?.post(&self.route(purpose, "/v1/trust"), signed)?)?;
         if !is_written {
-            file::create(&path, &answer.network, FILE_MODE, "network file")?;
+            keeper::write_network_file(&path, &answer.network)?;
         }
+        Ok(path)
+    }
+
+    /// Saves a sent list beside its network file, unless `--file` keeps it. Its node may fail before
+    /// it has passed the list on, and replaced keys could not sign it again once they are destroyed.
+    fn keep_list(&self, document: &TrustDocument, network_file: &Path) -> Result<PathBuf, Failure> {
+        if let Some(path) = &self.file {
+            return Ok(path.clone());
+        }
+        let list = &document.next.list;
+        let name = format!("trust-list-{}-{}.json", list.number, list.id().short());
+        let path = network_file.with_file_name(name);
+        FILE.write(&path, document).map_err(|failure| failure.after("the list is sent"))?;
         Ok(path)
     }
 }
@@ -347,6 +428,7 @@ impl TrustReport {
             warnings: text::warnings(&after, document.rival.as_ref()),
             elsewhere: Vec::new(),
             network_file: None,
+            list_file: None,
         })
     }
 }

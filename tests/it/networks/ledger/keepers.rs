@@ -155,7 +155,15 @@ fn restart_leaves_out_voters_whose_cards_are_copies() {
     coin.pass_stall();
     let without = format!("--without {}", coin.mesh.address(CLEO));
     coin.signs(ANNA, &format!("network restart --file ../coup.json --key ../1.pem {without}"), 1);
-    coin.refuses(BEN, "network restart --file ../coup.json --key ../2.pem", "leaves_out");
+    let refusal =
+        coin.says(BEN, "network restart --file ../coup.json --key ../2.pem")["error"].take();
+    assert_eq!(refusal["code"], "leaves_out");
+    assert!(refusal["action"].as_str().unwrap().ends_with(&without), "{refusal}");
+    coin.signs(BEN, &format!("network restart --file ../coup.json {without}"), 1);
+    let without_ben = format!("--without {}", coin.mesh.address(BEN));
+    coin.refuses(BEN, &format!("network restart --file ../coup.json {without_ben}"), "keeps_voter");
+    coin.refuses(OFFLINE, &format!("network restart --file ../coup.json {without}"), "usage");
+    coin.refuses(BEN, "network restart --unchecked", "usage");
 
     let sent = coin.signs(BEN, "network restart --key ../2.pem --key ../3.pem", 0);
     let lost = sent["votes"]["lost"].as_array().unwrap();
@@ -245,10 +253,82 @@ fn restart_command_reunites_divided_nodes_with_a_list_that_goes_from_keeper_to_k
     assert_eq!(refusal["code"], "divided");
     assert!(refusal["message"].as_str().unwrap().contains("would undo 1 seal"), "{refusal}");
 
+    let without_cleo = format!("network restart --without {}", coin.mesh.address(CLEO));
+    coin.refuses(ANNA, &without_cleo, "usage");
+
     let sign = "network restart --file ../restart.json --key";
     let draft = coin.signs(ANNA, &format!("{sign} ../1.pem"), 1);
     assert_eq!(draft["list"]["restarts"], json!([id]));
     assert_ne!(draft["elsewhere"], json!([]));
     assert!(coin.signs(CLEO, &format!("{sign} ../2.pem"), 0)["network_file"].is_string());
     assert_reunited(&mut coin);
+}
+
+#[test]
+fn neither_command_brings_back_a_reader_or_key_that_a_rival_list_has_removed() {
+    let mut coin = launch_with_readers(2);
+    let stolen_reader = key(BEN).public();
+    let stolen_key = keeper(3).public();
+    coin.signs(ANNA, &format!("network trust {KEYS} --add-host 127.1.0.9"), 0);
+    let removal = format!("--remove {stolen_reader} --remove {stolen_key}");
+    coin.signs(CLEO, &format!("network trust {KEYS} {removal}"), 0);
+    coin.pass_rounds(1);
+    assert!(coin.has_reason(ANNA, "trust_divided"));
+    let in_force = coin.says(ANNA, "network trust");
+    assert_eq!(in_force["list"]["readers"].as_array().map(Vec::len), Some(2), "{in_force}");
+
+    for change in
+        [format!("--add-reader {stolen_reader}@127.1.0.2"), format!("--add-key {stolen_key}")]
+    {
+        coin.refuses(ANNA, &format!("network trust {change} --force --may-halt"), "brings_back");
+        coin.says(CLEO, &format!("network trust {change} --force --file ../back.json"));
+        coin.refuses(CLEO, "network restart --file ../back.json --key ../1.pem", "adds_key");
+        fs::remove_file(coin.mesh.folder.path().join("back.json")).unwrap();
+    }
+
+    // The second keeper repeats the whole command of the first.
+    let change = "network trust --add-host 127.1.0.8 --file ../change.json";
+    let draft = coin.signs(ANNA, change, 2);
+    assert_eq!(coin.signs(ANNA, change, 2)["id"], draft["id"]);
+
+    coin.signs(ANNA, &format!("network restart {KEYS}"), 0);
+    coin.pass_rounds(1);
+    for node in ANNA..=EVE {
+        let engine = coin.mesh.engine(node);
+        let network = engine.network();
+        assert_eq!((network.list_number(), network.readers().len()), (2, 1));
+        assert!(
+            !network.is_reader(&stolen_reader) && !network.restart_keys().contains(&stolen_key)
+        );
+    }
+}
+
+#[test]
+fn list_that_has_reached_only_a_lost_node_is_sent_again_from_its_file() {
+    let mut coin = launch();
+    (BEN..=EVE).for_each(|node| coin.mesh.close(node));
+    coin.pass_rounds(1);
+    let change = format!("--remove {} --add-key {}", keeper(1).public(), keeper(4).public());
+    let command = format!("network trust {change} {KEYS} --key ../4.pem");
+    coin.refuses(ANNA, &command, "alone");
+    let sent = coin.signs(ANNA, &format!("{command} --alone --out ../new.toml"), 0);
+
+    coin.mesh.close(ANNA);
+    (BEN..=EVE).for_each(|node| coin.mesh.open(node, Keep::All));
+    let round = coin.mesh.status(BEN).round.unwrap().0 + 2;
+    coin.pass_until("peers", |mesh| mesh.status(BEN).round.unwrap().0 >= round);
+    let refusal = coin.says(BEN, "network restart --key ../4.pem")["error"].take();
+    assert!(refusal["action"].as_str().unwrap().contains("repeat that list"), "{refusal}");
+    coin.signs(BEN, &format!("network trust --file {}", sent["list_file"].as_str().unwrap()), 0);
+    assert!(coin.mesh.engine(BEN).network().restart_keys().contains(&keeper(4).public()));
+}
+
+#[test]
+fn options_for_a_new_list_are_refused_where_the_command_only_shows_the_present_one() {
+    let mut coin = launch();
+    let switches = "--unchecked --without-added-keys --without-rival-keys --no-visit --no-readers \
+                    --alone --force --may-halt";
+    for option in switches.split(' ').chain(["--out new.toml"]) {
+        coin.refuses(ANNA, &format!("network trust {option}"), "usage");
+    }
 }

@@ -72,6 +72,14 @@ pub enum ListRefusal {
     AddsRestart(Hash, RestartRisk),
     /// The list would make this node's chain win, and undo so many seals that members show.
     UndoesSeals(u64),
+    /// The list has this reader or restart key, which a rival of the list in force has removed.
+    BringsBack(PublicKey),
+    /// The list is only to reunite the nodes, but adds this reader or restart key.
+    AddsKey(PublicKey),
+    /// No member is connected. So the node may have missed a list, and could not pass this one on.
+    Alone,
+    /// A connected member has another list, which this node cannot compare with its own.
+    UnknownList,
     /// Nodes keep only this many lists, and the network has had them all.
     TooMany(usize),
     Invalid(NetworkError),

@@ -15,7 +15,7 @@ use crate::types::host_port::HostPort;
 use crate::types::key::PublicKey;
 
 /// The most readers of one node. It asks each of them in every round.
-const READERS_MAX: usize = 9;
+pub(super) const READERS_MAX: usize = 9;
 /// The most restart keys of a network. A restart carries up to one signature of each.
 pub(crate) const RESTART_KEYS_MAX: usize = 9;
 

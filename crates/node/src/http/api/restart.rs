@@ -1,11 +1,13 @@
 //! The routes with which the holders of the restart keys let a stalled network go on
 //! (`docs/maintainer/restart.md`).
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use hypernode_core::contract::event::{Input, Request};
 use hypernode_core::node::{Node, RestartRefusal, Sealing, Standstill};
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::address::Address;
-use hypernode_core::types::checkpoint::Voter;
+use hypernode_core::types::checkpoint::{Registered, Voter};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::message::restart::Restart;
 use hypernode_core::types::network::Network;
@@ -29,7 +31,12 @@ pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
     }
     let document = examine(request, &order).await?;
     if let Some(restart) = order.restart {
-        hand_in(request, Input::Restart(Box::new(restart))).await?;
+        hand_in(request, Input::Restart(Box::new(restart.clone()))).await?;
+        if !is_followed(&restart, request.engine().network()) {
+            let message = "this node does not follow the restart, since a trust list or another \
+                           restart came first";
+            return Err(ApiError::conflict("not_taken", message, "see `hypernode status`"));
+        }
     }
     ok("hypernode.restart/1", document)
 }
@@ -53,6 +60,7 @@ async fn examine(
     request: &ApiRequest<'_>,
     order: &RestartOrder,
 ) -> Result<RestartDocument, ApiError> {
+    let mut left_out = Vec::new();
     // The engine is borrowed only inside this block, since a borrow must not cross an `await`.
     let outcome: Result<_, RestartRefusal> = {
         let (engine, now) = (request.engine(), request.now());
@@ -70,10 +78,20 @@ async fn examine(
             return Ok(document(restart));
         }
 
-        let without = find_members(node, &order.without)?;
+        let without = find_members(node.sealed_state().members(), &order.without)?;
+        if let Some(restart) = &order.restart {
+            check_left_out(restart, &without, network)?;
+        }
         engine.read(|db| {
             let standstill = Standstill::find(node, &without, order.force, now)?;
-            let restart = standstill.examine(order.restart.as_ref(), db)?;
+            let examined = standstill.examine(order.restart.as_ref(), db);
+            if let (Err(RestartRefusal::LeavesOut { .. }), Some(given)) =
+                (&examined, &order.restart)
+            {
+                let voters = standstill.left_out_by(given, db);
+                left_out.extend(voters.iter().map(|voter| network.address_of(&voter.public_key)));
+            }
+            let restart = examined?;
 
             let (old, new) = (&node.sealed_state().voters, &restart.voters);
             let names = engine.names();
@@ -92,7 +110,7 @@ async fn examine(
     if let Err(RestartRefusal::NotStalled) = outcome {
         return Err(not_stalled_error(request.engine().node()?, request.now().wall));
     }
-    outcome.map_err(refusal_error)
+    outcome.map_err(|refusal| refusal_error(refusal, &left_out))
 }
 
 /// Tells a keeper who comes too early from one who comes too late.
@@ -123,18 +141,47 @@ fn is_followed(restart: &Restart, network: &Network) -> bool {
 }
 
 fn only_in(these: &[Voter], others: &[Voter], names: Names<'_>) -> Vec<VoterDocument> {
-    let is_absent = |voter: &&Voter| others.iter().all(|it| it.public_key != voter.public_key);
-    these.iter().filter(is_absent).map(|voter| VoterDocument::new(voter, None, names)).collect()
+    let others = BTreeSet::from_iter(others.iter().map(|voter| voter.public_key));
+    let absent = these.iter().filter(|voter| !others.contains(&voter.public_key));
+    absent.map(|voter| VoterDocument::new(voter, None, names)).collect()
 }
 
-fn find_members(node: &Node, named: &[String]) -> Result<Vec<Address>, ApiError> {
-    let find = |who: &String| {
-        find_member(node.sealed_state().members(), who).map(|it| it.address).ok_or_else(|| {
+/// A keeper may name thousands of addresses, so each is looked up in a map.
+fn find_members<'a>(
+    members: impl Iterator<Item = &'a Registered>,
+    named: &[String],
+) -> Result<Vec<Address>, ApiError> {
+    let by_address = BTreeMap::from_iter(members.map(|entry| (entry.address.to_string(), entry)));
+    let mut found = Vec::new();
+    for who in named {
+        let member = by_address.get(who.trim()).copied();
+        let Some(member) = member.or_else(|| find_member(by_address.values().copied(), who)) else {
             let action = "give its address as `hypernode members` shows it";
-            ApiError::unprocessable("no_member", format!("{who:?} is no member"), action)
-        })
-    };
-    named.iter().map(find).collect()
+            return Err(ApiError::unprocessable(
+                "no_member",
+                format!("{who:?} is no member"),
+                action,
+            ));
+        };
+        found.push(member.address);
+    }
+    Ok(found)
+}
+
+/// The voters of a drafted restart are fixed, so `--without` cannot take one out.
+fn check_left_out(
+    restart: &Restart,
+    without: &[Address],
+    network: &Network,
+) -> Result<(), ApiError> {
+    let without = BTreeSet::from_iter(without);
+    let mut voters = restart.voters.iter().map(|voter| network.address_of(&voter.public_key));
+    let Some(kept) = voters.find(|address| without.contains(address)) else { return Ok(()) };
+    Err(ApiError::unprocessable(
+        "keeps_voter",
+        format!("this restart gives {kept} a vote, and --without cannot change its file"),
+        "sign it as it is, or delete all copies of its file and begin again with --without",
+    ))
 }
 
 fn require_keys(network: &Network) -> Result<(), ApiError> {
@@ -170,7 +217,7 @@ pub(super) fn undoes_seals_error(code: &'static str, seals: u64) -> ApiError {
 }
 
 #[allow(clippy::too_many_lines, reason = "one table with a row for each refusal")]
-fn refusal_error(refusal: RestartRefusal) -> ApiError {
+fn refusal_error(refusal: RestartRefusal, left_out: &[Address]) -> ApiError {
     let refuse = |code, message: &str, action| ApiError::unprocessable(code, message, action);
     match refusal {
         RestartRefusal::NotStalled => refuse(
@@ -237,7 +284,54 @@ fn refusal_error(refusal: RestartRefusal) -> ApiError {
             format!(
                 "members with a weight of {all} would vote, and this restart keeps only {kept}"
             ),
-            "ask its author why; if you agree, name those that it leaves out with --without",
+            &format!(
+                "ask its author why. If you agree, add{}",
+                String::from_iter(left_out.iter().map(|address| format!(" --without {address}")))
+            ),
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hypernode_core::types::checkpoint::{Checkpoint, REGISTRY_MAX};
+    use hypernode_core::types::clock::{Height, Round};
+    use hypernode_core::types::hash::{BlockHash, Hash, hash};
+    use hypernode_core::types::key::{PublicKey, Signature};
+
+    use super::*;
+    use crate::http::api::exchange::LONG_BODY_BYTES_MAX;
+
+    #[test]
+    fn signed_restart_of_the_largest_network_fits_into_a_request() {
+        let keys = Vec::from_iter(
+            (0..REGISTRY_MAX).map(|number| PublicKey(hash("key", &[&number.to_be_bytes()]).0)),
+        );
+        let digest = Hash([1; 32]);
+        let checkpoint = Checkpoint {
+            index: u64::MAX,
+            round: Round(u64::MAX),
+            height: Height(u64::MAX),
+            block: BlockHash(digest),
+            history: digest,
+            state: digest,
+            registry: digest,
+            signers: digest,
+            voters: digest,
+        };
+
+        let network = Network::main();
+        for kept in [1, REGISTRY_MAX] {
+            let (voters, others) = keys.split_at(kept);
+            let restart = Restart {
+                checkpoint,
+                voters: voters.iter().map(|key| Voter { public_key: *key, weight: 3 }).collect(),
+                signatures: keys[..9].iter().map(|key| (*key, Signature([1; 64]))).collect(),
+            };
+            let without = others.iter().map(|key| network.address_of(key).to_string()).collect();
+            let order = RestartOrder { restart: Some(restart), force: true, without };
+            let bytes = serde_json::to_vec(&order).unwrap().len();
+            assert!(bytes <= LONG_BODY_BYTES_MAX, "{bytes} bytes with {kept} voters");
+        }
     }
 }

@@ -202,10 +202,10 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         get("/v1/trust", Write, Sync(trust::show))
             .summary("The trust list that is in force, and a draft of the next"),
         post("/v1/trust", Write, LongBody(|it| Box::pin(trust::submit(it))))
-            .numeric_options(&["may_halt", "reunite", "force"])
+            .numeric_options(&["may_halt", "reunite", "force", "alone", "without_rival"])
             .summary("Spread a trust list that the restart keys have signed"),
         post("/v1/trust/check", Write, LongBody(|it| Box::pin(async { trust::check(it) })))
-            .numeric_options(&["may_halt", "reunite", "force"])
+            .numeric_options(&["may_halt", "reunite", "force", "alone", "without_rival"])
             .summary("Whether a trust list should be signed"),
         get("/", Access::None, PageFile).summary("The page"),
         get(page::PUBLIC_LIST_PATH, Access::None, PageFile)

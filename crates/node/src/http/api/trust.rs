@@ -25,8 +25,17 @@ pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
         MemberElsewhere { address, name, seal }
     };
     let elsewhere = node.last_seals_of_others().into_iter().map(describe).collect();
-    let voided = node.voided_restarts();
-    ok("hypernode.trust/1", TrustDocument { next, network, rival, voided, elsewhere })
+    let document = TrustDocument {
+        next,
+        network,
+        rival,
+        rival_changes: node.rival_changes().clone(),
+        divided: node.needs_list(request.now()),
+        alone: node.is_alone(),
+        voided: node.voided_restarts(),
+        elsewhere,
+    };
+    ok("hypernode.trust/1", document)
 }
 
 /// Says whether a keeper should sign a list, and sends nothing.
@@ -38,9 +47,18 @@ pub(super) fn check(request: &ApiRequest<'_>) -> ApiResult {
             is_reunion: is_set("reunite"),
             may_undo_seals: is_set("force"),
             may_halt: is_set("may_halt"),
+            may_be_alone: is_set("alone"),
+            may_leave_rival: is_set("without_rival"),
         };
         let checked = request.engine().node()?.check_list(&signed, consent, request.now());
-        checked.map_err(refusal_error)?;
+        if let Err(refusal) = checked {
+            let is_signed = signed.is_signed_for(request.engine().network());
+            return Err(if is_signed {
+                signed_list_error(refusal)
+            } else {
+                refusal_error(refusal)
+            });
+        }
     }
     show(request)
 }
@@ -62,6 +80,24 @@ pub(super) async fn submit(request: &ApiRequest<'_>) -> ApiResult {
     show(request)
 }
 
+/// A list with all its signatures may be in force on nodes that are gone. If it has replaced the
+/// keys, its file is then the only way to make the others follow the new ones.
+fn signed_list_error(refusal: ListRefusal) -> ApiError {
+    let is_about_restarts = matches!(
+        refusal,
+        ListRefusal::OmitsRestart(_) | ListRefusal::AddsRestart(..) | ListRefusal::UndoesSeals(_)
+    );
+    if !is_about_restarts {
+        return refusal_error(refusal);
+    }
+    refusal_error(refusal).with_advice(
+        "if this list was never sent, delete all copies of its file, and begin again. If it was, and \
+         this node has missed it, repeat it with `hypernode network restart --file FILE --force \
+         --may-halt`, and then run `hypernode network restart`",
+    )
+}
+
+#[allow(clippy::too_many_lines, reason = "one table with a row for each refusal")]
 fn refusal_error(refusal: ListRefusal) -> ApiError {
     let again = "delete all copies of its file, and begin again beside a node that is up to date";
     let (code, message, action) = match refusal {
@@ -89,6 +125,31 @@ fn refusal_error(refusal: ListRefusal) -> ApiError {
              sign it with that command and --force",
         ),
         ListRefusal::UndoesSeals(seals) => return restart::undoes_seals_error("may_halt", seals),
+        ListRefusal::BringsBack(key) => (
+            "brings_back",
+            format!("this list would bring back {key}, which the list of other nodes has removed"),
+            "delete all copies of its file, and begin again beside this node, which leaves it out",
+        ),
+        ListRefusal::AddsKey(key) => (
+            "adds_key",
+            format!("this list does not only reunite the nodes: it also adds or moves {key}"),
+            "if the keepers want that, look at it with `hypernode network trust --file FILE`, and \
+             sign it with that command",
+        ),
+        ListRefusal::Alone => (
+            "alone",
+            "no member is connected, so this node may have missed a list, and could pass none on"
+                .to_owned(),
+            "wait until `hypernode peers` shows one, or use another node. If no other member runs, \
+             add --alone",
+        ),
+        ListRefusal::UnknownList => (
+            "unknown_list",
+            "a connected member has another trust list, whose changes this one might undo"
+                .to_owned(),
+            "use another node. If all say this, compare what `hypernode network trust` shows on \
+             them, and add --alone beside one that trusts nobody who was removed",
+        ),
         ListRefusal::TooMany(most) => (
             "too_many_lists",
             format!("the network has had {most} trust lists, and its nodes take no more"),

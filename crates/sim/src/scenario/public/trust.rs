@@ -9,14 +9,14 @@ use hypernode_core::types::rng::Rng;
 use super::stage::{HOSTS, Stage};
 use super::{VANISHING, stalled};
 use crate::coin::commands::{
-    Call, FORCE, PLAIN, Refusal, TRUST, first_keys, later_keys, replace_keys,
+    Call, FORCE, PLAIN, Refusal, TRUST, TRUST_ALONE, first_keys, later_keys, replace_keys,
 };
 use crate::honest_network::all_sealed_round;
 
-/// Runs `network trust` beside a host, with `--restart` if one is named.
+/// Runs `network trust --alone` beside a host, with `--restart` if one is named.
 fn send_list(stage: &mut Stage, host: usize, named: Option<Hash>) -> Result<(), Refusal> {
     let name = |list: &mut TrustList| list.restarts.extend(named);
-    let signed = Call::new(host, &first_keys(), TRUST).trust(&stage.world, name)?;
+    let signed = Call::new(host, &first_keys(), TRUST_ALONE).trust(&stage.world, name)?;
     signed.send(&mut stage.world, host);
     Ok(())
 }

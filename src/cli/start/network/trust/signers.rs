@@ -22,9 +22,11 @@ impl Signers {
         let mut signers =
             Signers { groups: vec![present.to_vec(), new.clone()], added: Vec::new() };
         if !options.force && !options.without_added_keys {
-            signers.added.extend(new.iter().filter(|key| !present.contains(key)));
+            // The keys that come from a rival list have been tried with that list.
+            let tried = [present, &document.rival_changes.added_keys].concat();
+            signers.added.extend(new.iter().filter(|key| !tried.contains(key)));
         }
-        if !options.force && !options.without_rival_keys {
+        if !options.may_leave_rival() {
             signers.groups.extend(document.rival.as_ref().map(|it| it.restart_keys.clone()));
         }
         signers

@@ -6,11 +6,35 @@ use hypernode_base::failure::Failure;
 use hypernode_base::text::output::{Output, escape_path, print_stderr, shell_quote};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::network::trust_list::TrustList;
-use hypernode_node::documents::keepers::MemberElsewhere;
+use hypernode_node::documents::keepers::{MemberElsewhere, TrustDocument};
 use hypernode_units::number::format_count;
 
 use super::{Purpose, TrustReport};
 use crate::cli::start::network::launch_check::find_trust_risks;
+
+/// Which nodes get a list that is sent, and take it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reach {
+    All,
+    /// The nodes that follow a rival list refuse it, since their keys have not signed.
+    OwnSide,
+    /// No member is connected.
+    OwnNode,
+}
+
+impl Reach {
+    pub(super) fn of(document: &TrustDocument) -> Reach {
+        let rival = document.rival.as_ref();
+        if document.alone {
+            Reach::OwnNode
+        } else if rival.is_some_and(|list| document.next.missing_signatures(&list.restart_keys) > 0)
+        {
+            Reach::OwnSide
+        } else {
+            Reach::All
+        }
+    }
+}
 
 /// What the keepers should know about a network with their new list.
 pub(super) fn warnings(after: &Network, rival: Option<&TrustList>) -> Vec<String> {
@@ -38,6 +62,7 @@ pub(super) fn print_new_list(
     report: &TrustReport,
     network: &Network,
     purpose: Purpose,
+    reach: Reach,
     file: Option<&Path>,
     out: &mut Output,
 ) -> Result<(), Failure> {
@@ -55,14 +80,28 @@ pub(super) fn print_new_list(
         return print_next_signature(report, command, file, out);
     };
 
+    out.line(match reach {
+        Reach::All if is_change => "It is sent, and all nodes follow by themselves.",
+        Reach::All => "It is sent. The nodes on the winning chain go on by themselves, and the others alert their owners.",
+        Reach::OwnSide => "It is sent. The nodes that follow the other list refuse it, so their owners must paste the new join line.",
+        Reach::OwnNode => "Only this node has it so far. Keep the node running: it passes the list on when a member connects.",
+    })?;
+    if let Some(list_file) = &report.list_file {
+        out.line(format_args!(
+            "Keep {} and any replaced keys until `hypernode network trust` shows list {} on another node.",
+            escape_path(list_file),
+            report.list.number
+        ))?;
+    }
+
     let path = escape_path(path);
     if is_change {
         return out.line(format_args!(
-            "It is sent, and all nodes follow by themselves.\nPublish {path} and the join line that `hypernode invite` prints."
+            "Publish {path} and the join line that `hypernode invite` prints."
         ));
     }
     out.line(format_args!(
-        "It is sent. The nodes on the winning chain go on by themselves, and the others alert their owners. Publish {path} as the new network file.\n\
+        "Publish {path} as the new network file.\n\
          If no seal comes within two rounds, run `hypernode network restart` once more, beside the node that has drafted this list."
     ))
 }
@@ -89,7 +128,7 @@ fn print_reunion(report: &TrustReport, network: &Network, out: &mut Output) -> R
         out.line(format_args!("  at seal {seal}  {address}{name}"))?;
     }
 
-    // A file from another keeper may hold more than a node's draft.
+    // The list takes over the changes of a rival, and a file from another keeper may hold more.
     let unchanged = TrustList { restarts: list.restarts.clone(), ..TrustList::after(network) };
     if *list == unchanged {
         return print_warnings(report, out);
