@@ -11,6 +11,7 @@ mod closed_crowd;
 mod crowd;
 mod light;
 mod needed;
+mod reunion;
 mod shares;
 mod stage;
 mod stalls;
