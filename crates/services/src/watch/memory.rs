@@ -503,6 +503,9 @@ fn closing_messages(
 }
 
 #[cfg(test)]
+mod coin_tests;
+
+#[cfg(test)]
 mod outage_tests;
 
 #[cfg(test)]
