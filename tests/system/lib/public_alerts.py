@@ -81,17 +81,18 @@ class Alerts:
         unreleased = [it.owner for it in self.troubles if it.kind == "ended"]
         for message in self.stage.network.ntfy.messages:
             owner = self.stage.network.boards[message.owner]
+            text = without_name(message)
             if owner.program != self.stage.network.program and message.sender_ip == owner.router.ip:
                 continue
             if fitting := [it for it in unsent if self._fits(message, *it)]:
                 trouble, is_all_clear = fitting[0]
                 unsent.remove(fitting[0])
                 unsent += [] if is_all_clear else [(trouble, True)]
-            elif re.search(REPORT, without_name(message)) and (untold := self._untold_power_cuts(unsent, owner, message)):
+            elif re.search(REPORT, text) and (untold := self._untold_power_cuts(unsent, owner, message)):
                 unsent.remove(untold[-1])
-            elif without_name(message).startswith(RELEASED) and owner in unreleased:
+            elif text.startswith(RELEASED) and owner in unreleased:
                 unreleased.remove(owner)
-            elif not (without_name(message).startswith(MISSED_SLOTS) and self._has_missed_slots(owner)):
+            elif not (text.startswith(MISSED_SLOTS) and self._has_missed_slots(owner)):
                 found.append(f'false or repeated message to {owner}: "{message.text}"')
         return found
 
