@@ -10,12 +10,12 @@ const WORDS_FOR_FRIENDS = /friend|invit[ae]|\badmit|\bhomes\b/i;
 function member(index) {
   const hash = createHash("sha224").update(String(index)).digest();
   const state = index % 50 === 7 ? "new" : index % 20 === 3 ? "away" : "up";
+  const letters = hash.toString("base64").replace(/[^1-9a-km-zA-HJ-NP-Z]/g, "x");
+  const address = `B${letters.slice(0, 33)}`;
   return {
     name: null,
-    address: `B${hash
-      .toString("base64")
-      .replace(/[^1-9a-km-zA-HJ-NP-Z]/g, "x")
-      .slice(0, 33)}`,
+    address,
+    shown_as: address.slice(0, 8),
     state,
     votes: state !== "new",
     since: state === "away" ? NOW / 1000 - 600 * index : null,
@@ -111,6 +111,7 @@ function earning(node) {
     own: address,
     members: Array.from({ length: 500 }, (_, it) => member(it)),
     leaving: [],
+    reach: { unknown: [] },
     requests: [],
     decisions: [],
   };

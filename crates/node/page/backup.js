@@ -41,7 +41,6 @@ export function Backup() {
     setMade({ name, file });
   }
   const form = html`<${Form} action=${make}>
-    <input hidden autocomplete="username" value="hypernode" />
     <${OwnPassword} />
     ${hint("It also locks the file. Without it, nobody can restore the backup.")}
     ${

@@ -9,7 +9,7 @@ import { Problem, html } from "./ui.js";
 /** How a running node refuses their routes. */
 const NODE_REFUSALS = ["not_found", "no_token", "bad_token"];
 
-/** Keeps `board` up to date. @param {Board} board @param {() => Promise<void>} update @param {() => void} draw */
+/** @param {Board} board @param {() => Promise<void>} update @param {() => void} draw */
 export async function follow(board, update, draw) {
   async function refresh() {
     const error = await update().catch((it) => it);

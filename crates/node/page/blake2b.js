@@ -77,14 +77,14 @@ function mix(step) {
     b0 = half ? shift(high, low, 31) : shift(low, high, 24);
     b1 = half ? shift(low, high, 31) : shift(high, low, 24);
   }
-  ((v[a] = a0),
-    (v[a + 1] = a1),
-    (v[b] = b0),
-    (v[b + 1] = b1),
-    (v[c] = c0),
-    (v[c + 1] = c1),
-    (v[d] = d0),
-    (v[d + 1] = d1));
+  v[a] = a0;
+  v[a + 1] = a1;
+  v[b] = b0;
+  v[b + 1] = b1;
+  v[c] = c0;
+  v[c + 1] = c1;
+  v[d] = d0;
+  v[d + 1] = d1;
 }
 
 /** @param {Int32Array} state @param {number} total bytes so far @param {boolean} isLast */

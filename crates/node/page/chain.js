@@ -3,7 +3,7 @@
 
 import { bareWhen, count, number, shorten, when } from "./format.js";
 import { useChain, useOverview } from "./live.js";
-import { Card, Problem, html, softText } from "./ui.js";
+import { Card, html, softText } from "./ui.js";
 
 /** @import { Header, Message, Seal } from "./types.js" */
 /** @typedef {{[K in keyof Header]: K extends "forger_name" ? Header[K] : NonNullable<Header[K]>}} ForgedHeader any but genesis */
@@ -57,7 +57,7 @@ function Blocks({ top }) {
   const { seal, height } = useOverview();
   const range =
     top === null ? `count=${LISTED}` : `start=${Math.max(1, top - LISTED + 1)}&count=${Math.min(top, LISTED)}`;
-  const { answer, error } = useChain(`v1/headers?${range}`);
+  const { answer, problem } = useChain(`v1/headers?${range}`);
   /** @type {ForgedHeader[]} */
   const all = answer?.headers ?? [];
   // Genesis has no forger.
@@ -72,7 +72,7 @@ function Blocks({ top }) {
   ]);
   return html`<${Card} id="blocks" title="Blocks" aside=${steps(oldest > 1 && `/blocks/${oldest - 1}`, newer)}>
     ${seal && html`<p class="soft">${sealLink(seal.index)} is the newest, and covers all blocks up to ${number(seal.height)}.</p>`}
-    <${Problem} error=${error} />
+    ${problem}
     ${answer && headers.length === 0 && softText("There are no blocks here yet.")}
     ${table(["Block", "Forged by", "Time", "State"], rows)}
   <//>`;
@@ -140,10 +140,10 @@ function describeMessage({ found: message }) {
   });
 }
 
-/** One block, seal or message. @param {{path: string, describe: Function}} props the others go to `Card` */
+/** @param {{path: string, describe: Function}} props the others go to `Card` */
 function Entry({ path, describe, ...card }) {
-  const { answer, error } = useChain(path);
-  return html`<${Card} ...${card}><${Problem} error=${error} />${answer && describe(answer)}<//>`;
+  const { answer, problem } = useChain(path);
+  return html`<${Card} ...${card}>${problem}${answer && describe(answer)}<//>`;
 }
 
 /** @param {{route: string[]}} props */

@@ -1,20 +1,19 @@
 // Changes after which the node restarts: how one is begun and followed, and the cards for starting over and restarting.
 
 import { ask, session } from "./api.js";
-import { useAction, useAnswer, usePolled } from "./live.js";
+import { useAnswer, useOverview, usePolled } from "./live.js";
 import { withMonitors } from "./monitor-words.js";
 import { SetupForm, explain } from "./setup-form.js";
-import { RestoreForm } from "./setup-restore.js";
-import { IfWriting, OwnPassword, submitting, useControls } from "./tools.js";
+import { IfWriting, OwnPassword, useControls } from "./tools.js";
 import { Card, Problem, caution, html, sentence, useState } from "./ui.js";
 import { ChangeButton, change } from "./ways.js";
 
 /** @import { Overview } from "./types.js" */
 
-/** The change that is under way, or has failed. @param {{overview: Overview}} props */
-export function Changing({ overview }) {
+/** The change that is under way, or has failed. */
+export function Changing() {
   const { isBusy, Button, problem } = useControls();
-  const { answer } = usePolled(overview.access === "write" ? "v1/node" : null, 2, isBusy);
+  const { answer } = usePolled(useOverview().canWrite ? "v1/node" : null, 2, isBusy);
   const { state = "idle", code, message } = answer ?? {};
   if (state === "idle") return null;
   const hasFailed = state === "failed";
@@ -44,15 +43,15 @@ export function Changing({ overview }) {
  * @param {{order: object, yes: string, onCancel: () => void, children: unknown}} props
  */
 export function LastQuestion({ order, yes, onCancel, children }) {
-  const { isBusy, error, run } = useAction();
+  const { Form, Button, error } = useControls();
   const login = useAnswer("login", 0).answer;
-  return html`<form class="confirm" onSubmit=${submitting(run, ({ password }) => change({ ...order, password }))}>
+  const send = (/** @type {{password?: string}} */ { password }) => change({ ...order, password });
+  return html`<${Form} class="confirm" action=${send}>
     ${children}
-    <input hidden autocomplete="username" value="hypernode" />
     ${login?.has_password !== false && html`<${OwnPassword} />`}
     <${Problem} error=${error && explain(error)} />
-    <div class="fields"><button class="danger" aria-disabled=${isBusy}>${yes}</button><button type="button" onClick=${onCancel}>Back</button></div>
-  </form>`;
+    <div class="fields"><${Button} class="danger">${yes}<//><button type="button" onClick=${onCancel}>Back</button></div>
+  <//>`;
 }
 
 /** What starting over means for the network that the board leaves. @param {Overview} overview */
@@ -68,13 +67,13 @@ function consequence({ members, member_count, network, public: isPublic }) {
 
 /**
  * A join line of the board's own network keeps the key, unless `tab` is "new-key".
- * @param {{overview: Overview, tab?: string, isForLine?: boolean}} props
+ * @param {{tab?: string, isForLine?: boolean}} props
  */
-export function StartOver({ overview, tab, isForLine }) {
+export function StartOver({ tab, isForLine }) {
+  const overview = useOverview();
   const [{ wish, isOwn }, setChoice] = useState(/** @type {{wish?: object, isOwn?: boolean}} */ ({}));
   /** @param {object} wish @param {boolean} [isOwn] */
   const onSend = (wish, isOwn) => setChoice({ wish, isOwn });
-  const form = { previewPath: "v1/node/preview", failure: null, onSend };
   const order = { action: "start_over", wish, new_key: tab === "new-key" };
   const keepsKey = wish ? isOwn && !order.new_key : isForLine;
   const warning = !keepsKey && consequence(overview);
@@ -91,22 +90,21 @@ export function StartOver({ overview, tab, isForLine }) {
   const question = html`<${LastQuestion} order=${order} yes=${keepsKey ? "Yes, trust this line" : "Yes, start over"} onCancel=${() => setChoice({})}>
     ${caution(warning)}
   <//>`;
-  const restoreForm = (/** @type {string} */ given) => html`<${RestoreForm} ...${form} given=${given} />`;
   const isForCoin = overview.public && (isForLine || order.new_key);
   const choice = html`<div hidden=${Boolean(wish)}>
-    <${SetupForm} host=${overview.members.find((it) => it.own)?.name} ...${{ ...form, tab, restoreForm, isForCoin }} />
+    <${SetupForm} host=${overview.members.find((it) => it.own)?.name} previewPath="v1/node/preview" ...${{ onSend, tab, isForCoin }} />
   </div>`;
   return html`<${Card} id="start-over" title=${keepsKey ? "New join line" : wish ? "Start over?" : "Start over"}>
       ${about}<${IfWriting}>${wish && question}<//>
     <//>
-    ${overview.access === "write" && choice}`;
+    ${overview.canWrite && choice}`;
 }
 
 export const NewLine = (/** @type {object} */ props) => html`<${StartOver} ...${props} isForLine />`;
 
-/** @param {{overview: Overview}} props */
-export function Restart({ overview }) {
-  if (overview.access === "write" && overview.reasons.some((it) => it.code === "sign_state"))
+export function Restart() {
+  const { canWrite, reasons } = useOverview();
+  if (canWrite && reasons.some((it) => it.code === "sign_state"))
     return html`<${Card} id="restart" title="Let this board vote again">
       <${LastQuestion} order=${{ action: "sign_again" }} yes="No other board has this key" onCancel=${() => history.back()}>
         <p>Two boards with one key can break the network. If this one is a copy, erase the other one first.</p>

@@ -7,7 +7,7 @@ import { caution, hint, html } from "./ui.js";
 /** @import { Decision, JoinRequest, Membership } from "./types.js" */
 /** @typedef {((path: string, body: object) => void) | null} Send null if the token cannot write */
 
-/** Whether this board's vote counts. @param {Membership} membership */
+/** @param {Membership} membership */
 export function hasVote({ members, own }) {
   return members.some((it) => it.address === own && it.votes);
 }

@@ -1,12 +1,12 @@
 // The members of a public network: a list to search and sort, in which the owner chooses whom to get alerts about.
 
 import { ask } from "./api.js";
-import { byName, count, duration, number, percent, shortName } from "./format.js";
+import { byName, count, duration, number, percent } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
 import { Field } from "./tools.js";
 import { Card, Problem, html, useRef, useState } from "./ui.js";
 
-/** @import { Listed } from "./types.js" */
+/** @import { Listed, Membership } from "./types.js" */
 /** @typedef {Omit<Listed, "state"> & {state: keyof typeof STATES, name: string, isOwn: boolean, isLeaving: boolean}} Row */
 
 const PAGE_ROWS = 25;
@@ -31,11 +31,11 @@ const FILTERS = {
   "Not up": (it) => it.state !== "up",
 };
 
-/** @param {{members: Listed[], leaving: Listed[], own: string, reach?: {unknown: string[]}}} answer @returns {Row[]} */
+/** @param {Membership} membership @returns {Row[]} */
 function toRows({ members, leaving, own, reach }) {
-  const unknown = new Set(reach?.unknown);
+  const unknown = new Set(reach.unknown);
   return [...members, ...leaving].map((member, index) => {
-    const { name, address, shown_as = name ?? shortName(address) } = member;
+    const { name, address, shown_as } = member;
     const state = member.state === "away" && unknown.has(name ?? address) ? "unknown" : member.state;
     return { ...member, state, name: shown_as, isOwn: address === own, isLeaving: index >= members.length };
   });
@@ -50,12 +50,13 @@ function matches({ name, address, owner, reward, registered_ip }, search) {
     .every((word) => text.includes(word));
 }
 
-/**
- * `record` follows the weight, and `more` the addresses.
- * @param {{row: Row, record: string[], more?: object, absence?: string | false, onFollow?: (() => void) | false}} props
- */
-export function Member({ row, record, more, absence, onFollow }) {
-  const { name, state } = row;
+/** @param {{row: Row, onFollow: (() => void) | false}} props */
+function Member({ row, onFollow }) {
+  const { name, state, since, present } = row;
+  const { time } = useOverview();
+  const absence = state === "away" && since !== null && ` for ${duration(time - since * 1000)}`;
+  const record =
+    state === "new" || present === null ? [] : [`${percent(present)} present`, count(row.blocks ?? 0, "block")];
   const tags = [
     row.isOwn && "yours",
     row.isLeaving && "not registered",
@@ -67,13 +68,12 @@ export function Member({ row, record, more, absence, onFollow }) {
     [row.owner?.includes(":") ? "Collateral" : "Owner"]: row.owner,
     "Rewards to": row.reward,
     IP: row.registered_ip,
-    ...more,
   });
   return html`<li class="item" data-address=${row.address}>
     <details>
       <summary>
         <b>${name}</b> ${tags.map((it) => it && html`<span class="tag">${it}</span> `)}
-        <span class="state ${state}">${STATES[state] ?? state}${absence}</span>
+        <span class="state ${state}">${STATES[state]}${absence}</span>
         <span class="record soft small">${[`weight ${row.weight}`, ...record].join(" · ")}</span>
       </summary>
       <dl class="small">${facts.map(([label, value]) => value && html`<dt>${label}</dt><dd><code>${value}</code></dd>`)}</dl>
@@ -103,7 +103,7 @@ function useFollowing() {
 }
 
 export function Directory() {
-  const { member_count, time } = useOverview();
+  const { member_count } = useOverview();
   const [view, setView] = useState({ search: "", filter: "All", order: "Name", limit: PAGE_ROWS });
   const { settings, canChange, change, changes, error: unsaved } = useFollowing();
   const { answer, error } = usePolled("v1/members", 20, member_count, changes);
@@ -121,11 +121,9 @@ export function Directory() {
     html`<label>${label}<select name=${name} onChange=${choose}>${Object.keys(choices).map((it) => html`<option value=${it}>${it}</option>`)}</select></label>`;
   /** @param {Row} row */
   function member(row) {
-    const { name, address, state, since, present } = row;
+    const { name, address } = row;
     const toggle = () => change([name, address], row.followed ? [] : [address]);
-    return html`<${Member} key=${address} row=${row} onFollow=${canChange && !row.isOwn && toggle}
-      record=${state === "new" || typeof present !== "number" ? [] : [`${percent(present)} present`, count(row.blocks ?? 0, "block")]}
-      absence=${state === "away" && since !== null && ` for ${duration(time - since * 1000)}`} />`;
+    return html`<${Member} key=${address} row=${row} onFollow=${canChange && !row.isOwn && toggle} />`;
   }
   const aside = answer && `${number(all.filter((it) => it.state === "up").length)} of ${number(all.length)} up`;
   return html`<${Card} id="directory" title="Members" aside=${aside}>

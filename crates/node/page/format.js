@@ -59,7 +59,7 @@ export function delay(ms) {
 }
 
 /** @param {number} time */
-export function clock(time) {
+function clock(time) {
   return new Date(time).toLocaleTimeString(LOCALE);
 }
 

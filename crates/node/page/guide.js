@@ -89,9 +89,9 @@ function OldBoardQuestion({ masternode, change, choices, onChoose }) {
 
 /** What the holder has to say before a change of this kind can be planned. @param {Props & Answers & {kind: string, change: Change | null}} props */
 function Question({ kind, ...props }) {
-  const { masternode, change, choices, onChoose } = props;
+  const { masternode, change, onChoose } = props;
   if (kind === "reward") {
-    return html`<${TextQuestion} name="reward" label="Your new address for rewards" choices=${choices} onChoose=${onChoose} />`;
+    return html`<${TextQuestion} name="reward" label="Your new address for rewards" ...${props} />`;
   }
 
   if (kind === "top_up") {
@@ -215,7 +215,7 @@ function SwitchOffAlert() {
   return hint(`${canSend ? "You get an alert" : "This page says"} when the board is no longer needed.`);
 }
 
-/** A change that has begun. @param {Props & {change: Change}} props */
+/** @param {Props & {change: Change}} props */
 function Progress({ change, masternode, onSaved }) {
   const { Button, problem, run } = useControls();
   const [draft, setDraft] = useState(/** @type {string | null} */ (null));
@@ -234,8 +234,7 @@ function Progress({ change, masternode, onSaved }) {
     : html`<${OpenStep} step=${open} change=${change} wallet=${masternode.wallet} />`;
   const correction = html`<${CorrectReward} ...${{ masternode, onSaved, saved, draft }} onDraft=${setDraft} />`;
   const steps = change.steps.map((step) => ({
-    id: step.id,
-    title: step.title,
+    ...step,
     isDone: step.is_done,
     body: step === open && openStep,
   }));
@@ -263,8 +262,8 @@ function Progress({ change, masternode, onSaved }) {
 
 /** A change that is under way comes before any other. @param {{kind?: string}} props */
 function Changes({ kind = "" }) {
-  const { masternode, error, refresh } = useMasternode();
-  if (!masternode) return html`<${Problem} error=${error} />`;
+  const { masternode, problem, refresh } = useMasternode();
+  if (!masternode) return problem;
 
   const { change } = masternode;
   const props = { masternode, onSaved: refresh };
@@ -280,7 +279,7 @@ function Changes({ kind = "" }) {
       html`<${Preview} key=${shown} ...${props} kind=${shown} proposed=${proposed?.kind === shown ? proposed : null} />`;
     return isChosen ? preview : html`${progress || preview}<${Menu} ...${props} />`;
   }
-  return html`<${Problem} error=${error} />${choose()}`;
+  return html`${problem}${choose()}`;
 }
 
 /** The view `#/change`, and `#/change/KIND`. @param {{route: string[]}} props */

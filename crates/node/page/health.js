@@ -1,14 +1,13 @@
 // The line that says whether all is well, and what to do if not.
 
-import { advise } from "./advice.js";
 import { session } from "./api.js";
-import { count, isOrAre, list, number, when } from "./format.js";
+import { count, isOrAre, list, when } from "./format.js";
 import { listUnanswered } from "./live.js";
-import { Fold, Icon, html, legend, sentence, softText } from "./ui.js";
+import { Fold, Icon, html, sentence, softText } from "./ui.js";
 import { Ways, isEverybodyUp } from "./ways.js";
 
 /** @import { Live } from "./live.js" */
-/** @import { Monitor, Overview } from "./types.js" */
+/** @import { Monitor, Overview, Reason } from "./types.js" */
 /**
  * `details` are the node's own words, for whoever has a terminal.
  * @typedef {{tone: "good" | "warn" | "bad" | "idle", title: string, lines: string[], details?: string[], link?: [string, string]}} Summary
@@ -61,6 +60,15 @@ const SIGNS = {
   bad: "M8 8l8 8M16 8l-8 8",
   idle: "M7 12h.01M12 12h.01M17 12h.01",
 };
+
+/**
+ * Without advice, the node's own text is shown, since it has the names and figures. Otherwise that text is the `detail`.
+ * @param {Reason} reason
+ * @returns {{code: string, title: string, text: string, detail?: string, link?: [string, string], kind?: Reason["kind"]}}
+ */
+export function advise({ code, kind, title, advice, link, text }) {
+  return { code, kind, title, link: link ?? undefined, text: advice ?? text, detail: advice ? text : undefined };
+}
 
 /** The banner and the list of homes both count by this. @param {import("./types.js").Member} member */
 export function isUp({ state, silent, own }) {
@@ -217,12 +225,4 @@ export function Banner({ children, ...summary }) {
       ${children}
     </div>
   </section>`;
-}
-
-/** @param {{weight: number, heard_weight: number}} props */
-export function Heard({ weight, heard_weight }) {
-  return html`<div class="heard">
-    <div class="tally" aria-hidden="true"><span style=${{ width: `${(100 * heard_weight) / weight}%` }} /><i /></div>
-    ${legend(`Weight ${number(heard_weight)} of ${number(weight)} heard`, `Seals need ${number(Math.floor((2 * weight) / 3) + 1)}`)}
-  </div>`;
 }

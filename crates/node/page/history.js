@@ -3,7 +3,7 @@
 import { bytes, count, delay, duration, number, percent } from "./format.js";
 import { usePolled } from "./live.js";
 import { Plot } from "./plot.js";
-import { Problem, html, useState } from "./ui.js";
+import { html, useState } from "./ui.js";
 
 /** @import { Row, Status } from "./types.js" */
 /** @typedef {(rows: Row[]) => number | null} Measure one value for the rows of one step */
@@ -59,7 +59,7 @@ const PLOTS = [
   { id: "disk", title: "Disk", format: bytes, lines: { free: newest("disk_free_bytes") } },
 ];
 
-/** The rows of each step. @param {Row[]} rows @param {number} step */
+/** @param {Row[]} rows @param {number} step */
 function grouped(rows, step) {
   /** @type {Row[][]} */
   const groups = [];
@@ -104,7 +104,7 @@ function Database() {
 export function History() {
   const [range, setRange] = useState(RANGES[0]);
   const isRecent = range === RANGES[0];
-  const { answer, error } = usePolled(`v1/history?hours=${range.hours}`, isRecent ? 10 : 300);
+  const { answer, problem } = usePolled(`v1/history?hours=${range.hours}`, isRecent ? 10 : 300);
   /** @type {Row[]} */
   const rows = (isRecent ? answer?.recent : answer?.hours) ?? [];
   // Many points of ten seconds make a restless line.
@@ -120,7 +120,7 @@ export function History() {
     <div class="switch ranges" role="group" aria-label="Time that the plots show">
       ${RANGES.map((it) => html`<button aria-pressed=${it === range} onClick=${() => setRange(it)}>${it.name}</button>`)}
     </div>
-    <${Problem} error=${error} />
+    ${problem}
     ${answer && rows.length === 0 && html`<p class="card soft">The board has no figures for this time yet.</p>`}
     ${ran.length > 0 && html`<div class="plots">${plots}<${Totals} rows=${rows} /><${Database} /></div>`}
   `;

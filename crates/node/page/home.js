@@ -20,12 +20,13 @@ const STEPS_HIDDEN = "hypernode.steps-hidden";
 
 /**
  * What the node tells only its owner. A part is undefined until it has come, and without a login.
- * @param {Overview} overview @param {number} votes how many this page has cast @returns {Facts}
+ * @param {Overview} overview @returns {Facts}
  */
-export function useFacts(overview, votes) {
+export function useFacts(overview) {
+  const [refreshes, setRefreshes] = useState(0);
   /** @param {string | null} path @param {number} seconds */
   const useFact = (path, seconds) =>
-    usePolled(overview.access === "none" ? null : path, seconds, votes).answer ?? undefined;
+    usePolled(overview.access === "none" ? null : path, seconds, refreshes).answer ?? undefined;
   return {
     status: useFact("v1/status", 3),
     // With hundreds of members this answer is large, and nobody there waits for a vote to get in.
@@ -33,6 +34,7 @@ export function useFacts(overview, votes) {
     monitors: useFact(HAS_MONITORS ? "v1/monitors" : null, 5)?.monitors,
     backup: useFact("v1/backup", 10),
     update: useFact("v1/update", 60),
+    refresh: () => setRefreshes((it) => it + 1),
   };
 }
 
@@ -48,12 +50,11 @@ function jumpTo(id) {
 /** @param {{live: import("./live.js").Live}} props */
 export function Home({ live }) {
   const overview = useOverview();
-  const [votes, setVotes] = useState(0);
   const [areStepsHidden, setStepsHidden] = useState(() => remembered(STEPS_HIDDEN) !== null);
-  const facts = useFacts(overview, votes);
+  const facts = useFacts(overview);
   const [code, isGuest, isAlone] = [joinCode(overview), overview.access === "none", overview.member_count === 1];
   const isOutside = code !== undefined || overview.leaving === "left";
-  const steps = areStepsHidden ? [] : nextSteps(overview, facts, HAS_MONITORS);
+  const steps = areStepsHidden ? [] : nextSteps(overview, facts);
   const needs = findNeeds(overview, facts, steps.length === 0 && !overview.leaving);
   function hideSteps() {
     remember(STEPS_HIDDEN, "yes");
@@ -66,10 +67,7 @@ export function Home({ live }) {
   const logIn = isGuest && html`<${LogIn} key="login" />`;
   const homes = html`<${Members} key="homes" />`;
   const added = SCREENS.map(({ id, HomeCard }) => HomeCard && html`<${HomeCard} key=${id} facts=${facts} />`);
-  const needsCard =
-    !isGuest &&
-    !needs.isEmpty &&
-    html`<${Needs} key="needs" needs=${needs} membership=${facts.membership} onVote=${() => setVotes((it) => it + 1)} />`;
+  const needsCard = !isGuest && !needs.isEmpty && html`<${Needs} key="needs" needs=${needs} facts=${facts} />`;
   /** A phone shows the second column below the first. */
   function columns() {
     const joining =

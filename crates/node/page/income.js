@@ -17,11 +17,8 @@ const BARS_MIN = 12;
 /** The stages in which a board has no registration. */
 const UNREGISTERED = ["ending", "ended", "not_sent", "refused"];
 
-/**
- * One figure with its title, and small print below it.
- * @param {{id: string, title: string, value: unknown, unit?: unknown, notes: unknown[]}} props
- */
-export function Figure({ id, title, value, unit, notes }) {
+/** @param {{id: string, title: string, value: unknown, unit?: unknown, notes?: unknown[]}} props */
+export function Figure({ id, title, value, unit, notes = [] }) {
   return html`<div id=${id}>
     <dt>${title}</dt>
     <dd class="figure">${value} ${unit && html`<span class="unit">${unit}</span>`}</dd>
@@ -90,34 +87,29 @@ export function Earnings({ income, masternode }) {
   <//>`;
 }
 
-/** With the time of day if that is today. @param {Payout} payout */
-export function dateOf({ mined_at, reported_at, ends_at }) {
+/** @param {Payout} payout */
+function dateOf({ mined_at, reported_at, ends_at }) {
   const time = mined_at ?? reported_at ?? ends_at;
   return utcDate(time) === utcDate(Date.now()) ? utcMoment(time) : utcDate(time);
 }
 
-/** One bar for each period. The list below has the same figures. @param {{payouts: Payout[], unit: string}} props */
+/** One bar for each payout. The list below has the same figures. @param {{payouts: Payout[], unit: string}} props */
 export function Chart({ payouts, unit }) {
-  /** @type {Map<number, {payout: Payout, amount: number}>} */
-  const periods = new Map();
-  for (const payout of payouts) {
-    periods.set(payout.from, { payout, amount: (periods.get(payout.from)?.amount ?? 0) + Number(payout.amount) });
-  }
-  const bars = [...periods.values()].slice(0, BARS_MAX).reverse();
-  const highest = Math.max(...bars.map((it) => it.amount));
+  const bars = payouts.slice(0, BARS_MAX).reverse();
+  const highest = Math.max(...bars.map((payout) => Number(payout.amount)));
   if (bars.length < 2 || highest === 0) return null;
 
   const format = (/** @type {number} */ amount) => `${roughCoins(amount.toFixed(8))} ${unit}`;
-  const [first, last] = [bars[0], bars[bars.length - 1]].map((it) => dateOf(it.payout));
+  const [first, last] = [bars[0], bars[bars.length - 1]].map(dateOf);
   const spare = Array.from({ length: Math.max(0, BARS_MIN - bars.length) }, () => html`<i class="spare" />`);
   return html`<div id="chart" role="img" aria-label="${count(bars.length, "payout")} of up to ${format(highest)}">
     ${hint(format(highest))}
     <div class="bars">
       ${spare}
-      ${bars.map(({ payout, amount }) =>
+      ${bars.map((payout) =>
         payout.amount === null
           ? html`<i class="unknown" title="${dateOf(payout)}: unknown" />`
-          : html`<i style=${{ height: `${(100 * amount) / highest}%` }} title="${dateOf(payout)}: ${format(amount)}" />`,
+          : html`<i style=${{ height: `${(100 * Number(payout.amount)) / highest}%` }} title="${dateOf(payout)}: ${format(Number(payout.amount))}" />`,
       )}
     </div>
     ${legend(spare.length > 0 ? "" : first, last)}
@@ -183,7 +175,7 @@ export function Payouts({ income: { unit, total, missing, last } }) {
   const save = async () => download(`payouts-${network}.csv`, (await ask("v1/payouts?csv=1")).csv);
   return html`<${Card} id="payouts" title="Payouts" aside=${html`<${Button} id="csv" action=${save}>Download as CSV<//>`}>
     ${problem}<${Problem} error=${error} />
-    <${Chart} payouts=${payouts} unit=${unit} />
+    <${Chart} payouts=${rows.map((row) => row.payout)} unit=${unit} />
     <ul class="rows payouts">
       ${rows.slice(0, limit).map((row) => html`<${PayoutRow} key=${row.payout.from} ...${row} unit=${unit} />`)}
     </ul>

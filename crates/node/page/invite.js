@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { list, moment } from "./format.js";
-import { useAction, useOverview, usePolled } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
 import { Confirm, Field, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Copyable, Fold, Problem, caption, html, useState } from "./ui.js";
@@ -68,10 +68,10 @@ function Router({ port: { state, number, local_ip, router_ip, is_mapped }, isPub
 /** The router's steps alone, for a public network. */
 export function RouterCard() {
   const { canWrite } = useOverview();
-  const { answer, error } = usePolled(canWrite ? "v1/invitations" : null, 3);
+  const { answer, problem } = usePolled(canWrite ? "v1/invitations" : null, 3);
   return html`<${Card} id="port" title="Your router">
     <${IfWriting}>${answer?.port && html`<${Router} port=${answer.port} isPublic />`}<//>
-    <${Problem} error=${error} />
+    ${problem}
   <//>`;
 }
 
@@ -90,7 +90,7 @@ export function Invite() {
   const [made, setMade] = useState(/** @type {Invitation & {key: string} | null} */ (null));
   const [isRevoked, setRevoked] = useState(false);
   const { Form, Button, problem, isBusy, error } = useControls();
-  const revoking = useAction();
+  const revoking = useControls();
   const listed = usePolled(canWrite ? "v1/invitations" : null, 3, isBusy, revoking.isBusy);
   /** @type {{invitations: Open[], port?: Port}} */
   const { invitations, port } = listed.answer ?? { invitations: [] };

@@ -35,8 +35,8 @@ function summarize({ begins_at, sealed_at, is_overdue, active, total, locked, un
   return say("good", title, `As of ${moment(sealed_at)}. Their collateral is ${coins(locked)} ${unit}.`);
 }
 
-/** A visitor's questions. @param {{list: PublicList}} props */
-function Offer({ list: { unit, collateral, weight_max, earnings, next_payout } }) {
+/** @param {PublicList} props */
+function Offer({ unit, collateral, weight_max, earnings, next_payout }) {
   const [due, dueNote] = describeNext(next_payout, Date.now());
   return html`<${Card} id="offer" title="Run a masternode">
     <dl class="money">
@@ -81,8 +81,8 @@ function Table({ list: { masternodes, all_shares, unit }, isOld }) {
   </table>`;
 }
 
-/** The whole payouts, or the parts of one reward address. @param {{list: PublicList}} props */
-function Payouts({ list: { payouts, payee, unit } }) {
+/** The whole payouts, or the parts of one reward address. @param {PublicList} props */
+function Payouts({ payouts, payee, unit }) {
   /** @type {Payout[]} */
   const all = payouts.map((it, index) => ({
     ...it,
@@ -152,14 +152,14 @@ function List({ route }) {
 
   const everybody = html`
     <${NoticeCard} notices=${list.notices} doubt=${list.why_notices_incomplete} />
-    <${Offer} list=${list} />
+    <${Offer} ...${list} />
     <${Card} id="directory" title="Masternodes" aside=${number(matching)}>
       <${Field} type="search" label="Find yours by its address, owner or reward address" maxlength=${SEARCH_CHARS_MAX} value=${search} onInput=${typed(setSearch)} />
       ${isRefused && html`<${Problem} error=${error} />`}
       ${matching === 0 && hint("None matches, so check the address. A new registration can take some hours to show here.")}
       ${table}
     <//>
-    <${Payouts} list=${list} />`;
+    <${Payouts} ...${list} />`;
   const chosen = html`
     <a class="back" href="#/">← All masternodes</a>
     <${Card} id="directory" title=${kind === "node" ? "Masternode" : "Masternodes of one reward address"} aside=${kind === "reward" && number(matching)}>
@@ -167,7 +167,7 @@ function List({ route }) {
       ${matching === 0 && hint(kind === "node" || list.payee ? "No masternode has this address or name. Check it, or search the whole list." : "This is not a reward address.")}
       ${table}
     <//>
-    ${list.payee && html`<${Payouts} list=${list} />`}`;
+    ${list.payee && html`<${Payouts} ...${list} />`}`;
 
   document.title = `Masternodes of ${list.network}`;
   return html`<${Header} title=${document.title} />

@@ -4,7 +4,7 @@
 // height or the minute. So a hidden tab, or a node that is down, gets no other requests.
 
 import { ask, session } from "./api.js";
-import { createContext, useContext, useEffect, useRef, useState } from "./ui.js";
+import { Problem, createContext, html, useContext, useEffect, useRef, useState } from "./ui.js";
 
 /** @import { Failure } from "./api.js" */
 /** @import { Overview } from "./types.js" */
@@ -90,10 +90,10 @@ export const listUnanswered = () => [...unanswered].map((request) => request.pat
 /**
  * The answer to a GET, which is repeated whenever `version` changes. The old answer stays until a new one comes.
  * A request that gets no answer is repeated soon, and until then the top of the page says so.
- * `replace` takes a newer answer that a POST has brought.
+ * `replace` takes a newer answer that a POST has brought. `problem` shows the error.
  * @param {string | null} path null asks nothing
  * @param {unknown} version
- * @returns {{answer: any, error: Failure | null, replace: (answer: object) => void}}
+ * @returns {{answer: any, error: Failure | null, problem: object, replace: (answer: object) => void}}
  */
 export function useAnswer(path, version) {
   const nothing = { path, answer: null, error: /** @type {Failure | null} */ (null) };
@@ -130,7 +130,12 @@ export function useAnswer(path, version) {
     return () => unanswered.delete(request);
   }, [path, isUnanswered]);
 
-  return { answer, error, replace: (answer) => show(++count.sent, answer) };
+  return {
+    answer,
+    error,
+    problem: html`<${Problem} error=${error} />`,
+    replace: (answer) => show(++count.sent, answer),
+  };
 }
 
 /**
@@ -167,23 +172,4 @@ export function usePublic(path) {
 export function useChain(path) {
   const { height, seal } = useOverview();
   return usePolled(path, 30, height, seal?.index);
-}
-
-/** @type {{isBusy: boolean, result?: any, error: Failure | null}} */
-const IDLE = { isBusy: false, error: null };
-
-/** What a button does. `run` ignores a second press while the first is under way, and keeps its result or its failure. */
-export function useAction() {
-  const [state, setState] = useState(IDLE);
-  /** @param {() => Promise<unknown>} action */
-  async function run(action) {
-    if (state.isBusy) return;
-    setState({ isBusy: true, error: null });
-    try {
-      setState({ ...IDLE, result: await action() });
-    } catch (error) {
-      setState({ ...IDLE, error: /** @type {Failure} */ (error) });
-    }
-  }
-  return { ...state, run };
 }

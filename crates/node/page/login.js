@@ -54,7 +54,7 @@ function HowToClaim({ is_card }) {
     </p>`;
 }
 
-/** Whether this visitor may set the password. @param {Login} login */
+/** @param {Login} login */
 const mayClaim = (login) => login.has_claim_link || login.claim_seconds_left !== null;
 
 /**

@@ -125,7 +125,7 @@ function Page({ route, token }) {
       ${session.linkState === "refused" && html`<p class="note warn" id="old-link" role="alert">${OLD_LINK}</p>`}
       ${!live.error && html`<${Unfetched} />`}
       ${canWrite && view === "home" && html`<${ClaimByLink} />`}
-      ${overview && view === "home" && !live.error && html`<${Changing} overview=${overview} />`}
+      ${overview && view === "home" && !live.error && html`<${Changing} />`}
       ${
         overview && view === "home"
           ? html`<${overview.public ? MasternodeHome : Home} key=${overview.network} live=${live} overview=${overview} />`

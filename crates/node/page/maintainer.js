@@ -1,16 +1,15 @@
 // The maintainer's screen on a coin's reader: what needs a person, the money, the readers, and the members.
 
 import { coins, list, moment, number, percent, roughCoins } from "./format.js";
-import { Banner, Health, Heard } from "./health.js";
+import { Banner, Health } from "./health.js";
 import { Figure, describeNext } from "./income.js";
 import { useOverview, usePolled } from "./live.js";
-import { Badge, QUORUM_STATES, READER_STATES } from "./network-state.js";
+import { Badge, Quorum, READER_STATES } from "./network-state.js";
 import { WaitingNotices } from "./notices.js";
-import { Card, Problem, caption, hint, html, sentence } from "./ui.js";
+import { Card, caption, hint, html, sentence } from "./ui.js";
 import { Ways } from "./ways.js";
 
 /** @import { Maintainer } from "./types.js" */
-/** @typedef {{screen: Maintainer}} Props */
 
 const READER_BADGES = { ...READER_STATES, unconfirmed: ["idle", "not known yet"] };
 
@@ -21,25 +20,25 @@ function describeDue({ due_at, is_overdue, is_delayed, amount }, now) {
   return describeNext({ due_at, is_overdue: !!is_overdue, is_planned: true, amount }, now)[0];
 }
 
-/** @param {Props} props */
-function Money({ screen: { unit, owed, next_payout: next, wallet } }) {
+/** @param {Maintainer} props */
+function Money({ unit, owed, next_payout: next, wallet }) {
   const { time, canWrite } = useOverview();
   /** @param {string | null} amount */
-  const money = (amount, missing = "unknown") => (amount ? { value: roughCoins(amount), unit } : { value: missing });
+  const money = (amount) => (amount ? { value: roughCoins(amount), unit } : { value: "unknown" });
 
   return html`<${Card} id="money" title="Payouts">
     <dl class="money">
       <${Figure} id="owed" title="Owed" ...${money(owed.amount)} notes=${[owed.message]} />
       <${Figure} id="next-payout" title="Next payout" value=${describeDue(next, time)}
         notes=${[next.amount && html`<b>${coins(next.amount)} ${unit}</b>`, next.message]} />
-      <${Figure} id="balance" title="Balance" ...${money(canWrite ? wallet.balance : null, canWrite ? "unknown" : "hidden")}
+      <${Figure} id="balance" title="Balance" ...${canWrite ? money(wallet.balance) : { value: "hidden" }}
         notes=${[wallet.message]} />
     </dl>
   <//>`;
 }
 
-/** @param {Props} props */
-function Readers({ screen: { readers, ledger, reorganisation: last } }) {
+/** @param {Maintainer} props */
+function Readers({ readers, ledger, reorganisation: last }) {
   return html`<${Card} id="readers" title="The readers' ledgers">
     <ul class="rows">
       ${readers.map(
@@ -54,23 +53,23 @@ function Readers({ screen: { readers, ledger, reorganisation: last } }) {
   <//>`;
 }
 
-/** @param {Props} props */
-function Voters({ screen: { quorum, missing_voters: missing, ports } }) {
-  const { state, spare_weight, heard_weight, weight, message } = quorum;
+/** @param {Maintainer} props */
+function Voters({ quorum, missing_voters: missing, ports }) {
+  const { state, spare_weight, weight, message } = quorum;
   const spare = spare_weight === null ? (state === "stalled" ? "none" : "unknown") : number(spare_weight);
-  return html`<${Card} id="quorum" title="The network" aside=${html`<${Badge} state=${QUORUM_STATES[state]} />`}>
-    <dl class="pair">
-      <${Figure} id="spare" title="Weight that may fail" value=${spare} unit=${spare_weight !== null && `of ${number(weight)}`} notes=${[]} />
-      <${Figure} id="ports" title="Open ports" value=${ports.open + ports.closed > 0 ? number(ports.open) : "unknown"}
-        unit=${ports.open + ports.closed > 0 && `of ${number(ports.open + ports.closed)} known`} notes=${[]} />
-    </dl>
-    ${heard_weight !== null && html`<div class=${QUORUM_STATES[state][0]}><${Heard} ...${quorum} /></div>`}
+  const known = ports.open + ports.closed;
+  const figures = html`<dl class="pair">
+    <${Figure} id="spare" title="Weight that may fail" value=${spare} unit=${spare_weight !== null && `of ${number(weight)}`} />
+    <${Figure} id="ports" title="Open ports" value=${known > 0 ? number(ports.open) : "unknown"}
+      unit=${known > 0 && `of ${number(known)} known`} />
+  </dl>`;
+  return html`<${Quorum} quorum=${quorum} figures=${figures}>
     ${hint(message)} ${state === "safe" && missing && hint(missing.message)} ${hint(ports.message)}
   <//>`;
 }
 
-/** @param {Props} props */
-function Versions({ screen: { versions, release } }) {
+/** @param {Maintainer} props */
+function Versions({ versions, release }) {
   const all = versions.reduce((sum, it) => sum + it.weight, 0);
   return html`<${Card} id="versions" title="Versions" aside="by weight">
     ${versions.map(
@@ -86,12 +85,12 @@ function Versions({ screen: { versions, release } }) {
 /** @param {{live: import("./live.js").Live}} props */
 export function MaintainerScreen({ live }) {
   const overview = useOverview();
-  const { answer, error } = usePolled("v1/maintainer", 10, overview.access);
+  const { answer, error, problem } = usePolled("v1/maintainer", 10, overview.access);
   /** @type {Maintainer | null} */
   const screen = answer;
   // If the board does not answer at all, the frame of the page says so.
-  const problem = !live.error && error && html`<${Health} live=${live} onlyTrouble /><${Problem} error=${error} />`;
-  if (!screen) return problem;
+  const trouble = !live.error && error && html`<${Health} live=${live} onlyTrouble />${problem}`;
+  if (!screen) return trouble;
 
   const { headline, needs, unknown } = screen;
   const tone = needs.length > 0 ? "warn" : unknown.length > 0 ? "idle" : "good";
@@ -100,7 +99,7 @@ export function MaintainerScreen({ live }) {
   const banner = html`<${Banner} tone=${tone} title=${headline} lines=${lines}><${Ways} overview=${overview} /><//>`;
   // An answer that could not be renewed says nothing about the present.
   return html`
-    ${error || live.error ? problem : banner}
+    ${error || live.error ? trouble : banner}
     <div class="view ${error ? "old" : ""}">
       ${
         needs.length > 0 &&
@@ -109,10 +108,10 @@ export function MaintainerScreen({ live }) {
         <//>`
       }
       <${WaitingNotices} />
-      <${Money} screen=${screen} />
+      <${Money} ...${screen} />
       <div class="columns">
-        <div><${Readers} screen=${screen} /></div>
-        <div><${Voters} screen=${screen} /><${Versions} screen=${screen} /></div>
+        <div><${Readers} ...${screen} /></div>
+        <div><${Voters} ...${screen} /><${Versions} ...${screen} /></div>
       </div>
     </div>`;
 }

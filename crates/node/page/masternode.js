@@ -1,18 +1,17 @@
 // The first screen on a public network. It answers a holder's questions: is all well, what have I received, when am I
 // paid next, and where does my registration stand?
 
-import { advise } from "./advice.js";
 import { Restoring } from "./backup.js";
 import { expected } from "./format.js";
 import { summarizeChange } from "./guide.js";
-import { Banner, Health } from "./health.js";
+import { Banner, Health, advise, say } from "./health.js";
 import { useFacts } from "./home.js";
 import { Earnings, Payouts, Share } from "./income.js";
 import { LogIn } from "./login.js";
 import { Needs, findNeeds } from "./needs.js";
 import { OwnNotices } from "./notices.js";
 import { Registered, Registering, useMasternode } from "./registration.js";
-import { Problem, caution, html, useState } from "./ui.js";
+import { caution, html } from "./ui.js";
 
 /** @import { Summary } from "./health.js" */
 /** @import { Masternode, Monitor, Overview, Reason } from "./types.js" */
@@ -50,30 +49,25 @@ function summarize(overview, { registration, warnings, quorum, ledger, why_no_ea
     const tone = STAGE_TONES[stage] ?? (cautions.length > 0 ? "warn" : "idle");
     return { tone, title, lines: [message, ...(next ? [next + due] : []), ...cautions], link };
   }
-  if (cautions.length > 0) return { tone: "warn", title: "Check your registration", lines: cautions, link };
+  if (cautions.length > 0) return { ...say("warn", "Check your registration", ...cautions), link };
   const warning = overview.reasons.map(advise).find((it) => it.kind === "warning");
-  if (warning)
-    return {
-      tone: "warn",
-      title: warning.title,
-      lines: [warning.text.replace(`${warning.title}: `, "")],
-      details: warning.detail ? [warning.detail] : [],
-      link: warning.link,
-    };
+  if (warning) {
+    const { title, text, detail, link } = warning;
+    return { ...say("warn", title, text.replace(`${title}: `, "")), details: detail ? [detail] : [], link };
+  }
   const down = monitors.find((it) => it.own && it.state === "down");
-  if (down) return { tone: "bad", title: `${down.name} is down`, lines: [], link: ["See your monitors", "#/monitors"] };
+  if (down) return { ...say("bad", `${down.name} is down`), link: ["See your monitors", "#/monitors"] };
   if (overview.tasks.some((it) => it.down !== null))
-    return { tone: "warn", title: "A part of this board is down", lines: ["If this lasts, restart the board."] };
+    return say("warn", "A part of this board is down", "If this lasts, restart the board.");
   const doubts = [...(quorum.state === "safe" ? [] : [quorum.message]), ...(ledger.fresh ? [] : [ledger.message])];
   /** @type {Summary["link"]} */
   const toNetwork = ["See how the network is", "#/network"];
-  if (quorum.state === "stalled")
-    return { tone: "warn", title: "The network stands still", lines: doubts, link: toNetwork };
-  if (why_no_earnings) return { tone: "warn", title: "This board earns nothing", lines: [why_no_earnings, ...doubts] };
+  if (quorum.state === "stalled") return { ...say("warn", "The network stands still", ...doubts), link: toNetwork };
+  if (why_no_earnings) return say("warn", "This board earns nothing", why_no_earnings, ...doubts);
   if (guidance) return guidance;
   return doubts.length > 0
-    ? { tone: "idle", title, lines: [message, ...doubts], link: toNetwork }
-    : { tone: "good", title: "All is well", lines: ["This board is running and earning.", ...(next ? [next] : [])] };
+    ? { ...say("idle", title, message, ...doubts), link: toNetwork }
+    : say("good", "All is well", "This board is running and earning.", ...(next ? [next] : []));
 }
 
 /**
@@ -88,8 +82,8 @@ function addLaunch(summary, { round, reasons }) {
 /** What can be said without the owner's facts. @param {Overview} overview @returns {Summary} */
 function summarizeForGuest({ reasons, members, access }) {
   const lines = access === "none" ? ["Log in to see its registration and its earnings."] : [];
-  const reason = reasons.find(isAboutRegistration) ?? reasons.find((it) => advise(it).kind === "warning");
-  if (reason) return { tone: "warn", title: advise(reason).title, lines };
+  const reason = reasons.find(isAboutRegistration) ?? reasons.find((it) => it.kind === "warning");
+  if (reason) return say("warn", reason.title, ...lines);
   return { tone: "idle", title: `This board is ${members.some((it) => it.own) ? "a" : "not a"} member`, lines };
 }
 
@@ -98,16 +92,15 @@ function withoutAdmission(facts) {
   return { ...facts, membership: facts.membership && { ...facts.membership, requests: [] } };
 }
 
-/** Whether there is any money to show. @param {Masternode} masternode */
-function hasEarnings({ registration, shares }) {
-  return registration.stage === "active" || Boolean(shares.week?.shares) || Boolean(shares.income?.last);
+/** @param {Masternode} masternode */
+function hasShares({ registration, shares }) {
+  return registration.stage === "active" || Boolean(shares.week?.shares);
 }
 
 /** @param {{live: import("./live.js").Live, overview: Overview}} props */
 export function MasternodeHome({ live, overview }) {
-  const [votes, setVotes] = useState(0);
-  const facts = withoutAdmission(useFacts(overview, votes));
-  const { masternode, error, refresh } = useMasternode();
+  const facts = withoutAdmission(useFacts(overview));
+  const { masternode, error, problem, refresh } = useMasternode();
   const reasons = overview.reasons.filter((it) => !isAboutRegistration(it));
   const hasTrouble = !live.isFresh || reasons.some((it) => it.health !== "healthy");
   // An answer that could not be renewed says nothing about the present.
@@ -123,8 +116,7 @@ export function MasternodeHome({ live, overview }) {
     const isShown = (/** @type {Reason} */ it) =>
       (it.title === summary.title && !hasTrouble) || it.code === "quorum_thin";
     const needs = findNeeds({ ...overview, reasons: reasons.filter((it) => !isShown(it)) }, facts, true);
-    const hasShares = stage === "active" || Boolean(shares.week?.shares);
-    const share = hasShares && html`<${Share} key="share" shares=${shares} />`;
+    const share = hasShares(masternode) && html`<${Share} key="share" shares=${shares} />`;
     return [
       html`
         ${hasTrouble && (stage !== "active" || reasons.length < overview.reasons.length) && html`<p id="standing" class="card"><b>${summary.title}</b>${summary.lines.join(" ")}</p>`}
@@ -132,7 +124,7 @@ export function MasternodeHome({ live, overview }) {
         ${shares.income?.last && html`<${Payouts} key="payouts" income=${shares.income} />`}
         ${!shares.income?.last && share}`,
       html`
-        ${!needs.isEmpty && html`<${Needs} overview=${overview} needs=${needs} membership=${facts.membership} onVote=${() => setVotes((it) => it + 1)} />`}
+        ${!needs.isEmpty && html`<${Needs} needs=${needs} facts=${facts} />`}
         ${shares.income?.last && share}
         <${Registered} key="entry" ...${props} />`,
     ];
@@ -140,14 +132,14 @@ export function MasternodeHome({ live, overview }) {
   const age = live.error || error ? "old" : "";
   return html`
     ${hasTrouble ? html`<${Health} live=${{ ...live, overview: { ...overview, reasons } }} />` : html`<${Banner} ...${addLaunch(summary, overview)} />`}
-    ${!live.error && html`<${Problem} error=${error} />`}
+    ${!live.error && problem}
     <${Restoring} />
     <${OwnNotices} />
-    ${overview.access === "none" && html`<div class="view"><${LogIn} overview=${overview} /></div>`}
+    ${overview.access === "none" && html`<div class="view"><${LogIn} /></div>`}
     ${masternode?.shares.income === null && caution(NO_INCOME)}
     ${
       masternode?.shares.income &&
-      hasEarnings(masternode) &&
+      (hasShares(masternode) || masternode.shares.income.last) &&
       html`<div class="view ${age}"><${Earnings} income=${masternode.shares.income} masternode=${masternode} /></div>`
     }
     ${masternode && html`<div class="view columns ${age}">${columns(masternode).map((cards) => html`<div>${cards}</div>`)}</div>`}

@@ -29,10 +29,10 @@ function tone(present) {
   return present >= 0.99 ? "good" : present >= 0.8 ? "warn" : "bad";
 }
 
-/** @type {Record<string, string>} */
-const CAUSES = { off: "off", stopped: "stopped", cut_off: "reached nobody" };
-/** A verdict says more than the cause. @type {Record<string, string>} */
-const VERDICTS = {
+/** The words for verdicts and causes. A verdict says more. @type {Record<string, string>} */
+const CAUSES = {
+  off: "off",
+  cut_off: "reached nobody",
   power_off: "power was off",
   line_down: "internet down",
   stopped: "stopped",
@@ -42,7 +42,7 @@ const VERDICTS = {
 /** @param {Past["outages"][number]} outage */
 function outageRow(outage) {
   const length = `${outage.is_exact ? "" : "about "}${duration(outage.to - outage.from)}${outage.is_ongoing ? " so far" : ""}`;
-  const why = VERDICTS[outage.verdict ?? ""] ?? CAUSES[outage.cause] ?? "cause unknown";
+  const why = CAUSES[outage.verdict ?? ""] ?? CAUSES[outage.cause] ?? "cause unknown";
   const cause = outage.confirmed ? why : "only one member says so";
   return html`<li class="spread"><span>${moment(outage.from)} · ${cause}</span><span>${length}</span></li>`;
 }

@@ -1,21 +1,30 @@
-// Removing a member: by a vote, or, if too few voters are left for one, by going on without those who are gone.
+// Leaving, and removing a member. Both are a vote to drop it. If too few voters are left for one, the others can go on
+// without those who are gone.
 
 import { ask } from "./api.js";
 import { LastQuestion } from "./change.js";
 import { hasVote } from "./decisions.js";
 import { list } from "./format.js";
-import { useAction, useOverview, usePolled } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { withMonitors } from "./monitor-words.js";
-import { Confirm } from "./tools.js";
+import { Confirm, IfWriting, Outcome, useControls } from "./tools.js";
 import { Card, Problem, caution, hint, html, softText, useState } from "./ui.js";
 
 /** @import { Listed, Membership } from "./types.js" */
-/** @typedef {Pick<Listed, "name" | "address" | "state" | "votes" | "weight">} Seat */
 
-const title = (/** @type {Seat} */ member) => member.name ?? member.address;
-const votes = (/** @type {Seat[]} */ members) => members.reduce((sum, it) => sum + (it.votes ? it.weight : 0), 0);
+const title = (/** @type {Listed} */ member) => member.name ?? member.address;
+const votes = (/** @type {Listed[]} */ members) => members.reduce((sum, it) => sum + (it.votes ? it.weight : 0), 0);
 
-/** @param {{absent: Seat[], isNew: boolean}} props */
+function useDropVote() {
+  const { Button, isBusy, error, run } = useControls();
+  const { answer, error: unread } = usePolled("v1/members", 3, isBusy);
+  /** @param {boolean} isFor @param {Listed} [other] */
+  const vote = (isFor, other) =>
+    run(() => ask("v1/votes", { decision: { drop: { member: other?.address ?? answer.own } }, for: isFor }));
+  return { answer, vote, Button, problem: html`<${Problem} error=${error ?? unread} />` };
+}
+
+/** @param {{absent: Listed[], isNew: boolean}} props */
 function GoOn({ absent, isNew }) {
   const [gone, setGone] = useState(/** @type {string[]} */ ([]));
   const [isAsking, setAsking] = useState(false);
@@ -42,7 +51,7 @@ function GoOn({ absent, isNew }) {
     ${chosen.length > 0 && (isAsking ? question : button)}`;
 }
 
-/** @param {{member: Seat, membership: Membership, vote: ((member: Seat, isFor: boolean) => void) | false}} props */
+/** @param {{member: Listed, membership: Membership, vote: ((isFor: boolean, member: Listed) => void) | false}} props */
 function Row({ member, membership, vote }) {
   const name = title(member);
   const open = membership.decisions.find((it) => it.kind === "drop" && it.subject === name);
@@ -54,8 +63,8 @@ function Row({ member, membership, vote }) {
     ${
       vote &&
       (open?.voted
-        ? html`<button onClick=${() => vote(member, false)}>Take my vote back</button>`
-        : html`<${Confirm} text="Remove…" label="Remove ${name}" yes="Yes, remove ${name}" onYes=${() => vote(member, true)}>
+        ? html`<button onClick=${() => vote(false, member)}>Take my vote back</button>`
+        : html`<${Confirm} text="Remove…" label="Remove ${name}" yes="Yes, remove ${name}" onYes=${() => vote(true, member)}>
             <p>The ${withMonitors("monitors and ")}alerts of ${name} end. Coming back takes a new invitation. ${voters > 1 && "More than two thirds of the voters have to agree."}</p>
             ${member.votes && voters <= 4 && caution("With fewer than four voters, all of them have to run.")}
           <//>`)
@@ -65,24 +74,56 @@ function Row({ member, membership, vote }) {
 
 export function ManageMembers() {
   const { canWrite } = useOverview();
-  const { isBusy, error, run } = useAction();
-  const { answer, error: unread } = usePolled("v1/members", 3, isBusy);
-  if (!answer) return html`<${Problem} error=${unread} />`;
+  const { answer, vote, problem } = useDropVote();
+  if (!answer) return problem;
   /** @type {Membership} */
   const { members, leaving, own } = answer;
   const [all, others] = [[...members, ...leaving], members.filter((it) => it.address !== own)];
   const absent = all.filter((it) => it.address !== own && it.state === "away");
   const mayAct = canWrite && others.length < members.length;
   const isStalled = 3 * votes(absent) >= votes(all);
-  /** @param {Seat} member @param {boolean} isFor */
-  const vote = ({ address }, isFor) =>
-    run(() => ask("v1/votes", { decision: { drop: { member: address } }, for: isFor }));
   const isNew = members.some((it) => it.address === own && it.state === "new");
   return html`${mayAct && isStalled && html`<${Card} id="go-on" title="Is a board gone for good?"><${GoOn} absent=${absent} isNew=${isNew} /><//>`}
     <${Card} id="membership" title="The other members">
       ${others.length === 0 && html`<p>There are none. <a href="#/settings/invite">Invite a friend</a>, or <a href="#/settings/start-over">join one</a>.</p>`}
       <ul class="rows">${others.map((it) => html`<${Row} key=${it.address} member=${it} membership=${answer} vote=${mayAct && !isStalled && hasVote(answer) && vote} />`)}</ul>
       ${!hasVote(answer) && hint("Only members with a vote can remove somebody. Everybody gets one once four boards run.")}
-      <${Problem} error=${error ?? unread} />
+      ${problem}
     <//>`;
+}
+
+/** @type {Record<string, string[]>} */
+const STAGES = {
+  asked: [
+    "idle",
+    "You have asked to leave. Ask the others to agree on their pages, and keep this board running until then.",
+  ],
+  still_needed: ["warn", "The others have agreed, but cannot seal without this board yet. Keep it running."],
+  left: ["good", "This board has left the network. You can switch it off."],
+};
+
+export function Leave() {
+  const { leaving, network } = useOverview();
+  const { answer, vote, Button, problem } = useDropVote();
+  /** @type {Listed[]} */
+  const members = answer?.members ?? [];
+  const obstacle = !members.some((it) => it.address === answer.own)
+    ? "This board is not a member."
+    : !members.some((it) => it.votes && it.address !== answer.own) &&
+      "You cannot leave while only you have a vote. If you switch this board off, the network stops.";
+  const [tone, text] = leaving ? STAGES[leaving] : ["idle", answer && obstacle];
+  const warning = caution(answer?.leave_warning);
+  const isAsked = leaving === "asked";
+  const stay = html`<${Button} id="stay" onClick=${() => vote(false)}>Stay after all<//>`;
+  const leave = html`<${Confirm} text="Leave…" yes="Yes, leave for good" onYes=${() => vote(true)}>
+    <p><b>Leave ${network}?</b> Once the others have agreed, you cannot undo it.</p>${warning}
+  <//>`;
+  return html`<${Card} id="leave" title="Leave the network">
+    <p>Your ${withMonitors("monitors and ")}alerts end, and what you have written stays with the others. To come back, you need a new invitation.</p>
+    <${Outcome} tone=${tone} text=${text} />
+    ${isAsked && warning}
+    ${(isAsked || !obstacle) && html`<${IfWriting}>${isAsked ? stay : !leaving && leave}<//>`}
+    ${answer && (obstacle || isAsked) && html`<div class="fields"><a class="button" href="#/settings/start-over">Start over instead</a></div>`}
+    ${problem}
+  <//>`;
 }

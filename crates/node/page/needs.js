@@ -1,17 +1,16 @@
 // What waits for the owner: requests to join, decisions, an update, alerts that cannot arrive, and the node's hints.
 
-import { advise } from "./advice.js";
 import { ask } from "./api.js";
 import { describeChanges } from "./backup.js";
 import { Decisions, UpgradeVote, hasVote, openVotes } from "./decisions.js";
 import { moment } from "./format.js";
-import { Details } from "./health.js";
+import { Details, advise } from "./health.js";
 import { useOverview } from "./live.js";
 import { Card, Problem, hint, html, sentence, softText, useState } from "./ui.js";
 
 /** @import { Send } from "./decisions.js" */
 /** @import { Membership, Monitor, Overview, Status, Updates } from "./types.js" */
-/** @typedef {{status?: Status, membership?: Membership, monitors?: Monitor[], update?: Updates, backup?: import("./backup.js").LastBackup}} Facts */
+/** @typedef {{status?: Status, membership?: Membership, monitors?: Monitor[], update?: Updates, backup?: import("./backup.js").LastBackup, refresh: () => void}} Facts */
 /** @typedef {ReturnType<typeof advise>} Need */
 
 const TIP = /** @type {const} */ ({ kind: "tip" });
@@ -93,16 +92,16 @@ function Row({ need: { code, title, text, link, detail }, send }) {
   </li>`;
 }
 
-/** @param {{needs: ReturnType<typeof findNeeds>, membership: Facts["membership"], onVote: () => void}} props */
-export function Needs({ needs: { tasks, tips, total }, membership, onVote }) {
+/** @param {{needs: ReturnType<typeof findNeeds>, facts: Facts}} props */
+export function Needs({ needs: { tasks, tips, total }, facts: { membership, refresh } }) {
   const { canWrite } = useOverview();
-  // Not `useAction`, which would ignore a quick second vote.
+  // Not `useControls`, which would ignore a quick second vote.
   const [error, setError] = useState(null);
   /** @type {Send} */
   const post = (path, body) =>
     ask(path, body)
       .then(() => setError(null), setError)
-      .then(onVote);
+      .then(refresh);
   const send = canWrite ? post : null;
   const rows = (/** @type {Need[]} */ some) =>
     html`<ul class="rows">${some.map((it) => html`<${Row} need=${it} send=${send} />`)}</ul>`;

@@ -1,14 +1,13 @@
 // How a coin's network is, and this board's work in it: its turns, the quorum, and the readers of the ledger.
 
-import { count, duration, when } from "./format.js";
-import { Heard } from "./health.js";
+import { count, duration, number, when } from "./format.js";
 import { useOverview } from "./live.js";
 import { useMasternode } from "./registration.js";
-import { Card, Problem, hint, html } from "./ui.js";
+import { Card, hint, html, legend } from "./ui.js";
 
 /** @import { Masternode } from "./types.js" */
 
-export const QUORUM_STATES = {
+const QUORUM_STATES = {
   safe: ["good", "safe"],
   thin: ["warn", "near a standstill"],
   stalled: ["bad", "standing still"],
@@ -27,8 +26,9 @@ export function Badge({ state: [tone, text] }) {
   return html`<span class="tag badge ${tone}">${text}</span>`;
 }
 
-/** @param {{turn: Masternode["turn"], missed?: number, now: number}} props */
-function Turn({ turn: { at, last_block_at, blocks, message }, missed, now }) {
+/** @param {{turn: Masternode["turn"], missed?: number}} props */
+function Turn({ turn: { at, last_block_at, blocks, message }, missed }) {
+  const now = useOverview().time;
   return html`<${Card} id="turn" title="Your turns">
     <dl class="pair">
       <div>
@@ -47,18 +47,21 @@ function Turn({ turn: { at, last_block_at, blocks, message }, missed, now }) {
   <//>`;
 }
 
-/** @param {{masternode: Masternode}} props */
-function Quorum({ masternode: { quorum, registry } }) {
-  const { state, heard_weight, message } = quorum;
+/** @param {{quorum: Masternode["quorum"], figures?: unknown, children: unknown}} props */
+export function Quorum({ quorum: { state, weight, heard_weight }, figures, children }) {
+  const heard =
+    heard_weight !== null &&
+    html`<div class="heard ${QUORUM_STATES[state][0]}">
+      <div class="tally" aria-hidden="true"><span style=${{ width: `${(100 * heard_weight) / weight}%` }} /><i /></div>
+      ${legend(`Weight ${number(heard_weight)} of ${number(weight)} heard`, `Seals need ${number(Math.floor((2 * weight) / 3) + 1)}`)}
+    </div>`;
   return html`<${Card} id="quorum" title="The network" aside=${html`<${Badge} state=${QUORUM_STATES[state]} />`}>
-    ${heard_weight !== null && html`<div class=${QUORUM_STATES[state][0]}><${Heard} ...${quorum} /></div>`}
-    <p>${message}</p>
-    ${registry.restart_keys > 0 && hint("After a standstill, the holders of its restart keys can start the network again. They could also take it over.")}
+    ${figures}${heard}${children}
   <//>`;
 }
 
-/** @param {{masternode: Masternode}} props */
-function Ledger({ masternode: { ledger, registry } }) {
+/** @param {Masternode} props */
+function Ledger({ ledger, registry }) {
   const age = { true: ["good", "up to date"], false: ["warn", "old"], null: ["idle", "unknown"] };
   const state = registry.stuck ? ["bad", "list of members stuck"] : age[`${ledger.fresh}`];
   const readers = registry.source === "ledger" ? [] : registry.readers;
@@ -83,16 +86,18 @@ function Ledger({ masternode: { ledger, registry } }) {
 }
 
 export function NetworkState() {
-  const { masternode, error } = useMasternode();
-  const { time } = useOverview();
-  if (!masternode) return html`<${Problem} error=${error} />`;
+  const { masternode, problem } = useMasternode();
+  if (!masternode) return problem;
 
-  const { registration, turn, shares } = masternode;
+  const { registration, turn, shares, quorum, registry } = masternode;
   const hasTurns = ["active", "ending", "founder"].includes(registration.stage);
   const missed = shares.week?.missed_slots || shares.week?.failed_turns;
   return html`
-    <${Problem} error=${error} />
-    <${Quorum} masternode=${masternode} />
-    ${hasTurns && html`<${Turn} turn=${turn} missed=${missed} now=${time} />`}
-    <${Ledger} masternode=${masternode} />`;
+    ${problem}
+    <${Quorum} quorum=${quorum}>
+      <p>${quorum.message}</p>
+      ${registry.restart_keys > 0 && hint("After a standstill, the holders of its restart keys can start the network again. They could also take it over.")}
+    <//>
+    ${hasTurns && html`<${Turn} turn=${turn} missed=${missed} />`}
+    <${Ledger} ...${masternode} />`;
 }

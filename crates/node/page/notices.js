@@ -1,7 +1,7 @@
 // What a coin's maintainers tell and ask. Their words stay text, so no link in them can be clicked.
 
 import { ask } from "./api.js";
-import { count, list, moment } from "./format.js";
+import { count, list, moment, percent } from "./format.js";
 import { useChain, useOverview } from "./live.js";
 import { IfWriting, useControls } from "./tools.js";
 import { Card, Fold, caution, hint, html, sentence, useState } from "./ui.js";
@@ -18,14 +18,11 @@ const ANSWER_STATES = {
   late: "Your last answer came too late: no block took it in time.",
 };
 
-/** @param {number} part @param {number} whole */
-const percent = (part, whole) => `${Math.floor((1000 * part) / (whole || 1)) / 10} %`;
-
 /** @param {NonNullable<Notice["result"]>} result @param {number} answered the shares of all answers */
 function describeTurnout({ is_final, members, all_shares, largest_payee_shares }, answered) {
   if (answered === 0) return `No answer is counted${is_final ? "" : " yet"}.`;
-  const who = `${count(members, "node")} with ${percent(answered, all_shares)} of the shares answered.`;
-  const largest = `The largest reward address has ${percent(largest_payee_shares, answered)} of the answers.`;
+  const who = `${count(members, "node")} with ${percent(answered / all_shares)} of the shares answered.`;
+  const largest = `The largest reward address has ${percent(largest_payee_shares / answered)} of the answers.`;
   return `${is_final ? "Final" : "So far"}: ${who} ${largest}`;
 }
 
@@ -44,8 +41,7 @@ function Poll({ notice, onAnswer }) {
     const button = { class: isOwn ? "primary" : "", "aria-pressed": isOwn, action: () => onAnswer?.(id, index + 1) };
     return html`<li>
       ${canAnswer ? html`<${Button} ...${button}>${label}<//>` : html`<b>${label}</b>`}
-      ${answered > 0 && html`<span>${percent(shares, answered)}</span>`}
-      ${answered > 0 && html`<progress aria-label=${answer} max=${answered} value=${shares} />`}
+      ${answered > 0 && html`<span>${percent(shares / answered)}</span><progress aria-label=${answer} max=${answered} value=${shares} />`}
     </li>`;
   });
 
@@ -93,7 +89,6 @@ export function NoticeCard({ notices, doubt, onAnswer }) {
   <//>`;
 }
 
-/** The node's notices, and a function that sends an order about one. */
 function useNotices() {
   const { answer, error, refresh } = useChain(useOverview().access === "none" ? null : "v1/notices");
   /** @type {Notices | null} */
@@ -106,7 +101,6 @@ function useNotices() {
   return { known, doubt: error ? NOT_LOADED : known?.why_incomplete, send };
 }
 
-/** For the owner of a board. */
 export function OwnNotices() {
   const { canWrite } = useOverview();
   const { known, doubt, send } = useNotices();

@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { list } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
 import { CONFIGURED, Field, IfWriting, Outcome, WHO_SEES, useControls } from "./tools.js";
-import { Card, Copyable, Fold, Problem, hint, html, sentence, useState } from "./ui.js";
+import { Card, Copyable, Fold, hint, html, sentence, useState } from "./ui.js";
 
 /**
  * @typedef {{mailbox: string | null, mailbox_error: string | null, name: string | null, configured: string[],
@@ -88,11 +88,11 @@ function Lines({ state: { missing }, send }) {
 
 export function Reconnect() {
   const { canWrite, reasons } = useOverview();
-  const { answer: state, error, refresh } = usePolled(canWrite ? "v1/reconnect" : null, 3);
+  const { answer: state, problem, refresh } = usePolled(canWrite ? "v1/reconnect" : null, 3);
   const send = (/** @type {object} */ change) => ask("v1/reconnect", change).finally(refresh);
   const fault = reasons.find((it) => it.code === "wrong_name")?.text;
   return html`<${IfWriting}>
-    <${Problem} error=${error} />
+    ${problem}
     ${
       state &&
       html`<${Outcome} tone="warn" text=${state.warning && sentence(state.warning)} />

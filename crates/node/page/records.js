@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { count, number, shorten, when } from "./format.js";
 import { useChain, useOverview } from "./live.js";
 import { Field, typed, useControls } from "./tools.js";
-import { Card, Fold, Problem, hint, html, softText, useRef, useState } from "./ui.js";
+import { Card, Fold, hint, html, softText, useRef, useState } from "./ui.js";
 
 /** @import { Written } from "./types.js" */
 /** @typedef {{query: string, words: string[], records: Written[], place: string | null}} Found `place` is null at the oldest record */
@@ -139,7 +139,7 @@ export function Records() {
   // Records of programs are shown only for the topic that the reader has chosen.
   const [topic, setTopic] = useState(/** @type {string | null} */ (null));
   const which = topic === null ? "programs=0" : `topic=${encodeURIComponent(topic)}`;
-  const { answer, error, refresh } = useChain(`v1/records?last=${shown}&${which}&waiting=1`);
+  const { answer, problem, refresh } = useChain(`v1/records?last=${shown}&${which}&waiting=1`);
   /** @type {string[]} */
   const hidden = answer?.hidden_topics ?? [];
   const none = answer?.older
@@ -164,7 +164,7 @@ export function Records() {
   return html`<${Card} id="records" title="Records" aside=${!found && (shown === MANY || records.length >= FEW) && more}>
     ${canWrite && html`<${Write} onWritten=${refresh} />`}
     <${Search} found=${found} setFound=${setFound} />
-    <${Problem} error=${error} />
+    ${problem}
     ${!found && newest}
   <//>`;
 }

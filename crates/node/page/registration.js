@@ -19,11 +19,12 @@ const UNJUDGED = ["unchecked", "no_owner"];
 /**
  * What the node knows of its registration and its earnings. `refresh` takes the answer to a POST, so that no
  * transaction with the earlier addresses stays on the screen. Without one it asks again at once.
- * @returns {{masternode: Masternode | null, error: import("./api.js").Failure | null, refresh: Props["onSaved"]}}
  */
 export function useMasternode() {
-  const { answer, error, refresh, replace } = usePolled(useOverview().access === "none" ? null : "v1/masternode", 3);
-  return { masternode: answer, error, refresh: (saved) => (saved ? replace(saved) : refresh()) };
+  const polled = usePolled(useOverview().access === "none" ? null : "v1/masternode", 3);
+  /** @type {Props["onSaved"]} */
+  const refresh = (saved) => (saved ? polled.replace(saved) : polled.refresh());
+  return { ...polled, masternode: /** @type {Masternode | null} */ (polled.answer), refresh };
 }
 
 /** @param {Pick<Props, "onSaved"> & {id: string, children: unknown}} props */
@@ -60,7 +61,7 @@ export function AddressForm({ masternode: { given, transaction, register_with, w
  */
 function Addresses({ isNeeded, onEdit, ...props }) {
   const { given, transaction } = props.masternode;
-  const frame = useRef(/** @type {HTMLElement | null} */ (null));
+  const frame = useRef();
   /** The button that was pressed goes away, so the keyboard goes on from here. @param {Masternode} [answer] */
   function onSaved(answer) {
     frame.current?.focus();
@@ -180,9 +181,9 @@ function Send({ transaction, masternode: { wallet, link }, onSaved }) {
   </div>`;
 }
 
-/** The steps up to the first block. Only the first one that is not done asks for anything. @param {Props} props */
+/** The steps of a board that is not active yet. Only the first one that is not done asks for anything. @param {Props} props */
 export function Registering(props) {
-  const { registration, given, transaction, turn, register_with, wallet, change } = props.masternode;
+  const { registration, given, transaction, register_with, wallet, change } = props.masternode;
   const { stage, height, next_at, cause, data } = registration;
   const now = useOverview().time;
   const [isUnsaved, setUnsaved] = useState(false);
@@ -190,7 +191,6 @@ export function Registering(props) {
   if (change && !change.is_done && (change.is_begun || cause === "other_node")) return null;
 
   const isSent = transaction === null;
-  const isCounted = stage === "counted" || stage === "active";
   const coin = wallet?.coin;
   const isByCommand = register_with && !coin;
   const hasAddress = isSent || (coin ? transaction.verdict !== "no_reward" : Boolean(given.owner || isByCommand));
@@ -204,8 +204,7 @@ export function Registering(props) {
       : `You need ${coins(transaction?.collateral ?? "")} coins and a small fee. Never enter a private key here.`,
     body: !isSent && addresses,
   };
-  const isActive = stage === "active";
-  const due = (/** @type {number | null} */ at) => at !== null && `Expected ${expected(at, now)}.`;
+  const due = next_at !== null && `Expected ${expected(next_at, now)}.`;
   const refused = cause?.startsWith("bad_") && data && html`The refused one had this data: <code>${data}</code>`;
   // The transaction has the saved addresses, so it must not stand beside others.
   const send = isUnsaved
@@ -220,9 +219,9 @@ export function Registering(props) {
       about: isSent ? height !== null && `It is in block ${height} of the ledger.` : refused,
       body: hasAddress && transaction && html`${send}${isByCommand && addresses}`,
     },
-    { id: "counted", title: "The network counts it", isDone: isCounted },
-    { id: "active", title: "This board earns", isDone: isActive, about: isSent && !isActive && due(next_at) },
-    { id: "block", title: "It forges its first block", isDone: false, about: isActive && due(turn.at) },
+    { id: "counted", title: "The network counts it", isDone: stage === "counted" },
+    { id: "active", title: "This board earns", isDone: false, about: isSent && due },
+    { id: "block", title: "It forges its first block", isDone: false },
   ];
   const aside = `${steps.filter((it) => it.isDone).length} of ${steps.length} done`;
   return html`<${Card} id="registering" title="Register this board" aside=${aside}>

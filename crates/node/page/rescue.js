@@ -2,9 +2,8 @@
 
 import { ask } from "./api.js";
 import { Connection, follow } from "./before-node.js";
-import { FileButton } from "./setup-form.js";
 import { BackupSummary } from "./setup-restore.js";
-import { Field, download, useControls } from "./tools.js";
+import { Field, FileButton, download, useControls } from "./tools.js";
 import { Card, Fold, Header, Main, Problem, caution, hint, html, renderPage, softText, useState } from "./ui.js";
 
 /** @import { Refusal } from "./setup-form.js" */

@@ -5,14 +5,14 @@ import { useOverview } from "./live.js";
 import { Picture } from "./picture.js";
 import { Card, html, useLayoutEffect, useRef } from "./ui.js";
 
-/** @import { Overview, Round as RoundAnswer, Slot } from "./types.js" */
+/** @import { Overview, Round, Slot } from "./types.js" */
 
 /**
  * A bar that fills from `from` to `to`. The browser moves it between polls.
  * @param {{from: number, to: number, now: number, isMoving: boolean}} props
  */
 function Progress({ from, to, now, isMoving }) {
-  const bar = useRef(/** @type {HTMLElement | null} */ (null));
+  const bar = useRef();
   useLayoutEffect(() => {
     const motion = bar.current?.animate(
       { transform: ["scaleX(0)", "scaleX(1)"] },
@@ -34,7 +34,7 @@ function outcome(slot, overview) {
 
 /**
  * The class and the text of the seal's place.
- * @param {RoundAnswer} round @param {Overview} overview
+ * @param {Round} round @param {Overview} overview
  */
 function sealing(round, { idle_ms, time }) {
   if (round.sealed) return ["sealed", "sealed"];
@@ -48,12 +48,12 @@ export function RoundCard({ isFresh }) {
   const { members, round } = useOverview();
   return html`<${Card} id="now" title=${round ? `Round ${number(round.round)}` : "Before the first round"}>
     ${members.length > 0 && html`<${Picture} />`}
-    ${round && html`<${Round} round=${round} isFresh=${isFresh} />`}
+    ${round && html`<${Slots} round=${round} isFresh=${isFresh} />`}
   <//>`;
 }
 
-/** @param {{round: RoundAnswer, isFresh: boolean}} props */
-function Round({ round, isFresh }) {
+/** @param {{round: Round, isFresh: boolean}} props */
+function Slots({ round, isFresh }) {
   const overview = useOverview();
   const { idle_ms, time } = overview;
   const [sealClass, sealText] = sealing(round, overview);

@@ -7,10 +7,9 @@ import { BoardName } from "./board-name.js";
 import { NewLine, Restart, StartOver } from "./change.js";
 import { Unregister } from "./guide.js";
 import { Invite, RouterCard } from "./invite.js";
-import { Leave } from "./leave.js";
 import { useOverview } from "./live.js";
 import { Password } from "./login.js";
-import { ManageMembers } from "./membership.js";
+import { Leave, ManageMembers } from "./membership.js";
 import { Reconnect } from "./reconnect.js";
 import { useControls } from "./tools.js";
 import { caption, html } from "./ui.js";
@@ -66,7 +65,7 @@ export function Settings({ route: [id, tab] }) {
     </nav>
     <div class="view">
       <a class="back" href="#/settings">← Settings</a>
-      <${shown.card} overview=${overview} tab=${tab} />
+      <${shown.card} tab=${tab} />
     </div>
   </div>`;
 }

@@ -2,19 +2,22 @@
 
 import { ask } from "./api.js";
 import { BROWSER_ZONE, count } from "./format.js";
-import { Field, Switch, WHO_SEES, typed, useControls } from "./tools.js";
-import { Card, Problem, caption, caution, hint, html, useEffect, useRef, useState } from "./ui.js";
+import { RestoreForm } from "./setup-restore.js";
+import { Field, FileButton, Switch, WHO_SEES, typed, useControls } from "./tools.js";
+import { Card, Problem, caption, caution, hint, html, useEffect, useState } from "./ui.js";
 
 /** @typedef {{code?: string, message?: string, action?: string}} Refusal */
 /** @typedef {{join?: string, network?: string, name?: string, local_clock?: boolean, mailbox?: boolean, time_zone?: string} & Restore} Wish */
 /** @typedef {{file?: string, password?: string, way?: string, peer?: string, cold_key?: string}} Restore */
 /** @typedef {{network: string, id: string, collateral: number, trust: {who: string, power: string, keys: string[]}[], warnings: string[]}} PublicNetwork */
 /** @typedef {{public?: PublicNetwork | null, own_network?: boolean, error?: Refusal}} Preview `public` is null for an invitation */
+/**
+ * `failure` says why the board has given up on the last wish.
+ * @typedef {{failure?: Refusal | null, onSend: (wish: Wish, isOwn?: boolean) => Promise<void>, previewPath?: string}} Sending
+ */
 
 /** How long the visitor has to stop typing before the board looks at the text. */
 const TYPING_PAUSE_MS = 300;
-/** A backup has the network file in hex, and that lists all voters after each restart of the network. */
-const FILE_BYTES_MAX = 4_000_000;
 const BACKUP_MARK = "BEGIN-HYPERNODE-BACKUP-";
 const MODES = { join: { title: "Join one" }, found: { title: "Start a new one" }, restore: { title: "Restore" } };
 /** A name that the board has given itself says nothing about its owner. */
@@ -74,32 +77,6 @@ function useJoinText(previewPath) {
   return { text, preview, setText, loadPreview };
 }
 
-/** What every new board learns from the browser that sets it up. */
-export const BROWSER_SETTINGS = { time_zone: BROWSER_ZONE };
-
-/** A button that reads a text file. @param {{kind: string, onRead: (text: string, error?: Refusal) => void, children: unknown}} props */
-export function FileButton({ kind, onRead, children }) {
-  const chooser = useRef();
-  /** @param {{target: HTMLInputElement}} event */
-  function readFile({ target }) {
-    const file = target.files?.[0];
-    if (!file) return;
-    // Otherwise the same file could not be chosen again.
-    target.value = "";
-    if (file.size === 0) return onRead("", { message: "This file is empty. Download it again." });
-    if (file.size > FILE_BYTES_MAX) return onRead("", { message: `This file is too large to be a ${kind}.` });
-    // Unlike file.text(), a FileReader understands the UTF-16 that Windows may save.
-    const reader = new FileReader();
-    reader.onloadend = () => {
-      if (reader.result) onRead(String(reader.result).replace(/\r\n?/g, "\n"));
-      else onRead("", { message: "This file cannot be read. Download it again." });
-    };
-    reader.readAsText(file);
-  }
-  return html`<button id="choose-file" type="button" onClick=${() => chooser.current?.click()}>${children}</button>
-    <input type="file" hidden ref=${chooser} onChange=${readFile} />`;
-}
-
 /**
  * A chosen file's text goes into the field, as if it was pasted.
  * @param {{text: string, isForCoin?: boolean, refusal: Refusal | null, onChange: (text: string) => void}} props
@@ -153,21 +130,12 @@ function NetworkPreview({ network, id, collateral, trust, warnings, isOwn }) {
   </section>`;
 }
 
-/**
- * @param {object} props
- * @param {string | null} props.host
- * @param {string} [props.tab]
- * @param {Refusal | null} props.failure why the board has given up on the last wish
- * @param {(wish: Wish, isOwn?: boolean) => Promise<void>} props.onSend
- * @param {(file: string) => unknown} props.restoreForm gets the backup that was given in place of a join line, or ""
- * @param {string} [props.previewPath]
- * @param {boolean} [props.isForCoin] asks only for a coin's join line
- */
-export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath = "setup/preview", isForCoin }) {
+/** @param {Sending & {host: string | null, tab?: string, isForCoin?: boolean}} props `isForCoin` asks only for a coin's join line */
+export function SetupForm({ host, tab, failure, onSend, previewPath, isForCoin }) {
   const [mode, setMode] = useState(tab === "found" ? tab : "join");
   const [name, setName] = useState(host && !DEFAULT_HOST.test(host) ? host : "");
   const [network, setNetwork] = useState("");
-  const { text, preview, setText, loadPreview } = useJoinText(previewPath);
+  const { text, preview, setText, loadPreview } = useJoinText(previewPath ?? "setup/preview");
   const { Form, Button, isBusy, error } = useControls();
   // A failure is shown only until the owner pastes another text or chooses the other mode.
   const [sent, setSent] = useState({ mode, text });
@@ -193,7 +161,7 @@ export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath
     setSent({ mode, text });
     const member = publicNetwork ? {} : { name, mailbox: Boolean(mailbox) };
     const target = isJoining ? { join: text } : { network: network.trim() };
-    await onSend({ ...target, ...member, ...BROWSER_SETTINGS }, isOwn);
+    await onSend({ ...target, ...member, time_zone: BROWSER_ZONE }, isOwn);
   }
   function nameButton() {
     if (publicNetwork) return isOwn ? "Use this line" : `Join ${publicNetwork.network}`;
@@ -224,8 +192,9 @@ export function SetupForm({ host, tab, failure, onSend, restoreForm, previewPath
       <button id="to-restore" class="primary" onClick=${() => setMode("restore")}>Restore it</button>
       <button onClick=${() => setText("")}>Back</button>
     </div>`;
+  const restore = html`<${RestoreForm} ...${{ failure, onSend, previewPath }} given=${isBackup ? text : ""} />`;
   const choice = isJoining && isBackup ? offer : form;
   return html`<${Card} id="choice" title=${isForCoin ? "Your coin's join line" : "Choose a network"}>
-    ${(!isForCoin || !isJoining) && modes}${mode === "restore" ? restoreForm(isBackup ? text : "") : choice}
+    ${(!isForCoin || !isJoining) && modes}${mode === "restore" ? restore : choice}
   <//>`;
 }

@@ -1,12 +1,11 @@
 // The form of the setup page that takes a backup file. It opens the file first, and then asks what has happened.
 
 import { ask } from "./api.js";
-import { count, list, moment } from "./format.js";
-import { BROWSER_SETTINGS, FileButton } from "./setup-form.js";
-import { Field, typed, useControls } from "./tools.js";
+import { BROWSER_ZONE, count, list, moment } from "./format.js";
+import { Field, FileButton, typed, useControls } from "./tools.js";
 import { Problem, caption, caution, hint, html, useState } from "./ui.js";
 
-/** @import { Refusal, Wish } from "./setup-form.js" */
+/** @import { Refusal, Sending } from "./setup-form.js" */
 /** @typedef {{network: string, is_public: boolean, name: string | null, board_name: string | null, address: string | null, reward: string | null, made_at: number, others: string[], monitors: number, has_cold_key: boolean}} Summary */
 
 /** The file of `hypernode key cold` has no password, and is used as it is. */
@@ -34,7 +33,7 @@ function waysFor({ is_public, others, has_cold_key }) {
   return [isAlone ? anew : same, isAlone ? same : anew, ...(has_cold_key ? [cold] : [])];
 }
 
-/** Says whose backup a file is. @param {{summary: Summary}} props */
+/** @param {{summary: Summary}} props */
 export function BackupSummary({ summary }) {
   const { board_name, name, address, reward, is_public, network, made_at, monitors, others } = summary;
   const board = board_name ?? name;
@@ -65,7 +64,7 @@ function Ways({ summary }) {
 
 /**
  * `given` is the text of a backup that the owner has chosen already, or empty.
- * @param {{failure: Refusal | null, onSend: (wish: Wish) => Promise<void>, previewPath?: string, given: string}} props
+ * @param {Sending & {given: string}} props
  */
 export function RestoreForm({ failure, onSend, previewPath = "setup/restore", given }) {
   const [chosen, setChosen] = useState(
@@ -80,7 +79,7 @@ export function RestoreForm({ failure, onSend, previewPath = "setup/restore", gi
   async function send({ way, address }) {
     const peer = address?.trim() || undefined;
     setChosen({ ...chosen, isTried: true });
-    if (isColdKey) return onSend({ cold_key: file, peer, ...BROWSER_SETTINGS });
+    if (isColdKey) return onSend({ cold_key: file, peer, time_zone: BROWSER_ZONE });
     if (summary) return onSend({ file, password, way, peer });
     const opened = await ask(previewPath, { file, password });
     setChosen((now) => (now.file === file ? { file, summary: opened } : now));

@@ -4,7 +4,6 @@ import { ask, session } from "./api.js";
 import { Connection, follow } from "./before-node.js";
 import { Publishers } from "./publishers.js";
 import { SetupForm } from "./setup-form.js";
-import { RestoreForm } from "./setup-restore.js";
 import { useControls } from "./tools.js";
 import { Card, Fold, Header, Main, hint, html, renderPage, sentence, softText, useState } from "./ui.js";
 
@@ -109,7 +108,6 @@ function SetupPage({ host, login, progress, publishers, error, answeredAt }) {
   const isHandover = error?.status === 0 && step === "progress" && performance.now() - answeredAt < HANDOVER_MS;
   const onSend = (/** @type {Wish} */ wish) => send(wish).then(() => setChanging(false));
   const failure = progress?.state === "failed" ? progress : null;
-  const restoreForm = (/** @type {string} */ given) => html`<${RestoreForm} ...${{ failure, onSend, given }} />`;
   // While the board works, the form is only hidden, so that it keeps what was typed.
   return html`<${Header} title="Set up ${host ?? "this board"}" />
     <${Main} view=${step}>
@@ -117,7 +115,7 @@ function SetupPage({ host, login, progress, publishers, error, answeredAt }) {
       ${
         progress &&
         html`<div id="wish" hidden=${step !== "form"}>
-          <${SetupForm} host=${host} failure=${failure} onSend=${onSend} restoreForm=${restoreForm} />
+          <${SetupForm} host=${host} failure=${failure} onSend=${onSend} />
         </div>`
       }
       ${

@@ -1,6 +1,7 @@
 // Lists whose entries are ticked off from the node's state: the progress of a join, and a member's next steps.
 
 import { expected, list } from "./format.js";
+import { HAS_MONITORS, withMonitors } from "./monitor-words.js";
 import { Card, Icon, hint, html, sentence } from "./ui.js";
 
 /** @import { Facts } from "./needs.js" */
@@ -71,11 +72,11 @@ export function Joining({ code, admission, ownKey, now }) {
 
 /**
  * What a member should set up. Empty while that is not known, and when all is done.
- * @param {Overview} overview @param {Facts} facts @param {boolean} hasMonitors whether the node can run any @returns {Step[]}
+ * @param {Overview} overview @param {Facts} facts @returns {Step[]}
  */
-export function nextSteps(overview, { status, membership, monitors, backup }, hasMonitors) {
+export function nextSteps(overview, { status, membership, monitors, backup }) {
   const own = membership?.members.find((member) => member.address === membership.own);
-  if (overview.access !== "write" || overview.leaving || !status || (hasMonitors && !monitors) || !backup || !own)
+  if (overview.access !== "write" || overview.leaving || !status || (HAS_MONITORS && !monitors) || !backup || !own)
     return [];
   /** @type {(id: string, href: string, isDone: boolean, title: string, about: string) => Step} */
   const step = (id, href, isDone, title, about) => ({ id, href, isDone, title, about: isDone ? "" : about });
@@ -104,11 +105,11 @@ export function nextSteps(overview, { status, membership, monitors, backup }, ha
     step(
       "backup",
       "#/settings/backup",
-      Boolean(backup?.made_at),
+      Boolean(backup.made_at),
       "Download a backup",
-      `It brings back your place${hasMonitors ? " and your monitors" : ""} if the board dies.`,
+      `It brings back your place${withMonitors(" and your monitors")} if the board dies.`,
     ),
-  ].filter((it) => hasMonitors || it.id !== "monitor");
+  ].filter((it) => HAS_MONITORS || it.id !== "monitor");
   return steps.every((it) => it.isDone) ? [] : steps;
 }
 

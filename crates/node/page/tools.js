@@ -1,6 +1,6 @@
 // The parts that all forms share.
 
-import { useAction, useOverview } from "./live.js";
+import { useOverview } from "./live.js";
 import { Problem, hint, html, useRef, useState } from "./ui.js";
 
 /** @param {{label: string, tag?: string}} props the others are attributes of the input */
@@ -8,9 +8,11 @@ export function Field({ label, tag = "input", ...attributes }) {
   return html`<label>${label}<${tag} autocapitalize="none" autocomplete="off" spellcheck=${false} ...${attributes} /></label>`;
 }
 
-export const OwnPassword = () =>
-  html`<${Field} type="password" name="password" autocomplete="current-password" required label="The password of this page" />`;
+export const OwnPassword = () => html`<input hidden autocomplete="username" value="hypernode" />
+  <${Field} type="password" name="password" autocomplete="current-password" required label="The password of this page" />`;
 
+/** A backup has the network file in hex, and that lists all voters after each restart of the network. */
+const FILE_BYTES_MAX = 4_000_000;
 export const CONFIGURED = "This is fixed in the board's configuration.";
 export const WHO_SEES =
   "It asks Cloudflare or Nextcloud what that address is, also when you invite somebody. They see your address, and nothing else.";
@@ -32,32 +34,42 @@ export function typed(set) {
   return (/** @type {{target: HTMLInputElement}} */ event) => set(event.target.value);
 }
 
-/**
- * An `onSubmit` that runs an action with the values of the form's fields.
- * @param {(action: () => Promise<void>) => void} run
- * @param {(values: Record<string, any>, form: HTMLFormElement) => Promise<void>} action
- */
-export function submitting(run, action) {
-  return (/** @type {Event & {target: HTMLFormElement}} */ event) => {
-    event.preventDefault();
-    const values = Object.fromEntries(new FormData(event.target));
-    run(() => action(values, event.target));
-  };
-}
+/** @type {{isBusy: boolean, result?: any, error: import("./api.js").Failure | null}} */
+const IDLE = { isBusy: false, error: null };
 
-/** `useAction` with a `Form` and a `Button` that run their `action` through it. `problem` shows its error. */
+/**
+ * `run` ignores a second press while the first is under way, and keeps its result or its failure. `Form` and `Button`
+ * run their `action` through it, and `problem` shows its error.
+ */
 export function useControls() {
-  const state = useAction();
-  const latest = Object.assign(useRef(state).current, state);
+  const [state, setState] = useState(IDLE);
+  /** @param {() => Promise<unknown>} action */
+  async function run(action) {
+    if (state.isBusy) return;
+    setState({ isBusy: true, error: null });
+    try {
+      setState({ ...IDLE, result: await action() });
+    } catch (error) {
+      setState({ ...IDLE, error: /** @type {typeof IDLE.error} */ (error) });
+    }
+  }
+  const latest = Object.assign(useRef({}).current, state, { run });
   // The components are made once, since Preact would replace the elements of new ones, and lose what was typed.
   const [controls] = useState({
-    /** @param {{action: (values: object) => Promise<void>}} props */
-    Form: ({ action, ...rest }) => html`<form class="stack" onSubmit=${submitting(latest.run, action)} ...${rest} />`,
+    /** @param {{action: (values: object, form: HTMLFormElement) => Promise<void>}} props */
+    Form({ action, ...rest }) {
+      /** @param {Event & {target: HTMLFormElement}} event */
+      function submit(event) {
+        event.preventDefault();
+        latest.run(() => action(Object.fromEntries(new FormData(event.target)), event.target));
+      }
+      return html`<form class="stack" onSubmit=${submit} ...${rest} />`;
+    },
     /** @param {{action?: () => Promise<void>}} props */
     Button: ({ action, ...rest }) =>
       html`<button aria-disabled=${latest.isBusy} onClick=${() => action && latest.run(action)} ...${rest} />`,
   });
-  return { ...state, ...controls, problem: html`<${Problem} error=${state.error} />` };
+  return { ...state, ...controls, run, problem: html`<${Problem} error=${state.error} />` };
 }
 
 /**
@@ -80,7 +92,7 @@ export function IfWriting({ children }) {
  */
 export function Confirm({ text, label = text, look = "", yes, onYes, children, ...attributes }) {
   const [isOpen, setOpen] = useState(false);
-  const first = useRef(/** @type {HTMLElement | null} */ (null));
+  const first = useRef();
   function confirm() {
     setOpen(false);
     first.current?.focus();
@@ -92,6 +104,29 @@ export function Confirm({ text, label = text, look = "", yes, onYes, children, .
     </button>
     ${isOpen && html`<div class="confirm">${children}<button class="danger" onClick=${confirm}>${yes}</button></div>`}
   `;
+}
+
+/** A button that reads a text file. @param {{kind: string, onRead: (text: string, error?: {message: string}) => void, children: unknown}} props */
+export function FileButton({ kind, onRead, children }) {
+  const chooser = useRef();
+  /** @param {{target: HTMLInputElement}} event */
+  function readFile({ target }) {
+    const file = target.files?.[0];
+    if (!file) return;
+    // Otherwise the same file could not be chosen again.
+    target.value = "";
+    if (file.size === 0) return onRead("", { message: "This file is empty. Download it again." });
+    if (file.size > FILE_BYTES_MAX) return onRead("", { message: `This file is too large to be a ${kind}.` });
+    // Unlike file.text(), a FileReader understands the UTF-16 that Windows may save.
+    const reader = new FileReader();
+    reader.onloadend = () => {
+      if (reader.result) onRead(String(reader.result).replace(/\r\n?/g, "\n"));
+      else onRead("", { message: "This file cannot be read. Download it again." });
+    };
+    reader.readAsText(file);
+  }
+  return html`<button id="choose-file" type="button" onClick=${() => chooser.current?.click()}>${children}</button>
+    <input type="file" hidden ref=${chooser} onChange=${readFile} />`;
 }
 
 /** @param {string} name @param {string} text */

@@ -9,7 +9,7 @@ export function renderPage(tree) {
   render(tree, /** @type {HTMLElement} */ (document.getElementById("page")));
 }
 
-/** The top of a page. @param {{title: unknown, children?: unknown}} props */
+/** @param {{title: unknown, children?: unknown}} props */
 export function Header({ title, children }) {
   return html`<header class="top">
     <h1><img src=${new URL("icon.svg", import.meta.url)} alt="" width="28" height="28" />${title}</h1>
@@ -98,10 +98,7 @@ export function sentence(text) {
   return parts.map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
 }
 
-/**
- * A text with a button that copies it.
- * @param {{label: string, rows: number, text: string}} props
- */
+/** @param {{label: string, rows: number, text: string}} props */
 export function Copyable({ label, rows, text }) {
   const field = useRef(/** @type {HTMLTextAreaElement | null} */ (null));
   const [copied, setCopied] = useState("");

@@ -4,7 +4,7 @@ import { ask, session } from "./api.js";
 import { useControls } from "./tools.js";
 import { html } from "./ui.js";
 
-/** @import { Overview } from "./types.js" */
+/** @import { Overview, Reason } from "./types.js" */
 
 /** Each button's text, its card under `#/settings`, and the reasons that show it. */
 const WAYS = [
@@ -47,7 +47,7 @@ export function isEverybodyUp({ members, member_count }) {
 function findCodes({ reasons, members, tasks, leaving }) {
   if (leaving === "left") return ["left"];
   // A board that has just started has not reached everybody yet, and nobody is gone.
-  const isEarly = (/** @type {Overview["reasons"][number]} */ { code, health }) =>
+  const isEarly = (/** @type {Reason} */ { code, health }) =>
     health === "starting" && (code === "votes_missing" || code === "few_peers");
   const codes = reasons.filter((reason) => !isEarly(reason)).map((reason) => reason.code);
   // A board outside the network has no peers and no seals, and a restart would not change that.

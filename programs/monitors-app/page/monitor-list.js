@@ -95,7 +95,6 @@ function Sparkline({ monitor: { times, state } }) {
   </div>`;
 }
 
-/** Stands in for an empty list of the owner's monitors. */
 export function NoMonitors() {
   const { public: isPublic, reasons } = useOverview();
   if (reasons.some((it) => it.code === "restoring"))

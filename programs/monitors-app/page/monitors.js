@@ -8,7 +8,7 @@ import { MonitorForm } from "./monitor-form.js";
 import { Incidents, MonitorList, NoMonitors, Past, countStates, inOwnWords, linkTo } from "./monitor-list.js";
 import { Plot } from "./plot.js";
 import { Confirm, typed, useControls } from "./tools.js";
-import { Card, Copyable, Problem, caption, caution, hint, html, sentence, softText, useState } from "./ui.js";
+import { Card, Copyable, caption, caution, hint, html, sentence, softText, useState } from "./ui.js";
 
 /** @import { Monitor } from "./types.js" */
 
@@ -33,10 +33,9 @@ function Monitors({ route }) {
   return html`<${MonitorCards} />`;
 }
 
-/** This member's monitors and those of the others, kept up to date. */
 function MonitorCards() {
   const { canWrite, time, public: isPublic } = useOverview();
-  const { answer, error } = usePolled("v1/monitors", 5);
+  const { answer, error, problem } = usePolled("v1/monitors", 5);
   /** @type {Monitor[]} */
   const all = answer?.monitors ?? [];
   const [own, others] = [all.filter((it) => it.own), all.filter((it) => !it.own)];
@@ -49,7 +48,6 @@ function MonitorCards() {
     if (some.length > 0 && found.length === 0) return softText("None of these has that name, owner or target.");
     return html`<${MonitorList} monitors=${found} now=${time} />`;
   }
-  const problem = html`<${Problem} error=${error} />`;
   if (!answer) return problem;
   const noContact = html`<p class="note warn">Nobody tells you when a monitor fails. <a href="#/settings/alerts">Set up alerts</a></p>`;
   const search = html`<input type="search" name="find" aria-label="Find a monitor" placeholder="Find a monitor…"
@@ -154,8 +152,8 @@ function Homes({ homes }) {
 /** @param {{path: string, isChanging: boolean}} props */
 function Details({ path, isChanging }) {
   const { time: now, canWrite } = useOverview();
-  const { answer, error, refresh } = usePolled(path, 2);
-  const head = html`<a class="back" href="#/monitors">← All monitors</a><${Problem} error=${error} />`;
+  const { answer, error, problem, refresh } = usePolled(path, 2);
+  const head = html`<a class="back" href="#/monitors">← All monitors</a>${problem}`;
   if (!answer || error?.status === 404) return head;
   /** @type {Monitor} */
   const monitor = answer;

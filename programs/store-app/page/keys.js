@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { count, number, shorten } from "./format.js";
-import { useAction, useOverview, usePolled } from "./live.js";
+import { useOverview, usePolled } from "./live.js";
 import { Confirm, Outcome, typed, useControls } from "./tools.js";
 import { Card, Problem, caption, caution, hint, html, softText, useState } from "./ui.js";
 
@@ -43,7 +43,7 @@ function Put() {
 function Keys() {
   const { canWrite, height, seal } = useOverview();
   const [prefix, setPrefix] = useState("");
-  const { isBusy, result: deleted, error: refusal, run } = useAction();
+  const { isBusy, result: deleted, error: refusal, run } = useControls();
   const query = new URLSearchParams({ prefix, limit: `${SHOWN}`, stale: "1" });
   const { answer, error } = usePolled(`v1/kv?${query}`, 3, height, seal?.index, isBusy);
   // With `if_revision`, a value that somebody has written meanwhile is not deleted unseen.
@@ -86,14 +86,14 @@ function compared({ root }) {
 }
 
 function Spaces() {
-  const { answer, error } = usePolled("v1/spaces", 3);
+  const { answer, problem } = usePolled("v1/spaces", 3);
   const row = (/** @type {Space} */ space) => html`<li key=${space.topic}>
     <p class="spread"><b>${space.topic} ${PHASES[space.phase]}</b>${caption(`block ${number(space.height)}`)}</p>
     ${caution(space.reason)}
     ${hint(compared(space))}
   </li>`;
   return html`<${Card} id="spaces" title="Key spaces">
-    <${Problem} error=${error} />
+    ${problem}
     ${answer?.spaces.length === 0 && softText("None runs on this node.")}
     <ul class="rows">${answer?.spaces.map(row)}</ul>
   <//>`;

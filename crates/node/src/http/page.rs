@@ -27,7 +27,6 @@ pub(crate) const COMPRESSED_BYTES_MAX: usize = 192 * 1024;
 
 /// The name and the content of each file that is served.
 static FILES: &[(&str, &str)] = include_files![
-    "advice.js",
     "alerts.js",
     "api.js",
     "backup.js",
@@ -48,7 +47,6 @@ static FILES: &[(&str, &str)] = include_files![
     "icon.svg",
     "income.js",
     "invite.js",
-    "leave.js",
     "list.js",
     "live.js",
     "login.js",
