@@ -142,7 +142,7 @@ class TrustingCoin(Coin):
         change = ["--remove", self.revoked, "--add-key", self.trusted]
         # The command writes a network file into its working directory.
         program = ["env", "--chdir", self.network.directory, self.network.program]
-        run(*program, "network", "trust", *keys, *change, "--config", self.founders[0].config)
+        run(*program, "network", "trust", *keys, *change, "--alone", "--config", self.founders[0].config)
 
 
 def holders_board(network):
