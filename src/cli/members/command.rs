@@ -201,11 +201,7 @@ pub(crate) struct Upgrade {
 }
 
 impl Members {
-    /// Lists the members, or casts a vote.
-    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let api = global.client()?;
-
-        let path = self.list_path();
+    fn refuse_unused_options(&self, path: &str) -> Result<(), Failure> {
         // The path has a query only if one of these four options is given.
         if path != LIST_PATH && (self.member.is_some() || self.vote.is_some()) {
             return Err(Failure::usage(
@@ -222,6 +218,15 @@ impl Members {
                 return Err(Failure::usage("--watch is for the list, not for one member"));
             }
         }
+        Ok(())
+    }
+
+    /// Lists the members, or casts a vote.
+    pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
+        let api = global.client()?;
+
+        let path = self.list_path();
+        self.refuse_unused_options(&path)?;
 
         if self.hosts {
             if self.watch || global.json || self.member.is_some() || self.vote.is_some() {
