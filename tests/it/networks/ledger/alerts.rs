@@ -2,7 +2,7 @@
 //!
 //! Five nodes run with their real engine, API and database, and each has the shipped alert service.
 //! Only time, connections and the servers that take messages are simulated. A seed draws the contacts,
-//! who can send to them, and a series of troubles. `../../../alerts_model` goes deeper into notices.
+//! who can send to them, and a series of troubles. `tests/it/alerts_model.rs` goes deeper into notices.
 //!
 //! `TEST_SCALE=300 cargo test --release --test it drawn_alerts` runs 300 of them.
 

@@ -4,7 +4,7 @@ use hypernode_core::types::contact::Contact;
 
 use super::BOARDS;
 use super::world::{MINUTE_MS, Received, World};
-use crate::harness::mesh::{ANNA, EVE, NAMES};
+use crate::harness::mesh::{EVE, NAMES};
 
 /// What a reader or the board itself says when a node has stopped.
 const ALARM_WORDS: [&str; 3] = ["has not answered", "was switched off", "does not answer"];
@@ -65,7 +65,7 @@ impl World {
 
     /// The first thing that a board does not show as it should, or that an owner has yet to hear.
     fn find_lack(&mut self) -> Option<String> {
-        for node in ANNA..=EVE {
+        for node in self.coin.mesh.running() {
             let shown = self.coin.says(node, "status")["notices"].take();
             let shown =
                 shown.as_array().unwrap().iter().map(|notice| notice["text"].as_str().unwrap());
