@@ -40,7 +40,10 @@ def test_each_holder_hears_of_a_notice_once_and_the_readers_mail_the_end_of_a_re
 
     by_mail, by_web = stage.add_holder("mail"), stage.add_holder("web")
     old_board = stage.add_released_node("old", released, has_ledger=False)
-    by_mail.ask("watch", "--contact", "holder@example.org")
+    by_mail.stop()
+    config = by_mail.directory / "hypernode.toml"
+    config.write_text(config.read_text().replace(by_mail.contact, "mailto:holder@example.org"))
+    by_mail.start()
     for board in (by_mail, by_web, old_board):
         stage.register(board)
     wait("two readers to take mail", network.rounds(18), lambda: len(by_mail.ask("status")["alerts"]["delegates"]) == 2)
