@@ -87,7 +87,15 @@ function village(names = ["anna", "ben", "cleo", "dora"]) {
     login: { has_password: true, claim_seconds_left: null },
     "v1/status": {
       admission: null,
-      alerts: { contact: "https://ntfy.sh/x", muted_until: null, watchers: ["ben"], is_sending: true, reaches_contact: true, delegates: [], error: null },
+      alerts: {
+        contact: "https://ntfy.sh/x",
+        muted_until: null,
+        watchers: ["ben"],
+        is_sending: true,
+        reaches_contact: true,
+        delegates: [],
+        error: null,
+      },
     },
     "v1/members": {
       own: "anna",
