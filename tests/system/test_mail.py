@@ -24,6 +24,7 @@ def give_mail_account(network, server, mailbox):
     server.watch.terminate()
     server.watch.wait(60)
     words = ["watch", "--on-change", mailer, "--check-program", "--config", server.directory]
+    words += ["--remember", server.directory / "watch.json"]
     server.watch = network.spawn(server.machine, f"{server}-mail", server.program, *words)
 
 
