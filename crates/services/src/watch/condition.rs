@@ -389,6 +389,11 @@ impl PollFindings {
             let alerted_at = Timestamp::from_secs(condition.since.unwrap_or_default());
             return self.time.since(alerted_at) < NOTICE_MEMORY_MS || self.is_clock_wrong();
         }
+        // A former member may get a last turn, and is then needed for a moment longer.
+        let has_ended = self.conditions.iter().any(|other| other.code() == "registration_ended");
+        if condition.code() == switch_off::OWN_BOARD && has_ended {
+            return true;
+        }
         // These must not be sent again just because the node has restarted.
         if matches!(condition.event, Event::Over | Event::DecisionOpen) {
             return !self.is_settled;

@@ -232,6 +232,7 @@ impl Memory {
             let is_symptom = (event == Event::SealLate && self.has_said(Event::SealLate))
                 || (event == Event::CutOff && !facts.is_public && self.has_explained_isolation())
                 || (condition.code() == "halted" && is_left_behind)
+                || (condition.code() == "dropped" && self.has_said_code("registration_ended"))
                 || self.has_said_notice(condition);
             if !is_due
                 || is_symptom
@@ -355,6 +356,10 @@ impl Memory {
     /// Whether the owner knows one of the reasons for which the node is not healthy.
     fn has_said_reason(&self, facts: &PollFindings) -> bool {
         facts.reasons.iter().any(|(event, code)| self.said.contains_key(&format!("{event} {code}")))
+    }
+
+    fn has_said_code(&self, code: &str) -> bool {
+        self.said.values().any(|condition| condition.code() == code)
     }
 
     fn has_said_notice(&self, notice: &Condition) -> bool {

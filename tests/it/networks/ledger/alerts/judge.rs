@@ -9,8 +9,13 @@ use crate::harness::mesh::{EVE, NAMES};
 /// What a reader or the board itself says when a node has stopped.
 const ALARM_WORDS: [&str; 3] = ["has not answered", "was switched off", "does not answer"];
 /// What either says when the registration has ended.
-const END_WORDS: [&str; 4] =
-    ["eve has ended", "registration ended", "has ended the registration", "has rolled back"];
+const END_WORDS: [&str; 5] = [
+    "no longer registered",
+    "eve has ended",
+    "registration ended",
+    "has ended the registration",
+    "has rolled back",
+];
 /// An alarm may be on its way when the outage ends.
 const IN_FLIGHT_MS: u64 = MINUTE_MS;
 /// The pause between two attempts grows to an hour and a half.
@@ -60,7 +65,9 @@ impl World {
 
     fn messages(&self, board: usize, words: &[&str]) -> Vec<&Received> {
         let own = self.received.iter().filter(|got| got.contact.as_str().contains(NAMES[board]));
-        own.filter(|got| words.iter().any(|words| got.text.contains(words))).collect()
+        // An all-clear quotes its alarm.
+        let alarms = own.filter(|got| !got.text.contains("This is over"));
+        alarms.filter(|got| words.iter().any(|words| got.text.contains(words))).collect()
     }
 
     /// The first thing that a board does not show as it should, or that an owner has yet to hear.
@@ -128,6 +135,7 @@ impl World {
 
         let ends = self.messages(board, &END_WORDS);
         self.check_once(&ends);
+        self.check_once(&self.messages(board, &["no longer needs"]));
         if !ends.is_empty() && (board != EVE || !self.has_registration_ended) {
             self.fail(&format!("the registration has not ended: {ends:?}"));
         }
