@@ -10,7 +10,6 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::codec;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::rng::Rng;
-use hypernode_core::types::sign::SignState;
 use hypernode_core::types::watch::Occasion::{Away, Back, Test};
 use hypernode_core::types::watch::{Entrusted, Occasion, Told, WatchCall};
 
@@ -185,9 +184,8 @@ fn wrong_clock_of_a_reader_or_a_board_gets_no_running_board_called_away() {
         let mut stage = launch_with_slots("wrong clock", 20, 5, 1, 180_000);
         assert_eq!(stage.watch(0..SERVERS, stage.round_ms()), []);
 
-        // With a sign state that is new, only its peers can show a node that its clock is behind.
+        // A small error soon passes the last signature. Then only its peers show it to the node.
         stage.world.switch_off(host);
-        stage.world.hosts[host].disk.signed = SignState::default();
         stage.world.step_clock(host, error_ms);
         stage.world.start_at(host, stage.world.now);
         assert_eq!(stage.watch(0..SERVERS, 2 * stage.round_ms()), [], "{host}: {error_ms} ms");

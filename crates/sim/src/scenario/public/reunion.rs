@@ -109,7 +109,12 @@ fn rival_list_of_replaced_keys_adds_nothing_and_can_be_left_aside() {
     // If the other keys sign too, their nodes take the list, so their removal must hold.
     let both = [&later_keys()[..], &thiefs_keys[..]].concat();
     let removed = stage.world.participants.reader(2).key;
-    assert_eq!(Call::new(1, &both, FORCE).restart(&mut stage.world, None), brings_back(removed));
+    let forcing = Call::new(1, &both, FORCE);
+    let Ok(Signed::List(forced)) = forcing.restart(&mut stage.world, None) else {
+        panic!("the node refuses it only when it sees who has signed");
+    };
+    let refusal = Refusal::List(ListRefusal::BringsBack(removed));
+    assert_eq!(forcing.check_repeat(&stage.world, &forced), Err(refusal));
     let Ok(Signed::List(agreed)) = Call::new(1, &both, PLAIN).restart(&mut stage.world, None)
     else {
         panic!("the rivals need a list");
