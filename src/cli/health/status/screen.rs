@@ -24,7 +24,7 @@ use crate::cli::health::duties::{describe_counts, schedule_may_change};
 const ROWS: usize = 22;
 /// The most rows of one daily answer.
 const ANSWER_ROWS_MAX: usize = 4;
-/// The most rows of the one notice that comes before all advice.
+/// The most rows of the first notice and of the first poll, which come before all advice.
 const NOTICE_ROWS_MAX: usize = 2;
 /// The lines that say how to register. A part of them would mislead, so all or none are shown.
 const TRANSACTION_LABELS: [&str; 11] = [
@@ -100,14 +100,16 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
         screen.extend(spare.fit(cut(&reason_rows(reason, full), spare_rows)));
     }
     // A board nearly always has some hint or advice, which must not hide that there is a notice.
-    let notice =
-        first_notice(full).and_then(|notice| spare.fit(cut(&notice.text, NOTICE_ROWS_MAX)));
+    let mut notices = Vec::new();
+    for notice in first_notice_and_poll(full) {
+        notices.extend(spare.fit(cut(&notice.text, NOTICE_ROWS_MAX)));
+    }
     for reason in hints {
         screen.extend(spare.fit(cut(&reason_rows(reason, full), spare_rows)));
     }
 
     screen.push(daily);
-    screen.extend(notice);
+    screen.extend(notices);
     // The first warning is about money, and the notes after it would mislead without it. So it is
     // shown even if the top of the screen then scrolls away.
     let mut notes = notes(full).into_iter();
@@ -137,8 +139,9 @@ fn reason_rows(reason: &Reason, full: &Lines) -> String {
     rows.join("\n")
 }
 
-fn first_notice(full: &Lines) -> Option<&Paragraph> {
-    full.paragraphs.iter().find(|paragraph| ["notice", "poll"].contains(&paragraph.label.as_str()))
+fn first_notice_and_poll(full: &Lines) -> impl Iterator<Item = &Paragraph> {
+    let labels = ["notice", "poll"].into_iter();
+    labels.filter_map(|label| full.paragraphs.iter().find(|paragraph| paragraph.label == label))
 }
 
 /// What the long status says beyond the daily answers, and the owner should see. Urgent first.
@@ -154,7 +157,7 @@ fn notes(full: &Lines) -> Vec<String> {
     let is_changing = labelled(&["now"]).next().is_some();
     let is_said = |it: &Paragraph| {
         ["warning", "verdict", "today", "week", "away", "next pay"].contains(&it.label.as_str())
-            || first_notice(full).is_some_and(|notice| notice.text == it.text)
+            || first_notice_and_poll(full).any(|notice| notice.text == it.text)
     };
     let problems = full.paragraphs.iter().filter(|it| it.is_problem && !is_said(it));
     labelled(&["warning"])
