@@ -107,6 +107,8 @@ pub struct Presence {
     has_open_port: bool,
     /// Whether our clock may have been wrong at the last check.
     doubts_own_clock: bool,
+    /// When our last such doubt ended.
+    clock_right_since: Timestamp,
     own_life_sign: Option<LifeSign>,
     /// Whether a client of this node can send messages to owners.
     can_notify_owners: bool,
@@ -133,6 +135,8 @@ struct MemberPresence {
     last_heard_before_own_outage: Option<Timestamp>,
     /// When the member was last known to be online.
     seen_at: Option<Timestamp>,
+    /// Whether `seen_at` may be from a time when our clock was wrong.
+    may_be_misdated: bool,
     /// When its last connection ended, unless that was routine.
     lost_at: Option<Monotonic>,
     /// When we last sent or forwarded a search for the member. We then forward its next life sign.
@@ -617,6 +621,9 @@ impl Presence {
     fn mark_online(&mut self, ctx: &mut EventContext, key: &PublicKey, at: Timestamp) {
         let Some(member) = self.members.get_mut(key) else { return };
         member.seen_at = member.seen_at.max(Some(at));
+        if at >= self.clock_right_since {
+            member.may_be_misdated = false;
+        }
         let Some(absence) = member.absence.filter(|absence| at >= absence.noticed_at) else {
             return;
         };

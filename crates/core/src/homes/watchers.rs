@@ -208,7 +208,7 @@ impl Watched {
             return is_news.then_some((Occasion::Away, away.since, away.is_leaving));
         }
         let seen_at =
-            presence.seen_at(member).filter(|at| *at > self.notified_at(Occasion::Away))?;
+            presence.surely_seen_at(member).filter(|at| *at > self.notified_at(Occasion::Away))?;
         self.is_reported_away().then_some((Occasion::Back, seen_at, false))
     }
 }

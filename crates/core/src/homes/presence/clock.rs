@@ -8,6 +8,7 @@
 use super::{Presence, RollCall};
 use crate::p2p::peers::Peers;
 use crate::types::clock::{Monotonic, Now, Timestamp};
+use crate::types::key::PublicKey;
 
 /// A search and its answer work between two clocks that differ by no more than this.
 const CLOCK_DIFFERENCE_MS_MAX: u64 = 30_000;
@@ -30,12 +31,24 @@ impl Presence {
         }
     }
 
+    /// Like [`Presence::seen_at`], unless our clock may have been wrong then. By a clock that is ahead,
+    /// a dead member would seem to have been seen after the alarm about it.
+    pub(crate) fn surely_seen_at(&self, member: &PublicKey) -> Option<Timestamp> {
+        let member = self.members.get(member)?;
+        if self.doubts_own_clock || member.may_be_misdated {
+            return None;
+        }
+        member.seen_at
+    }
+
     /// A search with a time from a clock that was ahead would never be answered. And an alarm must not
     /// name a time from a clock that was behind.
     fn forget_wrong_times(&mut self, now: Timestamp) {
+        self.clock_right_since = now;
         self.roll_call = RollCall::default();
         for member in self.members.values_mut() {
             member.seen_at = member.seen_at.min(Some(now));
+            member.may_be_misdated = true;
         }
         for absence in self.unconfirmed_absences_mut() {
             absence.noticed_at = now;
