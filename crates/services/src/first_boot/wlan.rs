@@ -61,7 +61,8 @@ impl Wlan {
             return Err("ssid: the name of a wifi has 1 to 32 characters".to_owned());
         };
         let country = parse_country_code(self.country.as_deref().unwrap_or("00"))?;
-        let (hidden, key) = (u8::from(self.hidden), self.auth_config_lines(&name)?);
+        let hidden = u8::from(self.hidden);
+        let key = self.auth_config_lines(&name)?;
         let text = format!(
             "country={country}\nnetwork={{\n  ssid={ssid}\n  scan_ssid={hidden}\n  {key}\n}}\n"
         );

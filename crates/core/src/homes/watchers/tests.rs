@@ -133,7 +133,8 @@ fn contact_is_exposed_when_a_reader_that_knows_it_is_removed() {
         for readers in
             [vec![2, 3, 4, 9], [2, 3, 4, 9].into_iter().filter(|n| *n != removed).collect()]
         {
-            let (state, network) = (&board.chain.anchor.state, &board.chain.network);
+            let state = &board.chain.anchor.state;
+            let network = &board.chain.network;
             board.watchers.follow_readers(
                 Monotonic(0),
                 readers.into_iter().map(key),
@@ -155,7 +156,8 @@ fn statement_that_comes_before_the_clock_is_set_counts_afterwards() {
     board.settle();
     let Board { chain, peers, watchers } = &mut board;
     let disk = Disk::default();
-    let (own_key, reader_key) = (fixture::key(1), fixture::key(2));
+    let own_key = fixture::key(1);
+    let reader_key = fixture::key(2);
 
     let true_time = chain.network.clock.origin.plus(600_000);
     let reader = (&reader_key, &*chain.network, &chain.verifier);

@@ -106,7 +106,8 @@ fn decide_on_answer(
     id: &str,
     answer: usize,
 ) -> Result<Decision, ApiError> {
-    let (engine, now) = (request.engine(), request.now().wall);
+    let engine = request.engine();
+    let now = request.now().wall;
     let node = engine.node()?;
     let shown = request.service.shown_notices(&engine);
     let Some(poll) = shown.iter().find(|notice| notice.id() == id && notice.poll.is_some()) else {
@@ -161,7 +162,8 @@ fn preview_list(request: &ApiRequest<'_>) -> Result<Vec<NoticeChange>, ApiError>
         return Err(ApiError::bad_query("next_readers has public keys, with commas between them"));
     };
 
-    let (engine, now) = (request.engine(), request.now().wall);
+    let engine = request.engine();
+    let now = request.now().wall;
     let node = engine.node()?;
     let present = Readers::of(node.network());
     let next = Readers { list: present.list.saturating_add(1), keys };
@@ -202,7 +204,8 @@ fn has_room_to_count(request: &ApiRequest<'_>, poll: &Notice, all: &[Notice]) ->
 async fn describe_for_owner(request: &ApiRequest<'_>) -> Result<NoticesDocument, ApiError> {
     let notices = count_polls(request).await?;
     let mut document = describe_all(request, &notices)?;
-    let (engine, now) = (request.engine(), request.now().wall);
+    let engine = request.engine();
+    let now = request.now().wall;
     let node = engine.node()?;
 
     for (notice, shown) in notices.iter().zip(&mut document.notices) {

@@ -273,7 +273,8 @@ impl AcceptedRecords {
             );
         }
         let engine = service.handle.engine();
-        let (node, waiting) = (engine.node()?, service.places.long_lived_count());
+        let node = engine.node()?;
+        let waiting = service.places.long_lived_count();
         // If a read fails, what was read ahead is not put back.
         let mut answers = service.sealed_answers.take();
         let record = engine.read(|db| answers.take(db, node, self.first_number(), waiting))?;

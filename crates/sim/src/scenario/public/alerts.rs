@@ -177,7 +177,9 @@ fn owner_gets_one_alarm_from_a_reader_and_one_all_clear_from_the_board() {
 #[test]
 fn wrong_clock_of_a_reader_or_a_board_gets_no_running_board_called_away() {
     // Each seal ends an absence, so the rounds must be longer than a search.
-    let (reader, board, dead) = (READERS[0], 15, 16);
+    let reader = READERS[0];
+    let board = 15;
+    let dead = 16;
     for (host, error_ms) in
         [(reader, -3_600_000), (reader, -150_000), (reader, 150_000), (board, -3_600_000)]
     {
