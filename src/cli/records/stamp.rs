@@ -28,6 +28,7 @@ use super::order::WriteRequest;
 
 /// How much of a file is read between two reports of progress.
 const PROGRESS_STEP_MIB: u64 = 16;
+const READ_BYTES: usize = 64 * 1024;
 
 /// Make a proof that a file exists now: its hash is written into the chain, the file itself goes
 /// nowhere. Others check the proof with `hypernode verify`, or with verify.py, which needs no
@@ -206,15 +207,26 @@ pub(crate) fn default_proof_path(file: &Path) -> PathBuf {
 
 /// Reads a file into a hash, and shows how far it is.
 fn hash_file(path: &Path, hasher: &mut Blake2b<U32>) -> io::Result<()> {
-    let (mut file, mut progress) = (File::open(path)?, Progress::new());
-    let (all, mut done) = (file.metadata()?.len() >> 20, 0);
-    while io::copy(&mut (&mut file).take(PROGRESS_STEP_MIB << 20), hasher)?
-        == PROGRESS_STEP_MIB << 20
-    {
-        done += PROGRESS_STEP_MIB;
-        progress.show(format_args!("reading the file: {done} of {} MiB", all.max(done)));
+    let mut file = File::open(path)?;
+    let total_mib = file.metadata()?.len() >> 20;
+    let mut progress = Progress::new();
+    let mut buffer = vec![0; READ_BYTES];
+    let mut done_bytes = 0;
+    loop {
+        let count = file.read(&mut buffer)?;
+        if count == 0 {
+            return Ok(());
+        }
+        hasher.update(&buffer[..count]);
+
+        let steps_before = (done_bytes >> 20) / PROGRESS_STEP_MIB;
+        done_bytes += count as u64;
+        let done_mib = done_bytes >> 20;
+        if done_mib / PROGRESS_STEP_MIB > steps_before {
+            let total_mib = total_mib.max(done_mib);
+            progress.show(format_args!("reading the file: {done_mib} of {total_mib} MiB"));
+        }
     }
-    Ok(())
 }
 
 /// Hashes a file, and returns the record that stamps it.

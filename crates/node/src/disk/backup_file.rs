@@ -5,7 +5,7 @@
 //! new field does not compile until each has dealt with it.
 
 use argon2::Params;
-use chacha20poly1305::{AeadInPlace, ChaCha20Poly1305, KeyInit, Nonce};
+use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit, Nonce};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::hex;
@@ -145,7 +145,7 @@ fn cipher(password: &str, salt: &Salt) -> ChaCha20Poly1305 {
 /// The checksum needs no password, and so tells a damaged file from a wrong password.
 fn encrypt(mut bytes: Vec<u8>, password: &str, salt: Salt) -> Vec<u8> {
     let cipher = cipher(&form_to_store(password), &salt);
-    let tag = cipher.encrypt_in_place_detached(&Nonce::default(), &[], &mut bytes);
+    let tag = cipher.encrypt_inout_detached(&Nonce::default(), &[], bytes.as_mut_slice().into());
     let mut all = [&salt[..], &bytes, &tag.expect("it is far below 256 GiB")].concat();
     all.extend(hash("backup", &[&all]).0);
     all
@@ -159,7 +159,8 @@ fn decrypt(digits: &str, password: &str) -> Result<Vec<u8>, BackupError> {
     let (encrypted, tag) = rest.split_last_chunk::<16>().ok_or(BackupError::Damaged)?;
     let open = |form: &String| {
         let (cipher, mut bytes) = (cipher(form, salt), encrypted.to_vec());
-        cipher.decrypt_in_place_detached(&Nonce::default(), &[], &mut bytes, tag.into()).ok()?;
+        let buffer = bytes.as_mut_slice().into();
+        cipher.decrypt_inout_detached(&Nonce::default(), &[], buffer, tag.into()).ok()?;
         Some(bytes)
     };
     unicode_forms(password).iter().find_map(open).ok_or(BackupError::WrongPassword)

@@ -2,7 +2,7 @@
 //! member, and a signed address card for any.
 
 use bech32::{Bech32m, Hrp};
-use chacha20poly1305::{AeadInPlace, ChaCha20Poly1305, KeyInit};
+use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit};
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
@@ -39,7 +39,8 @@ impl Pair {
     ) -> String {
         let mut content = codec::encode(&hosts);
         content.resize(CONTENT_BYTES, 0);
-        let tag = self.cipher.encrypt_in_place_detached(&nonce.into(), &sender.0, &mut content);
+        let buffer = content.as_mut_slice().into();
+        let tag = self.cipher.encrypt_inout_detached(&nonce.into(), &sender.0, buffer);
         hex::encode(&[&nonce[..], &content, &tag.expect("the content is short")].concat())
     }
 
@@ -49,7 +50,7 @@ impl Pair {
         let (&mut nonce, rest) = bytes.split_first_chunk_mut::<NONCE_BYTES>()?;
         let (content, &mut tag) = rest.split_last_chunk_mut::<TAG_BYTES>()?;
         self.cipher
-            .decrypt_in_place_detached(&nonce.into(), &sender.0, content, &tag.into())
+            .decrypt_inout_detached(&nonce.into(), &sender.0, content.into(), &tag.into())
             .ok()?;
         codec::decode_start(content.get(..CONTENT_BYTES)?).ok()
     }

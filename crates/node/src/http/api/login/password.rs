@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use argon2::password_hash::{Output, Salt, SaltString};
+use argon2::password_hash::phc::{Output, Salt};
 use argon2::{Algorithm, Params, PasswordHash, Version};
 use smol::lock::Mutex;
 
@@ -27,13 +27,13 @@ impl Hasher {
         let password = form_to_store(password);
         let hash = move || {
             let costs = Params::new(MEMORY_KIB, PASSES, 1, None).expect("the costs are valid");
-            let salt = SaltString::encode_b64(&salt).expect("16 bytes are a valid salt");
+            let salt = Salt::new(&salt).expect("16 bytes are a valid salt");
             let hash = PasswordHash {
                 algorithm: Algorithm::Argon2id.ident(),
                 version: Some(Version::V0x13.into()),
                 params: (&costs).try_into().expect("three numbers fit"),
-                salt: Some(salt.as_salt()),
-                hash: compute(&password, salt.as_salt(), costs),
+                salt: Some(salt),
+                hash: compute(&password, &salt, costs),
             };
             hash.to_string()
         };
@@ -48,7 +48,7 @@ impl Hasher {
             let (salt, costs, output) =
                 (stored.salt?, Params::try_from(&stored).ok()?, stored.hash?);
             // Outputs are compared in constant time.
-            let is_right = |form: &String| compute(form, salt, costs.clone()) == Some(output);
+            let is_right = |form: &String| compute(form, &salt, costs.clone()) == Some(output);
             Some(unicode_forms(&password).iter().any(is_right))
         };
         run_in_turn(&self.turn, matches).await == Some(true)
@@ -56,9 +56,8 @@ impl Hasher {
 }
 
 /// The Argon2id hash of a password. `None` if the salt is not valid.
-fn compute(password: &str, salt: Salt<'_>, costs: Params) -> Option<Output> {
-    let mut salt_bytes = [0; Salt::MAX_LENGTH];
-    let hash = derive_key(password, salt.decode_b64(&mut salt_bytes).ok()?, costs)?;
+fn compute(password: &str, salt: &Salt, costs: Params) -> Option<Output> {
+    let hash = derive_key(password, salt, costs)?;
     Output::new(&hash).ok()
 }
 
