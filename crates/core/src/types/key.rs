@@ -5,7 +5,7 @@
 //! input give the same signature.
 //!
 //! Ed25519 libraries disagree about some odd signatures, and nodes that disagree about a signature
-//! disagree about a block. Here the verdict of ed25519-compact 2.6 counts. `key/batch.rs` comes
+//! disagree about a block. §1 has our rule, which is that of ed25519-compact. `key/batch.rs` comes
 //! to the same verdict faster.
 
 mod batch;
