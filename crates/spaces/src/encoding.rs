@@ -14,13 +14,13 @@ pub type Hasher = Blake2b<U32>;
 
 /// Encodes a value with postcard, for the disk or the wire.
 pub fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("it is plain data")
+    postcard::to_vec(value).expect("it is plain data")
 }
 
 /// Decodes what [`encode`] has made.
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Fault> {
     postcard::from_bytes(bytes)
-        .map_err(|error| Fault::Broken(format!("some bytes are damaged: {error}")))
+        .map_err(|_| Fault::Broken("some bytes are damaged".to_owned()))
 }
 
 /// The first `BYTES` bytes of the BLAKE2b-256 hash. `BYTES` must be at most 32.

@@ -5,6 +5,7 @@
 //! bytes after the end. One message could then have many forms, and each of them another hash. So
 //! `decode` encodes the value again, and refuses the bytes if they differ.
 
+use std::convert::Infallible;
 use std::fmt;
 
 use postcard::ser_flavors::Flavor;
@@ -85,20 +86,22 @@ struct ByteCollector(Vec<u8>);
 
 impl Flavor for ByteCollector {
     type Output = Vec<u8>;
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.0.push(byte);
         Ok(())
     }
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         self.0.extend_from_slice(bytes);
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<Vec<u8>> {
+    fn finalize(self) -> Result<Vec<u8>, Infallible> {
         Ok(self.0)
     }
 }
@@ -111,9 +114,11 @@ struct ByteHasher {
 
 impl Flavor for ByteHasher {
     type Output = Hash;
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         if self.waiting.len() == HASHED_AT_ONCE {
             self.hasher.update(&self.waiting);
             self.waiting.clear();
@@ -122,15 +127,11 @@ impl Flavor for ByteHasher {
         Ok(())
     }
 
-    fn finalize(mut self) -> postcard::Result<Hash> {
+    fn finalize(mut self) -> Result<Hash, Infallible> {
         self.hasher.update(&self.waiting);
         Ok(self.hasher.finish())
     }
 }
-
-/// Says that the bytes differ. postcard offers no error for that, so it is any of its errors;
-/// `decode` does not look at it.
-const BYTES_DIFFER_ERROR: postcard::Error = postcard::Error::SerializeBufferFull;
 
 /// Compares encoded bytes with the expected ones as they come, without storing them. Holds the
 /// expected bytes that are still to come.
@@ -138,23 +139,26 @@ struct ByteComparer<'a>(&'a [u8]);
 
 impl<'a> Flavor for ByteComparer<'a> {
     type Output = &'a [u8];
+    type PushError = CodecError;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), CodecError> {
         // Comparing a single byte is quicker than comparing slices of one byte.
-        let (_, rest) =
-            self.0.split_first().filter(|(due, _)| **due == byte).ok_or(BYTES_DIFFER_ERROR)?;
-        self.0 = rest;
+        match self.0 {
+            [expected, rest @ ..] if *expected == byte => self.0 = rest,
+            _ => return Err(CodecError::NotCanonical),
+        }
         Ok(())
     }
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0 = self.0.strip_prefix(bytes).ok_or(BYTES_DIFFER_ERROR)?;
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), CodecError> {
+        self.0 = self.0.strip_prefix(bytes).ok_or(CodecError::NotCanonical)?;
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<&'a [u8]> {
+    fn finalize(self) -> Result<&'a [u8], Infallible> {
         Ok(self.0)
     }
 }
@@ -176,7 +180,7 @@ mod tests {
     fn only_canonical_bytes_decode() {
         let value = (BlockHash(Hash([7; 32])), 300_u64, vec![1_u8, 2, 3]);
         let mut bytes = encode(&value);
-        assert_eq!(bytes, postcard::to_stdvec(&value).unwrap());
+        assert_eq!(bytes, postcard::to_vec(&value).unwrap());
         assert_eq!(decode::<(BlockHash, u64, Vec<u8>)>(&bytes, 64), Ok(value));
         bytes.push(0);
         assert_eq!(decode::<(BlockHash, u64, Vec<u8>)>(&bytes, 64), Err(CodecError::NotCanonical));
