@@ -6,7 +6,7 @@ use std::path::Path;
 
 use heed::byteorder::BigEndian;
 use heed::types::{Bytes, U64};
-use heed::{Database, Env, EnvOpenOptions, RwTxn, WithoutTls};
+use heed::{CommitOrAbort, Database, Env, EnvOpenOptions, RwTxn, WithoutTls};
 use hypernode_kv::{Code, Refusal};
 use hypernode_runner::ranges::{
     CallGroup, GROUP_MAX, GatewaySigningKey, Outcome, Signature, decode, digest, encode,
@@ -60,9 +60,9 @@ pub(crate) struct Journal {
     /// The key that signs our groups. Invariant: its `owner()` equals `head.owner`.
     pub key: Option<GatewaySigningKey>,
     env: Env<WithoutTls>,
-    calls: Database<U64<BigEndian>, Bytes>,
-    call_by_idempotency_key: Database<Bytes, U64<BigEndian>>,
-    meta: Database<Bytes, Bytes>,
+    calls: Database<'static, U64<BigEndian>, Bytes>,
+    call_by_idempotency_key: Database<'static, Bytes, U64<BigEndian>>,
+    meta: Database<'static, Bytes, Bytes>,
     _lock: File,
 }
 
@@ -74,10 +74,15 @@ impl Journal {
         // SAFETY: the map is valid while nobody else changes the file, and the lock keeps other
         // gateways out.
         let env = unsafe { options.max_dbs(3).map_size(LMDB_MAP_BYTES).open(dir) }?;
+        let created = env.create_databases_and_commit(env.write_txn()?, |opener, txn| {
+            let calls = opener.create_database(txn, Some("calls"))?;
+            let keys = opener.create_database(txn, Some("keys"))?;
+            let meta = opener.create_database::<Bytes, Bytes>(txn, Some("gateway"))?;
+            heed::Result::Ok(CommitOrAbort::<_, ()>::Commit((calls, keys, meta)))
+        })?;
+        let (calls, call_by_idempotency_key, meta) = created.unwrap_commit();
+
         let mut txn = env.write_txn()?;
-        let calls = env.create_database(&mut txn, Some("calls"))?;
-        let call_by_idempotency_key = env.create_database(&mut txn, Some("keys"))?;
-        let meta: Database<Bytes, Bytes> = env.create_database(&mut txn, Some("gateway"))?;
         let head = meta.get(&txn, HEAD_KEY)?.map(decode_row::<Head>).transpose()?;
         let is_new = head.is_none();
         let head = match head {
@@ -233,7 +238,7 @@ impl Journal {
 
 #[allow(clippy::disallowed_methods, reason = "a key must be random")]
 fn create_signing_key(
-    meta: Database<Bytes, Bytes>,
+    meta: Database<'static, Bytes, Bytes>,
     txn: &mut RwTxn<'_>,
 ) -> Result<GatewaySigningKey, Fault> {
     let mut seed = [0; 32];

@@ -10,7 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use heed::types::Bytes;
-use heed::{CompactionOption, Env, EnvFlags, EnvOpenOptions, RoTxn, RwTxn, WithoutTls};
+use heed::{
+    CommitOrAbort, CompactionOption, Env, EnvFlags, EnvOpenOptions, RoTxn, RwTxn, WithoutTls,
+};
 use hypernode_spaces::encoding::{decode, encode};
 use hypernode_spaces::error::Fault;
 use serde::{Deserialize, Serialize};
@@ -39,7 +41,7 @@ const DATA_FILE: &str = "data.mdb";
 /// The copy without free pages, until it replaces `DATA_FILE`.
 const DEFRAGMENTED_FILE: &str = "defragmented.tmp";
 
-type RawTable = heed::Database<Bytes, Bytes>;
+type RawTable = heed::Database<'static, Bytes, Bytes>;
 
 /// How far a key space has run its records. It is equal on all members, and part of the root.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -158,10 +160,9 @@ impl Database {
         // SAFETY: the map is valid while nobody else changes the file, and the lock keeps other
         // runners out.
         let env = unsafe { options.open(dir) }?;
+        let [ranges, rows, accounts, undo, meta] = create_tables(&env)?;
+        let tables = [ranges, rows, accounts];
         let mut txn = env.write_txn()?;
-        let mut table = |name| env.create_database(&mut txn, Some(name));
-        let tables = [table("ranges")?, table("rows")?, table("accounts")?];
-        let (undo, meta) = (table("undo")?, table("meta")?);
         let database =
             Database { dir: dir.to_owned(), env: env.clone(), tables, undo, meta, tuning };
         let head = match database.head(&txn)? {
@@ -247,6 +248,20 @@ impl Database {
         }
         Ok(txn.commit()?)
     }
+}
+
+fn create_tables(env: &Env<WithoutTls>) -> heed::Result<[RawTable; 5]> {
+    let created = env.create_databases_and_commit(env.write_txn()?, |opener, txn| {
+        let tables = [
+            opener.create_database(txn, Some("ranges"))?,
+            opener.create_database(txn, Some("rows"))?,
+            opener.create_database(txn, Some("accounts"))?,
+            opener.create_database(txn, Some("undo"))?,
+            opener.create_database(txn, Some("meta"))?,
+        ];
+        heed::Result::Ok(CommitOrAbort::<_, ()>::Commit(tables))
+    })?;
+    Ok(created.unwrap_commit())
 }
 
 fn drop_state_if_marked(dir: &Path) -> Result<(), Fault> {

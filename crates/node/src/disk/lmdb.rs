@@ -45,7 +45,10 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use heed::types::Bytes;
-use heed::{AnyTls, Database, Env, EnvOpenOptions, MdbError, PutFlags, RoTxn, RwTxn, WithoutTls};
+use heed::{
+    AnyTls, CommitOrAbort, Database, Env, EnvOpenOptions, MdbError, PutFlags, RoTxn, RwTxn,
+    WithoutTls,
+};
 use hypernode_core::contract::tables::Batch;
 use hypernode_core::types::hash::Hash;
 use rustix::io::{FdFlags, fcntl_setfd};
@@ -116,7 +119,7 @@ const SIGN_STATE_MIRROR_KEY: &str = "signed";
 /// there is none.
 const JOURNAL_SALT_KEY: &str = "journal";
 
-type Tree = Database<Bytes, Bytes>;
+type Tree = Database<'static, Bytes, Bytes>;
 
 /// The database of one network in one directory.
 pub struct Store {
@@ -416,6 +419,13 @@ impl Store {
     }
 }
 
+fn create_tree(env: &Env<WithoutTls>) -> heed::Result<Tree> {
+    let created = env.create_databases_and_commit(env.write_txn()?, |opener, txn| {
+        opener.create_database(txn, None).map(CommitOrAbort::<_, ()>::Commit)
+    })?;
+    Ok(created.unwrap_commit())
+}
+
 impl OpenStore {
     fn open(dir: &Path, map_bytes: u64) -> Result<OpenStore, StoreError> {
         let failed = |error| StoreError::from_lmdb(dir, "open", error);
@@ -431,15 +441,10 @@ impl OpenStore {
         // way.
         let env = unsafe { options.open(dir) }.map_err(failed)?;
 
-        let begin = || {
-            let mut txn = env.write_txn()?;
-            let tree: Tree = env.create_database(&mut txn, None)?;
-            let page_bytes = u64::from(tree.stat(&txn)?.page_size);
-            let file = OpenOptions::new().write(true).open(dir.join(DATA_FILE))?;
-            txn.commit()?;
-            Ok((tree, page_bytes, file))
-        };
-        let (tree, page_bytes, file) = begin().map_err(failed)?;
+        let tree = create_tree(&env).map_err(failed)?;
+        let page_bytes = u64::from(env.unnamed_database_stat().page_size);
+        let file = OpenOptions::new().write(true).open(dir.join(DATA_FILE));
+        let file = file.map_err(|error| failed(error.into()))?;
         close_on_exec(&file);
 
         let open = OpenStore { kept_txn: KeptTxn::default(), env, tree, page_bytes, file };

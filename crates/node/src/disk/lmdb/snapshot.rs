@@ -12,7 +12,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use heed::{EnvFlags, EnvOpenOptions};
+use heed::{CommitOrAbort, EnvFlags, EnvOpenOptions};
 use hypernode_core::types::hash::Hash;
 use rustix::fs::{FlockOperation, flock};
 
@@ -65,10 +65,12 @@ impl ReadOnlyStore {
         let env = unsafe { options.flags(EnvFlags::READ_ONLY).open(&dir) }.map_err(heed)?;
 
         let txn = env.read_txn().map_err(heed)?;
-        let tree: Option<Tree> = env.open_database(&txn, None).map_err(heed)?;
+        let opened = env.open_databases_and_commit(txn, |opener, txn| {
+            opener.open_database(txn, None).map(CommitOrAbort::<_, ()>::Commit)
+        });
+        let tree: Option<Tree> = opened.map_err(heed)?.unwrap_commit();
         let tree = tree.ok_or_else(|| StoreError::damaged(&dir, "it has no tree"))?;
-        let page_bytes = u64::from(tree.stat(&txn).map_err(heed)?.page_size);
-        txn.commit().map_err(heed)?;
+        let page_bytes = u64::from(env.unnamed_database_stat().page_size);
 
         let open = OpenStore { kept_txn: KeptTxn::default(), env, tree, page_bytes, file };
         if open.used_bytes() > open.file.metadata().map_err(io)?.len() {
