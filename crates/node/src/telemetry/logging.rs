@@ -1,10 +1,11 @@
-//! The log: to stderr as lines with time and level, or under systemd with the priorities of its
-//! journal. Facts of the core become one line each; nobody parses them. A reader who stops reading
-//! does not stop the node (`nonblocking_writer`).
+//! The log, and the line that each note of the core becomes. Nobody parses these lines.
+//!
+//! simplelog writes the lines to stderr, with time and level. We add what it lacks: the priorities of
+//! systemd's journal, a level for each part of the node, and a writer that never waits for its reader
+//! (`nonblocking_writer`).
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use hypernode_core::contract::note::{Note, Ruling};
 use hypernode_core::rules::names::Names;
@@ -17,6 +18,8 @@ use hypernode_core::types::point::Point;
 use hypernode_core::types::sign::{ProtectionState, SignRecord};
 use hypernode_core::types::text::plain;
 use log::{Level, LevelFilter, Log, Metadata, Record};
+use simplelog::{Config, ConfigBuilder, WriteLogger};
+use time::macros::format_description;
 
 use super::log_throttle::LogThrottle;
 use super::nonblocking_writer::{LineWriter, NonblockingWriter};
@@ -26,13 +29,8 @@ static IS_LOSING_LINES: AtomicBool = AtomicBool::new(false);
 
 /// Installs the global logger. Fails if called twice in a process.
 pub fn start(level: LevelFilter) -> io::Result<()> {
-    let writer = NonblockingWriter::new(io::stderr())?;
-    let (prefix, format): (_, LineFormat) = match is_stderr_journal() {
-        true => ("<4>", journal_line),
-        false => ("", timestamped_line),
-    };
-    let writer = Mutex::new(LogWriter(LineWriter::new(writer, prefix)));
-    log::set_boxed_logger(Box::new(Logger { writer, format })).map_err(io::Error::other)?;
+    let logger = Logger::new(NonblockingWriter::new(io::stderr())?, is_stderr_journal());
+    log::set_boxed_logger(Box::new(logger)).map_err(io::Error::other)?;
     set_level(level);
     Ok(())
 }
@@ -81,14 +79,19 @@ fn is_stderr_journal() -> bool {
     matches!((named, stderr), (Some(named), Some(stderr)) if named == format!("{}:{}", stderr.st_dev, stderr.st_ino))
 }
 
-/// Makes a line of a record's level and text.
-type LineFormat = fn(Level, &str) -> String;
-
-/// Filters by level and escapes control characters, since lines may hold paths and the output of
-/// other programs.
+/// Filters by the levels of the parts, and prepares each text for simplelog.
 struct Logger {
-    writer: Mutex<LogWriter>,
-    format: LineFormat,
+    simplelog: Box<WriteLogger<LogWriter>>,
+    is_journal: bool,
+}
+
+impl Logger {
+    fn new(writer: NonblockingWriter, is_journal: bool) -> Logger {
+        let drop_notice_prefix = if is_journal { "<4>" } else { "" };
+        let writer = LogWriter(LineWriter::new(writer, drop_notice_prefix));
+        let simplelog = WriteLogger::new(LevelFilter::Trace, line_config(is_journal), writer);
+        Logger { simplelog, is_journal }
+    }
 }
 
 impl Log for Logger {
@@ -98,26 +101,39 @@ impl Log for Logger {
     }
 
     fn log(&self, record: &Record<'_>) {
-        if self.enabled(record.metadata()) {
-            let line = (self.format)(record.level(), &plain(&record.args().to_string())) + "\n";
-            // This write never fails: a line that cannot be written is counted as dropped.
-            let _ = self.lock_writer().write_all(line.as_bytes());
+        if !self.enabled(record.metadata()) {
+            return;
         }
+
+        // A text may hold paths and the output of other programs, with control characters.
+        let mut text = plain(&record.args().to_string()).into_owned();
+        if self.is_journal {
+            text = journal_line(record.level(), &text);
+        }
+        let args = format_args!("{text}");
+        self.simplelog.log(&Record::builder().level(record.level()).args(args).build());
     }
 
     fn flush(&self) {
-        let _ = self.lock_writer().flush();
+        self.simplelog.flush();
     }
 }
 
-impl Logger {
-    fn lock_writer(&self) -> MutexGuard<'_, LogWriter> {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
+/// What simplelog writes before each text. The journal has the time and the level in its own fields.
+fn line_config(is_journal: bool) -> Config {
+    let mut config = ConfigBuilder::new();
+    config.set_thread_level(LevelFilter::Off);
+    config.set_target_level(LevelFilter::Off);
+    config.set_location_level(LevelFilter::Off);
+    if is_journal {
+        config.set_time_level(LevelFilter::Off);
+        config.set_max_level(LevelFilter::Off);
+    } else {
+        config.set_time_format_custom(format_description!(
+            "[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:3]Z"
+        ));
     }
-}
-
-fn timestamped_line(level: Level, text: &str) -> String {
-    format!("{:.3} [{level}] {text}", jiff::Timestamp::now())
+    config.build()
 }
 
 /// A line for systemd's journal, which starts with its priority `<N>`. The journal adds the time.
@@ -412,9 +428,28 @@ fn log_target(note: &Note) -> &'static str {
 mod tests {
     use super::*;
 
+    /// What the log gets for one warning.
+    fn log_warning(text: &str, is_journal: bool) -> String {
+        let (reader, writer) = io::pipe().unwrap();
+        let logger = Logger::new(NonblockingWriter::new(writer).unwrap(), is_journal);
+        let args = format_args!("{text}");
+        logger.log(&Record::builder().level(Level::Warn).target("hypernode").args(args).build());
+        drop(logger);
+        io::read_to_string(reader).unwrap()
+    }
+
     #[test]
     fn journal_entry_is_one_line_with_priority() {
-        assert_eq!(journal_line(Level::Warn, "two\nlines"), "<4>two lines");
+        assert_eq!(log_warning("two\nlines", true), "<4>two lines\n");
         assert_eq!(journal_line(Level::Info, "a fact"), "<6>a fact");
+    }
+
+    #[test]
+    fn line_has_the_time_in_milliseconds_the_level_and_no_control_characters() {
+        let line = log_warning("a \x1b[2J fact", false);
+        let (time, rest) = line.split_once(' ').unwrap();
+        assert_eq!(time, format!("{:.3}", time.parse::<jiff::Timestamp>().unwrap()));
+        assert_eq!(rest, format!("[WARN] {}\n", plain("a \x1b[2J fact")));
+        assert!(!rest.contains('\x1b'));
     }
 }
