@@ -19,8 +19,7 @@ pub fn encode(value: &impl Serialize) -> Vec<u8> {
 
 /// Decodes what [`encode`] has made.
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Fault> {
-    postcard::from_bytes(bytes)
-        .map_err(|_| Fault::Broken("some bytes are damaged".to_owned()))
+    postcard::from_bytes(bytes).map_err(|_| Fault::Broken("some bytes are damaged".to_owned()))
 }
 
 /// The first `BYTES` bytes of the BLAKE2b-256 hash. `BYTES` must be at most 32.

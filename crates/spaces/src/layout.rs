@@ -1,12 +1,9 @@
 //! Where a key space keeps its files.
 
-use std::fs::{DirBuilder, File};
+use std::fs::{DirBuilder, File, TryLockError};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-
-use rustix::fs::{FlockOperation, flock};
-use rustix::io::Errno;
 
 /// How the file of a snapshot begins once the members have agreed on its root.
 pub const CONFIRMED_PREFIX: &str = "snapshot-";
@@ -27,8 +24,11 @@ pub fn snapshot_file(dir: &Path, height: u64) -> PathBuf {
 pub fn lock(dir: &Path) -> io::Result<File> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
     let file = File::create(dir.join("runner.lock"))?;
-    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        Err(Errno::WOULDBLOCK) => Err(io::Error::other("another process uses this directory")),
-        locked => Ok(locked.map(|()| file)?),
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => {
+            Err(io::Error::other("another process uses this directory"))
+        }
+        Err(TryLockError::Error(error)) => Err(error),
     }
 }

@@ -240,10 +240,9 @@ impl Database {
         self.commit(txn)
     }
 
-    #[allow(deprecated, reason = "the boards' compiler lacks `try_update`")]
     pub(crate) fn commit(&self, txn: RwTxn<'_>) -> Result<(), Fault> {
         if let Some(left) = &self.tuning.commits_until_power_cut {
-            left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1))
+            left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1))
                 .map_err(|_| Fault::Broken("the power has gone".to_owned()))?;
         }
         Ok(txn.commit()?)

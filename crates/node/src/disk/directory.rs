@@ -1,13 +1,11 @@
 //! Creates private directories, replaces files atomically, and locks out other processes.
 
 use std::fmt;
-use std::fs::{DirBuilder, File, OpenOptions};
+use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::Path;
 use std::time::Duration;
-
-use rustix::fs::{FlockOperation, flock};
 
 use super::draft::Draft;
 use super::file_permissions;
@@ -85,20 +83,20 @@ impl Lock {
 
     #[allow(clippy::disallowed_methods, reason = "nothing else runs before the lock is taken")]
     fn lock_file(file: File) -> Result<Lock, LockError> {
-        let mut locked = flock(&file, FlockOperation::NonBlockingLockExclusive);
+        let mut locked = file.try_lock();
         for _ in 0..LOCK_TRIES {
-            if locked != Err(rustix::io::Errno::WOULDBLOCK) {
+            if !matches!(locked, Err(TryLockError::WouldBlock)) {
                 break;
             }
             std::thread::sleep(LOCK_RETRY_DELAY);
-            locked = flock(&file, FlockOperation::NonBlockingLockExclusive);
+            locked = file.try_lock();
         }
         match locked {
             Ok(()) => {}
-            Err(rustix::io::Errno::WOULDBLOCK) => {
+            Err(TryLockError::WouldBlock) => {
                 return Err(LockError::Held { by: read_holder_pid(&file) });
             }
-            Err(error) => return Err(LockError::Io(error.into())),
+            Err(TryLockError::Error(error)) => return Err(LockError::Io(error)),
         }
         // The process id is only for messages: a full disk must not stop the node's start.
         let _ = file.write_all_at(format!("{:>10}\n", std::process::id()).as_bytes(), 0);
@@ -110,7 +108,7 @@ impl Drop for Lock {
     fn drop(&mut self) {
         // Closing is not enough while a process that is just being started holds a copy of the
         // descriptor.
-        let _ = flock(&self.file, FlockOperation::Unlock);
+        let _ = self.file.unlock();
     }
 }
 

@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{FlockOperation, Mode, OFlags, flock};
+use rustix::fs::{Mode, OFlags};
 use tempfile::NamedTempFile;
 
 use super::file_permissions;
@@ -35,7 +35,7 @@ impl Draft {
             .rand_bytes(NAME_RANDOM_CHARS)
             .make_in(folder, |it| options.open(it))?;
         // If the file system has no locks, `delete_abandoned` deletes nothing either.
-        let _ = flock(draft.as_file(), FlockOperation::NonBlockingLockExclusive);
+        let _ = draft.as_file().try_lock();
         file_permissions::give(draft.as_file(), path);
         Ok(Draft(draft))
     }
@@ -99,7 +99,7 @@ fn delete_abandoned(folder: &Path) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten().filter(is_draft) {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = rustix::fs::open(entry.path(), flags, Mode::empty());
-        if file.and_then(|file| flock(file, FlockOperation::NonBlockingLockExclusive)).is_ok() {
+        if file.is_ok_and(|file| File::from(file).try_lock().is_ok()) {
             // A draft that cannot be deleted only wastes space.
             let _ = fs::remove_file(entry.path());
         }

@@ -12,7 +12,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::hex;
-use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use super::file_io::read_with_metadata;
@@ -254,7 +253,7 @@ impl TokenFile {
         let lock = || -> io::Result<File> {
             directory::make(&self.dir)?;
             let dir = File::open(&self.dir)?;
-            flock(&dir, FlockOperation::NonBlockingLockExclusive)?;
+            dir.try_lock()?;
             Ok(dir)
         };
         let _lock = lock().map_err(|error| self.io_error(error))?;

@@ -18,7 +18,6 @@ use hypernode_core::types::name::title;
 use hypernode_rewards::amount::format_amount;
 use hypernode_rewards::payout::ID_DIGITS;
 use hypernode_rewards::split::Reward;
-use rustix::fs::{FlockOperation, flock};
 use serde::Serialize;
 
 use super::paid::{self, Payout, Payouts, RECORD_NAME};
@@ -55,7 +54,7 @@ impl PayoutDirectory {
             return Err(no_payout());
         }
         let lock = fs::create_dir_all(path).and_then(|()| File::open(path)).map_err(failure)?;
-        flock(&lock, FlockOperation::LockExclusive).map_err(|error| failure(error.into()))?;
+        lock.lock().map_err(failure)?;
         let paid = paid::find(path)?;
         if !has_first_round && paid.is_empty() {
             return Err(no_payout());

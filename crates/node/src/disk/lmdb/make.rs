@@ -1,12 +1,10 @@
 //! Creates a database atomically. LMDB writes a new file's first pages without flushing them, so a
 //! power cut could otherwise leave a file that can never be opened.
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-
-use rustix::fs::{FlockOperation, flock};
 
 use super::{DATA_FILE, OpenStore, StoreError, ZEROS};
 use crate::disk::file_io::if_found;
@@ -55,11 +53,11 @@ pub(crate) fn open_reader_table(dir: &Path) -> io::Result<File> {
 /// Runs `work` unless another process reads the database, and keeps readers out meanwhile.
 pub(crate) fn run_if_no_readers<T>(data: &File, work: impl FnOnce() -> T) -> Option<T> {
     // If the file system has no locks, no other process can have opened it for reading.
-    if flock(data, FlockOperation::NonBlockingLockExclusive) == Err(rustix::io::Errno::WOULDBLOCK) {
+    if let Err(TryLockError::WouldBlock) = data.try_lock() {
         return None;
     }
     let result = work();
-    let _ = flock(data, FlockOperation::Unlock);
+    let _ = data.unlock();
     Some(result)
 }
 

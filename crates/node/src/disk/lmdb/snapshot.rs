@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 
 use heed::{CommitOrAbort, EnvFlags, EnvOpenOptions};
 use hypernode_core::types::hash::Hash;
-use rustix::fs::{FlockOperation, flock};
 
 use super::kept_txn::KeptTxn;
 use super::{
@@ -44,7 +43,7 @@ impl ReadOnlyStore {
         let heed = |error| StoreError::from_lmdb(&dir, "read", error);
 
         let file = File::open(dir.join(DATA_FILE)).map_err(io)?;
-        flock(&file, FlockOperation::LockShared).map_err(|error| io(error.into()))?;
+        file.lock_shared().map_err(io)?;
         // On a read-only medium LMDB reads without its table of readers, so a node would not know
         // which pages we read. Then we take the directory's lock, which keeps a node from writing.
         let lock = match make::open_reader_table(&dir) {

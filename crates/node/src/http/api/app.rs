@@ -34,7 +34,7 @@ pub(crate) type ChildCommand = Rc<dyn Fn(&[&str]) -> Command>;
 pub type OwnMonitors = Result<Vec<CarriedMonitor>, ApiError>;
 
 /// What an application adds to its node. Each method adds nothing by default.
-pub trait App {
+pub trait App: Any {
     /// Its routes, which get the same checks and limits as all others. A handler gets the
     /// application back from [`ApiRequest::app`].
     fn routes(&self) -> Vec<Route> {
@@ -114,15 +114,13 @@ pub struct AppContext {
 pub struct MountedApp {
     pub app: Rc<dyn App>,
     pub routes: Rc<[Route]>,
-    /// The same value as `app`. Rust 1.85 cannot turn one kind of trait object into another.
-    pub(super) state: Rc<dyn Any>,
 }
 
 impl MountedApp {
     /// Asks the application for its routes.
-    pub fn new<T: App + 'static>(app: T) -> MountedApp {
+    pub fn new<T: App>(app: T) -> MountedApp {
         let app = Rc::new(app);
-        MountedApp { routes: app.routes().into(), state: app.clone(), app }
+        MountedApp { routes: app.routes().into(), app }
     }
 
     /// The keeper of the monitors, unless the program is built without them.

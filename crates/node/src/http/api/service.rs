@@ -1,5 +1,6 @@
 //! What all connections of the API share.
 
+use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -231,7 +232,7 @@ impl ApiState {
 
     /// The state of an application, for its own handlers.
     pub(crate) fn app<T: 'static>(&self) -> &T {
-        let state = self.apps.iter().find_map(|app| app.state.downcast_ref());
+        let state = self.apps.iter().find_map(|mounted| (&*mounted.app as &dyn Any).downcast_ref());
         state.expect("an application's handlers are added together with its state")
     }
 
