@@ -1,4 +1,4 @@
-//! How peers of version 0.7.0 or later name messages by number (`docs/protocol/11-wire.md`).
+//! How peers name messages by number (`docs/protocol/11-wire.md`).
 
 use std::collections::BTreeMap;
 

@@ -15,9 +15,6 @@ use crate::coin::{Coin, NODE};
 use crate::link::Link;
 use crate::{compact, gossip};
 
-/// Version 0.7.0, which knows compact messages.
-const FIRST_COMPACT_VERSION: u32 = 7 << 16;
-
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// The node has dialled it.
@@ -33,8 +30,8 @@ pub struct Peer {
     pub key: PublicKey,
     pub link: Link,
     pub kind: Kind,
-    /// The version in the node's hello. The peer behaves like one of that version.
-    pub node_version: u32,
+    /// Whether the node's hello has come.
+    pub has_hello: bool,
     pub has_sent_hello: bool,
     /// Whether the node has dialled this peer only to ask it as a reader.
     pub is_visited: bool,
@@ -67,7 +64,7 @@ impl Peer {
             key: coin.keys[member].public(),
             link,
             kind,
-            node_version: 0,
+            has_hello: false,
             has_sent_hello: false,
             is_visited: false,
             is_ready: false,
@@ -86,10 +83,6 @@ impl Peer {
 
     pub fn is_dialler(&self) -> bool {
         self.kind != Kind::Dialled
-    }
-
-    pub fn is_compact(&self) -> bool {
-        self.node_version >= FIRST_COMPACT_VERSION
     }
 
     /// Whether this peer turns to the node when it asks one of its peers for something.
@@ -173,7 +166,7 @@ impl Peer {
         let new = new.filter(|id| chain.waiting.contains(id));
         self.announced = sent;
 
-        if self.is_compact() && self.node_seal == chain.sealed.seal.index {
+        if self.has_hello && self.node_seal == chain.sealed.seal.index {
             return compact::announce(self, chain, new);
         }
         let is_news = |id: &TxId| !self.node_messages.contains(id) && !self.lacking.contains(id);

@@ -100,11 +100,7 @@ impl Voting {
             return;
         }
 
-        if peer.is_compact() {
-            peer.link.send_compact(&CompactMessage::Votes(self.pack(lacking)));
-        } else {
-            peer.link.send(&Message::Votes(lacking.into_iter().map(|(_, vote)| vote).collect()));
-        }
+        peer.link.send_compact(&CompactMessage::Votes(self.pack(lacking)));
     }
 
     fn pack(&self, mut votes: Vec<(u16, Vote)>) -> PackedVotes {

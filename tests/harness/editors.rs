@@ -8,7 +8,7 @@ pub fn put(folder: &Path, name: &str, bytes: impl AsRef<[u8]>) -> String {
     folder.join(name).display().to_string()
 }
 
-/// The ways in which editors save one text. Release 0.7.0 reads them all, so stored files have them.
+/// The ways in which editors save one text. Release 0.8.0 reads them all, so stored files have them.
 pub fn saved(text: &str) -> Vec<Vec<u8>> {
     let wide = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let windows = text.replace('\n', "\r\n");

@@ -35,8 +35,8 @@ impl Script {
         match message {
             Message::Compact(message) => self.on_compact(peer, message),
             Message::Reading(_) | Message::Inquiry(_) => self.on_question_for_reader(peer, message),
-            Message::Hello(hello) => {
-                peer.node_version = hello.version;
+            Message::Hello(_) => {
+                peer.has_hello = true;
                 if !peer.is_visited {
                     self.greet(peer);
                 }
@@ -75,7 +75,7 @@ impl Script {
             }
             Message::WantVotes { index, view: 0, prepares, commits } => {
                 let open = self.instance.as_ref().filter(|it| it.has_begun).map(|it| &it.voting);
-                let decided = self.decided.as_ref().filter(|_| peer.is_compact());
+                let decided = self.decided.as_ref();
                 if let Some(voting) = open.or(decided).filter(|it| it.index() == index) {
                     voting.answer(peer, &prepares, &commits);
                 }
@@ -98,10 +98,7 @@ impl Script {
         let Some(voting) = self.decided.as_ref().filter(|it| it.index() == peer.node_seal) else {
             return;
         };
-        match peer.is_compact() {
-            true => peer.link.send(&voting.last_request()),
-            false => peer.link.send(&Message::WantSeals { request: 1, after: voting.index() - 2 }),
-        }
+        peer.link.send(&voting.last_request());
     }
 
     fn on_compact(&self, peer: &mut Peer, message: CompactMessage) {

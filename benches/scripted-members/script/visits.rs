@@ -29,8 +29,6 @@ pub struct Visitor {
     has_request: bool,
 }
 
-/// The first release in which a reader watches all boards.
-const FIRST_WATCHING_VERSION: u32 = 8 << 16;
 /// How many of the first visits take place at once.
 const FIRST_VISITS_AT_ONCE: usize = 8;
 
@@ -55,9 +53,7 @@ impl Script {
     /// Lets the boards hand over their contacts, as soon as the reader knows that they are members.
     pub(super) fn begin_first_visits(&mut self) {
         let newest = self.chain.sealed.checkpoint.index;
-        let is_ready = |it: &Peer| {
-            it.node_version >= FIRST_WATCHING_VERSION && it.node_seal == newest && newest > 0
-        };
+        let is_ready = |it: &Peer| it.node_seal == newest && newest > 0;
         let is_due =
             self.coin.role == Role::Reader && self.chain.plan.round < self.coin.last_round();
         if !is_due || !self.peers.iter().any(is_ready) {
@@ -109,16 +105,10 @@ impl Script {
     }
 
     fn greet_reader(&self, peer: &mut Peer, has_request: bool) {
-        if peer.is_compact() {
-            peer.link.send_compact(&CompactMessage::Visit);
-            peer.send_hello(&self.coin);
-        } else {
-            peer.greet(&self.coin, &self.chain, now());
-            peer.link.send(&self.directory.summary(&self.coin));
-            peer.announce_messages(&self.chain, now());
-        }
+        peer.link.send_compact(&CompactMessage::Visit);
+        peer.send_hello(&self.coin);
 
-        if has_request && peer.node_version >= FIRST_WATCHING_VERSION {
+        if has_request {
             self.send_request(peer);
         }
 
@@ -144,8 +134,8 @@ impl Script {
 
     fn on_visitors_message(&mut self, visitor: &mut Visitor, message: Message) {
         match message {
-            Message::Hello(hello) => {
-                visitor.peer.node_version = hello.version;
+            Message::Hello(_) => {
+                visitor.peer.has_hello = true;
                 self.greet_reader(&mut visitor.peer, visitor.has_request);
             }
             Message::Sending(_) => self.seen.contacts_confirmed += 1,
@@ -173,13 +163,8 @@ impl Script {
 
     fn ask_for_registry(&self, peer: &mut Peer) {
         let registry = self.coin.changed_digest;
-        if peer.is_compact() {
-            let since = self.chain.sealed.checkpoint.registry;
-            peer.link.send_compact(&CompactMessage::WantChanges { registry, since });
-        } else {
-            let request = Message::Reading(ReadingMessage::WantRegistry(registry));
-            peer.link.send_frame(request.to_frame());
-        }
+        let since = self.chain.sealed.checkpoint.registry;
+        peer.link.send_compact(&CompactMessage::WantChanges { registry, since });
     }
 
     fn on_registry(&mut self, visitor: &mut Visitor) {

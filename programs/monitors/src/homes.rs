@@ -184,7 +184,7 @@ impl Homes {
     pub(crate) fn set_own_offer(&mut self, offer: Offer) {
         if self.own_offer != offer {
             self.own_offer = offer.clone();
-            self.broadcast.extend([FrameItem::Offer(offer), FrameItem::Current]);
+            self.broadcast.push(FrameItem::Offer(offer));
         }
     }
 
@@ -309,7 +309,7 @@ impl Homes {
             let mut items = if link.offer.is_some() { broadcast.clone() } else { Vec::new() };
             let may_greet = link.greeted_at.is_none_or(|at| now.since(at) >= GREETING_INTERVAL_MS);
             if std::mem::take(&mut link.is_new_speaker) || link.wants_greeting && may_greet {
-                items.extend([FrameItem::Offer(self.own_offer.clone()), FrameItem::Current]);
+                items.push(FrameItem::Offer(self.own_offer.clone()));
                 items.extend(greeting());
                 if link.greeted_at.is_none() {
                     items.extend([FrameItem::WantAll, FrameItem::WantUptime(self.complete_until)]);

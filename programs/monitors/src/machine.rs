@@ -264,7 +264,7 @@ impl Monitors {
             helpers: self.homes.helpers.clone(),
             monitors: states.filter(|(.., state)| *state != LastingState::default()).collect(),
             unwritten: self.incidents.unwritten.clone(),
-            updated: self.homes.others().copied().collect(),
+            unused: Vec::new(),
             checkpoint: Rc::clone(&self.checkpoints.last),
         }
     }

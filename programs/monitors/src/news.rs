@@ -57,13 +57,6 @@ impl Tracker {
         let is_prober = self.is_in_team(&from, homes) && !is_job && !self.is_paused();
         let is_lasting_news = match news {
             MonitorNews::Told(claim) => self.on_claim(now, from, claim, homes, alerter),
-            MonitorNews::Alerted(alerted) => {
-                // This form does not say who has sent the alert, but that member is still sending.
-                let offer = homes.offer_of(&from);
-                let has_sent_alarm = offer.is_some_and(|it| it.is_alerting.contains(&self.owner));
-                let claim = Claim { alerted, has_sent_alarm, is_fresh: false };
-                self.on_claim(now, from, claim, homes, alerter)
-            }
             _ if since != self.definition.since => false,
             MonitorNews::Observed { observation, age_ms } if is_prober => {
                 self.observe(now, from, observation, Timestamp(now.0.saturating_sub(age_ms)));

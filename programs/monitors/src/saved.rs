@@ -1,8 +1,8 @@
 //! What the monitors keep on a board's card. It is encoded with postcard, so a change to one of
 //! these types, or to a type within, is a new format.
 //!
-//! Each file has two parts. A file of release 0.3.0 has only the first. Later releases write the
-//! first part too, and put the rest after it.
+//! Each file has two parts. A file of release 0.3.0 has only the first. The second part of the state
+//! holds all of it, so the first is written empty.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -17,7 +17,6 @@ use crate::definition::MonitorId;
 use crate::history::{RecentProbes, Uptime};
 use crate::job::Job;
 use crate::job_reports::JobReports;
-use crate::probe::Problem;
 use crate::record::IncidentReport;
 use crate::told::Told;
 use crate::tracker::{self, Patience};
@@ -31,8 +30,8 @@ pub struct SavedState {
     /// The state of each monitor that has any, with the `since` of its definition.
     pub(crate) monitors: Vec<(MonitorId, Timestamp, tracker::LastingState)>,
     pub(crate) unwritten: VecDeque<IncidentReport>,
-    /// The other members that take part. Only 0.7.0 reads this, after a rollback.
-    pub(crate) updated: Vec<PublicKey>,
+    /// Has its place in the stored format, and is never read.
+    pub(crate) unused: Vec<PublicKey>,
     pub(crate) checkpoint: Rc<Checkpoint>,
 }
 
@@ -60,11 +59,7 @@ struct LastingState {
 impl SavedState {
     /// The contents of the file.
     pub fn encode(&self) -> Vec<u8> {
-        let monitors = self.monitors.iter().map(|(id, since, it)| (*id, *since, it.into()));
-        let mut unwritten = self.unwritten.clone();
-        unwritten.iter_mut().for_each(|it| it.problem = in_first_part(it.problem));
-        let old: OldSavedState = (self.helpers.clone(), monitors.collect(), unwritten);
-        codec::encode(&(old, self))
+        codec::encode(&(OldSavedState::default(), self))
     }
 
     /// Reads a file of any release. `None` if it is malformed.
@@ -95,25 +90,6 @@ impl SavedHistory {
     }
 }
 
-impl From<&tracker::LastingState> for LastingState {
-    fn from(state: &tracker::LastingState) -> LastingState {
-        let convert =
-            |it: &OpenIncident| OpenIncident { problem: in_first_part(it.problem), ..it.clone() };
-        LastingState {
-            incident: state.incident.as_ref().map(convert),
-            is_doubtful: state.is_doubtful,
-            alerted: state.told.alerted,
-            untold: state.untold.as_ref().map(|(incident, to)| (convert(incident), *to)),
-            // This part cannot say that a report is outdated.
-            reports: if state.job.is_outdated {
-                JobReports::default()
-            } else {
-                state.job.reports()
-            },
-        }
-    }
-}
-
 impl From<LastingState> for tracker::LastingState {
     fn from(old: LastingState) -> tracker::LastingState {
         let LastingState { incident, is_doubtful, alerted, untold, reports } = old;
@@ -122,17 +98,5 @@ impl From<LastingState> for tracker::LastingState {
         let patience = Patience { is_down: incident.is_some(), ..Patience::default() };
         let told = Told { alerted, ..Told::default() };
         tracker::LastingState { incident, is_doubtful, told, untold, patience, job }
-    }
-}
-
-/// The nearest case that the first part of a file can hold.
-fn in_first_part(problem: Problem) -> Problem {
-    match problem {
-        Problem::KeywordNotInPart | Problem::JsonMissing | Problem::JsonDiffers => {
-            Problem::KeywordMissing
-        }
-        Problem::KeywordPresent | Problem::NotJson | Problem::JsonTooLarge => Problem::BadAnswer,
-        Problem::Stalled => Problem::Timeout,
-        known => known,
     }
 }

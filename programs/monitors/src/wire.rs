@@ -35,7 +35,7 @@ pub(crate) enum FrameItem {
     },
     /// News about the monitor with this id, whose definition has this `since`.
     About(MonitorId, Timestamp, MonitorNews),
-    /// Follows each offer. Without it, 0.7.0 would not trust us with all kinds of monitors.
+    /// Ignored. It keeps the numbers of the cases after it.
     Current,
     /// Asks for the sums of all monitors from this time on.
     WantUptime(Timestamp),
@@ -65,8 +65,8 @@ pub(crate) enum MonitorNews {
     /// The sender leaves the turn that began at this time to the next home.
     Passed(Timestamp),
     Job(JobReports),
-    /// The form of `Told` in which 0.7.0 greets a member before it has that member's offer.
-    Alerted(Alerted),
+    /// Ignored. It keeps the numbers of the cases after it.
+    Alerted,
     Told(Claim),
     /// The key that signs the job's reports.
     JobKey(PublicKey),

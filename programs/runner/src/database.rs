@@ -26,9 +26,8 @@ const MAP_BYTES_MAX: u64 = if cfg!(target_pointer_width = "32") { 1 << 30 } else
 /// How long a transaction stays open at most. A commit writes a dozen pages even for one small call.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(30);
 const HEAD_KEY: &[u8] = b"head";
-/// The key of the bare cursor, which release 0.2.0 uses in place of the head. After the switch its
-/// value is empty, so 0.2.0 refuses the state. Before the switch it is deleted while a transaction
-/// is unfinished, so 0.2.0 rebuilds the state.
+/// The key of the bare cursor, which release 0.2.0 stores in place of the head. Releases up to 0.8.0
+/// store it beside the head, with an empty value after the switch. It is deleted when the state is opened.
 const LEGACY_CURSOR_KEY: &[u8] = b"cursor";
 /// A marker file with the height at which our state differed from the other members'. It is renamed
 /// to `RECOVERED_FILE` once that state is dropped.
@@ -182,6 +181,7 @@ impl Database {
             undo.clear(&mut txn)?;
             database.table(Table::Accounts).clear(&mut txn)?;
         }
+        meta.delete(&mut txn, LEGACY_CURSOR_KEY)?;
         meta.put(&mut txn, HEAD_KEY, &encode(&head))?;
         database.commit(txn)?;
         Ok((database, head))
@@ -226,20 +226,11 @@ impl Database {
 
     /// Commits a transaction together with the head that it leads to.
     pub(crate) fn commit_with_head(&self, mut txn: RwTxn<'_>, head: &Head) -> Result<(), Fault> {
-        let cursor = if head.is_switched { Vec::new() } else { encode(&head.cursor) };
-        self.meta.put(&mut txn, LEGACY_CURSOR_KEY, &cursor)?;
         self.meta.put(&mut txn, HEAD_KEY, &encode(head))?;
         self.commit(txn)
     }
 
-    /// Stores changes that the head does not cover yet. Their old values must be in `undo`.
-    pub(crate) fn commit_unfinished(&self, mut txn: RwTxn<'_>) -> Result<(), Fault> {
-        if self.meta.get(&txn, LEGACY_CURSOR_KEY)?.is_some_and(|cursor| !cursor.is_empty()) {
-            self.meta.delete(&mut txn, LEGACY_CURSOR_KEY)?;
-        }
-        self.commit(txn)
-    }
-
+    /// Commits a transaction. For changes that the head does not cover yet, the old values must be in `undo`.
     pub(crate) fn commit(&self, txn: RwTxn<'_>) -> Result<(), Fault> {
         if let Some(left) = &self.tuning.commits_until_power_cut {
             left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1))

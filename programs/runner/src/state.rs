@@ -286,7 +286,7 @@ impl<'a> State<'a> {
             database.undo.put_with_flags(&mut txn, PutFlags::APPEND, &number, &change)?;
             self.spilled_undo_entries += 1;
         }
-        database.commit_unfinished(txn)?;
+        database.commit(txn)?;
         (self.txn, self.changes_in_txn, self.has_partial_commit) =
             (Some(database.env.write_txn()?), 0, true);
         Ok(())

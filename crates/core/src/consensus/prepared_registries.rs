@@ -16,7 +16,7 @@ use crate::types::hash::Hash;
 /// The most registries that are kept of one instance. Each takes up to half a megabyte.
 const REGISTRIES_MAX: usize = 8;
 /// A row's key is index ‖ view ‖ digest. The other rows of its kind have only a digest. These rows
-/// have no kind of their own, since release 0.7.0 would take that for damage.
+/// have no kind of their own, since release 0.8.0 would take that for damage.
 const KEY_BYTES: usize = 8 + 4 + 32;
 
 /// Stores the registry of a checkpoint that we prepare in this view. Returns false if it is stored

@@ -158,7 +158,6 @@ pub struct SealStatus {
     /// The voting on the next seal. Null while there is nothing to seal.
     pub open: Option<OpenSeal>,
     /// The newest quick seal, if it is newer than the round seal that the other fields describe.
-    #[serde(default)]
     pub quick: Option<QuickSealStatus>,
 }
 
@@ -228,19 +227,15 @@ pub struct OpenSeal {
     /// first.
     pub missing: Vec<String>,
     /// The names of the voters in `missing`, in the same order. Null for those without a name.
-    #[serde(default)]
     pub missing_names: Vec<Option<Name>>,
     pub missing_count: u32,
     /// How many of the missing voters are not away: they are connected, or were heard since the
     /// voting began. They come last in `missing`.
-    #[serde(default)]
     pub running_count: u32,
     /// Weight of those voters and of the ones that take part, in percent of all.
-    #[serde(default)]
     pub present_percent: u8,
     /// The round of the round seal that more than two thirds have prepared last; null if they have
     /// prepared none.
-    #[serde(default)]
     pub prepared_round: Option<Round>,
 }
 
@@ -264,7 +259,6 @@ pub struct SyncStatus {
     /// How long ago our tip or our newest certificate has changed, or fetching has begun or ended.
     pub still_ms: u64,
     /// Whether peers refuse to send what is missing, as they do to strangers on a private network.
-    #[serde(default)]
     pub refused: bool,
 }
 
@@ -288,7 +282,6 @@ pub struct PeerCounts {
     pub banned: u32,
     /// Whether somebody whom this node dialled lately has another network file, or another version
     /// of the protocol.
-    #[serde(default)]
     pub other_network: bool,
 }
 
@@ -304,7 +297,6 @@ pub struct PortStatus {
     pub mapping: Mapping,
     /// Another IP address at which just as many members say that they see this node. Null unless
     /// they disagree like that.
-    #[serde(default)]
     pub also_seen_at: Option<IpAddr>,
 }
 
@@ -458,10 +450,8 @@ pub struct PeerStatus {
     pub connected_ms: u64,
     pub bytes_received: u64,
     /// How many times it was asked for messages that it announced and has not delivered.
-    #[serde(default)]
     pub unanswered: u32,
     /// How many blocks the peer announced over a slot early, through a wrong clock or on purpose.
-    #[serde(default)]
     pub early_blocks: u32,
 }
 
@@ -549,7 +539,6 @@ pub struct AlertStatus {
     /// Why the last alert from this machine could not be sent. Null if it was sent.
     pub error: Option<String>,
     /// Whether one of the contacts is known to a reader that was removed, or to other holders' boards.
-    #[serde(default)]
     pub is_exposed: bool,
 }
 

@@ -47,7 +47,6 @@ use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::message::preferences::OwnerWishes;
 use crate::types::network::{Network, Source};
-use crate::types::version::FIRST_WATCHED_BY_READERS;
 use crate::types::watch::{Entrusted, Notice, Occasion, Sending, SendingReport, Told, WatchCall};
 use exposure::Exposure;
 use readers::ReaderWatchers;
@@ -539,12 +538,12 @@ impl Watchers {
     /// Notes whether a watched member that has connected is watched by readers alone.
     fn note_self_reliance(&mut self, peer: &Peer) {
         let Some((member, readers)) = peer.key.zip(self.readers.as_ref()) else { return };
-        let is_self_reliant = peer.version >= Some(FIRST_WATCHED_BY_READERS)
-            && self.request_of(&member).is_some_and(|it| readers.are_all_readers(&it.watchers));
-        match is_self_reliant {
-            true => self.self_reliant.insert(member),
-            false => self.self_reliant.remove(&member),
-        };
+        let request = self.request_of(&member);
+        if request.is_some_and(|request| readers.are_all_readers(&request.watchers)) {
+            self.self_reliant.insert(member);
+        } else {
+            self.self_reliant.remove(&member);
+        }
     }
 
     /// After a seal: forgets former members. Returns those that we have watched as a coin's reader.
@@ -593,9 +592,9 @@ impl Watchers {
 
     /// A visit has begun. A board renews its request if that is due, and a reader says what the
     /// board's owner has been told last.
-    pub(crate) fn greet_visit(&mut self, ctx: &mut EventContext, peer: &Peer, presence: &Presence) {
+    pub(crate) fn greet_visit(&mut self, ctx: &mut EventContext, peer: &Peer) {
         if peer.dialled {
-            self.renew_request(ctx, peer, presence);
+            self.renew_request(ctx, peer);
         } else {
             self.note_self_reliance(peer);
             self.repeat_statements(ctx, peer);

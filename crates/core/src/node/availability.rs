@@ -182,7 +182,7 @@ impl Availability {
 
         let is_of_interest = self.watchers.is_reader(&key) || self.watchers.has_open_alarm(&key);
         self.presence.on_visit(ctx, &key, is_of_interest);
-        self.watchers.greet_visit(ctx, peer, &self.presence);
+        self.watchers.greet_visit(ctx, peer);
     }
 
     /// Handles a peer's message about who is present. Messages from non-members are ignored.

@@ -63,7 +63,6 @@ pub struct HolderStatus {
     pub warnings: Vec<Warning>,
     /// Why the node earns nothing for its owner at present, in a few words. Null if it earns, or if
     /// that is not known. This is no part of its health, by which the updater judges a new version.
-    #[serde(default)]
     pub why_no_earnings: Option<String>,
     pub turn: Turn,
     pub ledger: LedgerFreshness,

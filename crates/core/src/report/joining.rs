@@ -78,7 +78,7 @@ pub(crate) fn check(facts: &Facts) -> Option<Reason> {
 fn admission_unknown_text(status: &Status) -> String {
     let why = match status.peers.dialled + status.peers.accepted {
         0 => "no member is connected",
-        _ => "no member has answered, and those of version 0.2.0 never do",
+        _ => "no member has answered",
     };
     format!(
         "it is unknown whether the members will admit this node: {why}; `hypernode members` on one of their nodes shows it"

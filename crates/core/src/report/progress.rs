@@ -223,9 +223,7 @@ fn check_seal_progress(facts: &Facts) -> Option<Reason> {
 
 /// Why a late seal has too few votes: voters are away, or they run and their votes do not come.
 fn explain_lack_of_votes(open: &OpenSeal, facts: &Facts) -> Reason {
-    let OpenSeal { voted_percent, needed_percent, .. } = *open;
-    // A node of release 0.7.0 reports 0.
-    let present_percent = open.present_percent.max(voted_percent);
+    let OpenSeal { voted_percent, present_percent, needed_percent, .. } = *open;
     let blocks = describe_blocks(facts);
 
     if present_percent < needed_percent {

@@ -3,9 +3,7 @@
 /// The version of this program.
 pub const OWN: u32 = pack_version(env!("CARGO_PKG_VERSION"));
 /// The oldest version with which a node connects (§11).
-pub const OLDEST_PEER: u32 = pack_version("0.7.0");
-/// The first version whose contact goes only to a coin's readers, and that confirms it as one (§15).
-pub(crate) const FIRST_WATCHED_BY_READERS: u32 = pack_version("0.8.0");
+pub const OLDEST_PEER: u32 = pack_version("0.8.0");
 /// The first version whose readers send the alerts that a board delegates to them (§15).
 pub(crate) const FIRST_WITH_DELEGATION: u32 = pack_version("0.9.0");
 

@@ -1,6 +1,6 @@
 //! Reads the text files that an owner has stored, such as keys and the configuration.
 //!
-//! Release 0.7.0 takes more than [`hypernode_http::text::decode`] does, and a board that updates by
+//! Release 0.8.0 takes more than [`hypernode_http::text::decode`] does, and a board that updates by
 //! itself must still start. So such files are converted here, each time that they are read. They
 //! are not rewritten, since they may belong to root, or lie on a disk that is read-only.
 

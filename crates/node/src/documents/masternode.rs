@@ -99,11 +99,9 @@ pub struct PeriodShare {
     pub missed_slots: u64,
     /// The listed turns since `from` that were lost or missed. Unlike `missed_slots`, this includes
     /// rounds that have no block or no seal.
-    #[serde(default)]
     pub failed_turns: u64,
     /// The reward addresses that get these shares. There are several if the node has registered
     /// again.
-    #[serde(default)]
     pub paid_to: Vec<String>,
     pub message: String,
 }

@@ -90,11 +90,8 @@ pub struct MemberDocument {
     /// Null if the member has no cold key, or if this node is still fetching old records.
     pub cold_key: Option<ColdKeyDocument>,
     /// Whether the owner gets alerts about this member. Among friends, that is so for all.
-    // 0.7.0 leaves this and `shown_as` out for a member that is leaving.
-    #[serde(default)]
     pub followed: bool,
     /// What screens call it: its name, also one that it had as a founder, or the start of its address.
-    #[serde(default)]
     pub shown_as: String,
     /// What the member has registered on the ledger. Null among friends, for founders, and where
     /// this node knows only a hash of the coin's address.

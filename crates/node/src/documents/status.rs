@@ -22,22 +22,18 @@ pub struct StatusDocument {
     #[serde(flatten)]
     pub verdict: Verdict,
     /// The software version of the node that answers.
-    #[serde(default)]
     pub version: String,
     /// The name that this node has as a founder of a coin's network. Unlike `name`, it stays when the
     /// node registers.
-    #[serde(default)]
     pub founder_name: Option<Name>,
     /// How many connections were refused since the process started, by the code of the reason.
     pub refused_connections: BTreeMap<String, u64>,
     /// The process's limit of open file descriptors; null for no limit.
     pub open_files_max: Option<u64>,
     /// The bytes that the process has written to disk; null if the kernel does not count them.
-    #[serde(default)]
     pub bytes_written: Option<u64>,
     /// The age of the process. Unlike `uptime_ms`, it does not restart when the database is
     /// reopened.
-    #[serde(default)]
     pub process_ms: u64,
     /// The core's status, whose keys are absent while the storage has failed.
     #[serde(flatten)]
@@ -48,12 +44,9 @@ pub struct StatusDocument {
     pub switch: Option<SwitchStatus>,
     #[serde(default, deserialize_with = "if_understood")]
     pub spaces: Vec<SpaceDocument>,
-    #[serde(default)]
     pub tasks: Vec<TaskReport>,
-    #[serde(default)]
     pub away: Vec<AwayDocument>,
     /// The notices and polls of a coin's maintainers that have not ended.
-    #[serde(default)]
     pub notices: Vec<NoticeText>,
     /// What became of the node's turns. Null if the node cannot read that.
     #[serde(default, deserialize_with = "if_understood")]

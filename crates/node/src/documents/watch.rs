@@ -52,7 +52,6 @@ pub struct KnownCauses {
     /// These have said that they start over.
     pub started_over: Vec<String>,
     /// These run a release that is too old, so this node refuses them.
-    #[serde(default)]
     pub outdated: Vec<String>,
 }
 
@@ -65,7 +64,6 @@ pub struct OwnerDocument {
     pub contacts: Vec<Contact>,
     pub time_zone: Option<String>,
     /// What the owner calls the board, if not by `member`.
-    #[serde(default)]
     pub board_name: Option<String>,
     /// When a watcher has last written that the member is away.
     pub alarmed_at: Option<Timestamp>,

@@ -12,7 +12,7 @@ const JOINERS: [char; 2] = ['\u{200c}', '\u{200d}'];
 pub(crate) fn parse_board_name(text: &str) -> Result<String, String> {
     let name = Vec::from_iter(text.split_whitespace()).join(" ");
 
-    // Nodes of 0.7.0 take "ü" only as one character, and not as "u" and two dots. But composing also
+    // "ü" becomes one character, however the keyboard has sent it. But composing also
     // splits some letters, so a name that needs no marks stays as it is.
     let composed = ComposingNormalizerBorrowed::new_nfc().normalize(&name).into_owned();
     let as_typed = Some(name).filter(|it| it.chars().all(stands_alone));

@@ -292,7 +292,7 @@ mod tests {
 
     #[test]
     fn halted_holder_is_not_called_active() {
-        let answers = include_str!("../../../../tests/released/0.7.0/public/answers.jsonl");
+        let answers = include_str!("../../../../tests/released/0.8.0/public/answers.jsonl");
         let line = answers.lines().find(|it| it.contains("? status --config node\"")).unwrap();
         let line: serde_json::Value = serde_json::from_str(line).unwrap();
         let mut answer: StatusDocument =

@@ -17,7 +17,6 @@ use crate::types::key::PublicKey;
 use crate::types::message::preferences::OwnerWishes;
 use crate::types::name::title;
 use crate::types::network::Network;
-use crate::types::version::FIRST_WATCHED_BY_READERS;
 use crate::types::watch::{Entrusted, Occasion, Sending, Told, WATCHERS_MAX, WatchMessage};
 
 /// For how long we dial a member that has to hear from us. Its port may be closed.
@@ -263,22 +262,10 @@ impl Watchers {
     }
 
     /// Sends our request to a reader that we visit, if that is due.
-    pub(super) fn renew_request(
-        &mut self,
-        ctx: &mut EventContext,
-        peer: &Peer,
-        presence: &Presence,
-    ) {
+    pub(super) fn renew_request(&mut self, ctx: &mut EventContext, peer: &Peer) {
         let (Some(key), Some(readers)) = (peer.key, &self.readers) else { return };
-        if !readers.needs_request(&key, self.own_request(), ctx.now.mono) {
-            return;
-        }
-        self.send_request(ctx, peer);
-
-        // A reader of release 0.7.0 does not answer a visitor, so we go by its life sign.
-        if let Some(readers) = self.readers.as_mut().filter(|_| is_old(peer)) {
-            let assumed = Sending { mail: false, pages: true, has_failed: false };
-            readers.on_answer(&key, presence.can_tell(&key).then_some(assumed), ctx.now.mono);
+        if readers.needs_request(&key, self.own_request(), ctx.now.mono) {
+            self.send_request(ctx, peer);
         }
     }
 
@@ -321,7 +308,7 @@ impl Watchers {
         sending: Sending,
     ) {
         match self.readers.as_mut().filter(|it| it.is_reader(&member)) {
-            Some(readers) => readers.on_answer(&member, Some(sending), now),
+            Some(readers) => readers.on_answer(&member, sending, now),
             None => drop(self.member_alert_channels.insert(member, sending)),
         }
     }
@@ -388,9 +375,4 @@ impl Watchers {
             is_exposed: has_only_readers && contacts.any(|it| self.exposure.contains(it)),
         }
     }
-}
-
-/// Whether a peer runs a release in which any member can be the watcher of a coin's board.
-fn is_old(peer: &Peer) -> bool {
-    peer.version < Some(FIRST_WATCHED_BY_READERS)
 }

@@ -8,15 +8,16 @@
 //! visit once in a round, and the reader confirms it by saying what it can send. A change causes a
 //! visit at once.
 //!
-//! Release 0.7.0 has chosen any members. These *inherited* watchers stay until two readers have
-//! confirmed, so that the owner is never without alerts. They learn no new contact.
+//! A database may still name any members, whom release 0.7.0 has chosen. These *inherited* watchers
+//! stay until two readers have confirmed, so that the owner is never without alerts. They learn no new
+//! contact.
 
 use super::choice::rank;
 use crate::homes::presence::Presence;
 use crate::types::clock::Monotonic;
 use crate::types::contact::Contact;
 use crate::types::key::PublicKey;
-use crate::types::version::{FIRST_WATCHED_BY_READERS, FIRST_WITH_DELEGATION};
+use crate::types::version::FIRST_WITH_DELEGATION;
 use crate::types::watch::{Entrusted, Sending, WATCHERS_MAX};
 
 /// How many readers must have confirmed before the inherited watchers go.
@@ -151,7 +152,7 @@ impl ReaderWatchers {
 
     /// Whether all these watchers wait for us to end an alarm about us.
     pub(super) fn leave_all_clear_to_us(&self, watchers: &[PublicKey]) -> bool {
-        watchers.iter().all(|key| self.find(key).is_some_and(|reader| !reader.is_old()))
+        watchers.iter().all(|key| self.is_reader(key))
     }
 
     /// Whether a member may be given this contact: it is a reader, or has got the contact before.
@@ -281,15 +282,14 @@ impl ReaderWatchers {
         }
     }
 
-    /// A reader has said what it can send. `None` ends the visit to one that does not say.
-    pub(super) fn on_answer(&mut self, key: &PublicKey, answer: Option<Sending>, now: Monotonic) {
+    /// A reader has said what it can send.
+    pub(super) fn on_answer(&mut self, key: &PublicKey, answer: Sending, now: Monotonic) {
         let Some(reader) = self.find_mut(key).filter(|it| it.request != Handover::Unsent) else {
             return;
         };
         reader.request = Handover::Confirmed;
-        if answer.is_some() {
-            (reader.answer, reader.answered_at) = (answer, now);
-        }
+        reader.answer = Some(answer);
+        reader.answered_at = now;
     }
 
     fn find(&self, key: &PublicKey) -> Option<&Reader> {
@@ -311,10 +311,5 @@ impl Reader {
             visit_until: Monotonic(0),
             version: None,
         }
-    }
-
-    /// Whether the reader runs release 0.7.0, and so does not leave all-clears to boards.
-    fn is_old(&self) -> bool {
-        self.version.is_some_and(|version| version < FIRST_WATCHED_BY_READERS)
     }
 }

@@ -54,7 +54,6 @@ pub struct QuorumMargin {
     pub heard_voters: Option<u64>,
     /// How many more members of weight 1 must run before newcomers get a vote, or those who have
     /// left lose theirs. Null if nobody waits for that.
-    #[serde(default)]
     pub missing_weight: Option<u64>,
     pub message: String,
 }

@@ -271,7 +271,7 @@ fn counted_rounds_survive_a_power_cut() {
 #[test]
 fn earnings_are_read_from_the_recorded_status_of_a_released_node() {
     let file =
-        concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released/0.7.0/public/answers.jsonl");
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released/0.8.0/public/answers.jsonl");
     let answers = std::fs::read_to_string(file).unwrap();
     let answers = answers.lines().map(|it| serde_json::from_str::<Value>(it).unwrap());
     let mut statuses = answers.map(|it| it["answer"][0].clone());
