@@ -347,7 +347,7 @@ impl Source {
         }
         let miner = self.addresses[self.rng.index(ADDRESSES as usize)].clone();
         add(connection, signed, [miner.clone(), miner], ["0", "0", "9.7"], ["0", "nonce"])?;
-        let mirrors = if height % MIRRORED == 0 { 2 } else { 0 };
+        let mirrors = if height.is_multiple_of(MIRRORED) { 2 } else { 0 };
         for sender in ["Development Reward", "Hypernode Payouts"].into_iter().take(mirrors) {
             let addresses = [sender.to_owned(), other.clone()];
             add(connection, -signed, addresses, ["8", "0", "0"], ["0", "0"])?;

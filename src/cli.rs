@@ -207,13 +207,12 @@ fn expand_home(mut arguments: Vec<String>) -> Vec<String> {
 
     let names_node = |word: &str| word.starts_with("--config") || word.starts_with("--api");
     for at in 0..arguments.len() {
-        if !is_text
+        if (!is_text
             || names_node(&arguments[at])
-            || at > 0 && matches!(&*arguments[at - 1], "--config" | "--api")
+            || at > 0 && matches!(&*arguments[at - 1], "--config" | "--api"))
+            && let Some(word) = home::expand_argument(&arguments[at])
         {
-            if let Some(word) = home::expand_argument(&arguments[at]) {
-                arguments[at] = word;
-            }
+            arguments[at] = word;
         }
     }
     arguments

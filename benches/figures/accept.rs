@@ -25,7 +25,7 @@ pub fn figures() {
     // Take the median over batches, so that a disturbed batch does not count.
     let (mut accepted, mut checked, mut bare) = (Vec::new(), Vec::new(), Vec::new());
     let again = Sample::new(&[1; SENDERS]);
-    for batch in messages.chunks_exact(IDS_MAX) {
+    for batch in messages.as_chunks::<IDS_MAX>().0 {
         let frame = Message::Messages(batch.to_vec()).to_frame();
         accepted.push(timed(|| {
             for tx in read(&frame) {

@@ -153,7 +153,7 @@ impl Peer {
         let is_first = self.ping_due == Timestamp(0);
         self.ping_due = Timestamp((turn + 1) * interval_ms - gossip::PING_LEAD_MS);
 
-        if is_first || (turn % 2 == 0) == (self.key < coin.keys[NODE].public()) {
+        if is_first || turn.is_multiple_of(2) == (self.key < coin.keys[NODE].public()) {
             self.link.send(&Message::Ping { nonce: self.rng.next_u64() });
         }
     }

@@ -68,8 +68,8 @@ fn format_count(count: u64) -> String {
 /// Uses the largest unit in which the size is a whole or a half number, so nothing is rounded.
 fn format_size(bytes: u64) -> String {
     for (unit, name) in [(1 << 20, "MiB"), (1 << 10, "KiB")] {
-        if bytes >= unit && bytes % (unit / 2) == 0 {
-            let half = if bytes % unit == 0 { "" } else { ".5" };
+        if bytes >= unit && bytes.is_multiple_of(unit / 2) {
+            let half = if bytes.is_multiple_of(unit) { "" } else { ".5" };
             return format!("{}{half} {name}", format_count(bytes / unit));
         }
     }
@@ -78,7 +78,8 @@ fn format_size(bytes: u64) -> String {
 
 fn format_duration(seconds: u64) -> String {
     let units = [(86_400, "days"), (3_600, "hours"), (60, "minutes")];
-    let whole = units.into_iter().find(|(unit, _)| seconds > *unit && seconds % unit == 0);
+    let whole =
+        units.into_iter().find(|(unit, _)| seconds > *unit && seconds.is_multiple_of(*unit));
     let (unit, name) = whole.unwrap_or((1, "seconds"));
     format!("{} {name}", format_count(seconds / unit))
 }

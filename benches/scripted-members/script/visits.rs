@@ -46,8 +46,8 @@ impl Script {
         self.dial_reader(member);
         let count = self.seen.visits_begun;
         let visitor = self.visitors.last_mut().expect("it was just added");
-        visitor.fetches_registry = count % gossip::VISITS_PER_REGISTRY == 0;
-        visitor.has_request = count % gossip::VISITS_PER_RENEWAL == 0;
+        visitor.fetches_registry = count.is_multiple_of(gossip::VISITS_PER_REGISTRY);
+        visitor.has_request = count.is_multiple_of(gossip::VISITS_PER_RENEWAL);
     }
 
     /// Lets the boards hand over their contacts, as soon as the reader knows that they are members.

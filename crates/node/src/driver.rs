@@ -703,10 +703,10 @@ impl Driver {
         tcp.send(&tcp.peers(), &Message::Bye(ByeReason::Stopping));
         tcp.finish().await;
 
-        if let Some(engine) = Rc::into_inner(engine) {
-            if let Err(error) = engine.into_inner().close() {
-                log::warn!("not closed in order: {error}");
-            }
+        if let Some(engine) = Rc::into_inner(engine)
+            && let Err(error) = engine.into_inner().close()
+        {
+            log::warn!("not closed in order: {error}");
         }
     }
 }

@@ -149,10 +149,10 @@ impl WatchService {
             };
 
             let (facts, side_messages) = result?;
-            if let Some(courier) = &mut self.courier {
-                if !facts.home_ips.is_empty() {
-                    courier.sender.home_ips.clone_from(&facts.home_ips);
-                }
+            if let Some(courier) = &mut self.courier
+                && !facts.home_ips.is_empty()
+            {
+                courier.sender.home_ips.clone_from(&facts.home_ips);
             }
             let messages = self.dispatcher.handle_findings(self.uptime(), &facts);
             self.start_sending();

@@ -216,10 +216,10 @@ impl Byzantine {
             }
             return;
         }
-        if let Message::NewBlock { header, .. } = &*message {
-            if header.header.forger == self.key.public() {
-                return self.tamper_with_block(peers, &message, header, view, out);
-            }
+        if let Message::NewBlock { header, .. } = &*message
+            && header.header.forger == self.key.public()
+        {
+            return self.tamper_with_block(peers, &message, header, view, out);
         }
         if let Message::Tip(tip) = &*message {
             if self.is_hidden(&tip.point.hash) {

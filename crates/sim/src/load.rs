@@ -100,7 +100,7 @@ pub(crate) fn schedule_workload(
             if rng.one_in(2) {
                 let at = world.round_start_time(round) + rng.below(clock.round_ms());
                 // Twelve records exceed the host's quota for a round.
-                let count = if draw % 8 == 0 { 12 } else { 1 };
+                let count = if draw.is_multiple_of(8) { 12 } else { 1 };
                 world.schedule_task(at, Task::Write { host, round: Round(round), count });
             }
         }

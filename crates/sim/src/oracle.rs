@@ -199,7 +199,7 @@ impl Oracle {
                 let draw = if round == header.round { &draw } else { &previous_round_draw };
                 draw.as_ref().map_or(1, |draw| draw.beat_rounds)
             };
-            let is_in_beat_round = header.round.0 % beat_rounds(header.round) == 0;
+            let is_in_beat_round = header.round.0.is_multiple_of(beat_rounds(header.round));
             let due = |(round, key, commitment)| {
                 Some((beats::reveal_round(round, beat_rounds(round))?, key, commitment))
             };

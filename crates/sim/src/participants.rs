@@ -62,7 +62,7 @@ impl NetworkKind {
 
     /// A coin for an even number and friends for an odd one, so that a test can split its cases.
     pub fn alternating(number: u64) -> NetworkKind {
-        if number % 2 == 0 { NetworkKind::Coin } else { NetworkKind::Friends }
+        if number.is_multiple_of(2) { NetworkKind::Coin } else { NetworkKind::Friends }
     }
 
     /// Whether a drawn network keeps the older rules. Stored networks go on, so a few do.

@@ -217,7 +217,7 @@ impl BusyNetwork {
         let mut story = String::new();
         while !clients.advance(&mut self.world) && self.world.now < repaired + PATIENCE_MS {
             let waited_ms = self.world.now - repaired;
-            if waited_ms % 2_000 == 0 && waited_ms <= RECOVERY_MS_MAX {
+            if waited_ms.is_multiple_of(2_000) && waited_ms <= RECOVERY_MS_MAX {
                 for host in 0..self.world.hosts.len() {
                     let (progress, state) = (clients.progress(host), self.describe(host));
                     story +=

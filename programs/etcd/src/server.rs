@@ -236,10 +236,11 @@ async fn respond(
         return answer.await.unwrap_or_else(|refusal| plain::error_response(&refusal));
     }
     // A store that is at its limits is alive, and a supervisor must not restart it for that.
-    if head.method != Method::POST && (admitted.is_ok() || head.uri.path().starts_with("/livez")) {
-        if let Some(response) = tasks.service.answer_get(&head.uri).await {
-            return response;
-        }
+    if head.method != Method::POST
+        && (admitted.is_ok() || head.uri.path().starts_with("/livez"))
+        && let Some(response) = tasks.service.answer_get(&head.uri).await
+    {
+        return response;
     }
     start_call(head, body, ends, admitted, tasks).await
 }

@@ -207,22 +207,21 @@ fn send(
     }
 
     let has_new_times = request.cron.is_some() || request.maintenance.is_some();
-    if has_new_times && request.time_zone.is_none() {
-        if let Some(zone) = &monitor.definition.timing.time_zone {
-            print_stderr(format_args!("its times are in {zone}; --time-zone sets another zone"));
-        }
+    if has_new_times
+        && request.time_zone.is_none()
+        && let Some(zone) = &monitor.definition.timing.time_zone
+    {
+        print_stderr(format_args!("its times are in {zone}; --time-zone sets another zone"));
     }
 
     if had_headers && !has_headers(&monitor) {
         print_stderr("its headers are dropped, since they were for another target");
     }
 
-    if is_added {
-        if let Ok(all) = api.fetch_json(BRIEF_LIST_PATH) {
-            // A job is added without a wait, so the node may still be starting its prober.
-            let expects_prober = !monitor.definition.is_job();
-            warn_of_missing_setup(&all, expects_prober);
-        }
+    if is_added && let Ok(all) = api.fetch_json(BRIEF_LIST_PATH) {
+        // A job is added without a wait, so the node may still be starting its prober.
+        let expects_prober = !monitor.definition.is_job();
+        warn_of_missing_setup(&all, expects_prober);
     }
     Ok(())
 }

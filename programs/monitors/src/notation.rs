@@ -66,7 +66,7 @@ pub(crate) fn longest_period(seconds: u32) -> u32 {
         [0, 31, 62, 92, 123, 153, 184, 215, 245, 276, 306, 337, 366];
     match DAYS_IN_MONTHS_MAX.get((seconds / MEAN_MONTH) as usize) {
         _ if seconds == MEAN_YEAR => 366 * DAY,
-        Some(days) if seconds % MEAN_MONTH == 0 => days * DAY,
+        Some(days) if seconds.is_multiple_of(MEAN_MONTH) => days * DAY,
         _ => seconds,
     }
 }
@@ -74,7 +74,8 @@ pub(crate) fn longest_period(seconds: u32) -> u32 {
 /// Formats a time in the largest unit in which it is exact.
 pub(crate) fn format_seconds(seconds: u32) -> String {
     let mut units = [(DAY, 'd'), (3600, 'h'), (60, 'm')].into_iter();
-    let (length, unit) = units.find(|it| seconds > 0 && seconds % it.0 == 0).unwrap_or((1, 's'));
+    let (length, unit) =
+        units.find(|it| seconds > 0 && seconds.is_multiple_of(it.0)).unwrap_or((1, 's'));
     format!("{}{unit}", seconds / length)
 }
 

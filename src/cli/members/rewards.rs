@@ -489,13 +489,11 @@ fn print_text(
     let table = render_table(&answer.rewards, coin_addresses.as_ref(), out, is_percent);
     out.line(format_args!("{what} for {period} ({counted} with blocks)\n\n{table}"))?;
 
-    if is_percent {
-        if let Some(address) = &own_address {
-            let own = describe_own_share(&answer.rewards, address, coin_addresses.as_ref());
-            out.line(format_args!("\n{own}"))?;
-            if let Some(holder) = &holder {
-                print_payouts(holder, out)?;
-            }
+    if is_percent && let Some(address) = &own_address {
+        let own = describe_own_share(&answer.rewards, address, coin_addresses.as_ref());
+        out.line(format_args!("\n{own}"))?;
+        if let Some(holder) = &holder {
+            print_payouts(holder, out)?;
         }
     }
 

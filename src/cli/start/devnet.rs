@@ -136,7 +136,7 @@ impl Devnet {
 
         let slot_ms = self.slot.map_or(2_000, |slot| slot.as_millis());
         let slot_seconds = u64::try_from(slot_ms / 1000).unwrap_or(u64::MAX);
-        if slot_ms % 1000 != 0 || !(1..=SLOT_SECONDS_MAX).contains(&slot_seconds) {
+        if !slot_ms.is_multiple_of(1000) || !(1..=SLOT_SECONDS_MAX).contains(&slot_seconds) {
             return Err(Failure::usage("--slot: expected whole seconds, from 1s to 24h"));
         }
 

@@ -202,11 +202,10 @@ proptest! {
     fn network_round_trips_through_its_file(weights in vec(1_u8..4, 0..9), damage in arbitrary::damage()) {
         let network = Sample::new(&weights).network;
         prop_assert_eq!(Network::parse(&network.to_toml()), Ok(Network::clone(&network)));
-        if let Ok(text) = String::from_utf8(damage.apply(network_text(&weights, &[]).as_bytes())) {
-            if let Ok(other) = Network::parse(&text) {
+        if let Ok(text) = String::from_utf8(damage.apply(network_text(&weights, &[]).as_bytes()))
+            && let Ok(other) = Network::parse(&text) {
                 prop_assert_eq!(Network::parse(&other.to_toml()), Ok(other));
             }
-        }
     }
 }
 

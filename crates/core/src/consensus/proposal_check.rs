@@ -151,7 +151,7 @@ impl SealCandidate {
     /// with the present registry, so that no ledger can hold up the sealing. The renewed registry
     /// is proposed again for the next seal.
     pub(crate) fn checkpoint_for_view(&self, view: u32) -> Checkpoint {
-        self.with_new_registry.filter(|_| view % 2 == 0).unwrap_or(self.present)
+        self.with_new_registry.filter(|_| view.is_multiple_of(2)).unwrap_or(self.present)
     }
 }
 
@@ -165,10 +165,11 @@ impl ProposalCheck {
         cache_key: &VerdictCacheKey,
         inputs: ProposalCheckInputs,
     ) -> Option<SealCandidate> {
-        if let Some((cached_for, candidate)) = &self.candidate {
-            if cached_for == cache_key && !self.is_computing_state {
-                return *candidate;
-            }
+        if let Some((cached_for, candidate)) = &self.candidate
+            && cached_for == cache_key
+            && !self.is_computing_state
+        {
+            return *candidate;
         }
 
         self.is_computing_state = false;

@@ -95,10 +95,11 @@ impl SealTiming {
         let chain = inputs.chain;
         let seal = chain.seals().adopted();
         let ended = self.last_instance.take().filter(|(index, _)| *index == seal.index);
-        if let Some((_, started)) = ended {
-            if seal.is_quick() && chain.is_proposers_block(&seal.point(), db) {
-                self.last_block_started_at = Some(started);
-            }
+        if let Some((_, started)) = ended
+            && seal.is_quick()
+            && chain.is_proposers_block(&seal.point(), db)
+        {
+            self.last_block_started_at = Some(started);
         }
         let pace_ms = chain.sealed().state.min_block_interval_ms().unwrap_or(0);
         let paced = self.last_block_started_at.map(|it| it.plus(pace_ms));

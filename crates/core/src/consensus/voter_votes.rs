@@ -160,10 +160,10 @@ impl VoterVotes {
             visit(view, kept.0, &kept.1);
             previous = Some((view, kept.0));
         }
-        if let Some((view, value, signature)) = self.last_commit {
-            if previous != Some((view, Step::Commit)) {
-                visit(view, Step::Commit, &(Some(value), signature));
-            }
+        if let Some((view, value, signature)) = self.last_commit
+            && previous != Some((view, Step::Commit))
+        {
+            visit(view, Step::Commit, &(Some(value), signature));
         }
     }
 

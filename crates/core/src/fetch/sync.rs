@@ -347,12 +347,12 @@ impl Sync {
     fn expire_late_requests(&mut self, now: Monotonic, peers: &mut Peers) {
         let answer_ms = self.answer_timeout_ms;
         let late = |sent: Monotonic| now.since(sent) >= answer_ms;
-        if self.headers_deadline().is_some_and(|at| now >= at) {
-            if let Some(request) = self.headers.take() {
-                peers.failed(request.peer);
-                self.abandon_headers(request.peer, now);
-                self.backoff.back_off(request.peer, now, answer_ms);
-            }
+        if self.headers_deadline().is_some_and(|at| now >= at)
+            && let Some(request) = self.headers.take()
+        {
+            peers.failed(request.peer);
+            self.abandon_headers(request.peer, now);
+            self.backoff.back_off(request.peer, now, answer_ms);
         }
 
         let late: Vec<PeerId> = self
@@ -391,11 +391,12 @@ impl Sync {
         // reported as a start.
         if !behind && std::mem::take(&mut self.has_reported_start) {
             ctx.out.note(Note::SyncFinished);
-        } else if behind && !self.has_reported_start {
-            if let Some(missing) = inputs.chain.best_incomplete() {
-                ctx.out.note(Note::SyncStarted { target: missing.point.height.0 });
-                self.has_reported_start = true;
-            }
+        } else if behind
+            && !self.has_reported_start
+            && let Some(missing) = inputs.chain.best_incomplete()
+        {
+            ctx.out.note(Note::SyncStarted { target: missing.point.height.0 });
+            self.has_reported_start = true;
         }
 
         if behind {

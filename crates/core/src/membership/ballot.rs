@@ -183,10 +183,10 @@ impl BallotKeeper {
             return;
         }
         for vote in &mut votes {
-            if let Decision::Drop { member } | Decision::Admit { member, .. } = &mut vote.decision {
-                if member == former {
-                    (*member, vote.is_counted) = (present, false);
-                }
+            if let Decision::Drop { member } | Decision::Admit { member, .. } = &mut vote.decision
+                && member == former
+            {
+                (*member, vote.is_counted) = (present, false);
             }
         }
         self.store(ctx, votes, None);
@@ -220,12 +220,13 @@ impl BallotKeeper {
         votes.retain(|it| {
             !matches!(it.decision, Decision::Set(Setting { parameter: SWITCH_PARAMETER_ID, .. }))
         });
-        if self.ballot.is_none() && !state.rule_set().has_rules_2() {
-            if let Some(at) = votes.iter().position(is_for_rules_2) {
-                let is_for = true;
-                self.upgrade.vote(&mut ctx.db, state, is_for, votes.remove(at).since, network);
-                self.store(ctx, votes.clone(), None);
-            }
+        if self.ballot.is_none()
+            && !state.rule_set().has_rules_2()
+            && let Some(at) = votes.iter().position(is_for_rules_2)
+        {
+            let is_for = true;
+            self.upgrade.vote(&mut ctx.db, state, is_for, votes.remove(at).since, network);
+            self.store(ctx, votes.clone(), None);
         }
 
         if !state.may_send(&network.address_of(&self.own), network) {

@@ -375,10 +375,10 @@ impl Connections {
     ) {
         // A node that is catching up takes some members for strangers. So we store the address at
         // which any peer sees us, and use it once that peer turns out to be a member.
-        if let AddressMessage::Summary { yours, .. } = message {
-            if let Some(peer) = replica.peers.peer_mut(from) {
-                peer.sees_us_at = Some(*yours);
-            }
+        if let AddressMessage::Summary { yours, .. } = message
+            && let Some(peer) = replica.peers.peer_mut(from)
+        {
+            peer.sees_us_at = Some(*yours);
         }
 
         if !replica.is_masternode_peer(from) {

@@ -466,7 +466,7 @@ impl Fixture {
             }
             16 => Message::Find { request, locator: points },
             17 => Message::Intersect { request, point: self.point() },
-            18 if request % 2 == 0 => Message::WantAncestors { request, of: self.point() },
+            18 if request.is_multiple_of(2) => Message::WantAncestors { request, of: self.point() },
             18 => Message::WantHeaders { request, above: self.point() },
             19 | 20 => {
                 let headers = stretch.into_iter().map(|block| block.header).collect();

@@ -284,10 +284,10 @@ impl Node {
     /// Answers a request whose turn has come.
     pub(super) fn serve(&mut self, ctx: &mut EventContext, to: PeerId, request: &Message) {
         let replica = &mut self.replica;
-        if let Some(refusal) = access_denied_answer(request) {
-            if !self.members.may_read(replica, to) {
-                return ctx.out.send(to, refusal);
-            }
+        if let Some(refusal) = access_denied_answer(request)
+            && !self.members.may_read(replica, to)
+        {
+            return ctx.out.send(to, refusal);
         }
 
         match request {

@@ -757,10 +757,10 @@ impl Signing {
         if replica.peers.get(from).is_none_or(|peer| peer.shows_invalid_quorums) {
             return;
         }
-        if self.find_own_prepare_vote(ctx, replica, quorum) == SignatureCheck::Forged {
-            if let Some(peer) = replica.peers.notes_mut(from) {
-                peer.shows_invalid_quorums = true;
-            }
+        if self.find_own_prepare_vote(ctx, replica, quorum) == SignatureCheck::Forged
+            && let Some(peer) = replica.peers.notes_mut(from)
+        {
+            peer.shows_invalid_quorums = true;
         }
     }
 

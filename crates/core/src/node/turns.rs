@@ -104,10 +104,10 @@ impl TurnLog {
                     if let Some(DutyRecord::Missed(_)) = record_at(&ctx.db, at) {
                         ctx.db.delete(Table::Duties, key);
                     }
-                } else if draw.is_beat {
-                    if let Some(record) = self.unrecorded_miss(replica, &ctx.db, at) {
-                        ctx.db.put(Table::Duties, key, &record);
-                    }
+                } else if draw.is_beat
+                    && let Some(record) = self.unrecorded_miss(replica, &ctx.db, at)
+                {
+                    ctx.db.put(Table::Duties, key, &record);
                 }
             }
         }

@@ -152,12 +152,13 @@ impl HolderStatus {
         // A reason not to send replaces the advice to send. But a registration that was rolled back
         // is usually mined again, so the advice for that case stays.
         let may_be_on_its_way = registration.cause.is_some() && !would_be_refused;
-        if registration.stage == Stage::NotSent && !may_be_on_its_way {
-            if let Some(advice) = before_sending {
-                let has_own_ledger = inputs.own_tip.is_some();
-                let note = if has_own_ledger && !would_be_refused { READER_NOTE } else { "" };
-                registration.next = Some(format!("{advice}{note}"));
-            }
+        if registration.stage == Stage::NotSent
+            && !may_be_on_its_way
+            && let Some(advice) = before_sending
+        {
+            let has_own_ledger = inputs.own_tip.is_some();
+            let note = if has_own_ledger && !would_be_refused { READER_NOTE } else { "" };
+            registration.next = Some(format!("{advice}{note}"));
         }
 
         // That the network is full replaces all advice about sending, and is added to any other.

@@ -292,10 +292,9 @@ impl Import {
         }
         if let Some(listed) =
             self.unconfirmed_checkpoint.take_if(|listed| listed.index <= seal.index)
+            && !seal.vouches_for(&listed)
         {
-            if !seal.vouches_for(&listed) {
-                return Err(ImportError::Listed(listed.index));
-            }
+            return Err(ImportError::Listed(listed.index));
         }
         let (last, is_proven) = &mut self.last_block;
         if last.height > seal.height || last.height == seal.height && last.hash != seal.block {

@@ -221,13 +221,12 @@ impl PruneStep<'_, '_> {
         let next = next.and_then(|(key, _)| Some(Round(u64::from_be_bytes(key.try_into().ok()?))));
         if next.is_some_and(|next| day(next) == day(seal.round)) {
             self.db.delete(Table::Figures, key.to_vec());
-        } else if self.db.get(Table::Figures, &key).is_some() {
-            if let Some((_, registry)) =
+        } else if self.db.get(Table::Figures, &key).is_some()
+            && let Some((_, registry)) =
                 pruned::seal_and_registry(self.db, self.network, seal.index)
-            {
-                pruned::put(self.db, RowKind::DailyRegistry, &key, &seal.registry);
-                pruned::store_registry(self.db, &seal.registry, &registry);
-            }
+        {
+            pruned::put(self.db, RowKind::DailyRegistry, &key, &seal.registry);
+            pruned::store_registry(self.db, &seal.registry, &registry);
         }
     }
 }

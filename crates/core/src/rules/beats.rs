@@ -62,7 +62,7 @@ impl Beats {
 
     /// Whether this round is a beat.
     pub fn has(self, round: Round) -> bool {
-        round.0 % self.interval_rounds == 0
+        round.0.is_multiple_of(self.interval_rounds)
     }
 
     /// The first beat at or after this round.

@@ -314,10 +314,10 @@ impl Rules<'_> {
     /// Checks the signatures in a message's evidence, if it has any. Call it before that of the
     /// message is checked: when the verifier remembers a message, it then remembers these, too.
     pub(crate) fn check_evidence_signatures(&self, message: &Tx) -> Result<(), Refusal> {
-        if let Body::Equivocation(evidence) = &message.body {
-            if !evidence.is_signed(self.network, self.verifier) {
-                return Err(Refusal::Evidence);
-            }
+        if let Body::Equivocation(evidence) = &message.body
+            && !evidence.is_signed(self.network, self.verifier)
+        {
+            return Err(Refusal::Evidence);
         }
         Ok(())
     }

@@ -124,9 +124,9 @@ impl PowAddress {
     pub fn parse(text: &str) -> Option<PowAddress> {
         let digits: &[u8; 56] = text.as_bytes().try_into().ok()?;
         let (mut bytes, mut all) = ([0; 28], 0);
-        for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
-            let (high, low) =
-                (HEX_DIGIT_VALUES[usize::from(pair[0])], HEX_DIGIT_VALUES[usize::from(pair[1])]);
+        for (byte, &[high, low]) in bytes.iter_mut().zip(digits.as_chunks::<2>().0) {
+            let high = HEX_DIGIT_VALUES[usize::from(high)];
+            let low = HEX_DIGIT_VALUES[usize::from(low)];
             all |= high | low;
             *byte = high << 4 | low;
         }

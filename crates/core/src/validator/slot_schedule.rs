@@ -229,10 +229,10 @@ impl SlotSchedule {
         }
 
         // Wake when the records that are still left to the proposers become our job.
-        if let Some(due_at) = records_due_at {
-            if due_at > now {
-                self.due = self.due.min(due_at);
-            }
+        if let Some(due_at) = records_due_at
+            && due_at > now
+        {
+            self.due = self.due.min(due_at);
         }
         self.tick_own_slot(ctx, inputs, signed, &OwnSlot::new(inputs, round, slot, has_record))
     }
@@ -260,10 +260,10 @@ impl SlotSchedule {
         own: &OwnSlot,
     ) -> Option<ForgedBlock> {
         let OwnSlot { round, slot, until, .. } = *own;
-        if let Some(pace_ms) = own.pace_ms {
-            if self.may_forge_again_in_slot(inputs.chain, (round, slot)) {
-                return self.forge_again_in_slot(ctx, inputs, signed, pace_ms, until);
-            }
+        if let Some(pace_ms) = own.pace_ms
+            && self.may_forge_again_in_slot(inputs.chain, (round, slot))
+        {
+            return self.forge_again_in_slot(ctx, inputs, signed, pace_ms, until);
         }
 
         // In a standstill nobody may forge, so nobody misses a turn.

@@ -206,14 +206,14 @@ fn read_in_file_order(
         next_read_order: Some(ReadOrder::Height { width: HEIGHTS_PER_QUERY_INITIAL }),
     };
 
-    if let Some(tip) = tip {
-        if block_ending_at(connection, tip.last_row)?.is_none_or(|found| found.id != tip.id) {
-            // The tip may come from a summary that was read by height, which gives other ids.
-            if can_read_by_height(connection)? && is_block_unchanged(connection, tip)? {
-                return read_by_height(connection, Some(tip), HEIGHTS_PER_QUERY_INITIAL, until);
-            }
-            return Ok(LedgerNews::Gone { id: tip.id }.into());
+    if let Some(tip) = tip
+        && block_ending_at(connection, tip.last_row)?.is_none_or(|found| found.id != tip.id)
+    {
+        // The tip may come from a summary that was read by height, which gives other ids.
+        if can_read_by_height(connection)? && is_block_unchanged(connection, tip)? {
+            return read_by_height(connection, Some(tip), HEIGHTS_PER_QUERY_INITIAL, until);
         }
+        return Ok(LedgerNews::Gone { id: tip.id }.into());
     }
 
     let mut statement = prepare_row_query(connection, "WHERE rowid > ?1 ORDER BY rowid")?;

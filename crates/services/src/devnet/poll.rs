@@ -111,7 +111,7 @@ fn poll_forever(
         let mut blocks = Vec::new();
         if let Some(status) = &status {
             let has_tip_moved = tip.replace(status.tip.point) != Some(status.tip.point);
-            if has_tip_moved || polls % POLLS_PER_BLOCK_FETCH == 0 {
+            if has_tip_moved || polls.is_multiple_of(POLLS_PER_BLOCK_FETCH) {
                 let path = format!("/v1/blocks/recent?count={BLOCKS_PER_REQUEST}");
                 blocks =
                     get(socket, &path).map_or(Vec::new(), |answer: RecentDocument| answer.blocks);

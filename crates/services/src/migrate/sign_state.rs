@@ -84,7 +84,8 @@ pub(crate) fn is_old(dir: &Path) -> bool {
 fn read_newest_page(dir: &Path) -> Option<(u32, OldContent)> {
     let mut bytes = Vec::new();
     File::open(dir.join(FILE)).ok()?.take(2 * PAGE_BYTES as u64).read_to_end(&mut bytes).ok()?;
-    bytes.chunks_exact(PAGE_BYTES).filter_map(decode).max_by_key(|(_, it)| it.head.sequence)
+    let (pages, _) = bytes.as_chunks::<PAGE_BYTES>();
+    pages.iter().filter_map(|page| decode(page)).max_by_key(|(_, content)| content.head.sequence)
 }
 
 fn decode(page: &[u8]) -> Option<(u32, OldContent)> {

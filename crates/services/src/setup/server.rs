@@ -151,10 +151,12 @@ impl<'a, R: Routes> Server<'a, R> {
         }
 
         // Visitors of a reader's public list get its page, which says that the node does not run.
-        if R::GUARDS_NODE && is_get && head.uri.path() == PUBLIC_LIST_PATH {
-            if let Some(file) = self.page.find(PUBLIC_LIST_PATH, &head.headers) {
-                return Ok(exchange::file_response(StatusCode::SERVICE_UNAVAILABLE, file));
-            }
+        if R::GUARDS_NODE
+            && is_get
+            && head.uri.path() == PUBLIC_LIST_PATH
+            && let Some(file) = self.page.find(PUBLIC_LIST_PATH, &head.headers)
+        {
+            return Ok(exchange::file_response(StatusCode::SERVICE_UNAVAILABLE, file));
         }
 
         match (head.uri.path(), head.method == Method::POST) {

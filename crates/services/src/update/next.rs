@@ -71,12 +71,12 @@ impl Next<'_> {
 pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
     let mut dead_end = None;
 
-    if let Some(trust) = facts.trust {
-        if let Some(moved) = trust.packaged.as_ref().and_then(|it| it.move_from(&trust.present)) {
-            match check_move(&moved, trust, facts.memory) {
-                Ok(()) => return Next::Follow(moved, None),
-                Err(why) => dead_end = Some(why),
-            }
+    if let Some(trust) = facts.trust
+        && let Some(moved) = trust.packaged.as_ref().and_then(|it| it.move_from(&trust.present))
+    {
+        match check_move(&moved, trust, facts.memory) {
+            Ok(()) => return Next::Follow(moved, None),
+            Err(why) => dead_end = Some(why),
         }
     }
 

@@ -156,7 +156,7 @@ impl Coalition {
         }
         *done = attack.number;
         let (with, without): (Vec<PeerId>, Vec<PeerId>) =
-            peers.iter().partition(|peer| view.net.remote_host(**peer) % 2 == 0);
+            peers.iter().partition(|peer| view.net.remote_host(**peer).is_multiple_of(2));
         let block = attack.block.clone();
         let mut effects = vec![Output::Send { peers: with.clone(), message: block }];
         for (peers, messages) in [without, with].into_iter().zip(attack.messages_per_half) {

@@ -22,10 +22,10 @@ impl InvariantChecker {
             return;
         }
 
-        if let Output::Send { message, .. } = effect {
-            if let Message::Messages(list) = &**message {
-                self.check_records_flushed(time, index, host, list);
-            }
+        if let Output::Send { message, .. } = effect
+            && let Message::Messages(list) = &**message
+        {
+            self.check_records_flushed(time, index, host, list);
         }
 
         let what = if matches!(effect, Output::Guard(_)) {

@@ -203,10 +203,9 @@ impl InvariantChecker {
         if conflict && !self.seals.may_break_agreement {
             self.blame(time, index, format!("two checkpoints for seal {number}"));
         }
-        if first {
-            if let CertificateVerdict::No(why) = self.oracle.add_certificate(&seal.certificate) {
-                self.report_invalid_certificate(time, Some(index), &id, why);
-            }
+        if first && let CertificateVerdict::No(why) = self.oracle.add_certificate(&seal.certificate)
+        {
+            self.report_invalid_certificate(time, Some(index), &id, why);
         }
     }
 

@@ -15,7 +15,7 @@ pub(crate) fn rounds_per_beat(network: &Network, state: &SealedState) -> u64 {
 /// nothing.
 pub(crate) fn reveal_round(heartbeat: Round, beat_rounds: u64) -> Option<Round> {
     let mut beats = (heartbeat.0 + 2..).filter(|round| round % beat_rounds == 0);
-    beats.next().filter(|_| heartbeat.0 % beat_rounds == 0).map(Round)
+    beats.next().filter(|_| heartbeat.0.is_multiple_of(beat_rounds)).map(Round)
 }
 
 pub(crate) fn has_rules_2(state: &SealedState) -> bool {

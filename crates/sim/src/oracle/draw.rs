@@ -34,7 +34,7 @@ impl RoundDraw {
         let slots = (0..network.clock.slots).map(Slot);
         let of = |slot: Slot| draw_tests(network, state, round, slot, jurors.get(slot.0 as usize));
         let beat_rounds = super::beats::rounds_per_beat(network, state);
-        let tests = slots.filter(|_| (round.0 + 1) % beat_rounds == 0).map(of).collect();
+        let tests = slots.filter(|_| (round.0 + 1).is_multiple_of(beat_rounds)).map(of).collect();
         RoundDraw { jurors, tests, beat_rounds }
     }
 

@@ -36,10 +36,10 @@ impl<F: FnMut(&PastQuestion, &mut PastAnswer, &ScriptContext)> Script for Liar<F
     fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         let Some((_, Message::WantPast { question, .. })) = context.received else { return };
         for effect in effects.iter_mut() {
-            if let Output::Send { message, .. } = effect {
-                if let Message::Past { answer, .. } = Rc::make_mut(message) {
-                    self.0(question, answer, context);
-                }
+            if let Output::Send { message, .. } = effect
+                && let Message::Past { answer, .. } = Rc::make_mut(message)
+            {
+                self.0(question, answer, context);
             }
         }
     }

@@ -251,10 +251,10 @@ fn record_that_is_left_out_among_gone_calls_is_missed() {
     assert!((0..items.len()).any(|at| without(at) == Some(ImportError::Records)));
 
     let leave_out: fn(&mut Message) = |message| {
-        if let Message::Past { answer, .. } = message {
-            if let PastAnswer::Blocks { blocks, .. } = &mut **answer {
-                blocks.pop();
-            }
+        if let Message::Past { answer, .. } = message
+            && let PastAnswer::Blocks { blocks, .. } = &mut **answer
+        {
+            blocks.pop();
         }
     };
     (0..4).for_each(|host| world.hosts[host].script = Some(Box::new(Liar(leave_out))));

@@ -244,7 +244,8 @@ impl World {
         self.checks.on_sent(self.now, index, &self.hosts, &message);
 
         // Later kinds are rare, so a sample would miss some of them.
-        let is_sampled = frame.number % DECODE_CHECK_ONE_IN == 0 || bytes.len() > 16 * 1024;
+        let is_sampled =
+            frame.number.is_multiple_of(DECODE_CHECK_ONE_IN) || bytes.len() > 16 * 1024;
         if is_sampled || message.kind() >= KIND_LATER && self.hosts[index].honest {
             self.check_frame(index, &message, &bytes);
         }

@@ -85,7 +85,7 @@ impl World {
         let founders = &self.participants.network.founders;
         let about = usize::try_from(round.0).expect("few rounds") % founders.len();
         let member = self.participants.network.address_of(&founders[about].public_key);
-        let version = round.0 + u64::from(draw % 8 == 0);
+        let version = round.0 + u64::from(draw.is_multiple_of(8));
         let name = Name::parse(&format!("host-{about}-{version}")).expect("short and plain");
         let decision = match self.participants.network.source {
             Source::Members => Decision::Admit { member, name, weight: founders[about].weight },

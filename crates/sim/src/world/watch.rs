@@ -144,7 +144,7 @@ impl World {
         if self.hosts[host].node()?.presence().cut_off().is_some() {
             return Some("false alarm: calls itself cut off while all are up".to_owned());
         }
-        if self.now / POLL_MS % POLLS_PER_STATUS > 0 {
+        if !(self.now / POLL_MS).is_multiple_of(POLLS_PER_STATUS) {
             return None;
         }
         let status = self.status(host)?;

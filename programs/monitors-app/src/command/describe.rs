@@ -219,9 +219,9 @@ pub(super) fn percent_up(periods: &[PeriodDocument]) -> Option<String> {
 /// Formats a setting in the largest unit in which it is exact.
 pub(super) fn format_period(seconds: u32) -> String {
     match seconds {
-        _ if seconds % 86_400 == 0 => format_count(u64::from(seconds / 86_400), "day"),
-        _ if seconds % 3600 == 0 => format!("{} h", seconds / 3600),
-        _ if seconds % 60 == 0 => format!("{} min", seconds / 60),
+        _ if seconds.is_multiple_of(86_400) => format_count(u64::from(seconds / 86_400), "day"),
+        _ if seconds.is_multiple_of(3600) => format!("{} h", seconds / 3600),
+        _ if seconds.is_multiple_of(60) => format!("{} min", seconds / 60),
         _ => format!("{seconds} s"),
     }
 }

@@ -77,8 +77,9 @@ fn open(address: SocketAddr) -> StepResult<Async<UdpSocket>> {
 
 /// The internet checksum of RFC 1071.
 fn checksum(packet: &[u8; ECHO_BYTES]) -> u16 {
-    !packet.chunks_exact(2).fold(0_u16, |sum, pair| {
-        let (sum, carry) = sum.overflowing_add(u16::from_be_bytes([pair[0], pair[1]]));
+    let (pairs, _) = packet.as_chunks::<2>();
+    !pairs.iter().fold(0_u16, |sum, pair| {
+        let (sum, carry) = sum.overflowing_add(u16::from_be_bytes(*pair));
         sum + u16::from(carry)
     })
 }

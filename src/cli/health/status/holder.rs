@@ -141,12 +141,12 @@ pub(crate) fn add_registration(
 
     // The addresses of an ended registration are left out, since the holder could take them for
     // those of the new transaction below.
-    if let Some(entry) = &registration.entry {
-        if registration.stage != Stage::Ended {
-            let label = if document.coin_wallet().is_some() { "output" } else { "owner" };
-            lines.add_unwrapped(label, &entry.owner);
-            lines.add_unwrapped("reward to", &entry.reward);
-        }
+    if let Some(entry) = &registration.entry
+        && registration.stage != Stage::Ended
+    {
+        let label = if document.coin_wallet().is_some() { "output" } else { "owner" };
+        lines.add_unwrapped(label, &entry.owner);
+        lines.add_unwrapped("reward to", &entry.reward);
     }
 
     if is_plain_registration(document) {

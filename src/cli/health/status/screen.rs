@@ -113,11 +113,11 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
     // The first warning is about money, and the notes after it would mislead without it. So it is
     // shown even if the top of the screen then scrolls away.
     let mut notes = notes(full).into_iter();
-    if full.paragraphs.iter().any(|it| it.label == "warning") {
-        if let Some(warning) = notes.next() {
-            spare.remaining = spare.remaining.saturating_sub(rows(&warning));
-            screen.push(warning);
-        }
+    if full.paragraphs.iter().any(|it| it.label == "warning")
+        && let Some(warning) = notes.next()
+    {
+        spare.remaining = spare.remaining.saturating_sub(rows(&warning));
+        screen.push(warning);
     }
     screen.extend(notes.filter_map(|note| spare.fit(note)));
 

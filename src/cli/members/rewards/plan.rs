@@ -200,7 +200,8 @@ fn print_dates(
 /// Parses a percentage, with or without its sign.
 pub(super) fn parse_percentage(text: &str) -> Result<String, String> {
     // Amounts have eight decimals, of which a percentage may use two.
-    let is_valid = |units: &u64| *units <= 100 * 10_u64.pow(8) && units % 10_u64.pow(6) == 0;
+    let is_valid =
+        |units: &u64| *units <= 100 * 10_u64.pow(8) && units.is_multiple_of(10_u64.pow(6));
     let units = parse_amount(text.strip_suffix('%').unwrap_or(text)).ok().filter(is_valid);
     units.map(|it| coins(it.into())).ok_or_else(|| {
         format!("{text:?} is no percentage above 0 and up to 100, with at most 2 decimals")

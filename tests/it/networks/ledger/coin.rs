@@ -160,7 +160,7 @@ impl Coin {
 
     /// Runs for `step_ms`.
     pub fn pass_step(&mut self) {
-        if self.mesh.now().mono.0 % self.mesh.network.clock.slot_ms == 0 {
+        if self.mesh.now().mono.0.is_multiple_of(self.mesh.network.clock.slot_ms) {
             self.begin_slot();
         }
         self.mesh.pass_ms(self.step_ms);

@@ -188,7 +188,7 @@ impl Maker {
         // Make each block unique, even one without a reward.
         row.amount.text = format!("0.{:08}", self.nonce);
         row.reward = reward.clone();
-        if self.nonce % 5 == 0 {
+        if self.nonce.is_multiple_of(5) {
             // More than a round back: miners' clocks differ.
             row.time -= 4_000_000;
         }

@@ -72,7 +72,7 @@ impl OpenInstance {
     /// for view 1 would therefore seal every round, and never change the registry. So even views
     /// get more time with each seal that has missed the change.
     fn doublings(&self, view: u32, step: Step, timing: &SealTiming) -> u32 {
-        let may_change_registry = view % 2 == 0
+        let may_change_registry = view.is_multiple_of(2)
             && step != Step::Commit
             && self.proposal_check.has_new_registry()
             && !self.instance.votes().is_view_lost();

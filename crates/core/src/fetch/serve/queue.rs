@@ -126,10 +126,10 @@ impl WorkQueue {
         let waiting = &mut self.enter_with_work(peer).waiting;
         let most = if matches!(request, Message::Want(_)) { OPEN_REQUESTS_PER_PEER_MAX } else { 1 };
         let alike = |other: &Work| other.request().is_some_and(|it| it.kind() == request.kind());
-        if waiting.iter().filter(|other| alike(other)).count() >= most {
-            if let Some(oldest) = waiting.iter().position(alike) {
-                waiting.remove(oldest);
-            }
+        if waiting.iter().filter(|other| alike(other)).count() >= most
+            && let Some(oldest) = waiting.iter().position(alike)
+        {
+            waiting.remove(oldest);
         }
         waiting.push_back(Work::Request(Box::new(request)));
     }

@@ -307,10 +307,11 @@ impl Certificates {
     fn ask_for_missing_certificate(&mut self, ctx: &mut EventContext, peers: &Peers) {
         for peer in peers.ready().filter(|peer| peer.masternode) {
             let is_up_to_date = peer.tip.is_some_and(|tip| tip.seal.index >= self.last.index);
-            if is_up_to_date && self.fetch.already_asked.insert((peer.id, OlderSeal::Uncertified)) {
-                if let Some(index) = self.newest_uncertified_index(&ctx.db) {
-                    return self.fetch.send_request(ctx, peer.id, index - 1, None);
-                }
+            if is_up_to_date
+                && self.fetch.already_asked.insert((peer.id, OlderSeal::Uncertified))
+                && let Some(index) = self.newest_uncertified_index(&ctx.db)
+            {
+                return self.fetch.send_request(ctx, peer.id, index - 1, None);
             }
         }
     }

@@ -94,7 +94,7 @@ impl SealChain {
             let other = u8::try_from(1 + checkpoint.index % 50).expect("small");
             let next = [1, 2, 3, 4, 5 + other];
             let next = voters(&builder.network, &next);
-            let changes = checkpoint.index % 3 == 0;
+            let changes = checkpoint.index.is_multiple_of(3);
             self.push(builder, checkpoint, changes.then_some(next));
         }
     }

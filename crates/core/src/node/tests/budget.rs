@@ -78,7 +78,8 @@ impl Fixture {
 
     /// Evidence that founder 3 or 4 has forged twice in one of the last rounds.
     fn evidence(&self, number: u64) -> Tx {
-        let (round, offender) = (Round(ROUND - number / 2), if number % 2 == 0 { 3 } else { 4 });
+        let (round, offender) =
+            (Round(ROUND - number / 2), if number.is_multiple_of(2) { 3 } else { 4 });
         let header = |later| {
             let mut header = self.builder.header(round);
             header.timestamp = header.timestamp.plus(later);

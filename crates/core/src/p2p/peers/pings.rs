@@ -49,7 +49,7 @@ impl PingTime {
         if self.lead_ms == 0 || !peer.masternode {
             !self.is_early()
         } else if self.is_early() {
-            (self.shifted_ms / self.interval_ms % 2 == 0) == (Some(*own_key) < peer.key)
+            (self.shifted_ms / self.interval_ms).is_multiple_of(2) == (Some(*own_key) < peer.key)
         } else {
             self.now.since(peer.last_ping_either_way()) > 2 * self.lead_ms
         }

@@ -86,10 +86,10 @@ pub(crate) async fn run(app: Rc<ReconnectApp>, handle: Rc<NodeHandle>, frames: S
         let was_refused = error.as_ref().is_some_and(|it| !it.is_unreachable);
         task.search.borrow_mut().end_subscription(task.now(), was_refused);
 
-        if let Some(MailboxError { message, .. }) = error {
-            if task.app.error.replace(Some(message.clone())).is_none() {
-                log::warn!("the mailbox at {server} cannot be used: {message}");
-            }
+        if let Some(MailboxError { message, .. }) = error
+            && task.app.error.replace(Some(message.clone())).is_none()
+        {
+            log::warn!("the mailbox at {server} cannot be used: {message}");
         }
     }
 }

@@ -323,10 +323,8 @@ pub(super) fn read_overflow(
 
 /// Parses a list of free pages: a count, and then page numbers in descending order.
 pub(super) fn parse_free_pages(value: &[u8]) -> Option<Vec<usize>> {
-    if value.len() % WORD_BYTES != 0 {
-        return None;
-    }
-    let mut words = value.chunks_exact(WORD_BYTES).map(|word| word_at(word, 0));
+    let (words, []) = value.as_chunks::<WORD_BYTES>() else { return None };
+    let mut words = words.iter().map(|word| word_at(word, 0));
     let count = words.next()?;
     let pages: Vec<usize> = words.take(count).collect();
     let in_order = pages.windows(2).all(|pair| pair[0] > pair[1]);

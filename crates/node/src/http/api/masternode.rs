@@ -138,10 +138,10 @@ fn read_cached_shares(request: &ApiRequest<'_>, engine: &Engine, node: &Node) ->
     let day = request.now().wall.0 / DAY_MS;
     let key = (node.newest_seal(), day);
     let mut cache = request.service.shares.borrow_mut();
-    if let Some((cached_key, shares)) = cache.as_ref() {
-        if *cached_key == key {
-            return shares.clone();
-        }
+    if let Some((cached_key, shares)) = cache.as_ref()
+        && *cached_key == key
+    {
+        return shares.clone();
     }
 
     let announced = request.service.announced(engine);

@@ -195,10 +195,9 @@ impl RecordStream {
         // With `chain=1`, the client is told once at which height the rules switch.
         if let (Some(sent), Some(height)) =
             (&mut self.last_sent_heights, node.sealed_state().rule_switch_height())
+            && sent.rules_switch.replace(height).is_none()
         {
-            if sent.rules_switch.replace(height).is_none() {
-                return Some((format!(": switch {height}\n\n").into_bytes(), false));
-            }
+            return Some((format!(": switch {height}\n\n").into_bytes(), false));
         }
 
         // While older records are being fetched, the stream waits rather than skip one.
@@ -218,11 +217,12 @@ impl RecordStream {
         // With `progress=1`, a client that has caught up is told each new sealed height once.
         let sealed = node.sealed_height();
         let is_at_end = self.at.height > sealed;
-        if let Some(sent) = &mut self.last_sent_sealed_height {
-            if is_at_end && *sent != Some(sealed) {
-                *sent = Some(sealed);
-                piece.extend(format!(": sealed {sealed}\n\n").bytes());
-            }
+        if let Some(sent) = &mut self.last_sent_sealed_height
+            && is_at_end
+            && *sent != Some(sealed)
+        {
+            *sent = Some(sealed);
+            piece.extend(format!(": sealed {sealed}\n\n").bytes());
         }
         Some((piece, is_at_end))
     }

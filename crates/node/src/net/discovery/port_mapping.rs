@@ -112,12 +112,12 @@ impl PortMapper {
             if now() < lease.next_check() {
                 return lease.mapping(now());
             }
-            if let Some(upnp) = self.upnp.as_ref().filter(|_| lease.is_fresh(now())) {
-                if upnp.is_mapping_intact(local, router.ip()).await {
-                    lease.checked_at = now();
-                    self.lease = Some(((local, router), lease));
-                    return lease.mapping(now());
-                }
+            if let Some(upnp) = self.upnp.as_ref().filter(|_| lease.is_fresh(now()))
+                && upnp.is_mapping_intact(local, router.ip()).await
+            {
+                lease.checked_at = now();
+                self.lease = Some(((local, router), lease));
+                return lease.mapping(now());
             }
         }
         self.request(local, router).await

@@ -125,10 +125,10 @@ impl Script for Withholder {
             .as_ref()
             .is_some_and(|held| self.should_publish(context, effects, held.round));
         drop_sends(effects, |message| !self.should_send(message, context));
-        if let Some(held) = &mut self.held {
-            if held.body.is_none() {
-                held.body = tables::body(context.view.disk, &held.point);
-            }
+        if let Some(held) = &mut self.held
+            && held.body.is_none()
+        {
+            held.body = tables::body(context.view.disk, &held.point);
         }
         if let Some(held) = self.held.take_if(|_| due) {
             let body = held.body.unwrap_or_default();

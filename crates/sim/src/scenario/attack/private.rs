@@ -102,10 +102,11 @@ impl PrivateProposer {
                 return vec![Output::Send { peers, message }];
             }
         } else if let Message::Proposal(proposal) = &*message {
-            if proposal.vote.voter == own && proposal.prepared.is_none() {
-                if let Some(effects) = self.propose(&peers, proposal, context) {
-                    return effects;
-                }
+            if proposal.vote.voter == own
+                && proposal.prepared.is_none()
+                && let Some(effects) = self.propose(&peers, proposal, context)
+            {
+                return effects;
             }
         } else if let Message::Vote(vote) = &*message {
             let forged = self.attempts.borrow().iter().find_map(|(index, view, checkpoint)| {

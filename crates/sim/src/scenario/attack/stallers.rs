@@ -123,7 +123,7 @@ impl Staller {
         }
         match self.strategy {
             Stalling::Silent | Stalling::HangsUp => None,
-            Stalling::OneInTwenty => (self.request_count % 20 == 0).then(|| message.clone()),
+            Stalling::OneInTwenty => self.request_count.is_multiple_of(20).then(|| message.clone()),
             Stalling::Crumbs => {
                 self.delayed_answers.push((
                     now + JUST_BELOW_TIMEOUT_MS,
@@ -163,11 +163,12 @@ impl Script for Staller {
     fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         let now = context.view.time;
         let is_late_one = |peer: &PeerId| context.view.net.remote_host(*peer) == LATE_HOST;
-        if let Some((peer, message)) = context.received {
-            if is_late_one(&peer) && is_sync_request(message) {
-                self.request_count += 1;
-                self.last_request = Some((now, peer));
-            }
+        if let Some((peer, message)) = context.received
+            && is_late_one(&peer)
+            && is_sync_request(message)
+        {
+            self.request_count += 1;
+            self.last_request = Some((now, peer));
         }
         let is_apart = self.is_stranger && !context.ready.iter().any(is_late_one);
         if is_apart && self.dial_at.is_none() && now >= self.starts_at {

@@ -108,10 +108,10 @@ impl History {
                 if let Some(Change::Removed(entry)) = changes.next() {
                     event.ended = Some(Box::new(*entry));
                 }
-            } else if event.verdict == Some(Verdict::NoCollateral) {
-                if let Some(owner) = network.address_forms().read(&order.sender) {
-                    event.missing = missing_collateral(&owner, 1, registry, network);
-                }
+            } else if event.verdict == Some(Verdict::NoCollateral)
+                && let Some(owner) = network.address_forms().read(&order.sender)
+            {
+                event.missing = missing_collateral(&owner, 1, registry, network);
             }
             self.push(event, network);
         }

@@ -175,10 +175,10 @@ impl LedgerFollower {
     /// The owner's newest row if it was refused. Failing that, a row of anybody else that names an
     /// unregistered node, since owners send from the wrong address.
     fn refusal_of(&self, node: &Address, owner: Option<PowAddress>) -> Option<RefusedRow> {
-        if let Some(owner) = owner {
-            if let Some(refused) = self.newest_refusal(Subject::SentBy(owner), node) {
-                return Some(refused);
-            }
+        if let Some(owner) = owner
+            && let Some(refused) = self.newest_refusal(Subject::SentBy(owner), node)
+        {
+            return Some(refused);
         }
 
         if self.registry.entry_of(node).is_some() {
