@@ -81,7 +81,7 @@ function WhoTells({ watchers, cannot_send, is_sending, reaches_contact, delegate
   const otherWay =
     delegates.length > 0
       ? `This board cannot send there, so you hear from ${list(delegates.map(shortName))}.`
-      : "Nobody tells you: this board cannot send there. Choose another way, such as ntfy.";
+      : "Nobody yet: this board cannot send there. If that lasts, choose another way, such as ntfy.";
   const sending = reaches_contact ? ownWay : otherWay;
   return html`
     <dt>${isPublic ? "If there is a notice, your registration ends, or this board needs you" : `If ${withMonitors("a monitor or ")}a friend is down`}</dt><dd>${is_sending ? sending : "Nobody tells you: this board's sender is not running."}</dd>

@@ -22,7 +22,10 @@ pub enum Refusal {
     NotPosted,
     #[error("only a notice that waits for this reader can be declined")]
     NotWaiting,
-    #[error("{SHOWN_MAX} notices are shown, or this reader stands behind them")]
+    #[error(
+        "all {SHOWN_MAX} places are taken, by notices that are shown and by those of this reader \
+         that wait for another"
+    )]
     TooManyNotices,
     #[error("{OPEN_POLLS_MAX} polls are open or wait for a reader")]
     TooManyPolls,

@@ -239,7 +239,10 @@ fn mute(api: &ApiClient, time: Deadline, json: bool, out: &mut Output) -> Comman
         out.line("You are told again.")?;
     } else {
         let until = date::format_to_second(until);
-        out.line(format_args!("Nobody writes to you until {until}. Your friends still hear it when your board is away. --mute 0s ends it sooner."))?;
+        out.line(format_args!(
+            "Nobody writes to you until {until}. Other owners still get their alerts, also those \
+             about your board. --mute 0s ends it sooner."
+        ))?;
     }
     Ok(Exit::Done)
 }

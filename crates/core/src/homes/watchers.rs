@@ -395,8 +395,15 @@ impl Watchers {
     /// The test message to our own owner, if no other member can send it.
     fn own_test_notice(&self, presence: &Presence, now: Now) -> Option<Notice> {
         let is_able = |key| self.can_alert_our_owner(key, presence, now.mono);
-        let has_watcher = self.own_request().watchers.iter().any(is_able);
-        let contact = self.owner_contact.clone().filter(|_| !has_watcher)?;
+        if self.own_request().watchers.iter().any(is_able) {
+            return None;
+        }
+        // An attempt that must fail would be shown as a fault, also after the readers have taken over.
+        let contact = self.owner_contact.clone()?;
+        if !self.capabilities_for(&self.own_key).has_channel_for(&contact) {
+            return None;
+        }
+
         let (occasion, at, is_leaving) =
             self.watched[&self.own_key].due_notice(&self.own_key, presence, now.wall)?;
         let notice = Notice { member: self.own_key, contact, occasion, at, is_leaving };

@@ -44,6 +44,8 @@ pub enum ContactError {
     Mail,
     /// The contact is longer than [`CONTACT_MAX`], or has a forbidden character.
     Characters,
+    /// What follows `@` or `://` is no host name.
+    Host,
     /// The host is an IP address, or a name that only a home network knows.
     Private,
 }
@@ -142,7 +144,7 @@ fn check_host_name(host: &str) -> Result<(), ContactError> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
         !label.is_empty() && !label.starts_with('-') && label.bytes().all(is_plain)
     };
-    if host.split('.').all(is_label) { Ok(()) } else { Err(ContactError::Characters) }
+    if host.split('.').all(is_label) { Ok(()) } else { Err(ContactError::Host) }
 }
 
 /// Whether a host is an IP address, or has a name that cannot be public.
@@ -172,6 +174,9 @@ impl fmt::Display for ContactError {
             ContactError::Characters => write!(
                 f,
                 "a contact has at most {CONTACT_MAX} characters: letters, digits, and few others"
+            ),
+            ContactError::Host => f.write_str(
+                "the name of its server is missing or misspelt; it has a form such as example.org",
             ),
             ContactError::Private => f.write_str(
                 "other members must reach it, so it needs a public name, such as example.org",
@@ -248,12 +253,12 @@ mod tests {
             ("mailto:-oProxy@example.org", ContactError::Mail),
             ("mailto:anna@example.org,ben@example.org", ContactError::Mail),
             ("mailto:anna@example.org\nBcc: x@example.org", ContactError::Mail),
-            ("https://user@example.org/", ContactError::Characters),
+            ("https://user@example.org/", ContactError::Host),
             ("https://example.org:22/", ContactError::Characters),
             ("https://example.org/$(reboot)", ContactError::Characters),
             ("https://example.org/a b", ContactError::Characters),
-            ("https://exa..mple/", ContactError::Characters),
-            ("https://", ContactError::Characters),
+            ("https://exa..mple/", ContactError::Host),
+            ("https://", ContactError::Host),
             ("https://192.168.1.1/reboot", ContactError::Private),
             ("https://0x7f.1/", ContactError::Private),
             ("https://router.local/", ContactError::Private),

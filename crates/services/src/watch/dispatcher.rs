@@ -24,7 +24,7 @@ use crate::alerts::queue::{AlertQueue, Attempt};
 
 /// For this long, a fallback reports nothing about its own node. The owner's service may only be
 /// restarting, and would say the same.
-const FALLBACK_SILENT_SECONDS: u64 = 60;
+pub(super) const FALLBACK_SILENT_SECONDS: u64 = 60;
 
 /// All that the watch service knows.
 pub struct Dispatcher {

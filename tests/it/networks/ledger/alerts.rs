@@ -15,7 +15,7 @@ use hypernode_core::types::rng::Rng;
 use serde_json::json;
 
 use crate::harness::mesh::{ANNA, BEN, CLEO, DORA, EVE};
-use service::{Means, Web};
+use service::{Means, Service, Web};
 use troubles::Trouble;
 use world::{MINUTE_MS, World};
 
@@ -73,5 +73,28 @@ fn test_takes_the_way_of_a_readers_alarm_and_that_of_the_boards_own_alerts() {
     for board in BOARDS {
         assert_eq!(world.count_messages(board, "This is a test"), 1);
         assert_eq!(world.count_messages(board, "This is the second test"), 1);
+    }
+}
+
+/// Without the package, a node starts its fallback sender only when it gets a contact.
+#[test]
+fn test_right_after_the_first_contact_arrives_in_both_ways_and_leaves_no_error() {
+    for start_delay_ms in [0, 20_000] {
+        let mut world = World::launch(0, READERS.len());
+        world.services.remove(&EVE);
+        for reader in READERS {
+            world.set_means(reader, Means { mail: true, web: Web::Works });
+        }
+        world.pass(2 * MINUTE_MS);
+
+        world.set_contacts(EVE, &["mailto:eve@example.org"]);
+        world.post(EVE, "/v1/watch", json!({"test": true}));
+        world.pass(start_delay_ms);
+        world.services.insert(EVE, Service::start_fallback(&world.coin.mesh, EVE));
+        world.pass(5 * MINUTE_MS);
+
+        assert_eq!(world.count_messages(EVE, "This is a test"), 1);
+        assert_eq!(world.count_messages(EVE, "This is the second test"), 1);
+        assert_eq!(world.coin.says(EVE, "status")["alerts"]["error"], json!(null));
     }
 }

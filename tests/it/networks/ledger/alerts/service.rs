@@ -87,6 +87,13 @@ impl Service {
         }
     }
 
+    /// Starts as the node's own child.
+    pub fn start_fallback(mesh: &Mesh, node: usize) -> Service {
+        let memory = mesh.dir(node).join("watch.json");
+        let dispatcher = Dispatcher::new(true, Some(&memory), true).unwrap();
+        Service { dispatcher, ..Service::start(mesh, node) }
+    }
+
     /// A service that is stopped now cannot know whether these have arrived.
     pub fn is_sending(&self) -> bool {
         !self.on_their_way.is_empty()
