@@ -8,11 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from .commands import REPOSITORY, attempt, run
+from .commands import REPOSITORY
 
 LIGHT = "boards/card.d/usr/lib/hypernode/light"
-# The light of this release fits a program that has no `status --follow`.
-POLLING_RELEASE = "3aa271a8"
 TICKS_PER_SECOND = 100
 SIGNS = {"2800 200": "well", "900 900": "working", "100 1900": "asked", "100 100": "trouble"}
 
@@ -59,10 +57,7 @@ class Light:
         for name in "systemctl", "modprobe":
             (root / "bin" / name).symlink_to("/bin/false")
 
-        if "--follow" in attempt(node.program, "status", "--help").stdout:
-            script = (REPOSITORY / LIGHT).read_text()
-        else:
-            script = run("git", "-C", REPOSITORY, "show", f"{POLLING_RELEASE}:{LIGHT}")
+        script = (REPOSITORY / LIGHT).read_text()
         for path in "/boot/firmware", "/sys/class/leds", "/var/lib/":
             script = script.replace(path, f"{root}{path}")
         status = f"{node.program} status --config {node.config} --"

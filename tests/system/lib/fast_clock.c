@@ -4,8 +4,8 @@
 // writes its deadline into the shared memory, and then sleeps without a time limit. When the clock has reached the
 // deadline, fast_clock.py interrupts that sleep with SIGURG, as often as it takes.
 //
-// The program's reactors wait with raw system calls, which no library can replace. A seccomp filter turns those
-// calls into a signal.
+// The program's reactor sets its timer with a raw system call, which no library can replace. A seccomp filter turns
+// that call into a signal.
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -226,41 +226,19 @@ static void set_timer(const struct itimerspec *timer) {
     place = duration > 0 ? add_sleeper(deadline_of_timer(duration)) : -1;
 }
 
-// Release 0.7.0, which tests of updates run, has a second reactor that gives its time limit to epoll. Returns what the
-// kernel would.
-static long wait_for_events(long epoll, long events, long count, int ms) {
-    int saved_errno = errno;
-    int64_t deadline = deadline_of_timer(ms * (SECOND / 1000));
-    long result = wait_in(deadline, SYS_epoll_wait, epoll, events, count, -1);
-    if (result < 0) result = errno == ETIMEDOUT ? 0 : -errno;
-
-    errno = saved_errno;
-    return result;
-}
-
 static void on_trapped_call(int signal, siginfo_t *details, void *context) {
     greg_t *registers = ((ucontext_t *)context)->uc_mcontext.gregs;
-    long arguments[] = {registers[REG_RDI], registers[REG_RSI], registers[REG_RDX], registers[REG_R10]};
-
-    if (details->si_syscall == SYS_timerfd_settime) {
-        set_timer((const struct itimerspec *)arguments[2]);
-        registers[REG_RAX] = 0;
-    } else {
-        registers[REG_RAX] = wait_for_events(arguments[0], arguments[1], arguments[2], arguments[3]);
-    }
+    set_timer((const struct itimerspec *)registers[REG_RDX]);
+    registers[REG_RAX] = 0;
 }
 
 static void on_deadline(int signal) {}
 
-// Traps each timerfd_settime, and each epoll_pwait whose time limit is neither 0 nor -1.
+// Traps each timerfd_settime.
 static void trap_raw_calls(void) {
     struct sock_filter filter[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_timerfd_settime, 4, 0),
-        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_epoll_pwait, 0, 4),
-        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[3])),
-        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0, 2, 0),
-        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, -1, 1, 0),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_timerfd_settime, 0, 1),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRAP),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };

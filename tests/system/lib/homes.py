@@ -9,7 +9,6 @@
 Only the founder's port is open.
 """
 
-import subprocess
 import time
 
 from .boards import HTTP_PORT
@@ -21,12 +20,6 @@ from .waiting import wait, wait_until
 NAMES = ("anna", "ben", "cleo", "dora")
 # A router needs longer to get its line back than a board needs to boot.
 ROUTER_BOOT_SECONDS = 30
-
-
-def mailbox_option(board, answer):
-    """A released program does not know the option."""
-    usage = subprocess.check_output([board.program, "join", "--help"], text=True)
-    return ["--mailbox", answer] if "--mailbox" in usage else []
 
 
 class Homes:
@@ -48,9 +41,9 @@ class Homes:
         """
         founder, *friends = self.boards
         address = f"{self.update_name(founder)}:{PORT}" if by_name else founder.public_address
-        founder.found(*mailbox_option(founder, mailbox))
+        founder.found("--mailbox", mailbox)
         for board in friends:
-            board.join(founder.invite("--address", address), *mailbox_option(board, mailbox))
+            board.join(founder.invite("--address", address), "--mailbox", mailbox)
         if friends:
             founder.admit(*friends)
         for board in self.boards:

@@ -47,7 +47,7 @@ esac
 """
 POSTINST = """#!/bin/sh
 [ -s /run/hypernode.pid ] || exit 0
-hypernode duties --wait {wait_options} >/dev/null 2>&1
+hypernode duties --wait --no-reboot >/dev/null 2>&1
 kill "$(cat /run/hypernode.pid)" || true
 """
 
@@ -88,12 +88,11 @@ class World:
         variables = " ".join(map("=".join, wall_clock.environment.items())) if wall_clock else ""
         values = {"real_version": real_version, "version": version, "versions": self.versions}
         values["crash"] = f"[ ! -e {crashes_with} ] || exit 70" if crashes_with else ":"
-        wait_options = "--no-reboot" if "--no-reboot" in run(program, "duties", "--help") else ""
         architecture = run("dpkg", "--print-architecture").strip()
         files = {
             "usr/bin/hypernode": LAUNCHER.format(program=copy, node_variables=variables, **values),
             "usr/lib/systemd/system/hypernode-update.timer": "",
-            "DEBIAN/postinst": POSTINST.format(wait_options=wait_options),
+            "DEBIAN/postinst": POSTINST,
             "DEBIAN/control": f"Package: hypernode\nVersion: {version}-1\nArchitecture: {architecture}\n"
             "Maintainer: nobody\nDescription: stand-in\n",
         }

@@ -14,7 +14,6 @@ from .waiting import wait
 ALARM, ALL_CLEAR = (it.replace("WHO", r".+") for it in TEXTS["off"])
 # Tells the contacts that owners set later from their first ones.
 NEW_SECRET = "tell-only-readers"
-NEW_CONTACT_ASKED = "An earlier release has given your contact"
 # The third watcher writes two minutes after the first.
 ALARM_SECONDS_MAX = 300
 
@@ -86,6 +85,6 @@ class Owners:
         return float(wait(f"the alarm about {node}", seconds, lambda: self.times_of(node, ALARM))[0])
 
     def false_alerts(self) -> list[str]:
-        """All messages to owners whose boards had not lost their power, apart from those about a new contact."""
+        """All messages to owners whose boards had not lost their power."""
         early = [it for it in self.network.ntfy.messages if it.at < self.cuts.get(it.owner, [time.time()])[0]]
-        return [f"{it.owner}: {it.text}" for it in early if NEW_CONTACT_ASKED not in it.text]
+        return [f"{it.owner}: {it.text}" for it in early]

@@ -28,11 +28,6 @@ def states_on_page(overview):
     return {it["name"]: "unknown" if it.get("unknown") else it["state"] for it in overview["members"]}
 
 
-def is_missed(slot):
-    """The released program has no `outcome`. With this, the test still shows what that program gets wrong."""
-    return slot.get("outcome", slot["state"]) == "missed"
-
-
 def check_states(board, truth, states):
     """Holds the state that a board shows for each member against the truth."""
     outage = truth.present_outage()
@@ -107,7 +102,7 @@ def check(board, truth):
 def last_round(board, truth):
     present = board.ask("status")
     answer = board.ask("round", str(present["round"] - 1))
-    missed = [slot for slot in answer["slots"] + answer.get("seal_slots", []) if is_missed(slot)]
+    missed = [slot for slot in answer["slots"] + answer.get("seal_slots", []) if slot["outcome"] == "missed"]
     for slot in missed:
         times = slot["starts_at"] / 1000, present["slot_ms"] / 1000
         assert truth.may_miss_slot(board.name, slot["juror_name"], *times), slot
@@ -218,6 +213,6 @@ def glance(board, truth):
     for slot in overview["round"]["slots"]:
         times = slot["starts_at"] / 1000, overview["slot_ms"] / 1000
         is_judged = times[0] > truth.members.get(slot["juror"], float("inf"))
-        if is_judged and is_missed(slot) and not truth.may_miss_slot(board.name, slot["juror"], *times):
+        if is_judged and slot["outcome"] == "missed" and not truth.may_miss_slot(board.name, slot["juror"], *times):
             found.append("shows a slot of a member that runs as missed")
     return found
