@@ -26,7 +26,7 @@ from .rpc import Rpc
 # Rewards mature after 100 blocks on Bitcoin, Litecoin and Dash, and after 240 on Dogecoin. It decides what is owed, so
 # it must never change.
 LAG_BLOCKS = 250
-# A row counts only with the hash of the ledger's block, since release 0.7.0 replaces blocks and leaves these rows.
+# A row counts only with the hash of the ledger's block, since the rows of orphaned blocks are not removed.
 REWARDS_SCHEMA = "CREATE TABLE IF NOT EXISTS block_rewards (height INTEGER PRIMARY KEY, hash TEXT, amounts TEXT);"
 PROGRESS_BLOCKS = 1000
 

@@ -16,7 +16,7 @@ OPTIONS_FILE = Path("/etc/hypernode-pay.env")
 def list_autopay_words(options: TimerOptions) -> list[str]:
     """The command line that gives `autopay` these options, except for its directory and the first round.
 
-    The ticker goes into the notes. Release 0.7.0 stops at an option that it lacks, which is right only for an amount.
+    The ticker goes into the notes.
     """
     words = ["--network", options.node.network, "--rounds", str(options.plan.rounds)]
     for flag, value in list_payer_values(options.payer).items():

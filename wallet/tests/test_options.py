@@ -1,6 +1,5 @@
 """What --network takes, where the coin's node is looked for, and how `timer` hands its options to `autopay`."""
 
-import json
 import tempfile
 import textwrap
 import unittest
@@ -19,7 +18,6 @@ from hypernode_wallet.payout_commands import read_autopay, read_set_up
 from hypernode_wallet.plan import Basis, Change, Plan, Price
 from hypernode_wallet.timer_options_file import list_autopay_words
 from hypernode_wallet.timer_setup import PAYOUTS_DIRECTORY, adapt_to_service
-from model import released
 from samples import NEW_FORM, FakeNode
 
 SAMPLE = Path(__file__).parents[2] / "tests/system/join_line"
@@ -82,20 +80,6 @@ class TimerFlags(unittest.TestCase):
             tried = self.read_timer(flags)
             words = ["autopay", *list_autopay_words(tried), "--first-round", "0", "--payouts", str(PAYOUTS_DIRECTORY)]
             self.assertEqual(read_autopay(parse_command_line(words), Network.read(LINE)), tried)
-
-    def test_released_timer_takes_a_plain_plan_and_tells_the_node_of_any_other(self):
-        cli, folder = released.load("cli"), self.enterContext(tempfile.TemporaryDirectory())
-
-        def parse(flags):
-            words = ["autopay", "--payouts", folder, *list_autopay_words(self.read_timer(flags)), "--first-round", "0"]
-            with patch("sys.argv", ["hypernode-wallet", *words]), patch("sys.stderr"):
-                return cli.parse_command_line(words)
-
-        self.assertEqual(parse("--amount 700 --ticker LTC --take-over").amount, 700)
-        for flags in "--amount 700 --then 9=350", "--block-share 90":
-            self.assertRaises(SystemExit, parse, flags)
-            self.assertIn("hypernode-wallet timer", json.loads(Path(folder, ".status").read_text())["stopped"])
-            Path(folder, ".status").unlink()
 
     def test_service_gets_whole_paths(self):
         payer = self.read_timer("--amount 700 --key wallet.der").payer

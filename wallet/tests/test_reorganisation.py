@@ -8,10 +8,11 @@ from hypernode_wallet.books import read_books
 from hypernode_wallet.common import Failure
 from hypernode_wallet.notes import RECEIPTS_MAX, Notes, Receipt
 from hypernode_wallet.payout import Period
-from model import events, released
+from model import events
 from model.bismuth import Bismuth
 from model.bitcoin import Bitcoin
 from model.judge import check_never, pay_all
+from model.released import load_newest
 from model.world import NETWORK_ID, World
 
 SECOND = Period(NETWORK_ID, 4, 7)
@@ -92,7 +93,7 @@ class OnBitcoin(unittest.TestCase):
     def test_released_timer_reads_the_notes_and_sees_an_undone_payout_as_open(self):
         events.deep_reorganisation(self.world)
         self.world.run_timer()
-        with released.load("payout_store").open_store(self.world.state / "signed.db", create=False) as store:
+        with load_newest("payout_store").open_store(self.world.state / "signed.db", create=False) as store:
             self.assertEqual([(it.first, it.last) for it in store.read_notes(NETWORK_ID).settled], [(0, 3)])
 
     def test_payouts_that_were_closed_without_a_receipt_get_one(self):

@@ -1,4 +1,4 @@
-"""The wallet tools of releases, taken from the history, for stories with a rollback."""
+"""The wallet tool of the newest release, taken from the history, for stories with a rollback."""
 
 import atexit
 import shutil
@@ -13,27 +13,20 @@ REPOSITORY = Path(__file__).resolve().parents[3]
 
 
 @cache
-def unpack(commit_file, source_path):
+def unpack():
     """Returns the name of its package."""
-    commit = (REPOSITORY / "tests/released" / commit_file).read_text().strip()
+    commit = (REPOSITORY / "tests/released/commit").read_text().strip()
     package = f"released_wallet_{commit}"
     folder = Path(tempfile.mkdtemp())
     atexit.register(shutil.rmtree, folder)
 
-    source = f"{commit}:{source_path}"
+    source = f"{commit}:wallet/hypernode_wallet"
     archive = subprocess.check_output(["git", "-C", REPOSITORY, "archive", f"--prefix={package}/", source])
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
     sys.path.append(str(folder))
     return package
 
 
-def load(module):
-    """A module of the oldest release to which a server can go back."""
-    package = unpack("0.7.0/commit", "programs/wallet/hypernode_wallet")
-    return import_module(f"{package}.{module}")
-
-
 def load_newest(module):
     """A module of the newest release."""
-    package = unpack("commit", "wallet/hypernode_wallet")
-    return import_module(f"{package}.{module}")
+    return import_module(f"{unpack()}.{module}")
