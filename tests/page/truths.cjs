@@ -290,6 +290,19 @@ const STEPS = {
     assert.equal(countImports(), 1);
   },
 
+  async "a chosen file replaces the text of an import, unless it is empty"(tab, node, directory) {
+    const text = '[[monitor]]\nname = "Büro"\n';
+    fs.writeFileSync(`${directory}/monitors`, `\ufeff${text}`, "utf16le");
+    fs.writeFileSync(`${directory}/empty`, "");
+    await node.show(tab, { ...village(), "v1/monitor-file": { text: "", monitors: [] } }, "#/monitors/file");
+
+    await chooseFile(tab, "[type=file]", `${directory}/monitors`);
+    await tab.page.waitForFunction((it) => document.querySelector("textarea")?.value === it, {}, text);
+    await chooseFile(tab, "[type=file]", `${directory}/empty`);
+    await tab.sees("#monitor-form .bad", "This file is empty");
+    assert.equal(await tab.page.$eval("textarea", (field) => field.value), text);
+  },
+
   async "the proof that was given last is checked"(tab, node, directory) {
     const verified = { timestamp: Date.now(), writer_name: "anna", seal: 7, seal_id: TYPO };
     fs.writeFileSync(`${directory}/proof`, "from the file");

@@ -2,8 +2,8 @@
 
 import { ask } from "./api.js";
 import { useAnswer } from "./live.js";
-import { Outcome, download, typed, useControls } from "./tools.js";
-import { Card, Problem, html, useRef, useState } from "./ui.js";
+import { FileButton, Outcome, download, typed, useControls } from "./tools.js";
+import { Card, Problem, html, useState } from "./ui.js";
 
 /** @typedef {{name: string, outcome: string, note: string | null}} Imported */
 
@@ -30,7 +30,6 @@ export function MonitorFile() {
   const [toRemove, setToRemove] = useState(/** @type {string[]} */ ([]));
   const [unread, setUnread] = useState(/** @type {{message: string} | null} */ (null));
   const { Form, Button, error } = useControls();
-  const chooser = useRef();
   const text = edited ?? present.answer?.text ?? "";
   const wrongLine = text.split("\n")[Number(error?.message.match(/^line (\d+)/)?.[1]) - 1];
   /** @param {Record<string, any>} values */
@@ -51,16 +50,10 @@ export function MonitorFile() {
     <p class="content">This removes for good: <b>${toRemove.join(", ")}</b>. A job's secret URL ends with it.</p>
     <${Button} type="button" class="danger" action=${() => send(true, toRemove)}>Yes, import and remove<//>
   </div>`;
-  /** @param {{target: HTMLInputElement}} event */
-  function read({ target }) {
-    // Unlike File.text, a FileReader knows the UTF-16 that Windows writes.
-    const reader = new FileReader();
-    reader.onloadend = () => {
-      setUnread(reader.error && { message: "This file cannot be read. Choose it again." });
-      if (!reader.error) setEdited(`${reader.result}`);
-    };
-    if (target.files?.[0]) reader.readAsText(target.files[0]);
-    target.value = "";
+  /** @param {string} file @param {{message: string}} [failure] */
+  function onRead(file, failure) {
+    setUnread(failure ?? null);
+    if (!failure) setEdited(file);
   }
   return html`<a class="back" href="#/monitors">← All monitors</a>
     <${Card} id="monitor-form" title="Your monitors as a file">
@@ -77,8 +70,7 @@ export function MonitorFile() {
         <${Result} monitors=${imported} />
         <div class="fields">
           <${Button} class="primary">Import<//>
-          <button type="button" onClick=${() => chooser.current?.click()}>Choose a file</button>
-          <input type="file" hidden ref=${chooser} onChange=${read} />
+          <${FileButton} kind="list of monitors" onRead=${onRead}>Choose a file<//>
         </div>
         ${toRemove.length > 0 && question}
       <//>
