@@ -11,11 +11,11 @@ import shutil
 import socket
 import sys
 import threading
+import tomllib
 from datetime import date, timedelta
 from pathlib import Path
 
 import pytest
-import tomllib
 
 PACK = r"""
 tree=$(mktemp -d) && chmod 755 "$tree" && cd "$tree"

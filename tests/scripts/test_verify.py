@@ -1,9 +1,8 @@
 """`examples/verify.py` finds the founders in the definition of a network with its own collateral."""
 
 import runpy
-from pathlib import Path
-
 import tomllib
+from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 BASE32 = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"

@@ -3,9 +3,9 @@
 import http.client
 import json
 import re
+import tomllib
 from pathlib import Path
 
-import tomllib
 from lib.cluster import Cluster
 from lib.commands import REPOSITORY, attempt, run
 from lib.etcd import ETCDCTL, etcdctl, needs_etcd

@@ -178,7 +178,7 @@ class Story:
         for name in "messages", "health", "estimates", "shares", "first_payout", "release":
             try:
                 getattr(self, f"check_{name}")()
-            except Exception:
+            except Exception:  # noqa: BLE001
                 failures.append(traceback.format_exc())
         if failures:
             pytest.fail("\n".join(failures), pytrace=False)

@@ -13,8 +13,9 @@ from lib import internet
 from lib.cluster import Cluster
 from lib.coin import Coin
 from lib.coin_network import Server, set_up_servers, short_rounds
+from lib.coin_node import RPC_PORT
 from lib.commands import run
-from lib.litecoin import COLLATERAL, RPC_PORT, Litecoin, download_tool
+from lib.litecoin import COLLATERAL, Litecoin, download_tool
 from lib.namespaces import PORT, address
 from lib.phone import LocalPhone
 from lib.waiting import wait

@@ -9,11 +9,11 @@ import sqlite3
 import subprocess
 import tempfile
 import time
+import tomllib
 from contextlib import closing
 from decimal import Decimal
 
 import pytest
-import tomllib
 from lib.commands import run
 from lib.litecoin import COLLATERAL
 from lib.payouts import stand_in

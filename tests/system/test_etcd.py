@@ -164,7 +164,7 @@ def test_random_requests_get_the_same_answers_as_from_etcd(network, size):
         {"key": coded("a"), "prev_kv": True, "filters": ["NODELETE"]},
     ]
     events = [[it.watch(watch) for it in both] for watch in watches]
-    requests, refused = Requests(random.Random(int(os.environ.get("SEED", 1)))), 0
+    requests, refused = Requests(random.Random(int(os.environ.get("SEED", "1")))), 0
     for number in range(count):
         path, body = requests.draw()
         if path == "kv/compaction":

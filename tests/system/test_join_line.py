@@ -6,9 +6,9 @@
 import json
 import shutil
 import textwrap
+import tomllib
 from pathlib import Path
 
-import tomllib
 from lib.commands import attempt, run
 from lib.waiting import wait
 

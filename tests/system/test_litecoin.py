@@ -14,8 +14,9 @@ import subprocess
 from decimal import Decimal
 
 import pytest
+from lib.coin_node import RPC_PORT
 from lib.commands import REPOSITORY
-from lib.litecoin import COLLATERAL, MWEB_HEIGHT, RPC_PORT, Litecoin
+from lib.litecoin import COLLATERAL, MWEB_HEIGHT, Litecoin
 from lib.public import Stage
 from lib.public_alerts import TEXTS
 from lib.waiting import wait

@@ -2,8 +2,8 @@
 
 import hashlib
 import json
-
 import tomllib
+
 from lib.commands import run
 from lib.waiting import wait
 

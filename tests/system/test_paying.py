@@ -14,8 +14,9 @@ from contextlib import closing, contextmanager
 from decimal import Decimal
 
 import pytest
+from lib.coin_node import RPC_PORT
 from lib.commands import attempt, run
-from lib.litecoin import COLLATERAL, RPC_PORT, Litecoin
+from lib.litecoin import COLLATERAL, Litecoin
 from lib.rpc_proxy import rpc_proxy
 
 NETWORK_ID = "0123abcd"

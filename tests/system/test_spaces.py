@@ -165,7 +165,7 @@ def read(number):
 
 
 def write_under_faults(gates, count, faults):
-    numbers, chance, done = (1, 2, 3), random.Random(int(os.environ.get("SEED", 1))), collections.Counter()
+    numbers, chance, done = (1, 2, 3), random.Random(int(os.environ.get("SEED", "1"))), collections.Counter()
     revisions = {it: [] for it in numbers}
 
     def kill_gateway():
@@ -206,7 +206,7 @@ def test_gateways_write_each_record_once_under_faults(network, size):
     assert [watch.stdout.readline() for _ in range(3)] == ["PUT\n", "door\n", "open\n"]
     assert run(*etcdctl("127.0.0.1:3003", "lock", "gate", "echo", "mine")) == "mine\n"
     assert run(network.program, "kv", "get", "--api", "http://127.0.0.1:3003", "door") == "open"
-    status, answer = ask(1, "POST", "/v1/kv/put", {"key": "a", "value": "b"}, {"Idempotency-Key": str(count - 1)})
+    _, answer = ask(1, "POST", "/v1/kv/put", {"key": "a", "value": "b"}, {"Idempotency-Key": str(count - 1)})
     assert answer["error"]["code"] == "key_used", answer
     assert "another process" in run(*gates.words(1)[:-1], "3009", fails=True)
     assert "need a token" in run(*gates.words(4)[:-1], f"{net[1].ip}:3009", fails=True)

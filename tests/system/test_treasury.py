@@ -109,7 +109,8 @@ def run_timer(coin, plan, weights):
     done = attempt(*coin.command("autopay", *words, wallet="treasury"))
     coin.network.log(f"round {coin.present_round}: {' '.join(done.stderr.split())[-200:]}")
     assert done.returncode == 0, done.stderr
-    assert "warning" not in (result := json.loads(done.stdout)), result
+    result = json.loads(done.stdout)
+    assert "warning" not in result, result
     return result
 
 

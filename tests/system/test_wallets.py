@@ -23,8 +23,9 @@ from decimal import Decimal
 import pytest
 from lib import holder
 from lib.coin_confs import ConfTrial, draw_conf
+from lib.coin_node import RPC_PORT
 from lib.commands import REPOSITORY, attempt, run
-from lib.litecoin import COLLATERAL, MWEB_HEIGHT, RPC_PORT, Litecoin, download_tool
+from lib.litecoin import COLLATERAL, MWEB_HEIGHT, Litecoin, download_tool
 from lib.phone import Phone
 from lib.public import Stage
 from lib.real_coins import Bitcoin
@@ -310,7 +311,8 @@ def test_backup_from_before_the_registration_has_every_coin(coin, has_password):
 
     coin.call("unloadwallet", "holder", False)
     restore("restored")
-    assert (balance := coin.call("getbalance", wallet="restored")) == 51 - Decimal(sent["fee"])
+    balance = coin.call("getbalance", wallet="restored")
+    assert balance == 51 - Decimal(sent["fee"])
     coin.network.log(f"the restored wallet has {balance} of 51 coins, and the rest was the fee")
     rows = coin.ask("holdings", "--lock-at-start", wallet="restored")["holdings"]
     assert (rows[0]["kind"], rows[0]["node"], rows[0]["amount"]) == ("collateral", node, "50.00000000")
@@ -364,7 +366,8 @@ def test_collaterals_of_release_0_7_0_come_home(coin, has_password):
     swept = coin.ask("leave", wallet="holder")
     coin.mine()
     fees = sum(Decimal(it["fee"]) for it in (*sent, lighter, left, same, swept))
-    assert (balance := coin.call("getbalance", wallet="holder")) == 103 - fees
+    balance = coin.call("getbalance", wallet="holder")
+    assert balance == 103 - fees
     assert vault not in coin.call("listwallets")
     coin.network.log(f"the holder's wallet has {balance} of 103 coins, and the rest were fees")
 

@@ -3,12 +3,11 @@
 import hashlib
 import os
 import time
+import tomllib
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from pathlib import Path
-
-import tomllib
 
 from .common import Failure, Json, read_text
 from .join_line import LINE_PREFIX, read_join_line

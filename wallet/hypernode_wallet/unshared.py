@@ -26,7 +26,8 @@ def check_unshared_rewards(plan: Plan, payer: Payer, notes: Notes, first_open_ro
     coins = payer.count_unshared_income(first_open_round, notes.reward_scripts)
     if not coins:
         return []
-    return [
+    warning = (
         f"{coins.normalize():f} coins of block rewards from round {first_open_round} on have gone to an earlier "
         "wallet, and are not shared; let the blocks pay to this one, and make up for the rest with --then"
-    ]
+    )
+    return [warning]

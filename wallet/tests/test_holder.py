@@ -135,11 +135,13 @@ class Registering(HolderTest):
         own = self.pc.connect().getrawchangeaddress()
         changed = [{"weight": 1}, {"reward": own}, {"to": own}, {"change": own}]
         for options in changed:
-            self.assert_refused(f"another --{[*options][0]}", self.pc.register, fees=Fees(may_raise=True), **options)
+            flag = next(iter(options))
+            self.assert_refused(f"another --{flag}", self.pc.register, fees=Fees(may_raise=True), **options)
 
         self.pc.evict()
         for options in changed:
-            self.assert_refused(f"another --{[*options][0]}", self.pc.register, **options)
+            flag = next(iter(options))
+            self.assert_refused(f"another --{flag}", self.pc.register, **options)
         self.assert_refused("another IP address", self.pc.register, FIRST.replace("0.0.0.0:0", "203.0.113.1:6969"))
         same = self.pc.register(weight=2, reward=first["rewards_to"], to=first["address"])
         self.assertEqual(same["transaction"], first["transaction"])

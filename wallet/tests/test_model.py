@@ -19,7 +19,7 @@ from model.events import EVENTS
 from model.judge import check_never, check_way_out
 from model.world import World
 
-DRAWN_STORIES = 100 * int(os.environ.get("TEST_SCALE", 1))
+DRAWN_STORIES = 100 * int(os.environ.get("TEST_SCALE", "1"))
 
 # Each of these needs one of the guards, or has once found a fault. They run whatever is drawn.
 STORIES = """
@@ -97,7 +97,7 @@ class OnBitcoin(unittest.TestCase):
     family = Bitcoin
 
     def test_stories_that_are_drawn(self):
-        @seed(int(os.environ.get("TEST_SEED", 1)))
+        @seed(int(os.environ.get("TEST_SEED", "1")))
         @settings(max_examples=DRAWN_STORIES, deadline=None, database=None, suppress_health_check=list(HealthCheck))
         @given(strategies.tuples(*[strategies.lists(strategies.sampled_from(NAMES), max_size=12)] * 5))
         def check(chapters):

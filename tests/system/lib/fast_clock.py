@@ -217,7 +217,7 @@ def take_core():
     cores = sorted(os.sched_getaffinity(0))
     CACHE.mkdir(parents=True, exist_ok=True)
     for core in cores:
-        lock = open(CACHE / f"core-{core}.lock", "w")
+        lock = open(CACHE / f"core-{core}.lock", "w")  # noqa: SIM115
         with contextlib.suppress(BlockingIOError):
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return lock, core

@@ -3,7 +3,6 @@
 import json
 import re
 import shutil
-
 import tomllib
 
 from .coin_network import Founder, make_network

@@ -5,6 +5,7 @@ import re
 import threading
 from collections import Counter
 from contextlib import closing
+from typing import Self
 
 
 def get(host: str, path: str) -> tuple[int, str]:
@@ -32,7 +33,7 @@ class Visitors:
         self.lock, self.is_over = threading.Lock(), threading.Event()
         self.threads = [threading.Thread(target=self.reload) for _ in range(count)]
 
-    def __enter__(self) -> "Visitors":
+    def __enter__(self) -> Self:
         for thread in self.threads:
             thread.start()
         return self

@@ -10,7 +10,6 @@ import threading
 import time
 
 from .coin import Registration
-from .coin_node import RPC_PORT as RPC_PORT
 from .coin_node import CoinNode
 from .commands import REPOSITORY, run
 

@@ -11,11 +11,12 @@ from contextlib import closing
 from decimal import Decimal
 
 from .bismuth import Bismuth
+from .coin_node import RPC_PORT
 from .commands import REPOSITORY, run
 from .fast_clock import MINUTE
 from .installed import wallet_tool
 from .internet import GATEWAY
-from .litecoin import COLLATERAL, MWEB_HEIGHT, RPC_PORT, Litecoin
+from .litecoin import COLLATERAL, MWEB_HEIGHT, Litecoin
 
 # So many blocks are mined before a story begins, from which the nodes learn the pace.
 PAST_BLOCKS = 80

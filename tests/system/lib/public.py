@@ -13,12 +13,11 @@ import contextlib
 import csv
 import json
 import time
+import tomllib
 from collections import Counter
 from dataclasses import dataclass
 from decimal import Decimal
 from pathlib import Path
-
-import tomllib
 
 from . import public_views
 from .boards import HTTP_PORT, SHORT_SLOTS

@@ -340,7 +340,7 @@ class Village(Faults):
                 try:
                     found = views.glance(board, self.truth)
                 # Nothing may end this thread: the test would pass without having looked.
-                except Exception as error:
+                except Exception as error:  # noqa: BLE001
                     outage = self.truth.trouble_at(time.time())
                     found = [] if outage and outage.member == board.name else [f"does not answer: {error!r}"]
                 for text in {f"{board} {it}" for it in found}:

@@ -152,7 +152,7 @@ class World(ExitStack):
         }
         for name, value in stand_ins.items():
             self.enter_context(patch(f"hypernode_wallet.{name}", value))
-        self.enter_context(patch("sys.stderr", self.enter_context(open(os.devnull, "w"))))
+        self.enter_context(patch("sys.stderr", self.enter_context(open(os.devnull, "w"))))  # noqa: SIM115
 
     # What the coins ask of the world
 

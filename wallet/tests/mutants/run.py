@@ -13,12 +13,12 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
 import libcst
-import tomllib
 from mutmut.mutation import file_mutation
 
 HERE = Path(__file__).resolve().parent

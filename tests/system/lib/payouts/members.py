@@ -8,9 +8,8 @@ import hashlib
 import json
 import sqlite3
 import time
-from contextlib import closing
-
 import tomllib
+from contextlib import closing
 
 from .. import internet
 from ..cluster import Cluster
