@@ -25,12 +25,12 @@ jobs:
       # GitHub promises only 14 GB of free disk.
       - name: Remove the runner's unused SDKs
         run: find /unused -mindepth 2 -delete
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The tests build the newest release from its commit.
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       - run: .ci/prepare
