@@ -62,6 +62,10 @@ board_architecture() {
 }
 
 source_version() { sed -n '0,/^version = /s/^version = "\(.*\)"/\1/p' "$repo/Cargo.toml"; }
+required_rust() { sed -n 's/^rust-version = "\(.*\)"/\1/p' "$repo/Cargo.toml"; }
+# Prints the version of Rust in a toolchain root, such as 1.99.1.
+rust_in() { sed -n 's/^rustc \([0-9.]*\).*/\1/p' "$1/compilers"; }
+is_older() { ! printf '%s\n' "$2" "$1" | sort --version-sort --check=quiet; }
 
 # The date that binaries and packages bear: of the last commit, so that the same source gives the same bytes.
 source_date() {
