@@ -3,7 +3,7 @@
 source "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 export LC_ALL=C
 
-# Of those that build with Rust 1.85 the newest.
+# Pinned, because it decides the bytes of a package.
 version=3.8.0
 tool=$cache/cargo-deb-$version
 revision=${HYPERNODE_DEB_REVISION:-1}
@@ -35,14 +35,34 @@ licenses() {
     done
 }
 
+# Prints the compilers that have built the program, as lines of Debian's changelog. boards/release compare reads them.
+# Those of the other boards are left out, so that a new one of them does not change this package.
+built_with() {
+    local root others
+    if [ ${#target[@]} -eq 0 ]; then
+        echo "  * Built outside the toolchain root, for one machine alone."
+        return
+    fi
+    root=$("$repo/boards/toolchain" | tail -n 1)
+    case $gcc in
+    aarch64-*) others='arm-linux|armhf|riscv64' ;;
+    arm-*) others='aarch64|arm64|riscv64' ;;
+    riscv64-*) others='aarch64|arm64|arm-linux|armhf' ;;
+    x86_64-*) others='aarch64|arm64|arm-linux|armhf|riscv64' ;;
+    esac
+    echo "  * Built on $(dpkg --print-architecture)"
+    grep -vE "$others" "$root/compilers" | sed 's/^/  * Built with /'
+}
+
 # Puts a program and its papers into $made, which the manifests name: begin_package NAME BINARY. One package at a time.
 begin_package() {
-    local release maintainer
+    local release maintainer compilers
     install_cargo_deb
     SOURCE_DATE_EPOCH=$(source_date)
     export SOURCE_DATE_EPOCH
     release=$(source_version)-$revision
     maintainer=$(sed -n 's/^maintainer = "\(.*\)"/\1/p' "$repo/Cargo.toml")
+    compilers=$(built_with)
     made=$repo/target/boards/deb
     mkdir -p "$made"
     exec 9>"$repo/target/boards/deb.lock"
@@ -54,6 +74,7 @@ begin_package() {
 $1 ($release) stable; urgency=medium
 
   * Made of the source of this date. What is new in it: changelog.gz.
+$compilers
 
  -- $maintainer  $(date -u -R -d "@$SOURCE_DATE_EPOCH")
 END

@@ -26,6 +26,7 @@ printf '%s\n' 'Maintainer: nobody' 'Description: stand-in' >>DEBIAN/control
 touch usr/bin/hypernode usr/share/doc/hypernode/copyright
 echo "print('$version')" >usr/bin/hypernode-wallet
 gzip </dev/null >usr/share/doc/hypernode/licenses.gz
+echo "  * Built with rustc ${RUSTC_VERSION:-1.99.1}" | gzip -n >usr/share/doc/hypernode/changelog.Debian.gz
 cp "$HYPERNODE_PUBLISHERS" usr/share/hypernode/publishers.toml
 dpkg-deb -Znone --build . ~/"hypernode_${version}_$1.deb" >&2 && rm -r "$tree"
 echo ~/"hypernode_${version}_$1.deb"
@@ -54,7 +55,7 @@ class Maintainer:
         checkout.copy("boards/guards.py", "boards/publishers.py", "boards/served.py")
         checkout.copy("crates/node/src/disk/lmdb.rs", "crates/node/src/disk/sign_state_file/page.rs")
         checkout.add_script("boards/deb", PACK)
-        for unused in "bin/jq", "bin/xz", "bin/hypernode":
+        for unused in "bin/jq", "bin/xz", "bin/hypernode", "boards/toolchain":
             checkout.add_script(unused, "")
         (checkout.root / "bin/python3").symlink_to(sys.executable)
         checkout.run("touch README.md LICENSE-{MIT,APACHE}; printf '## [Unreleased]\\nFaster.\\n' >CHANGELOG.md")
@@ -339,6 +340,21 @@ def test_bridge_needs_a_release_behind_it_that_boards_accept(moving):
     assert_refused("needs version 1.0.3", "ad", "^oldest = .*", 'oldest = "1.0.3"')
     assert_refused("of the channel beta", "ad", "stable", "beta")
     assert_refused("lacks hypernode_", "ad", "^size = ", "size = 1")
+
+
+def test_compare_names_other_compilers_only_if_they_differ(maintainer):
+    def compare_rebuilt(variables):
+        package = maintainer.run(f"{variables} deb arm64").split()[-1]
+        return maintainer.run(f"release compare 1 {package}", code=1)
+
+    assert "is the same" in maintainer.run("release compare 1 hypernode_*.deb")
+    assert "own file" in maintainer.run("release compare 1 1/*.deb", code=1)
+    assert "no difference of compilers" in compare_rebuilt("HYPERNODE_PUBLISHERS=/dev/null")
+
+    said = compare_rebuilt("HYPERNODE_PUBLISHERS=~/1/publishers.toml RUSTC_VERSION=1.100.0")
+    assert "the release was built with rustc 1.99.1" in said
+    assert "yours was built with rustc 1.100.0" in said
+    assert "toolchain --refresh" in said
 
 
 def test_bridge_works_between_directories(maintainer):
