@@ -16,6 +16,9 @@ suite=trixie
 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 # boards/coin and the tests name a file with keys of their own.
 publishers=${HYPERNODE_PUBLISHERS:-$repo/config/publishers.toml}
+# The oldest release that may update directly to this one. An update must be able to go back, and to work with the peers that
+# have not updated yet, so raise this together with OLDEST_PEER.
+oldest_release=0.8.0
 
 say() { printf '%s: %s\n' "boards/${0##*/}" "$*" >&2; }
 die() {

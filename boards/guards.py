@@ -19,6 +19,7 @@ from served import Served, Unreachable, fetch, fetch_package, find_missing_signe
 # With fewer, one lost key leaves no majority.
 SAFE_KEY_COUNT = 3
 MANUAL = 'docs/internals/releases.md, "Change the keys or the address"'
+SKIPPING_MANUAL = 'docs/maintainer/releases.md, "Bring old boards along"'
 
 
 def warn(message: str) -> None:
@@ -95,6 +96,17 @@ def check_same_publishers(served: Served, publishers: Publishers, how_to_move: s
         )
 
 
+def check_can_update(served: Served, oldest: str) -> None:
+    """Refuses a release or a bridge that the boards of an address are too old to install."""
+    version = served.release["version"]
+    if is_newer(oldest, version):
+        raise Refusal(
+            f"the boards of this address have {version}, and only {oldest} or later can update to this version. "
+            f"First give them {oldest}, made in a checkout of that version. As a bridge, it also reaches the cards "
+            f"that are switched off now ({SKIPPING_MANUAL})"
+        )
+
+
 def check_replaced(served: Served, old: Publishers, new: Publishers) -> None:
     """Refuses to replace `old` unless the cards of its address trust exactly those publishers."""
     trusted = served.history.present
@@ -159,6 +171,7 @@ def check_origin(served: Served, history: History, bridge: dict[str, Any]) -> No
     old, last = history.replaced[0], served.release
     check_replaced(served, old, history.present)
     check_nothing_forgotten(history, served.history.replaced)
+    check_can_update(served, bridge["oldest"])
     if last["channel"] != bridge["channel"]:
         raise Refusal(f"the boards of {old.source} follow the channel {last['channel']}: set CHANNEL to that")
 
@@ -188,7 +201,7 @@ def check_bridge(history: History, bridge: dict[str, Any]) -> None:
         raise Refusal(f"{error}\nBoards need both addresses of a bridge: try again when that one answers") from error
 
 
-def prepare_coin_release(new: Publishers, replaces: str, not_served: list[str]) -> History:
+def prepare_coin_release(new: Publishers, oldest: str, replaces: str, not_served: list[str]) -> History:
     """Checks the publishers of boards/coin, and adds all whom they have replaced."""
     given = read_history(Path(replaces)) if replaces else None
     replaced = [given.present, *given.replaced] if given else []
@@ -198,6 +211,7 @@ def prepare_coin_release(new: Publishers, replaces: str, not_served: list[str]) 
     if served:
         how_to_move = "give a new --source, and --replaces with the publishers.toml of the last release"
         check_same_publishers(served, new, how_to_move)
+        check_can_update(served, oldest)
     elif not given:
         warn(f"{new.source} has no release, so this is taken for the first. Cards with another address will not get it")
 
@@ -279,8 +293,9 @@ def read_release(file: Path) -> tuple[dict[str, Any], list[Path]]:
 def main(arguments: list[str]) -> None:
     match arguments:
         # Prints the publishers.toml for the packages.
-        case ["coin", publishers, replaces, *not_served]:
-            print(prepare_coin_release(read_history(Path(publishers)).present, replaces, not_served).to_toml(), end="")
+        case ["coin", publishers, oldest, replaces, *not_served]:
+            present = read_history(Path(publishers)).present
+            print(prepare_coin_release(present, oldest, replaces, not_served).to_toml(), end="")
 
         # Prints the tables for a description that lacks them, and writes who must sign it into a file.
         case ["bridge", description, signers, *packages]:

@@ -342,6 +342,17 @@ def test_bridge_needs_a_release_behind_it_that_boards_accept(moving):
     assert_refused("lacks hypernode_", "ad", "^size = ", "size = 1")
 
 
+def test_release_that_the_boards_of_an_address_cannot_install_is_refused(maintainer):
+    maintainer.edit("checkout/boards/env.sh", "^oldest_release=.*", "oldest_release=1.0.2")
+    assert "have 1.0.1, and only 1.0.2 or later" in maintainer.coin(3, 1, "abc", code=1)
+    maintainer.release(3, 2, "abc", "--replaces 1/publishers.toml")
+    assert "have 1.0.1, and only 1.0.2 or later" in maintainer.bridge("3/*.deb", code=1)
+
+    # The checkout of the version between makes the bridge.
+    maintainer.edit("checkout/boards/env.sh", "^oldest_release=.*", "oldest_release=1.0.1")
+    maintainer.bridge(maintainer.pack(2, (2, "abc"), (1, "abc")))
+
+
 def test_compare_names_other_compilers_only_if_they_differ(maintainer):
     def compare_rebuilt(variables):
         package = maintainer.run(f"{variables} deb arm64").split()[-1]
