@@ -125,22 +125,11 @@ pub fn cited_pages(files: &[Source]) -> Vec<String> {
     complaints
 }
 
-/// The pages and headings that the messages and units of 0.7.0 name are there.
-pub fn printed_links(files: &[Source]) -> Vec<String> {
-    const PAGES: &str = "[](operating.md#halt) [](start/from-python.md) [](use/evm.md) \
-        [](use/members.md#replace-a-lost-key) [](use/other-coins.md) [](use/payouts.md) \
-        [](operate/status.md) [](operate/storage.md) [](operate/trust.md) [](operate/updates.md) \
-        [](internals/releases.md#change-the-keys-or-the-address)";
-    const HEADINGS: &str = "a-cold-key after-a-clock-that-was-ahead if-all-databases-are-lost \
-        list-a-checkpoint log-in moving-a-node register-on-a-pow-ledger snapshots-of-programs";
-
-    let pages = files.iter().filter(|it| it.path.starts_with("docs/") && it.path.ends_with(".md"));
-    let headings: BTreeSet<String> = pages.flat_map(|page| anchors(&page.text)).collect();
-    let lost = HEADINGS.split(' ').filter(|heading| !headings.contains(*heading));
-
-    let mut complaints = links(&[Source::new("docs/released.md", PAGES)]);
-    complaints.extend(lost.map(|heading| format!("docs: no page has the heading {heading}")));
-    complaints
+/// The pages and headings that the messages and units of 0.8.0 name are there.
+pub fn printed_links(_: &[Source]) -> Vec<String> {
+    let printed = include_str!("../../released/0.8.0/printed-links.txt");
+    let page: String = printed.lines().map(|link| format!("[]({link})\n")).collect();
+    links(&[Source::new("docs/released.md", &page)])
 }
 
 /// A page has one topic. Only the reference of the API and the changelog are long.
