@@ -14,7 +14,6 @@ fn main() {
     println!("cargo:rerun-if-changed=build.rs");
     // Cargo does not know which files the linker reads.
     println!("cargo:rerun-if-changed=boards/no-unwinding.ld");
-    println!("cargo:rerun-if-changed=boards/old-glibc.c");
     println!("cargo:rerun-if-env-changed=SOURCE_DATE_EPOCH");
     let target = std::env::var("TARGET").expect("cargo names the target");
     println!("cargo:rustc-env=HYPERNODE_TARGET={target}");

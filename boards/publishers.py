@@ -11,12 +11,11 @@ import json
 import re
 import subprocess
 import tarfile
+import tomllib
 import unicodedata
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
-
-import tomllib
 
 PACKAGED_FILE = "usr/share/hypernode/publishers.toml"
 KEYS_MAX = 16
