@@ -104,6 +104,7 @@ impl Block {
             beneficiary: Address::ZERO,
             basefee: 0,
             difficulty: U256::ZERO,
+            slot_num: 0,
         }
     }
 

@@ -150,7 +150,7 @@ impl EvmProgram {
         let precompiles =
             machine::take_precompile_gas().min(BLOCK_GAS_LIMIT) / PRECOMPILE_GAS_PER_FUEL;
         state.spend_fuel(
-            result.gas_used() / GAS_PER_FUEL + precompiles + STORAGE_SLOT_FUEL * slots as u64,
+            result.tx_gas_used() / GAS_PER_FUEL + precompiles + STORAGE_SLOT_FUEL * slots as u64,
         )?;
         let old_values =
             state.run_prepaid(|state| world::save_old_values(state, &changes, block.number))?;
@@ -166,7 +166,7 @@ impl EvmProgram {
             ));
         }
         let (has_succeeded, gas_used, bytes) =
-            (result.is_success(), result.gas_used(), Bytes::copy_from_slice(bytes));
+            (result.is_success(), result.tx_gas_used(), Bytes::copy_from_slice(bytes));
         let logs = result.into_logs();
         let block = Block { state_root, bytes, sender, has_succeeded, gas_used, logs, ..block };
         self.append_block(state, head, block, &old_values)

@@ -198,6 +198,7 @@ fn parse_block_env(env: &Value) -> Option<BlockEnv> {
         difficulty: parse(&env["currentDifficulty"])?,
         prevrandao: Some(parse::<U256>(&env["currentRandom"])?.into()),
         blob_excess_gas_and_price: Some(blobs),
+        slot_num: 0,
     })
 }
 

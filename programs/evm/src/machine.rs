@@ -1,26 +1,30 @@
 //! Runs one transaction in revm. Whatever goes wrong there is the transaction's fault, unless our
 //! disk has failed.
 
+mod loading;
+
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::LazyLock;
 
 use alloy_primitives::Address;
 use hypernode_runner::Fault;
-use revm::bytecode::opcode::{BLOCKHASH, DIFFICULTY, NUMBER, TIMESTAMP};
+use revm::bytecode::opcode::{
+    BLOCKHASH, DIFFICULTY, DUPN, EXCHANGE, NUMBER, SLOTNUM, SWAPN, TIMESTAMP,
+};
 use revm::context::result::{EVMError, ExecutionResult, InvalidTransaction};
-use revm::context::{BlockEnv, TxEnv};
+use revm::context::{BlockEnv, CfgEnv, TxEnv};
 use revm::handler::EthPrecompiles;
 use revm::interpreter::instructions::{block_info, host};
 use revm::interpreter::interpreter::EthInterpreter;
-use revm::interpreter::{Host, InstructionContext};
+use revm::interpreter::{Host, Instruction, InstructionContext, InstructionExecResult};
 use revm::precompile::{
-    PrecompileError, PrecompileFn, PrecompileResult, PrecompileWithAddress, Precompiles,
-    u64_to_address,
+    Precompile, PrecompileFn, PrecompileHalt, PrecompileId, PrecompileOutput, PrecompileResult,
+    Precompiles, u64_to_address,
 };
 use revm::primitives::hardfork::SpecId;
 use revm::state::EvmState;
-use revm::{Context, Database, ExecuteEvm, MainBuilder, MainContext};
+use revm::{Context, Database, MainBuilder, MainContext};
 
 use crate::rows::refused;
 use crate::world::{self, Changes, StorageError, WorldState};
@@ -28,14 +32,12 @@ use crate::world::{self, Changes, StorageError, WorldState};
 /// The rules of Ethereum that hold here.
 pub(crate) const FORK: SpecId = SpecId::CANCUN;
 
-/// Cancun's precompiled contracts. The check of blob proofs needs C code and we have no blobs, so
-/// it always fails as for a wrong proof. revm's own stub would abort the whole transaction.
+/// Cancun's precompiled contracts. We have no blobs, so the check of their proofs always fails as
+/// for a wrong proof.
 static PRECOMPILES: LazyLock<Precompiles> = LazyLock::new(|| {
     let mut all = Precompiles::berlin().clone();
-    all.extend([PrecompileWithAddress(u64_to_address(10), |_, _| {
-        HAS_CALLED_BLOB_PRECOMPILE.set(true);
-        Err(PrecompileError::BlobVerifyKzgProofFailed)
-    })]);
+    let id = PrecompileId::KzgPointEvaluation;
+    all.extend([Precompile::new(id, u64_to_address(10), run_blob_precompile)]);
     // Contract 4 only copies its input, so its gas is not counted.
     let counted: [(u64, PrecompileFn); 8] = [
         (1, run_metered_precompile::<1>),
@@ -47,7 +49,10 @@ static PRECOMPILES: LazyLock<Precompiles> = LazyLock::new(|| {
         (8, run_metered_precompile::<8>),
         (9, run_metered_precompile::<9>),
     ];
-    all.extend(counted.map(|(number, run)| PrecompileWithAddress(u64_to_address(number), run)));
+    for (number, run) in counted {
+        let original = berlin_precompile(number);
+        all.extend([Precompile::new(original.id().clone(), *original.address(), run)]);
+    }
     all
 });
 
@@ -79,7 +84,7 @@ pub(crate) fn take_has_read_block() -> bool {
 /// Runs one of the four instructions that read such a value, and notes that.
 fn run_block_instruction<const OPCODE: u8, H: Host>(
     context: InstructionContext<'_, H, EthInterpreter>,
-) {
+) -> InstructionExecResult {
     HAS_READ_BLOCK.set(true);
     match OPCODE {
         TIMESTAMP => block_info::timestamp(context),
@@ -96,13 +101,24 @@ pub(crate) fn take_precompile_gas() -> u64 {
 }
 
 /// Runs a precompiled contract, and adds up its gas. One that fails uses all that it was given.
-fn run_metered_precompile<const NUMBER: u64>(input: &[u8], gas: u64) -> PrecompileResult {
-    let run =
-        Precompiles::berlin().get(&u64_to_address(NUMBER)).expect("Berlin has the numbers 1 to 9");
-    let result = run(input, gas);
-    let used = result.as_ref().map_or(gas, |it| it.gas_used);
+fn run_metered_precompile<const NUMBER: u64>(
+    input: &[u8],
+    gas: u64,
+    reservoir: u64,
+) -> PrecompileResult {
+    let output = berlin_precompile(NUMBER).execute(input, gas, reservoir)?;
+    let used = if output.is_halt() { gas } else { output.gas_used };
     PRECOMPILE_GAS.set(PRECOMPILE_GAS.get().saturating_add(used));
-    result
+    Ok(output)
+}
+
+fn berlin_precompile(number: u64) -> &'static Precompile {
+    Precompiles::berlin().get(&u64_to_address(number)).expect("Berlin has the numbers 1 to 9")
+}
+
+fn run_blob_precompile(_input: &[u8], _gas: u64, reservoir: u64) -> PrecompileResult {
+    HAS_CALLED_BLOB_PRECOMPILE.set(true);
+    Ok(PrecompileOutput::halt(PrecompileHalt::BlobVerifyKzgProofFailed, reservoir))
 }
 
 /// The chain and the block in which a transaction runs.
@@ -130,22 +146,27 @@ pub(crate) fn execute(
     env: &Environment,
     tx: TxEnv,
 ) -> Result<(ExecutionResult, EvmState), Fault> {
-    let context =
-        Context::mainnet().with_db(world).with_block(env.block.clone()).modify_cfg_chained(|cfg| {
-            (cfg.spec, cfg.chain_id) = (FORK, env.chain_id);
-            (cfg.disable_nonce_check, cfg.disable_eip3607) = (env.is_dry_run, env.is_dry_run);
-        });
+    // Setting only `cfg.spec` would leave the gas prices of revm's newest fork.
+    let mut cfg = CfgEnv::new_with_spec(FORK).with_chain_id(env.chain_id);
+    cfg.disable_nonce_check = env.is_dry_run;
+    cfg.disable_eip3607 = env.is_dry_run;
+    let context = Context::mainnet().with_cfg(cfg).with_db(world).with_block(env.block.clone());
     let mut evm = context
         .build_mainnet()
         .with_precompiles(EthPrecompiles { precompiles: &PRECOMPILES, spec: FORK });
+    // These belong to a later fork. Clients are told that they are unknown.
+    for opcode in [SLOTNUM, DUPN, SWAPN, EXCHANGE] {
+        evm.instruction.insert_instruction(opcode, Instruction::unknown(), 0);
+    }
     if env.is_dry_run {
-        evm.instruction.insert_instruction(TIMESTAMP, run_block_instruction::<TIMESTAMP, _>);
-        evm.instruction.insert_instruction(NUMBER, run_block_instruction::<NUMBER, _>);
-        evm.instruction.insert_instruction(DIFFICULTY, run_block_instruction::<DIFFICULTY, _>);
-        evm.instruction.insert_instruction(BLOCKHASH, run_block_instruction::<BLOCKHASH, _>);
+        let table = evm.instruction.instruction_table_mut();
+        table[usize::from(TIMESTAMP)] = Instruction::new(run_block_instruction::<TIMESTAMP, _>);
+        table[usize::from(NUMBER)] = Instruction::new(run_block_instruction::<NUMBER, _>);
+        table[usize::from(DIFFICULTY)] = Instruction::new(run_block_instruction::<DIFFICULTY, _>);
+        table[usize::from(BLOCKHASH)] = Instruction::new(run_block_instruction::<BLOCKHASH, _>);
     }
     // A bug of revm must not let one transaction stop the chain at every member.
-    match catch_unwind(AssertUnwindSafe(|| evm.transact(tx))) {
+    match catch_unwind(AssertUnwindSafe(|| loading::transact(evm, tx))) {
         Ok(Ok(done)) => Ok((done.result, done.state)),
         Ok(Err(EVMError::Database(StorageError(fault)))) => Err(fault),
         Ok(Err(EVMError::Transaction(why))) => Err(refused(geth_message(&why))),
@@ -172,3 +193,6 @@ fn geth_message(why: &InvalidTransaction) -> String {
         why => why.to_string(),
     }
 }
+
+#[cfg(test)]
+mod tests;

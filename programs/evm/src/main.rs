@@ -18,6 +18,8 @@ mod predeploys;
 mod rows;
 mod rpc;
 mod server;
+#[cfg(test)]
+mod test_key;
 mod transaction;
 mod trie;
 mod world;

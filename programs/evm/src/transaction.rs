@@ -1,8 +1,11 @@
 //! Decodes and validates signed transactions, and recovers their senders.
 
-use alloy_consensus::transaction::SignerRecoverable;
-use alloy_consensus::{Transaction, TxEnvelope};
-use alloy_eips::eip2718::{Decodable2718, Encodable2718};
+use alloy_consensus::transaction::{RlpEcdsaDecodableTx, SignerRecoverable};
+use alloy_consensus::{
+    BlobTransactionSidecar, Transaction, TxEip1559, TxEip2930, TxEip4844Variant, TxEip7702,
+    TxEnvelope, TxLegacy,
+};
+use alloy_eips::eip2718::{Decodable2718, Eip2718Error, Encodable2718};
 use alloy_primitives::{Address, U256};
 use hypernode_runner::Fault;
 use revm::context::TxEnv;
@@ -12,6 +15,8 @@ use revm::primitives::eip3860::MAX_INITCODE_SIZE;
 use crate::machine::FORK;
 use crate::rows::refused;
 
+const NOT_CANONICAL: &str = "the transaction is not in its canonical form";
+
 /// Decodes a transaction, and checks what needs no state. One without a chain id fits any chain.
 pub(crate) fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
     if let Some(kind @ (3 | 4)) = bytes.first() {
@@ -19,13 +24,12 @@ pub(crate) fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
             "transaction type {kind} is not supported: there are no blobs, and the fork is Cancun"
         )));
     }
-    let tx = TxEnvelope::decode_2718(&mut &bytes[..])
-        .map_err(|error| refused(format_args!("invalid transaction: {error}")))?;
-    let needed = calculate_initial_tx_gas_for_tx(to_tx_env(&tx, Address::ZERO), FORK).initial_gas;
+    let tx =
+        TxEnvelope::decode_2718(&mut &bytes[..]).map_err(|error| decoding_refusal(bytes, error))?;
+    let initial_gas = calculate_initial_tx_gas_for_tx(to_tx_env(&tx, Address::ZERO), FORK, None);
+    let needed = initial_gas.initial_total_gas();
     let why = match () {
-        () if tx.encoded_2718() != bytes => {
-            "the transaction is not in its canonical form".to_owned()
-        }
+        () if tx.encoded_2718() != bytes => NOT_CANONICAL.to_owned(),
         () if tx.chain_id().is_some_and(|id| id != chain_id) => {
             format!("invalid chain id: this chain has {chain_id}")
         }
@@ -41,6 +45,31 @@ pub(crate) fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
         () => return Ok(tx),
     };
     Err(refused(why))
+}
+
+/// Refuses bytes that alloy cannot decode.
+///
+/// The runner stores the refusals of a gateway's calls, so their words are part of the state root.
+/// They are those of alloy 1.0, which decoded a transaction with the type byte 0 or without any.
+fn decoding_refusal(bytes: &[u8], error: Eip2718Error) -> Fault {
+    let error = match bytes {
+        [0, legacy @ ..] => match TxLegacy::rlp_decode_signed(&mut &legacy[..]) {
+            Ok(_) => return refused(NOT_CANONICAL),
+            Err(error) => error.into(),
+        },
+        [0x80..=0xff, ..] if has_transaction_without_type(bytes) => return refused(NOT_CANONICAL),
+        _ => error,
+    };
+    refused(format_args!("invalid transaction: {error}"))
+}
+
+/// Tries each type of transaction in turn. Each attempt begins where the one before has failed.
+fn has_transaction_without_type(mut bytes: &[u8]) -> bool {
+    TxLegacy::rlp_decode_signed(&mut bytes).is_ok()
+        || TxEip2930::rlp_decode_signed(&mut bytes).is_ok()
+        || TxEip1559::rlp_decode_signed(&mut bytes).is_ok()
+        || TxEip4844Variant::<BlobTransactionSidecar>::rlp_decode_signed(&mut bytes).is_ok()
+        || TxEip7702::rlp_decode_signed(&mut bytes).is_ok()
 }
 
 /// Recovers the address that signed a transaction, which is slower than running most of them.

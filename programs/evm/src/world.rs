@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use alloy_consensus::{Account, EMPTY_ROOT_HASH};
+use alloy_consensus::{EMPTY_ROOT_HASH, TrieAccount as Account};
 use alloy_primitives::{Address, B256, Bytes, KECCAK256_EMPTY, U256, keccak256};
 use alloy_rlp::Decodable;
 use hypernode_runner::{Fault, State};
@@ -86,6 +86,7 @@ impl revm::Database for WorldState<'_, '_> {
             nonce: it.nonce,
             code_hash: it.code_hash,
             code: None,
+            account_id: None,
         };
         Ok(self.account(address).map_err(StorageError)?.map(info))
     }

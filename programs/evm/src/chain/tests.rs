@@ -1,20 +1,19 @@
 //! Transactions on a chain without a node.
 
-use alloy_consensus::{SignableTransaction, TxEip1559, TxEnvelope};
-use alloy_eips::eip2718::Encodable2718;
-use alloy_primitives::{Signature, TxKind, hex};
+use alloy_consensus::TxEip1559;
+use alloy_primitives::{TxKind, hex};
 use hypernode_runner::CALL_BYTES_MAX;
-use k256::ecdsa::SigningKey;
 
 use super::*;
 use crate::blocks::BLOCK_GAS_LIMIT;
+use crate::predeploys::PREDEPLOYS;
+use crate::test_key;
 use crate::world::STATE_HISTORY_BLOCKS;
 
 const OTHER: Address = Address::repeat_byte(0xee);
 
 struct Wallet<'a, 'b> {
     state: &'a mut State<'b>,
-    key: SigningKey,
     nonce: u64,
 }
 
@@ -40,9 +39,7 @@ impl Wallet<'_, '_> {
             input,
             ..TxEip1559::default()
         };
-        let signature =
-            Signature::from(self.key.sign_prehash_recoverable(&tx.signature_hash().0).unwrap());
-        TxEnvelope::from(tx.into_signed(signature)).encoded_2718()
+        test_key::sign(tx)
     }
 
     fn send(&mut self, to: TxKind, value: u64, input: &[u8]) -> Result<Block, String> {
@@ -58,13 +55,10 @@ impl Wallet<'_, '_> {
 }
 
 fn with_wallet(test: impl FnOnce(&mut Wallet<'_, '_>)) {
-    let (dir, key) = (tempfile::tempdir().unwrap(), SigningKey::from_slice(&[1; 32]).unwrap());
-    let funds = vec![InitialBalance {
-        address: Address::from_private_key(&key),
-        amount: U256::from(1_000),
-    }];
+    let dir = tempfile::tempdir().unwrap();
+    let funds = vec![InitialBalance { address: test_key::address(), amount: U256::from(1_000) }];
     let work = |state: &mut State<'_>| {
-        let mut wallet = Wallet { state, key, nonce: 0 };
+        let mut wallet = Wallet { state, nonce: 0 };
         assert!(wallet.send(OTHER.into(), 0, &[]).unwrap_err().contains("has not begun"));
         wallet.call(&Genesis { chain_id: 77, funds }.to_call()).unwrap();
         test(&mut wallet);
@@ -123,6 +117,18 @@ fn hostile_transactions_fail_by_themselves() {
             wallet.call(&bytes).unwrap_err();
         }
         assert!(wallet.call(&good).unwrap().has_succeeded);
+    });
+}
+
+#[test]
+fn wrong_type_byte_is_refused_in_the_words_that_members_have_stored() {
+    with_wallet(|wallet| {
+        let not_canonical = "the transaction is not in its canonical form";
+        let legacy = PREDEPLOYS[0].transaction();
+        assert_eq!(wallet.call(&[&[0], &legacy[..]].concat()).unwrap_err(), not_canonical);
+        assert_eq!(wallet.call(&[0]).unwrap_err(), "invalid transaction: input too short");
+        let typed = wallet.signed(OTHER.into(), 1, &[]);
+        assert_eq!(wallet.call(&[&[0x80, 0x80], &typed[1..]].concat()).unwrap_err(), not_canonical);
     });
 }
 

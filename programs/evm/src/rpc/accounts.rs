@@ -48,6 +48,7 @@ impl<'a, 'b> Accounts<'a, 'b> {
             balance: old(Field::Balance).unwrap_or(stored.balance),
             code_hash: old(Field::CodeHash).map_or(stored.code_hash, B256::from),
             code: None,
+            account_id: None,
         };
         if let Some(changed) = self.overrides.0.get(&address) {
             info.nonce = changed.nonce.unwrap_or(info.nonce);

@@ -58,7 +58,7 @@ pub(crate) fn estimate_gas(reader: &Reader<'_, '_>, params: &Params) -> RpcResul
             let message = format!("out of gas: gas required exceeds allowance ({limit})");
             return Err(RpcError::new(Code::Rejected, message));
         }
-        result => require_success(result)?.gas_used(),
+        result => require_success(result)?.tx_gas_used(),
     };
     let mut gas = trial.search_gas_limit(used)?;
     if !machine::take_has_read_block() {
@@ -88,7 +88,7 @@ pub(crate) fn create_access_list(reader: &Reader<'_, '_>, params: &Params) -> Rp
         (result, touched) = trial.run(trial.tx.gas_limit)?;
     }
     let list = render::access_list(&trial.tx.access_list);
-    let mut answer = json!({ "accessList": list, "gasUsed": quantity(result.gas_used()) });
+    let mut answer = json!({ "accessList": list, "gasUsed": quantity(result.tx_gas_used()) });
     if let Err(error) = require_success(result) {
         answer["error"] = error.message.into();
     }
@@ -180,14 +180,20 @@ fn require_success(result: ExecutionResult) -> Result<ExecutionResult, RpcError>
             );
             Err(RpcError { code: Code::Reverted, message, data: Some(hex(output)) })
         }
-        ExecutionResult::Halt { reason: HaltReason::OutOfGas(_), gas_used } => {
-            Err(RpcError::new(Code::Rejected, format_args!("out of gas after {gas_used}")))
+        ExecutionResult::Halt { reason, gas, .. } => {
+            Err(RpcError::new(Code::Rejected, halt_message(reason, gas.tx_gas_used())))
         }
-        ExecutionResult::Halt { reason, gas_used } => Err(RpcError::new(
-            Code::Rejected,
-            format_args!("execution halted after {gas_used} gas: {reason:?}"),
-        )),
     }
+}
+
+fn halt_message(reason: HaltReason, gas_used: u64) -> String {
+    let reason = match reason {
+        HaltReason::OutOfGas(_) => return format!("out of gas after {gas_used}"),
+        // revm's details would mislead: here 0x0a fails whatever the proof is.
+        HaltReason::PrecompileErrorWithContext(_) => HaltReason::PrecompileError,
+        reason => reason,
+    };
+    format!("execution halted after {gas_used} gas: {reason:?}")
 }
 
 fn revert_reason(output: &Bytes) -> Option<&str> {

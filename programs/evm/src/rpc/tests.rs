@@ -363,3 +363,14 @@ fn subscriptions_get_everything_in_order_until_they_end() {
         );
     });
 }
+
+#[test]
+fn dry_run_ignores_its_nonce_and_names_a_failed_precompile_without_details() {
+    with_chain(true, async |chain| {
+        let highest_nonce = json!({ "to": to_hex(chain.owner), "nonce": quantity(u64::MAX) });
+        assert_eq!(chain.ask("eth_call", json!([highest_nonce])).await, "0x");
+        let blob_proof = json!({ "to": to_hex(Address::with_last_byte(10)) });
+        let error = chain.refuse("eth_call", json!([blob_proof]), "halted").await;
+        assert_eq!(error["message"], "execution halted after 8000000 gas: PrecompileError");
+    });
+}

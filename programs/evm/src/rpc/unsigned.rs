@@ -76,12 +76,13 @@ pub(crate) fn parse_transaction(request: &Value, chain_id: u64) -> Result<TxEnv,
     if fields.optional::<U256>(tip)?.zip(most).is_some_and(|(tip, most)| tip > most) {
         return Err(invalid_params_error("max priority fee per gas higher than max fee per gas"));
     }
+    // The nonce has no effect, and revm would refuse the highest one.
+    fields.optional::<u64>("nonce")?;
     let gas = fields.either::<U256>("gas", "gasLimit")?.filter(|it| !it.is_zero());
     Ok(TxEnv {
         // This type can have an access list, and an empty one costs nothing.
         tx_type: 1,
         caller: fields.optional("from")?.unwrap_or_default(),
-        nonce: fields.optional("nonce")?.unwrap_or_default(),
         kind: if *fields.at("to") == "" { None } else { fields.optional("to")? }.into(),
         value: fields.optional("value")?.unwrap_or_default(),
         data: fields.either("input", "data")?.unwrap_or_default(),

@@ -5,14 +5,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use alloy_consensus::{SignableTransaction, TxEip1559, TxEnvelope};
-use alloy_eips::eip2718::Encodable2718;
-use alloy_primitives::{Address, Signature, TxKind, U256};
+use alloy_consensus::TxEip1559;
+use alloy_primitives::{Address, TxKind, U256};
 use hypernode_http::timeout;
 use hypernode_runner::{
     ChainStreamItem, Error, Log, News, Outlook, Report, Sealed, Snapshot, Space, now_ms,
 };
-use k256::ecdsa::SigningKey;
 use serde_json::{Value, json};
 use smol::channel::{self, Receiver, Sender};
 use smol::future::{FutureExt, pending};
@@ -21,6 +19,7 @@ use crate::blocks::BLOCK_GAS_LIMIT;
 use crate::chain::{EvmProgram, Genesis, InitialBalance};
 use crate::rpc::render::hex;
 use crate::rpc::{Client, RpcServer};
+use crate::test_key;
 
 pub(super) const CHAIN_ID: u64 = 77;
 pub(super) const FUNDS: u64 = 1_000_000;
@@ -32,7 +31,6 @@ pub(super) struct TestChain {
     pub network: Arc<Network>,
     /// The account that has the funds, and signs all transactions.
     pub owner: Address,
-    key: SigningKey,
     nonce: Cell<u64>,
 }
 
@@ -50,7 +48,7 @@ struct MemoryLog(Arc<Network>);
 
 /// Runs a test on a new chain, on a network that has made the switch or not.
 pub(super) fn with_chain(has_switched: bool, test: impl AsyncFnOnce(&TestChain)) {
-    let (dir, key) = (tempfile::tempdir().unwrap(), SigningKey::from_slice(&[1; 32]).unwrap());
+    let dir = tempfile::tempdir().unwrap();
     let network = Arc::new(Network {
         has_quorum: true.into(),
         lag_ms: 3_600_000.into(),
@@ -60,8 +58,8 @@ pub(super) fn with_chain(has_switched: bool, test: impl AsyncFnOnce(&TestChain))
     });
     let (program, log) = (EvmProgram::default(), MemoryLog(Arc::clone(&network)));
     let space = Space::open(dir.path(), "test", program.clone(), log).unwrap();
-    let (rpc, owner) = (RpcServer::new(space, program), Address::from_private_key(&key));
-    let chain = TestChain { rpc, network, owner, key, nonce: Cell::new(0) };
+    let (rpc, owner) = (RpcServer::new(space, program), test_key::address());
+    let chain = TestChain { rpc, network, owner, nonce: Cell::new(0) };
     let funds = vec![InitialBalance { address: owner, amount: U256::from(FUNDS) }];
     let run = async {
         chain.rpc.space.call(Genesis { chain_id: CHAIN_ID, funds }.to_call()).await.unwrap();
@@ -104,8 +102,7 @@ impl TestChain {
             input: input.to_vec().into(),
             ..TxEip1559::default()
         };
-        let signature = self.key.sign_prehash_recoverable(&tx.signature_hash().0).unwrap();
-        hex(TxEnvelope::from(tx.into_signed(Signature::from(signature))).encoded_2718())
+        hex(test_key::sign(tx))
     }
 
     /// Sends a signed transaction, and returns its receipt.
