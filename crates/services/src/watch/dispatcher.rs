@@ -16,15 +16,11 @@ use hypernode_node::documents::{DelegationDocument, OwnerDocument, SentNotice, W
 use super::condition::PollFindings;
 use super::delegated::Situation;
 use super::fixed_texts;
-use super::memory::Memory;
+use super::memory::{FALLBACK_SILENT_SECONDS, Memory};
 use super::poller::PollRequest;
 use super::rest::Rest;
 use crate::alerts::message::{Envelope, Message, Source};
 use crate::alerts::queue::{AlertQueue, Attempt};
-
-/// For this long, a fallback reports nothing about its own node. The owner's service may only be
-/// restarting, and would say the same.
-pub(super) const FALLBACK_SILENT_SECONDS: u64 = 60;
 
 /// All that the watch service knows.
 pub struct Dispatcher {

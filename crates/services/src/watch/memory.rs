@@ -21,7 +21,6 @@ use serde::{Deserialize, Serialize};
 
 use super::condition::{Condition, PollFindings};
 use super::delegated::{Delegated, Situation};
-use super::dispatcher::FALLBACK_SILENT_SECONDS;
 use super::outages::{Aftermath, CAUSE_WAIT_SECONDS, NoticeTimer, OwnOutages};
 use super::{coin, switch_off};
 use crate::alerts::copies::Copies;
@@ -39,6 +38,9 @@ const CUT_OFF_GRACE_SECONDS: u64 = 480;
 const UNSTEADY_GRACE_SECONDS: u64 = 3_600;
 /// Such a hint is reported again only if it has been gone for this long.
 const UNSTEADY_MEMORY_SECONDS: u64 = 24 * 3_600;
+/// For this long, a fallback reports nothing about its own node. The owner's service may only be
+/// restarting, and would say the same.
+pub(super) const FALLBACK_SILENT_SECONDS: u64 = 60;
 /// A test that was sent longer ago than this is not passed on. A fallback may start with the first
 /// contact, and a test that follows at once must outlast the time in which it is silent.
 const TEST_AGE_MS_MAX: u64 = (FALLBACK_SILENT_SECONDS + 120) * 1000;
