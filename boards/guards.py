@@ -19,7 +19,7 @@ from served import Served, Unreachable, fetch, fetch_package, find_missing_signe
 # With fewer, one lost key leaves no majority.
 SAFE_KEY_COUNT = 3
 MANUAL = 'docs/internals/releases.md, "Change the keys or the address"'
-SKIPPING_MANUAL = 'docs/maintainer/releases.md, "Bring old boards along"'
+SKIPPING_MANUAL = 'docs/operate/upgrading.md, "Bring old boards along"'
 
 
 def warn(message: str) -> None:
