@@ -74,7 +74,10 @@ fn records_of_programs_are_shown_only_when_asked_for() {
 /// third look.
 fn serve_worried_node(listener: &UnixListener) {
     let reason = json!({"code": "votes_missing", "health": "degraded", "text": "they are away"});
-    let status = json!({"health": "degraded", "reasons": [reason], "refused_connections": {}, "process_ms": 1});
+    let status = json!({
+        "health": "degraded", "reasons": [reason], "version": "0.9.0", "refused_connections": {},
+        "process_ms": 1, "tasks": [], "away": [], "notices": [],
+    });
     let mut looks = 0;
     for stream in listener.incoming() {
         let mut stream = BufReader::new(stream.unwrap());
