@@ -128,6 +128,7 @@ mod tests {
     #[test]
     fn health_is_read_although_a_part_is_of_a_newer_version() {
         let json = r#"{"health": "syncing", "reasons": [], "refused_connections": {},
+            "version": "9.0.0", "process_ms": 1, "tasks": [], "away": [], "notices": [],
             "holder": {"registration": {"stage": "new"}}, "spaces": [{"phase": "new"}]}"#;
         let document: StatusDocument = serde_json::from_str(json).unwrap();
         assert_eq!(document.verdict.health.name(), "syncing");

@@ -105,7 +105,7 @@ impl Log for Logger {
             return;
         }
 
-        // A text may hold paths and the output of other programs, with control characters.
+        // A text may hold paths and the output of other programs, with control characters and line ends.
         let mut text = plain(&record.args().to_string()).into_owned();
         if self.is_journal {
             text = journal_line(record.level(), &text);
@@ -144,8 +144,7 @@ fn journal_line(level: Level, text: &str) -> String {
         Level::Info => 6,
         Level::Debug | Level::Trace => 7,
     };
-    // A line end would start an entry of the default priority.
-    format!("<{priority}>{text}").replace('\n', " ")
+    format!("<{priority}>{text}")
 }
 
 /// Logs a note of the core. Notes that peers can trigger at will are throttled.
@@ -440,7 +439,7 @@ mod tests {
 
     #[test]
     fn journal_entry_is_one_line_with_priority() {
-        assert_eq!(log_warning("two\nlines", true), "<4>two lines\n");
+        assert_eq!(log_warning("two\nlines", true), "<4>two\\nlines\n");
         assert_eq!(journal_line(Level::Info, "a fact"), "<6>a fact");
     }
 

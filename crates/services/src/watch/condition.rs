@@ -764,6 +764,7 @@ mod tests {
         let members = [("anna", true), ("ben", false)].map(|(name, votes)| {
             let member = json!({
                 "name": name, "address": "a", "weight": 1, "votes": votes, "state": "away", "ips": [],
+                "followed": true, "shown_as": name,
             });
             from_value(member).unwrap()
         });

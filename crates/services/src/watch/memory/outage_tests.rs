@@ -84,6 +84,7 @@ fn told_about_ben(causes: &Value, reason: Option<&str>) -> (Vec<String>, Option<
         "watchers": [], "there": [], "suspected": [], "causes": causes,
         "owners": [{"member": "anna", "own": true, "contacts": []}],
         "away": [{"member": "ben", "since": 0, "switched_off": true}],
+        "outdated": [],
         "notices": [{
             "member": "ben", "public_key": PublicKey([2; 32]), "contact": "https://ntfy.sh/ben",
             "event": "away", "at": 0, "switched_off": true, "own": false,
