@@ -84,7 +84,6 @@ fn told_about_ben(causes: &Value, reason: Option<&str>) -> (Vec<String>, Option<
         "watchers": [], "there": [], "suspected": [], "causes": causes,
         "owners": [{"member": "anna", "own": true, "contacts": []}],
         "away": [{"member": "ben", "since": 0, "switched_off": true}],
-        "outdated": [],
         "notices": [{
             "member": "ben", "public_key": PublicKey([2; 32]), "contact": "https://ntfy.sh/ben",
             "event": "away", "at": 0, "switched_off": true, "own": false,
@@ -108,7 +107,8 @@ fn told_about_ben(causes: &Value, reason: Option<&str>) -> (Vec<String>, Option<
 
 #[test]
 fn start_over_is_told_once_and_by_its_name() {
-    let (to_anna, to_ben) = told_about_ben(&json!({"running": [], "started_over": ["ben"]}), None);
+    let causes = json!({"running": [], "started_over": ["ben"], "outdated": []});
+    let (to_anna, to_ben) = told_about_ben(&causes, None);
     let news = "started over at 00:00 UTC on 1 January, and gave up its place in the network.";
     assert_eq!(to_anna, [format!("ben's board {news}")]);
     assert_eq!(to_ben, Some(format!("Your board ben {news}")));
@@ -126,6 +126,6 @@ fn both_owners_are_told_of_a_release_that_is_refused() {
 
 #[test]
 fn blocked_port_replaces_all_alarms_about_a_member_that_runs() {
-    let causes = json!({"running": ["ben"], "started_over": []});
+    let causes = json!({"running": ["ben"], "started_over": [], "outdated": []});
     assert_eq!(told_about_ben(&causes, Some("port_blocked")), (vec!["port_blocked".into()], None));
 }
