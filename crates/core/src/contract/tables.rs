@@ -191,8 +191,7 @@ pub(crate) enum RowKind {
     NamedCheckpoint = b'n',
     /// A single row that says how far pruning has come.
     PruneProgress = b'p',
-    /// A single row with the index of the seal that has brought rules 2. Only 0.7.0 reads it.
-    Switch = b'j',
+    // Do not use `j`: releases up to 0.8.0 have left a row of that kind.
     /// A single row with the round in which our operator's vote for rules 2 expires.
     Upgrade = b'h',
     /// Height of a sealed block with records → that of the one before, or 0. These are the last

@@ -34,7 +34,7 @@ use super::best::ForkPath;
 use super::conflicts::SealConflicts;
 use super::store::BlockStore;
 use super::{Chain, Change};
-use crate::contract::tables::{self, Overlay, Reader, RowKind, StoredHeader, StoredSeal, Table};
+use crate::contract::tables::{self, Overlay, Reader, StoredHeader, StoredSeal, Table};
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::checkpoint::Checkpoint;
@@ -405,12 +405,6 @@ impl Chain {
         let Some(state) = state else { return false };
         // The builder cannot go on from a new seal, and takes megabytes among thousands of members.
         self.cached_builder.take();
-
-        let is_switch =
-            state.rule_set().has_rules_2() && !self.sealed().state.rule_set().has_rules_2();
-        if is_switch {
-            db.put(Table::OwnRecords, RowKind::Switch.key(&[]), &seal.index);
-        }
 
         let height_before = self.seals.adopted().height;
         self.keep_draws(&seal, db);
