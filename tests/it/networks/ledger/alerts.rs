@@ -61,6 +61,17 @@ fn readers_mail_a_notice_and_the_end_of_a_registration_that_ends_while_the_board
 }
 
 #[test]
+fn board_tells_of_its_dead_node_once_the_readers_have_stopped_watching_it() {
+    let mut world = with_mail_contact();
+    world.set_contacts(EVE, &["https://example.org/eve"]);
+
+    Trouble::RegistrationEnds { while_off: true }.happen(&mut world);
+    Trouble::NodeDies { board: EVE }.happen(&mut world);
+    world.settle_and_judge();
+    assert_eq!(world.count_messages(EVE, "does not answer"), 1);
+}
+
+#[test]
 fn test_takes_the_way_of_a_readers_alarm_and_that_of_the_boards_own_alerts() {
     let mut world = with_mail_contact();
     world.set_contacts(DORA, &["https://example.org/dora"]);

@@ -140,8 +140,10 @@ impl OwnerSettings {
     pub(crate) fn describe_own_owner(&self, node: &Node, now: Monotonic) -> OwnerDocument {
         let mut owner = self.describe_owner(node, &node.public_key());
 
+        // Watchers forget a member whose registration has ended, whatever they have confirmed before.
+        let is_member = node.sealed_state().member(&node.address()).is_some();
         for contact in &owner.contacts {
-            if node.watchers().would_alarm_reach(contact, node.presence(), now) {
+            if is_member && node.watchers().would_alarm_reach(contact, node.presence(), now) {
                 owner.watched_contacts.push(contact.clone());
             }
         }
