@@ -251,7 +251,7 @@ impl MonitoringBoards {
             for Arrival { from, to, peer, frame } in arrivals {
                 self.input(to, |monitors, now| monitors.on_frame(now, (peer, key(from)), &frame));
             }
-            if self.now % SEAL_INTERVAL_MS == 0 {
+            if self.now.is_multiple_of(SEAL_INTERVAL_MS) {
                 self.seal();
             }
             (0..self.boards.len()).for_each(|board| self.run_board(board));
