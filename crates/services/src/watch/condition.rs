@@ -376,6 +376,10 @@ impl PollFindings {
         verdicts.filter_map(|it| Some(PastOutage { kind: it.kind, from: it.from, to: it.to? }))
     }
 
+    pub(super) fn has_registration_ended(&self) -> bool {
+        self.conditions.iter().any(|condition| condition.code() == "registration_ended")
+    }
+
     /// Whether a condition that this poll did not find may still hold. A restarted node may not
     /// know yet who is back, and seals may now be missing for another reason.
     pub(crate) fn may_still_apply(&self, condition: &Condition) -> bool {
@@ -390,8 +394,7 @@ impl PollFindings {
             return self.time.since(alerted_at) < NOTICE_MEMORY_MS || self.is_clock_wrong();
         }
         // A former member may get a last turn, and is then needed for a moment longer.
-        let has_ended = self.conditions.iter().any(|other| other.code() == "registration_ended");
-        if condition.code() == switch_off::OWN_BOARD && has_ended {
+        if condition.code() == switch_off::OWN_BOARD && self.has_registration_ended() {
             return true;
         }
         // These must not be sent again just because the node has restarted.

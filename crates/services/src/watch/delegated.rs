@@ -69,9 +69,11 @@ impl Situation<'_> {
     }
 
     fn needs_readers(&self, contact: &Contact) -> bool {
-        let fails_only_here =
-            self.failing.contains(contact) && self.delegation.served_contacts.contains(contact);
-        contact.is_public() && (self.lacks_means(contact) || fails_only_here)
+        // Readers confirm nothing to a former member, although they still serve it.
+        let may_be_served = self.delegation.served_contacts.contains(contact)
+            || self.facts.has_registration_ended();
+        let may_fail_only_here = may_be_served && self.failing.contains(contact);
+        contact.is_public() && (self.lacks_means(contact) || may_fail_only_here)
     }
 }
 
@@ -95,9 +97,10 @@ impl Delegated {
         if !situation.needs_readers(contact) || self.0.len() >= WAITING_MAX {
             return false;
         }
-        // Readers have no words for an all-clear, so it would only fail again and again.
+        // Readers have no words for an all-clear. It would fail again and again, and hold up the
+        // messages to the other contact.
         let Some(topic) = fixed_texts::topic_of(message, condition) else {
-            return situation.is_left_to_readers(contact);
+            return situation.lacks_means(contact);
         };
 
         self.0.push(Waiting {
