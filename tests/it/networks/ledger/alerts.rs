@@ -72,6 +72,28 @@ fn board_tells_of_its_dead_node_once_the_readers_have_stopped_watching_it() {
 }
 
 #[test]
+fn all_clear_for_a_contact_that_nobody_reaches_does_not_hold_up_a_notice() {
+    let mut world = World::launch(0, READERS.len());
+    world.set_contacts(EVE, &["mailto:eve@example.org", "https://example.org/eve"]);
+
+    Trouble::NodeDies { board: EVE }.happen(&mut world);
+    Trouble::Notices { count: 1 }.happen(&mut world);
+    world.settle_and_judge();
+    assert_eq!(world.count_messages(EVE, "maintainers say"), 1);
+}
+
+#[test]
+fn readers_tell_the_end_of_a_registration_for_a_board_behind_a_filter() {
+    let mut world = World::launch(0, READERS.len());
+    world.set_means(EVE, Means { mail: false, web: Web::Filtered });
+    world.set_contacts(EVE, &["https://example.org/eve"]);
+
+    Trouble::RegistrationEnds { while_off: true }.happen(&mut world);
+    world.settle_and_judge();
+    assert_eq!(world.count_messages(EVE, "The registration of your board eve has ended"), 1);
+}
+
+#[test]
 fn test_takes_the_way_of_a_readers_alarm_and_that_of_the_boards_own_alerts() {
     let mut world = with_mail_contact();
     world.set_contacts(DORA, &["https://example.org/dora"]);
