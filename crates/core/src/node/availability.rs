@@ -209,7 +209,12 @@ impl Availability {
                 self.presence.heard_of(ctx, from, sign, &sealed.state, known)
             }
             WatchMessage::Entrust(order) => {
-                self.watchers.entrusted(ctx, peer, order);
+                // A former member stays a peer for its last turns. Nobody passes on a search for it,
+                // so a watcher would soon call it away.
+                let address = peer.key.map(|key| replica.network.address_of(&key));
+                if address.is_some_and(|address| sealed.state.member(&address).is_some()) {
+                    self.watchers.entrusted(ctx, peer, order);
+                }
                 true
             }
             WatchMessage::Told(told) => self.watchers.told(ctx, from, told, &sealed.state, known),

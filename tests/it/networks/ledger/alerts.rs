@@ -94,6 +94,25 @@ fn readers_tell_the_end_of_a_registration_for_a_board_behind_a_filter() {
 }
 
 #[test]
+fn former_member_that_restarts_in_its_last_round_is_not_called_away() {
+    let mut world = with_mail_contact();
+    Trouble::RegistrationEnds { while_off: false }.happen(&mut world);
+    world.pass_until("the seal that removes eve", |world| {
+        let engine = world.coin.mesh.engine(EVE);
+        let node = engine.node().unwrap();
+        node.sealed_state().member(&node.address()).is_none()
+    });
+
+    Trouble::Restart { node: EVE }.happen(&mut world);
+    world.pass(MINUTE_MS / 2);
+    world.coin.mesh.separate(BEN, EVE);
+    world.pass(5 * MINUTE_MS);
+    world.coin.mesh.reunite();
+    world.settle_and_judge();
+    assert_eq!(world.count_messages(EVE, "has not answered"), 0);
+}
+
+#[test]
 fn test_takes_the_way_of_a_readers_alarm_and_that_of_the_boards_own_alerts() {
     let mut world = with_mail_contact();
     world.set_contacts(DORA, &["https://example.org/dora"]);
