@@ -58,7 +58,8 @@ pub(super) fn with_chain(has_switched: bool, test: impl AsyncFnOnce(&TestChain))
     });
     let (program, log) = (EvmProgram::default(), MemoryLog(Arc::clone(&network)));
     let space = Space::open(dir.path(), "test", program.clone(), log).unwrap();
-    let (rpc, owner) = (RpcServer::new(space, program), test_key::address());
+    let rpc = RpcServer::new(space, program);
+    let owner = test_key::address();
     let chain = TestChain { rpc, network, owner, nonce: Cell::new(0) };
     let funds = vec![InitialBalance { address: owner, amount: U256::from(FUNDS) }];
     let run = async {
