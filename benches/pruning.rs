@@ -21,7 +21,7 @@ use hypernode_node::disk::lmdb::Store;
 
 use harness::mesh::{self, Mesh};
 
-#[path = "../tests/harness/lib.rs"]
+#[path = "../tests/rust/harness/lib.rs"]
 mod harness;
 
 const FIVE_YEARS: u64 = 1_826;

@@ -6,6 +6,7 @@ set -euo pipefail
 case ${1:-} in -h | --help) exec sed -n '2,/^[^#]/s/^# \?//p' "$0" ;; esac
 
 repo=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
+script=$(realpath --relative-to="$repo" "$0")
 PATH=$PATH:/usr/sbin:/sbin # chroot is there, and a Debian user has not got it
 # SIDE_PRODUCTS=no makes a coin's build: the masternode without monitors, store and simulator.
 features=()
@@ -20,7 +21,7 @@ publishers=${HYPERNODE_PUBLISHERS:-$repo/config/publishers.toml}
 # have not updated yet, so raise this together with OLDEST_PEER.
 oldest_release=0.8.0
 
-say() { printf '%s: %s\n' "boards/${0##*/}" "$*" >&2; }
+say() { printf '%s: %s\n' "$script" "$*" >&2; }
 die() {
     local line
     for line in "$@"; do say "$line"; done
@@ -39,7 +40,7 @@ needs() {
 guard() {
     python3 -c 'import tomllib' 2>/dev/null || die "this needs Python 3.11 or later" "run: sudo apt install python3"
     needs dpkg-deb:dpkg
-    PYTHONUTF8=1 python3 -B "$repo/boards/guards.py" "boards/${0##*/}" "$@"
+    PYTHONUTF8=1 python3 -B "$repo/boards/guards.py" "$script" "$@"
 }
 
 # What is to be known of an architecture: Rust's name and the compiler's, and the qemu that runs it here if one is needed.
@@ -50,7 +51,7 @@ architecture() {
     armhf) triple=armv7-unknown-linux-gnueabihf gcc=arm-linux-gnueabihf qemu=(qemu-arm) ;;
     riscv64) triple=riscv64gc-unknown-linux-gnu gcc=riscv64-linux-gnu qemu=(qemu-riscv64) ;;
     amd64) triple=x86_64-unknown-linux-gnu gcc=x86_64-linux-gnu qemu=() ;;
-    *) die "usage: boards/${0##*/} $architectures" ;;
+    *) die "usage: $script $architectures" ;;
     esac
 }
 

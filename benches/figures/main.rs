@@ -9,7 +9,7 @@
 
 mod accept;
 mod plan;
-#[path = "../../tests/harness/sample.rs"]
+#[path = "../../tests/rust/harness/sample.rs"]
 #[allow(dead_code, reason = "the tests use more of it")]
 mod sample;
 mod start;

@@ -1,5 +1,5 @@
 // The tab Coin in states that a real network reaches slowly. A stand-in for the node gives the answers.
-// `tests/it/networks/ledger/maintainer.rs` checks that a node gives such answers.
+// `tests/rust/it/networks/ledger/maintainer.rs` checks that a node gives such answers.
 
 const assert = require("node:assert/strict");
 const { earning } = require("./public-states.cjs");

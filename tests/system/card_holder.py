@@ -1,4 +1,4 @@
-"""The case `holder` of boards/image-test: an emulated card gets from empty to a payout by its page alone.
+"""The case `holder` of tests/boards/card: an emulated card gets from empty to a payout by its page alone.
 
     card_holder.py PROGRAM DIRECTORY URL SSH...
 

@@ -1,6 +1,6 @@
 """The readers mail what a holder's board cannot, beside a reader and a board of the newest release.
 
-`tests/it/networks/ledger/alerts.rs` has the rules. This shows their wiring, and that nodes can go back.
+`tests/rust/it/networks/ledger/alerts.rs` has the rules. This shows their wiring, and that nodes can go back.
 """
 
 import re

@@ -17,7 +17,7 @@ from lib.namespaces import PORT
 from lib.waiting import wait
 
 NEEDS_DOCKER = "needs Docker; tests/package/container runs the image's files"
-NEEDS_APT = "needs Debian's servers and an arm64 board; boards/boot-test installs the package"
+NEEDS_APT = "needs Debian's servers and an arm64 board; tests/boards/boot installs the package"
 # For each page, the examples that cannot run here, and why.
 EXEMPT = {
     "README.md": {

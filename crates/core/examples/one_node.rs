@@ -60,7 +60,7 @@ impl Reader for Disk {
 fn main() {
     let key = SecretKey::from_seed([7; 32]);
     let text = NETWORK.replace("KEY", &key.public().to_string());
-    let text = text + include_str!("../../../tests/parameters.toml");
+    let text = text + include_str!("../../../tests/rust/parameters.toml");
     let network = Rc::new(Network::parse(&text).expect("it is written above"));
     let mut now = Now { wall: network.clock.origin, mono: Monotonic(0), synchronised: true };
     // What the key has signed is kept apart from the database, which may be lost and fetched again.

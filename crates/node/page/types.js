@@ -1,5 +1,5 @@
 // The node's answers. This file has only types, and is not served. docs/reference/openapi.json describes the keys.
-// Generated from the Rust types that tests/it/shapes/schemas.toml lists: BLESS=1 cargo test --test it shapes
+// Generated from the Rust types that tests/rust/it/shapes/schemas.toml lists: BLESS=1 cargo test --test it shapes
 
 /**
  * @typedef {{public_key: Hex32, stage: "unknown" | "not_asked" | "expired" | "waiting" | "declined" | "accepted" | "admitted",

@@ -199,7 +199,7 @@ class Cluster:
         text = f"# Rules 2 for: {profile}\n" if profile else ""
         text += f'name = "local"\norigin = {int(time.time()) + START_SECONDS}\nsource = "members"\n'
         text += f"slot_seconds = {slot_seconds}\nslots = {slots}\nseal_slots = 1\n"
-        self.file.write_text(text + founders + (REPOSITORY / "tests/parameters.toml").read_text())
+        self.file.write_text(text + founders + (REPOSITORY / "tests/rust/parameters.toml").read_text())
         self.round_seconds = slot_seconds * (slots + 1)
         for node in self:
             run(node.program, "init", "--network", self.file, "--dir", node.directory)

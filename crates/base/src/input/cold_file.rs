@@ -158,7 +158,7 @@ mod tests {
              slot_seconds = 10\nslots = 5\nseal_slots = 1\n\
              [[founders]]\npublic_key = \"{founder}\"\nname = \"anna\"\nweight = 1\n"
         );
-        Network::parse(&(text + include_str!("../../../../tests/parameters.toml"))).unwrap()
+        Network::parse(&(text + include_str!("../../../../tests/rust/parameters.toml"))).unwrap()
     }
 
     fn text() -> String {

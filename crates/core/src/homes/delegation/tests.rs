@@ -1,4 +1,4 @@
-//! The limits of delegation. `tests/it/networks/ledger/alerts.rs` has whole networks.
+//! The limits of delegation. `tests/rust/it/networks/ledger/alerts.rs` has whole networks.
 
 use super::former_members::{FormerMembers, SERVED_MS};
 use super::serving::OPEN_REQUESTS_MAX;

@@ -1,4 +1,4 @@
-//! Golden bytes that are made with types private to the core. `tests/it/golden` has the others.
+//! Golden bytes that are made with types private to the core. `tests/rust/it/golden` has the others.
 //!
 //! The networks are written out here, so that no change of the fixture changes a pinned byte. The
 //! core writes no file, so a test that fails prints what it has made.

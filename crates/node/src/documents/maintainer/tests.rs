@@ -1,4 +1,4 @@
-//! The figures of the screen. `tests/it/networks/ledger/maintainer.rs` has whole networks.
+//! The figures of the screen. `tests/rust/it/networks/ledger/maintainer.rs` has whole networks.
 
 use hypernode_core::node::MissingVoter;
 use hypernode_core::types::clock::Round;

@@ -3,7 +3,7 @@
 //!
 //! To add a route, write its handler, add a row, and name it in `docs/reference/api.md` and
 //! `docs/reference/access.md`. Then run `BLESS=1 cargo test --lib openapi`, and fill in the new operation's
-//! examples and `$ref`s. Its types get their schemas from `tests/it/shapes/schemas.toml`.
+//! examples and `$ref`s. Its types get their schemas from `tests/rust/it/shapes/schemas.toml`.
 
 use std::pin::Pin;
 use std::sync::LazyLock;

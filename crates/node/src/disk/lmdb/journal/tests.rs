@@ -1,5 +1,5 @@
 //! Tests of the store with a journal: what is replayed, on which database, and who sees it. Power
-//! cuts are in `tests/it/power.rs`.
+//! cuts are in `tests/rust/it/power.rs`.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
