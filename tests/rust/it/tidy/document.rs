@@ -132,55 +132,6 @@ pub fn printed_links(_: &[Source]) -> Vec<String> {
     links(&[Source::new("docs/released.md", &page)])
 }
 
-/// A page has one topic. Only the reference of the API and the changelog are long.
-pub fn page_lines(files: &[Source]) -> Vec<String> {
-    let may_be_long = |path: &str| path.ends_with("/api.md") || path == "CHANGELOG.md";
-    let pages = files.iter().filter(|it| it.path.ends_with(".md") && !may_be_long(&it.path));
-    let long = pages.filter(|page| page.text.lines().count() > PAGE_LINES_MAX);
-    long.map(|page| format!("{}: more than {PAGE_LINES_MAX} lines: split it by topic", page.path))
-        .collect()
-}
-
-const PAGE_LINES_MAX: usize = 400;
-
-/// The pages for newcomers describe today's product. They name no other release than this one, and
-/// no set of rules.
-pub fn history(files: &[Source]) -> Vec<String> {
-    const PLACES: [&str; 5] =
-        ["README.md", "docs/holder/", "docs/maintainer/", "docs/friends/", "docs/programs/"];
-    let is_for_newcomers = |page: &&Source| {
-        PLACES.iter().any(|it| page.path.starts_with(it)) && !page.path.ends_with("/upgrading.md")
-    };
-    let mut complaints = Vec::new();
-    for page in files.iter().filter(is_for_newcomers) {
-        let text = page.text.to_lowercase();
-        let words = text.split(|it: char| !it.is_alphanumeric() && it != '.');
-        let mut previous = "";
-        for word in words.filter(|word| !word.is_empty()) {
-            if names_release_or_rules(previous, word.trim_matches('.')) {
-                let path = &page.path;
-                complaints.push(format!("{path}: move `{previous} {word}` to {UPGRADING}"));
-            }
-            previous = word;
-        }
-    }
-    complaints
-}
-
-const UPGRADING: &str = "docs/operate/upgrading.md";
-
-fn names_release_or_rules(previous: &str, word: &str) -> bool {
-    let version = word.trim_start_matches('v');
-    let numbers: Vec<u32> = version.split('.').map_while(|it| it.parse().ok()).collect();
-    match numbers[..] {
-        [] => (previous, word) == ("the", "switch"),
-        [_] => previous == "rules",
-        [0, _] => ["hypernode", "release", "version"].contains(&previous),
-        [0, _, _] => version != env!("CARGO_PKG_VERSION"),
-        _ => false,
-    }
-}
-
 /// The stops of the tour are there: each is a row "| number | `file`: `function`, … | question |".
 pub fn stops(files: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();

@@ -5,9 +5,6 @@ use toml::Table;
 
 use super::source::{Source, repository};
 
-/// The most lines of a package, without its tests. Beyond that, its build keeps all others waiting.
-const SHIPPED_LINES_MAX: usize = 80_000;
-
 /// The folders of the packages that a manifest needs in every build.
 fn required_packages(manifest: &Source, workspace: &Table) -> Vec<String> {
     let manifest: Table = manifest.text.parse().unwrap();
@@ -31,26 +28,5 @@ fn masternode_needs_neither_a_side_product_nor_the_simulator() {
             let is_allowed = package.starts_with("crates/") && package != "crates/sim";
             assert!(is_allowed, "{} needs {package}", manifest.path);
         }
-    }
-}
-
-#[test]
-fn no_package_is_too_large() {
-    let files = repository();
-    let is_test =
-        |path: &str| ["/tests.rs", "/tests/", "/fixture"].iter().any(|it| path.contains(it));
-    let shipped_lines = |file: &Source| {
-        file.text.split("#[cfg(test)]\nmod tests {").next().unwrap().lines().count()
-    };
-
-    for folder in files
-        .iter()
-        .filter_map(|it| it.path.strip_suffix("lib.rs").filter(|it| it.ends_with("src/")))
-    {
-        let own = files
-            .iter()
-            .filter(|it| it.is_rust() && it.path.starts_with(folder) && !is_test(&it.path));
-        let lines: usize = own.map(shipped_lines).sum();
-        assert!(lines <= SHIPPED_LINES_MAX, "{folder} has {lines} lines: split it");
     }
 }

@@ -47,12 +47,6 @@ impl Source {
         self.path.ends_with(".rs")
     }
 
-    /// How many lines of a Rust file have more than comments and spaces. Literals are code.
-    pub fn count_code_lines(&self) -> usize {
-        let without_comments = mask(&self.text, '"');
-        without_comments.lines().filter(|line| !line.trim().is_empty()).count()
-    }
-
     /// Whether this is Rust source of a package itself, not of its tests, examples or benches.
     pub fn is_shipped(&self) -> bool {
         let is_in_package = ["crates/", "programs/"].iter().any(|it| self.path.starts_with(it));
@@ -92,22 +86,8 @@ fn collect(root: &Path, name: &str, files: &mut Vec<Source>) {
     }
 }
 
-/// Whether `line` contains `word` as a whole word. Lifetimes (`'static`) are other words.
-pub fn has_word(line: &str, word: &str) -> bool {
-    let part = |c: char| c.is_alphanumeric() || c == '_' || c == '\'';
-    line.match_indices(word).any(|(at, _)| {
-        let after = line[at + word.len()..].chars().next();
-        !line[..at].ends_with(part) && !after.is_some_and(part)
-    })
-}
-
 /// Replaces comments and the insides of literals by spaces.
 fn blank(text: &str) -> String {
-    mask(text, ' ')
-}
-
-/// Replaces comments by spaces, and each character of a literal by `literal_filler`.
-fn mask(text: &str, literal_filler: char) -> String {
     let chars: Vec<char> = text.chars().collect();
     let mut out = String::with_capacity(text.len());
     let mut at = 0;
@@ -121,15 +101,13 @@ fn mask(text: &str, literal_filler: char) -> String {
             ('\'', _) if chars.get(at + 2) == Some(&'\'') => at + 3,
             _ => at,
         };
-        let is_comment = chars[at] == '/';
-        let filler = if is_comment { ' ' } else { literal_filler };
 
         if end == at {
             out.push(chars[at]);
             at += 1;
         }
         while at < end {
-            out.push(if chars[at] == '\n' { '\n' } else { filler });
+            out.push(if chars[at] == '\n' { '\n' } else { ' ' });
             at += 1;
         }
     }
