@@ -174,8 +174,12 @@ impl Node {
         db: &dyn Reader,
     ) -> Vec<Output> {
         debug_assert!(self.next_wake <= self.quiet_until);
-        let (db, out, budget) = (Overlay::new(db), Outbox::default(), SignatureBudget::default());
-        let mut ctx = EventContext { now, db, out, budget };
+        let mut ctx = EventContext {
+            now,
+            db: Overlay::new(db),
+            out: Outbox::default(),
+            budget: SignatureBudget::default(),
+        };
         self.signatures_of_last_event = 0;
         self.turns.begin_event(now.wall, &self.replica);
 
@@ -195,7 +199,8 @@ impl Node {
 
         // A routine input needs no `settle` if it leaves the fingerprint as it is
         // (`node/routine.rs`).
-        let before = (is_quiet && self.is_routine(&input)).then(|| self.routine_fingerprint(now));
+        let may_skip_settle = is_quiet && self.is_routine(&input);
+        let before = may_skip_settle.then(|| self.routine_fingerprint(now));
         let is_pong = matches!(&input, Input::Received { message, .. }
             if matches!(**message, Message::Pong { .. }));
         let is_stopping = matches!(input, Input::Stopping);
@@ -253,10 +258,12 @@ impl Node {
 
     /// The node sleeps until a part has work, or until what it reports may change without any input.
     fn schedule_wake(&mut self, now: Monotonic) {
-        let clock_check = now.plus(match self.signing.is_clock_trusted() {
-            true => CLOCK_CHECK_INTERVAL_MS,
-            false => UNTRUSTED_CLOCK_CHECK_INTERVAL_MS,
-        });
+        let interval_ms = if self.signing.is_clock_trusted() {
+            CLOCK_CHECK_INTERVAL_MS
+        } else {
+            UNTRUSTED_CLOCK_CHECK_INTERVAL_MS
+        };
+        let clock_check = now.plus(interval_ms);
         let silence = self.replica.peers.next_silence(now).unwrap_or(clock_check);
         self.next_wake = self.quiet_until.min(clock_check).min(silence);
     }
@@ -303,7 +310,8 @@ impl Node {
             self.joining.due(),
             self.work.due(),
         ];
-        parts.into_iter().flatten().fold(replica.peers.due(), Monotonic::min).max(now.mono)
+        let earliest = parts.into_iter().flatten().fold(replica.peers.due(), Monotonic::min);
+        earliest.max(now.mono)
     }
 
     /// Until when no seals are fetched, because a jump or the voting may make that unnecessary.
@@ -358,8 +366,9 @@ impl Node {
         self.connections.on_seal_adopted(ctx, &self.replica);
         self.joining.on_seal_adopted(ctx, &self.replica);
         self.availability.on_seal_adopted(ctx, &self.replica);
-        let (state, network) = (self.replica.sealed_state(), &self.replica.network);
-        for (former, present) in self.members.seats().replaced(state, network) {
+
+        let state = self.replica.sealed_state();
+        for (former, present) in self.members.seats().replaced(state, &self.replica.network) {
             self.availability.move_outages(ctx.now, former, present);
         }
         self.greet_new_members(ctx);
@@ -370,11 +379,11 @@ impl Node {
     fn forge(&mut self, ctx: &mut EventContext) {
         let intended = self.members.inquiry().intended();
         let Some(forged) = self.signing.forge(ctx, &self.replica, intended) else { return };
-        let is_added = self.replica.blocks.add_own_block(ctx, &forged);
-        if is_added {
+        let mut is_accepted = false;
+        if self.replica.blocks.add_own_block(ctx, &forged) {
             self.advance_chain(ctx);
+            is_accepted = self.replica.blocks.confirm_own_block(ctx, &forged);
         }
-        let is_accepted = is_added && self.replica.blocks.confirm_own_block(ctx, &forged);
         self.signing.finish_forging(ctx, &forged, is_accepted);
     }
 
@@ -461,7 +470,8 @@ impl Node {
     /// Greets the members again, because a peer that is still catching up does not know that we are
     /// a member, and ignores us. Short rounds are skipped while no peer's chain moves.
     fn repeat_greetings(&mut self, ctx: &mut EventContext) {
-        let (now, tips) = (ctx.now.mono, self.replica.peers.tip_count());
+        let now = ctx.now.mono;
+        let tips = self.replica.peers.tip_count();
         let (greeted_at, tips_then) = self.last_greeting;
         if tips == tips_then && now.since(greeted_at) < IDLE_GREETING_GAP_MS {
             return;

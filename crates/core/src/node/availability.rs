@@ -28,7 +28,7 @@ use crate::p2p::peers::{ClosedPeer, Peer, Peers};
 use crate::rules::quorum::is_two_thirds;
 use crate::rules::registry::WEIGHT_MAX;
 use crate::types::address::Address;
-use crate::types::checkpoint::{Registered, Voter};
+use crate::types::checkpoint::Registered;
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::contact::Contact;
 use crate::types::key::PublicKey;
@@ -73,11 +73,15 @@ pub(super) struct ChainProgress {
 
 impl Availability {
     pub(super) fn open(setup: &Setup, replica: &Replica, db: &dyn Reader) -> Availability {
-        let (chain, now) = (replica.blocks.chain(), replica.started_at);
-        let start_of = |(round, slot)| replica.network.clock.start_of(round, slot);
-        let newest_block_at = chain.tip().at.map_or(Timestamp(0), start_of);
+        let chain = replica.blocks.chain();
+        let network = &replica.network;
+        let now = replica.started_at;
+        let newest_block_at = match chain.tip().at {
+            Some((round, slot)) => network.clock.start_of(round, slot),
+            None => Timestamp(0),
+        };
 
-        let (network, contact) = (&replica.network, setup.contact.clone());
+        let contact = setup.contact.clone();
         let mut watchers = Watchers::open(replica.key.public(), contact, network, now, db);
         let readers = network.readers().iter().map(|reader| reader.key);
         watchers.follow_readers(now, readers, replica.sealed_state(), network);
@@ -123,7 +127,8 @@ impl Availability {
     /// work.
     pub(super) fn due(&self, replica: &Replica, signing: &Signing, now: Now) -> Option<Monotonic> {
         let presence = should_watch_members(replica).then(|| self.presence.due(&replica.peers));
-        let outages = self.outages.due().filter(|_| should_record_outages(replica, signing));
+        let outages =
+            if should_record_outages(replica, signing) { self.outages.due() } else { None };
         let test = self.member_tests.due(now.wall).map(|at| now.mono.plus(at.since(now.wall)));
         [presence, self.delegation.asking.due(), outages, test].into_iter().flatten().min()
     }
@@ -142,7 +147,9 @@ impl Availability {
 
     pub(super) fn on_disconnected(&mut self, now: Now, peers: &Peers, closed: &ClosedPeer) {
         let ClosedPeer { peer, is_rotated } = closed;
-        if let Some(key) = peer.key.filter(|key| peers.connection_with(key).is_none()) {
+        if let Some(key) = peer.key
+            && peers.connection_with(&key).is_none()
+        {
             self.delegation.serving.on_disconnected(&key, now.mono);
         }
         if peer.is_visit {
@@ -176,9 +183,10 @@ impl Availability {
 
     /// Exchanges with a member what alerts need during a visit, which also shows that it runs.
     pub(super) fn greet_visit(&mut self, ctx: &mut EventContext, replica: &Replica, peer: &Peer) {
-        let Some(key) = peer.key.filter(|_| peer.masternode && replica.is_masternode()) else {
+        let Some(key) = peer.key else { return };
+        if !peer.masternode || !replica.is_masternode() {
             return;
-        };
+        }
 
         let is_of_interest = self.watchers.is_reader(&key) || self.watchers.has_open_alarm(&key);
         self.presence.on_visit(ctx, &key, is_of_interest);
@@ -193,14 +201,14 @@ impl Availability {
         from: PeerId,
         message: &WatchMessage,
     ) {
-        let Some(peer) = replica.peers.get(from).filter(|peer| peer.masternode) else { return };
-        if !replica.is_masternode() {
+        let Some(peer) = replica.peers.get(from) else { return };
+        if !peer.masternode || !replica.is_masternode() {
             return;
         }
         let sealed = replica.blocks.chain().sealed().clone();
         let known = (&replica.peers, replica.identity());
 
-        let is_right = match message {
+        let is_valid = match message {
             WatchMessage::Search { member, lost_at } => {
                 self.presence.sought(ctx, from, (*member, *lost_at), &sealed.state, known);
                 true
@@ -211,8 +219,9 @@ impl Availability {
             WatchMessage::Entrust(order) => {
                 // A former member stays a peer for its last turns. Nobody passes on a search for it,
                 // so a watcher would soon call it away.
-                let address = peer.key.map(|key| replica.network.address_of(&key));
-                if address.is_some_and(|address| sealed.state.member(&address).is_some()) {
+                if let Some(key) = peer.key
+                    && sealed.state.member(&replica.network.address_of(&key)).is_some()
+                {
                     self.watchers.entrusted(ctx, peer, order);
                 }
                 true
@@ -220,7 +229,7 @@ impl Availability {
             WatchMessage::Told(told) => self.watchers.told(ctx, from, told, &sealed.state, known),
         };
 
-        if !is_right {
+        if !is_valid {
             replica.peers.ban(ctx, from, ByeReason::Invalid);
         }
     }
@@ -356,26 +365,34 @@ impl Availability {
     /// voters, so there they count until we miss them or their heartbeat.
     pub(super) fn reaches_quorum(&self, replica: &Replica, now: Monotonic) -> bool {
         let voters = replica.blocks.certificates().electorate();
-        let weight_of = |key: &PublicKey| voters.position(key).map_or(0, |at| voters.weight(at));
-        let all = || voters.voters().iter().map(|it| it.public_key).collect();
-        let doubtful = self.doubtful_members(replica).unwrap_or_else(all);
+        let doubtful = match self.doubtful_members(replica) {
+            Some(doubtful) => doubtful,
+            None => voters.voters().iter().map(|voter| voter.public_key).collect(),
+        };
 
-        let silent = doubtful.iter().filter(|key| !self.is_answering(replica, key, now));
-        let silent_weight: u64 = silent.map(weight_of).sum();
+        let silent_weight: u64 = doubtful
+            .iter()
+            .filter(|key| !self.is_answering(replica, key, now))
+            .filter_map(|key| voters.position(key))
+            .map(|position| voters.weight(position))
+            .sum();
         voters.is_quorum(voters.total() - silent_weight) && !self.lacks_online_quorum(replica)
     }
 
     /// The only members that may fail to answer, or whose state may be unknown. `None` if any may,
     /// because the network is small or we are cut off.
     pub(super) fn doubtful_members(&self, replica: &Replica) -> Option<BTreeSet<PublicKey>> {
+        if replica.peers.is_small_network() || self.presence.cut_off().is_some() {
+            return None;
+        }
         let peers = replica.peers.ready().filter_map(|peer| peer.key);
-        let is_any_doubtful = replica.peers.is_small_network() || self.presence.cut_off().is_some();
-        (!is_any_doubtful).then(|| self.presence.doubtful().copied().chain(peers).collect())
+        Some(self.presence.doubtful().copied().chain(peers).collect())
     }
 
     /// Whether a member answers now, as far as this node can tell.
     pub(super) fn is_answering(&self, replica: &Replica, key: &PublicKey, now: Monotonic) -> bool {
-        let (peers, presence) = (&replica.peers, &self.presence);
+        let peers = &replica.peers;
+        let presence = &self.presence;
         match peers.with_key(key) {
             Some(peer) => !peer.is_silent(now),
             None if *key == peers.own_key() => true,
@@ -386,15 +403,6 @@ impl Availability {
 
     /// Whether so many voters are known to be missing that the others could not seal.
     pub(super) fn lacks_online_quorum(&self, replica: &Replica) -> bool {
-        let is_connected = |key| replica.peers.ready().any(|peer| peer.key == Some(key));
-        let is_missing = |key: &PublicKey| {
-            self.presence.is_down(key)
-                || self.presence.has_no_way_to_reach_us(key)
-                || self.presence.cut_off().is_some()
-                    && *key != replica.key.public()
-                    && !is_connected(*key)
-        };
-
         // As a rule, so few are in doubt that their weights do not matter.
         let voters = &replica.sealed_state().voters;
         let weight_min = voters.len() as u64;
@@ -404,9 +412,26 @@ impl Availability {
             return false;
         }
 
-        let weight = |voter: &Voter| u64::from(voter.weight);
-        let here = voters.iter().filter(|it| !is_missing(&it.public_key)).map(weight).sum();
-        !is_two_thirds(here, voters.iter().map(weight).sum())
+        let mut online_weight = 0;
+        let mut total_weight = 0;
+        for voter in voters.iter() {
+            total_weight += u64::from(voter.weight);
+            if !self.is_known_missing(replica, &voter.public_key) {
+                online_weight += u64::from(voter.weight);
+            }
+        }
+        !is_two_thirds(online_weight, total_weight)
+    }
+
+    /// Whether a member is down or cannot reach us. While we are cut off, every other member
+    /// counts as missing unless we have a connection with it.
+    fn is_known_missing(&self, replica: &Replica, key: &PublicKey) -> bool {
+        if self.presence.is_down(key) || self.presence.has_no_way_to_reach_us(key) {
+            return true;
+        }
+        self.presence.cut_off().is_some()
+            && *key != replica.key.public()
+            && !replica.peers.ready().any(|peer| peer.key == Some(*key))
     }
 
     pub(super) fn on_outage_message(
@@ -429,17 +454,21 @@ impl Availability {
         address_book: &AddressBook,
     ) {
         let changes = replica.peers.connection_changes();
-        if should_record_outages(replica, signing)
-            && self.outages.is_update_due(ctx.now.mono, changes)
+        if !should_record_outages(replica, signing)
+            || !self.outages.is_update_due(ctx.now.mono, changes)
         {
-            let connected =
-                replica.peers.ready().filter_map(|it| Some((it.id, member_address_of(it)?)));
-            let connected: Vec<(PeerId, Address)> = connected.collect();
-            let members = connected.iter().map(|(_, member)| *member).collect();
-            let sights =
-                self.observer.observe(replica, &self.presence, address_book, members, ctx.now.wall);
-            self.outages.update(ctx, changes, &connected, sights, replica.sealed_time(ctx.now));
+            return;
         }
+
+        let connected: Vec<(PeerId, Address)> = replica
+            .peers
+            .ready()
+            .filter_map(|peer| Some((peer.id, member_address_of(peer)?)))
+            .collect();
+        let members = connected.iter().map(|(_, member)| *member).collect();
+        let observations =
+            self.observer.observe(replica, &self.presence, address_book, members, ctx.now.wall);
+        self.outages.update(ctx, changes, &connected, observations, replica.sealed_time(ctx.now));
     }
 
     /// The logs call a member present whenever nobody has missed it. On a public network nobody may
@@ -455,24 +484,27 @@ impl Availability {
         if *address == replica.own_address {
             return;
         }
-        let (state, clock) = (replica.sealed_state(), &replica.network.clock);
-        let rounds = state.figures.of(address).map_or(0, |it| it.rounds);
-        let at = state.heard.binary_search_by_key(address, |it| it.address).ok();
-        if replica.network.source != Source::Ledger && (at.is_some() || rounds > 0) {
+        let state = replica.sealed_state();
+        let rounds = state.figures.of(address).map_or(0, |figures| figures.rounds);
+        let position = state.heard.binary_search_by_key(address, |heard| heard.address).ok();
+        if replica.network.source != Source::Ledger && (position.is_some() || rounds > 0) {
             return;
         }
 
-        let Some(heard) = at.map(|at| state.heard[at]).filter(|_| rounds > 0) else {
-            return history.limit_presence(now.wall, 0);
+        let heard = match position {
+            Some(position) if rounds > 0 => state.heard[position],
+            _ => return history.limit_presence(now.wall, 0),
         };
 
-        let end_of = |round: Round| clock.start_of(round.next(), Slot(0));
+        let clock = &replica.network.clock;
         let seen_at = match replica.peers.member(&heard.public_key) {
             Some(_) => now.wall,
             None => self.presence.seen_at(&heard.public_key).unwrap_or_default(),
         };
-        let until = seen_at.max(end_of(heard.last_round));
-        let unsealed_ms = until.since(end_of(state.round));
+        let last_heard_round_end = clock.start_of(heard.last_round.next(), Slot(0));
+        let sealed_round_end = clock.start_of(state.round.next(), Slot(0));
+        let until = seen_at.max(last_heard_round_end);
+        let unsealed_ms = until.since(sealed_round_end);
         history.limit_presence(until, rounds.saturating_mul(clock.round_ms()) + unsealed_ms);
     }
 
@@ -492,7 +524,7 @@ impl Availability {
             let watchers =
                 self.watchers.members_to_dial().map(|key| replica.network.address_of(key));
             let partners = self.member_tests.partners().copied().chain(watchers);
-            let partners = partners.filter_map(|it| connections.dial_target(state, &it));
+            let partners = partners.filter_map(|address| connections.dial_target(state, &address));
             replica.peers.set_test_partners(partners.collect());
         }
         self.member_tests.send_due_questions(ctx, &replica.peers, data);
@@ -544,11 +576,15 @@ impl Availability {
         let sealed = &chain.sealed().checkpoint;
 
         // `unsealed_since` keeps its round until a seal closes that round or reaches our tip.
-        let unsealed_round =
-            chain.tip().at.map(|(round, _)| round).filter(|_| tip.height > sealed.height);
-        let is_open = |since: &Round| unsealed_round.is_some() && !sealed.closes(*since);
-        self.progress.unsealed_since =
-            self.progress.unsealed_since.filter(is_open).or(unsealed_round);
+        if tip.height > sealed.height
+            && let Some((tip_round, _)) = chain.tip().at
+        {
+            if self.progress.unsealed_since.is_none_or(|since| sealed.closes(since)) {
+                self.progress.unsealed_since = Some(tip_round);
+            }
+        } else {
+            self.progress.unsealed_since = None;
+        }
 
         let position = (tip, chain.certified_index(), storage.is_behind(replica, now));
         if self.progress.chain_position != position {
@@ -572,14 +608,17 @@ impl Availability {
         // against it once it is in.
         let is_served = !replica.blocks.sync().was_refused_by_peer || replica.is_masternode();
         let is_apart = is_served && connected > 0 && sharing * 2 <= connected;
-        let since = self.progress.tip_diverged_since.unwrap_or(now);
-        self.progress.tip_diverged_since = is_apart.then_some(since);
+        if is_apart {
+            self.progress.tip_diverged_since.get_or_insert(now);
+        } else {
+            self.progress.tip_diverged_since = None;
+        }
     }
 }
 
 /// The member at the other end of a connection, if it is one.
 fn member_address_of(peer: &Peer) -> Option<Address> {
-    peer.address.filter(|_| peer.masternode)
+    if peer.masternode { peer.address } else { None }
 }
 
 /// Whether we look for missing members. While we catch up with the seals, we do not know whom to

@@ -47,9 +47,10 @@ impl Observer {
         connected: Vec<Address>,
         now: Timestamp,
     ) -> &Observations {
-        let observed = presence.known_members().filter_map(|(key, is_there)| match is_there {
-            true => Some((*key, PresenceObservation::Online)),
-            false => Some((*key, absence_of(presence, key)?)),
+        let observed = presence.known_members().filter_map(|(key, is_there)| {
+            let observation =
+                if is_there { PresenceObservation::Online } else { absence_of(presence, key)? };
+            Some((*key, observation))
         });
         let facts = Facts {
             seal: replica.chain().sealed().seal,
@@ -77,23 +78,30 @@ impl Facts {
         let is_crowded =
             replica.network.source == Source::Ledger && state.registry.len() > LOG_ENTRIES_MAX / 2;
 
-        let sights = others.filter_map(|Registered { address, .. }| {
-            let active = state.active_at(address).map(|it| &it.public_key);
-            let key = active.or_else(|| book.keys().get(address));
-            let usual = if active.is_some() { PresenceObservation::NotMissed } else { unheard };
+        let observations = others.filter_map(|Registered { address, .. }| {
+            let active_key = state.active_at(address).map(|member| &member.public_key);
+            let key = active_key.or_else(|| book.keys().get(address));
             let observed = key.and_then(|key| self.presence_of(key));
-            let sight = match self.is_watching {
-                true => observed.unwrap_or(usual),
-                false => PresenceObservation::Unwatched,
+            if is_crowded && active_key.is_none() && observed.is_none() {
+                return None;
+            }
+
+            let observation = match observed {
+                _ if !self.is_watching => PresenceObservation::Unwatched,
+                Some(observed) => observed,
+                None if active_key.is_some() => PresenceObservation::NotMissed,
+                None => unheard,
             };
-            (!is_crowded || active.is_some() || observed.is_some()).then_some((*address, sight))
+            Some((*address, observation))
         });
 
-        let mut sights: BTreeMap<Address, PresenceObservation> = sights.collect();
+        let mut observations: BTreeMap<Address, PresenceObservation> = observations.collect();
         for member in &self.connected {
-            sights.entry(*member).and_modify(|sight| *sight = PresenceObservation::Online);
+            if let Some(observation) = observations.get_mut(member) {
+                *observation = PresenceObservation::Online;
+            }
         }
-        Rc::new(sights)
+        Rc::new(observations)
     }
 
     fn presence_of(&self, member: &PublicKey) -> Option<PresenceObservation> {
