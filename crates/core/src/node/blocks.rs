@@ -140,18 +140,20 @@ impl Blocks {
             return false;
         };
 
-        (self.certificates, self.chain) = (certificates, chain);
+        self.certificates = certificates;
+        self.chain = chain;
         self.mempool.reset_to_blocks(&recent);
         self.restore_client_messages(ctx.now, &ctx.db);
         self.sync = Sync::restarted(&self.sync);
         self.membership.find_own_key_in_history(&self.network, &self.chain, &ctx.db);
 
         let sealed = self.chain.sealed();
-        let (seal, point, round) =
-            (sealed.seal, sealed.checkpoint.point(), sealed.checkpoint.round);
+        let seal = sealed.seal;
+        let point = sealed.checkpoint.point();
+        let round = sealed.checkpoint.round;
         ctx.out.note(Note::Jumped { from, seal, point });
         ctx.out.note(Note::Sealed { seal, point, round, delay_ms: None });
-        let slot = self.chain.tip().at.unwrap_or_default().1;
+        let (_, slot) = self.chain.tip().at.unwrap_or_default();
         ctx.out.note(Note::TipChanged { tip: point, round, slot, undone: 0 });
         true
     }
@@ -166,7 +168,8 @@ impl Blocks {
     ) -> bool {
         let Ok((_, mut chain, _)) = load_chain(network, verifier, &ctx.db) else { return false };
         chain.skip_early(ctx.now.wall, &ctx.db);
-        (self.network, self.chain) = (network.clone(), chain);
+        self.network = network.clone();
+        self.chain = chain;
         self.certificates.set_network(network.clone());
         self.sync = Sync::restarted(&self.sync);
         true
@@ -272,7 +275,9 @@ impl Blocks {
     /// Forgets a peer. Returns whether it has left a request of ours unanswered.
     pub(super) fn on_disconnected(&mut self, now: Monotonic, peer: PeerId) -> bool {
         self.relay.on_disconnected(now, peer);
-        self.sync.on_disconnected(peer) | self.certificates.on_disconnected(peer)
+        let owes_blocks = self.sync.on_disconnected(peer);
+        let owes_seals = self.certificates.on_disconnected(peer);
+        owes_blocks || owes_seals
     }
 
     /// Passes a peer's `Intersect`, `Headers` or `Bodies` to sync. An error is the peer's fault.
@@ -284,10 +289,13 @@ impl Blocks {
         answer: &Message,
         bytes: u32,
     ) -> Result<(), ByeReason> {
-        let (sync, chain) = (&mut self.sync, &mut self.chain);
+        let Blocks { sync, chain, .. } = self;
         sync.on_peer_answered(ctx.now.mono, from);
         if let Message::Intersect { request, point } = answer {
-            return sync.on_intersect(ctx, from, *request, *point, chain).map_or(Ok(()), Err);
+            return match sync.on_intersect(ctx, from, *request, *point, chain) {
+                Some(reason) => Err(reason),
+                None => Ok(()),
+            };
         }
 
         let mut was_asked = false;
@@ -369,12 +377,15 @@ impl Blocks {
         header: &SignedHeader,
         ids: &[TxId],
     ) {
-        let Some(peer) = peers.notes_mut(from).filter(|peer| peer.masternode) else { return };
+        let Some(peer) = peers.notes_mut(from) else { return };
+        if !peer.masternode {
+            return;
+        }
 
         let point = header.point();
         // Many peers announce the same block, and once we have it, its ids are not used.
-        let needs_ids =
-            self.chain.entry(&point.hash).is_none_or(|it| !it.stored) || self.is_offer(header);
+        let needs_ids = self.chain.entry(&point.hash).is_none_or(|entry| !entry.stored)
+            || self.is_offer(header);
         if needs_ids && messages_root(ids) != header.header.messages_root {
             peers.ban(ctx, from, ByeReason::Invalid);
             return;
@@ -386,14 +397,12 @@ impl Blocks {
         // If we checked it here, a peer could make us compute the jurors of any round.
         let is_old = self.round.is_some_and(|now| header.header.round.next() < now);
         if needs_ids && !is_old {
-            let (header, ids) = (Rc::new(header.clone()), ids.to_vec());
-            let seal_index_at_last_check = self.chain.sealed().checkpoint.index;
             let block = AnnouncedBlock {
                 from,
-                header,
+                header: Rc::new(header.clone()),
                 point,
-                message_ids: ids,
-                seal_index_at_last_check,
+                message_ids: ids.to_vec(),
+                seal_index_at_last_check: self.chain.sealed().checkpoint.index,
                 awaits_parent_seal: false,
             };
             if self.is_offer(&block.header) {
@@ -422,7 +431,7 @@ impl Blocks {
     pub(super) fn is_offer_for_later(&self, header: &SignedHeader) -> bool {
         self.is_offer(header)
             && !self.chain.awaits_seal()
-            && self.chain.wanted().is_none_or(|it| it.height != header.header.height)
+            && self.chain.wanted().is_none_or(|wanted| wanted.height != header.header.height)
     }
 
     /// Adds the offered block that the voting or the next certificate names, if there is one.
@@ -431,8 +440,10 @@ impl Blocks {
             return;
         }
         let certified = self.chain.seal_after(self.chain.seals().adopted().index, &ctx.db);
-        let named = certified.map(|it| it.point()).or(self.chain.wanted());
-        if let Some(block) = named.and_then(|it| self.offered_blocks.take(&it)) {
+        let named = certified.map(|checkpoint| checkpoint.point()).or(self.chain.wanted());
+        if let Some(point) = named
+            && let Some(block) = self.offered_blocks.take(&point)
+        {
             self.add_announced_block(ctx, peers, block);
         }
     }
@@ -445,7 +456,8 @@ impl Blocks {
         peers: &mut Peers,
         block: AnnouncedBlock,
     ) {
-        let (header, point) = (&block.header, block.point);
+        let header = &block.header;
+        let point = block.point;
         ctx.budget.spend(1);
         let is_wanted = false;
         let verdict = self.chain.add_header(ctx.now, header.clone(), is_wanted, &ctx.db);
@@ -457,11 +469,14 @@ impl Blocks {
                 self.sync.wake();
             }
             HeaderVerdict::Known => {
-                let lacks = self.chain.entry(&point.hash).is_some_and(|entry| !entry.stored);
+                let lacks_body = self.chain.entry(&point.hash).is_some_and(|entry| !entry.stored);
                 // A header is surplus if we have taken two others of its juror for that slot. Sync
                 // still takes it if a chain goes on above it, however light that chain is. So we
                 // leave its body to sync, which fetches only those of a better chain.
-                if lacks && !self.chain.is_surplus(header) && !self.relay.is_pending(&point.hash) {
+                if lacks_body
+                    && !self.chain.is_surplus(header)
+                    && !self.relay.is_pending(&point.hash)
+                {
                     self.assemble_body(ctx, peers, block);
                 }
             }
@@ -519,13 +534,14 @@ impl Blocks {
             }
         }
 
-        let (block, point) = (&forged.block, &forged.point);
+        let ForgedBlock { block, point, .. } = forged;
         let header = Rc::new(block.header.clone());
-        let added = self.chain.add_header(ctx.now, header, false, &ctx.db) == HeaderVerdict::Added;
-        if added {
-            self.chain.store_body(&point.hash, block.messages.clone().into(), &mut ctx.db);
+        let verdict = self.chain.add_header(ctx.now, header, false, &ctx.db);
+        if verdict != HeaderVerdict::Added {
+            return false;
         }
-        added
+        self.chain.store_body(&point.hash, block.messages.clone().into(), &mut ctx.db);
+        true
     }
 
     /// Returns whether the chain has accepted the body of our own block. Call it after `advance`.
@@ -569,13 +585,16 @@ impl Blocks {
         }
 
         let AnnouncedBlock { from, point, .. } = block;
-        let lacks =
-            |peer: &&Peer| peer.masternode && peer.id != *from && !peer.has_block(&point.hash);
-        let peers: Vec<PeerId> = peers.ready().filter(lacks).map(|peer| peer.id).collect();
-        let (header, ids) = ((*block.header).clone(), block.message_ids.clone());
-        ctx.out.broadcast(peers.clone(), Message::NewBlock { header, ids });
+        let recipients: Vec<PeerId> = peers
+            .ready()
+            .filter(|peer| peer.masternode && peer.id != *from && !peer.has_block(&point.hash))
+            .map(|peer| peer.id)
+            .collect();
+        let header = (*block.header).clone();
+        let ids = block.message_ids.clone();
+        ctx.out.broadcast(recipients.clone(), Message::NewBlock { header, ids });
         let tip = self.own_tip(ctx.now);
-        ctx.out.broadcast(peers, Message::Tip(tip));
+        ctx.out.broadcast(recipients, Message::Tip(tip));
     }
 
     /// Stores the announced blocks whose messages have all arrived, and moves towards the best
@@ -612,9 +631,8 @@ impl Blocks {
     /// Checks the waiting blocks again whose slot has begun or whose seal has arrived.
     fn retry_early_blocks(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
         let seal_index_at_last_check = self.chain.sealed().checkpoint.index;
-        for block in
-            self.early_blocks.take_ready(ctx.now, self.round.unwrap_or_default(), &self.chain)
-        {
+        let round = self.round.unwrap_or_default();
+        for block in self.early_blocks.take_ready(ctx.now, round, &self.chain) {
             if ctx.budget.left_for(SignatureConsumer::EarlyBlocks) == 0 {
                 self.early_blocks.put_back(block);
                 continue;
@@ -653,7 +671,9 @@ impl Blocks {
     /// Updates the mempool after blocks have joined or left the best chain, and reports the change
     /// to the driver.
     fn on_chain_changed(&mut self, ctx: &mut EventContext, peers: &mut Peers, change: &Change) {
-        change.undone.iter().for_each(|block| self.mempool.left(&block.body));
+        for block in &change.undone {
+            self.mempool.left(&block.body);
+        }
         for block in &change.applied {
             self.mempool.joined(&block.body);
         }
@@ -667,9 +687,9 @@ impl Blocks {
         }
 
         for (blocks, is_undone) in [(&change.undone, true), (&change.applied, false)] {
-            for block in blocks.iter().filter(|it| !it.body.messages.is_empty()) {
-                let (point, ids) = (block.point, block.body.ids().to_vec());
-                ctx.out.note(Note::MessagesMoved { point, ids, is_undone });
+            for block in blocks.iter().filter(|block| !block.body.messages.is_empty()) {
+                let ids = block.body.ids().to_vec();
+                ctx.out.note(Note::MessagesMoved { point: block.point, ids, is_undone });
             }
         }
         for (point, why) in &change.refused {
@@ -677,13 +697,15 @@ impl Blocks {
         }
 
         let best = self.chain.tip();
-        let moved = !change.applied.is_empty() || !change.undone.is_empty();
-        if let Some((round, slot)) = best.at.filter(|_| moved) {
+        let has_tip_moved = !change.applied.is_empty() || !change.undone.is_empty();
+        if has_tip_moved && let Some((round, slot)) = best.at {
             let undone = u32::try_from(change.undone.len()).unwrap_or(u32::MAX);
             ctx.out.note(Note::TipChanged { tip: best.point, round, slot, undone });
         }
 
-        if let Some((first, last)) = change.sealed.first().zip(change.sealed.last()) {
+        if let Some(first) = change.sealed.first()
+            && let Some(last) = change.sealed.last()
+        {
             self.membership.find_own_key_in_seals(first.index, last.index, &ctx.db);
         }
     }
@@ -700,7 +722,9 @@ impl Blocks {
     ) {
         *self.refused_blocks.entry(why.code()).or_default() += 1;
         ctx.out.note(Note::BlockRefused { point, why });
-        if let Some(peer) = from.filter(|_| why.is_provable()) {
+        if let Some(peer) = from
+            && why.is_provable()
+        {
             peers.ban(ctx, peer, ByeReason::Invalid);
         }
     }

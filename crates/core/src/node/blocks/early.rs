@@ -32,6 +32,13 @@ pub(super) struct AnnouncedBlock {
     pub(super) awaits_parent_seal: bool,
 }
 
+impl AnnouncedBlock {
+    /// Whether we had all the seals that the block needs when we last looked at it.
+    fn has_its_seals(&self) -> bool {
+        self.header.header.seal.index <= self.seal_index_at_last_check && !self.awaits_parent_seal
+    }
+}
+
 /// The announced blocks that cannot be checked yet.
 pub(super) struct EarlyBlocks {
     clock: Clock,
@@ -46,18 +53,19 @@ impl EarlyBlocks {
 
     /// Lets a block wait, if there is space and the block is at most one slot ahead.
     pub(super) fn keep(&mut self, now: Now, peers: &mut Peers, block: AnnouncedBlock) {
-        let of_peer = self.blocks.iter().filter(|it| it.from == block.from).count();
         let is_near =
             self.slot_start(&block) <= now.wall.plus(CLOCK_SKEW_MS_MAX + self.clock.slot_ms);
-        if let Some(peer) = peers.peer_mut(block.from).filter(|_| !is_near) {
+        if let Some(peer) = peers.peer_mut(block.from)
+            && !is_near
+        {
             peer.early_blocks = peer.early_blocks.saturating_add(1);
         }
-        let is_kept = self.blocks.iter().any(|it| it.point == block.point);
-        if is_near
-            && !is_kept
-            && of_peer < BLOCKS_PER_PEER_MAX
-            && self.blocks.len() < EARLY_BLOCKS_MAX
-        {
+
+        let count_from_peer = self.blocks.iter().filter(|kept| kept.from == block.from).count();
+        let has_room =
+            count_from_peer < BLOCKS_PER_PEER_MAX && self.blocks.len() < EARLY_BLOCKS_MAX;
+        let is_kept = self.blocks.iter().any(|kept| kept.point == block.point);
+        if is_near && has_room && !is_kept {
             self.blocks.push_back(block);
         }
         debug_assert!(self.blocks.len() <= EARLY_BLOCKS_MAX);
@@ -65,21 +73,24 @@ impl EarlyBlocks {
 
     /// When the next block that waits only for its slot can be checked.
     pub(super) fn due(&self, now: Now) -> Option<Monotonic> {
-        let has_seals = |it: &&AnnouncedBlock| {
-            it.header.header.seal.index <= it.seal_index_at_last_check && !it.awaits_parent_seal
-        };
-        let start = self.blocks.iter().filter(has_seals).map(|it| self.slot_start(it)).min()?;
-        Some(now.mono.plus(start.since(now.wall.plus(CLOCK_SKEW_MS_MAX)).max(1)))
+        let start = self
+            .blocks
+            .iter()
+            .filter(|block| block.has_its_seals())
+            .map(|block| self.slot_start(block))
+            .min()?;
+        let wait_ms = start.since(now.wall.plus(CLOCK_SKEW_MS_MAX));
+        Some(now.mono.plus(wait_ms.max(1)))
     }
 
     /// Whether a block waits for the seal of its parent, which has come.
     pub(super) fn has_child_of_final_block(&self, now: Now, chain: &Chain) -> bool {
         let parent = Some(chain.seals().adopted().point());
         let round_seal = chain.sealed().checkpoint.index;
-        self.blocks.iter().any(|it| {
-            let header = &it.header.header;
-            let is_ready = header.seal.index <= round_seal && self.has_slot_begun(it, now);
-            it.awaits_parent_seal && previous_of(header) == parent && is_ready
+        self.blocks.iter().any(|block| {
+            let header = &block.header.header;
+            let is_ready = header.seal.index <= round_seal && self.has_slot_begun(block, now);
+            block.awaits_parent_seal && previous_of(header) == parent && is_ready
         })
     }
 
@@ -92,9 +103,10 @@ impl EarlyBlocks {
     ) -> VecDeque<AnnouncedBlock> {
         // Blocks of rounds before the last one are not announced any more. If we still need one,
         // sync fetches it.
-        self.blocks.retain(|it| it.header.header.round.next() >= round);
+        self.blocks.retain(|block| block.header.header.round.next() >= round);
         let (ready, waiting) = std::mem::take(&mut self.blocks).into_iter().partition(|block| {
-            let (header, seen) = (&block.header.header, block.seal_index_at_last_check);
+            let header = &block.header.header;
+            let seen = block.seal_index_at_last_check;
             let lacks_parent =
                 block.awaits_parent_seal && header.height > chain.seals().adopted().height.next();
             let may_have_seal = header.seal.index <= seen || chain.sealed().checkpoint.index > seen;

@@ -125,12 +125,18 @@ impl Blocks {
             return;
         }
 
-        let (state, voters) = (&self.chain.sealed().state, self.certificates.electorate());
-        let is_voter = |key| voters.position(&key).is_some() && state.may_read(&key, &self.network);
-        let may_use_relays = peers.masternodes().any(|it| it.relayed.is_some())
-            && self.relay.spend_relayed_push_budget(ctx.now.mono, codec::encode(&records).len());
-        let (to, others): (Vec<&Peer>, Vec<&Peer>) = peers.masternodes().partition(|it| {
-            it.key.is_some_and(is_voter) && (may_use_relays || it.relayed.is_none())
+        let state = &self.chain.sealed().state;
+        let voters = self.certificates.electorate();
+        let mut may_use_relays = false;
+        if peers.masternodes().any(|peer| peer.relayed.is_some()) {
+            let bytes = codec::encode(&records).len();
+            may_use_relays = self.relay.spend_relayed_push_budget(ctx.now.mono, bytes);
+        }
+
+        let (to, others): (Vec<&Peer>, Vec<&Peer>) = peers.masternodes().partition(|peer| {
+            let Some(key) = peer.key else { return false };
+            let is_voter = voters.position(&key).is_some() && state.may_read(&key, &self.network);
+            is_voter && (may_use_relays || peer.relayed.is_none())
         });
 
         if !others.is_empty() {
@@ -139,7 +145,8 @@ impl Blocks {
         }
 
         let to: Vec<PeerId> = to.iter().map(|peer| peer.id).collect();
-        let (mut frame, mut frame_bytes) = (Vec::new(), 0);
+        let mut frame = Vec::new();
+        let mut frame_bytes = 0;
         for tx in records {
             let bytes = codec::encode(&tx).len();
             if frame.len() == PUSHED_RECORDS_MAX || frame_bytes + bytes > PUSHED_BYTES_MAX {
@@ -158,14 +165,15 @@ impl Blocks {
         if list.len() < 2 {
             return;
         }
-        let (rules, state) = (self.chain.rules(), self.chain.state());
-        let is_wanted = |tx: &&Tx| {
+
+        let rules = self.chain.rules();
+        let state = self.chain.state();
+        let new =
+            ids.iter().zip(list).filter(|(id, _)| !self.mempool.contains(id)).map(|(_, tx)| tx);
+        let batch = new.take(ctx.budget.left_for(SignatureConsumer::Messages)).take_while(|tx| {
             tx.signature_count() == 1
                 && self.mempool.check_admission(tx, ctx.now.wall, state, &rules).is_ok()
-        };
-        let new = ids.iter().zip(list).filter(|(id, _)| !self.mempool.contains(id)).map(|it| it.1);
-        let batch =
-            new.take(ctx.budget.left_for(SignatureConsumer::Messages)).take_while(is_wanted);
+        });
         rules.verifier.check_ahead(batch.map(|tx| tx.claim(&self.network)));
     }
 
@@ -192,7 +200,7 @@ impl Blocks {
                     // A record that is valid under rules 2 is not the peer's fault, since our chain
                     // may not have reached those rules yet.
                     let is_of_rules_2 = why == Refusal::Record
-                        && matches!(&tx.body, Body::Record(it) if it.is_valid_under(RuleSet::V2));
+                        && matches!(&tx.body, Body::Record(record) if record.is_valid_under(RuleSet::V2));
                     let is_provable = why.is_provable() && !is_of_rules_2;
                     if !is_provable {
                         self.relay.keep_for_pending_blocks(id, tx);
@@ -261,10 +269,10 @@ impl Blocks {
     /// Forgets the messages that are too old for a block of this round.
     pub(in crate::node) fn expire_messages(&mut self, ctx: &mut EventContext, round: Round) {
         self.mempool.expire(round);
-        self.submitted_by_clients.retain(|id, of| {
-            let keep = of.next() >= round;
+        self.submitted_by_clients.retain(|id, tx_round| {
+            let keep = tx_round.next() >= round;
             if !keep {
-                ctx.db.delete(Table::Pool, tables::pool_key(*of, id));
+                ctx.db.delete(Table::Pool, tables::pool_key(*tx_round, id));
             }
             keep
         });
@@ -302,9 +310,14 @@ impl Blocks {
 
     /// Whether a record may be needed at once by a member to which its writer has not pushed it.
     fn must_announce_records_at_once(&self, peers: &Peers) -> bool {
-        let (index, voters) = (self.chain.certified_index() + 1, self.certificates.electorate());
-        self.chain.seals().uses_quick_seals()
-            && (!self.chain.rule_set().writers_push_records()
-                || peers.members_out_of_reach(index, voters.voters().len()).next().is_some())
+        if !self.chain.seals().uses_quick_seals() {
+            return false;
+        }
+        if !self.chain.rule_set().writers_push_records() {
+            return true;
+        }
+        let next_index = self.chain.certified_index() + 1;
+        let voter_count = self.certificates.electorate().voters().len();
+        peers.members_out_of_reach(next_index, voter_count).next().is_some()
     }
 }

@@ -20,9 +20,11 @@ pub(super) struct OfferedBlocks(VecDeque<AnnouncedBlock>);
 impl OfferedBlocks {
     /// Keeps a block. If there is no room, the oldest of its peer or of all is dropped.
     pub(super) fn keep(&mut self, block: AnnouncedBlock) {
-        let is_of_peer = |it: &AnnouncedBlock| it.from == block.from;
-        if self.0.iter().filter(|it| is_of_peer(it)).count() == BLOCKS_PER_PEER_MAX {
-            self.0.iter().position(is_of_peer).map(|oldest| self.0.remove(oldest));
+        let count_from_peer = self.0.iter().filter(|kept| kept.from == block.from).count();
+        if count_from_peer == BLOCKS_PER_PEER_MAX
+            && let Some(oldest) = self.0.iter().position(|kept| kept.from == block.from)
+        {
+            self.0.remove(oldest);
         } else if self.0.len() == OFFERED_BLOCKS_MAX {
             self.0.pop_front();
         }
@@ -31,7 +33,8 @@ impl OfferedBlocks {
 
     /// Removes and returns the announcement of this block.
     pub(super) fn take(&mut self, point: &Point) -> Option<AnnouncedBlock> {
-        self.0.remove(self.0.iter().position(|it| it.point == *point)?)
+        let position = self.0.iter().position(|block| block.point == *point)?;
+        self.0.remove(position)
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -75,31 +75,41 @@ impl Blocks {
             self.chain.keep_decided_state(checkpoint, state.clone());
         }
 
-        let (registry, voters) =
-            if (checkpoint.registry, checkpoint.voters) == (before.registry, before.voters) {
-                (None, None)
-            } else {
-                // The seal must contain the registry and the next voters if they have changed. They
-                // are in the state after the block. If we lack the block, we get the whole seal
-                // from peers that have it.
-                let computed = || {
-                    let state = self.chain.state_at(&checkpoint.point(), &ctx.db)?;
-                    (state.digest() == checkpoint.state).then(|| Rc::new(state))
-                };
-                let Some(state) = state.or_else(computed) else { return false };
-                (
-                    (checkpoint.registry != before.registry).then(|| state.registry.to_vec()),
-                    (checkpoint.voters != before.voters).then(|| state.voters.clone()),
-                )
+        // The seal must contain the registry and the next voters if they have changed. They are in
+        // the state after the block. If we lack the block, we get the whole seal from peers that
+        // have it.
+        let mut seal = Seal { certificate, registry: None, voters: None };
+        let has_new_registry = checkpoint.registry != before.registry;
+        let has_new_voters = checkpoint.voters != before.voters;
+        if has_new_registry || has_new_voters {
+            let Some(state) = state.or_else(|| self.compute_state_of(&checkpoint, &ctx.db)) else {
+                return false;
             };
+            if has_new_registry {
+                seal.registry = Some(state.registry.to_vec());
+            }
+            if has_new_voters {
+                seal.voters = Some(state.voters.clone());
+            }
+        }
 
-        let seal = Seal { certificate, registry, voters };
         match self.certificates.add(ctx, seal) {
             AddSealResult::Added => return true,
             AddSealResult::Conflict(conflict) => self.on_conflict(ctx, &conflict),
             AddSealResult::Known | AddSealResult::Gap | AddSealResult::Refused(_) => {}
         }
         false
+    }
+
+    /// The state after the block of a checkpoint. `None` if we lack the block, or if the result is
+    /// not the state that the checkpoint names.
+    fn compute_state_of(
+        &self,
+        checkpoint: &Checkpoint,
+        db: &dyn Reader,
+    ) -> Option<Rc<SealedState>> {
+        let state = self.chain.state_at(&checkpoint.point(), db)?;
+        (state.digest() == checkpoint.state).then(|| Rc::new(state))
     }
 
     /// Tells the chain about the stored certificate with this index, and returns that certificate.
@@ -145,16 +155,17 @@ impl Blocks {
             let key_at = |at: u16| voters.get(usize::from(at)).map(|voter| voter.public_key);
             let theirs: Vec<Vote> = other.votes(Step::Commit, key_at).collect();
             for vote in ours.votes(Step::Commit, key_at) {
-                let twice = theirs.iter().find(|it| it.voter == vote.voter);
-                let evidence = twice.and_then(|it| Evidence::of_votes(&vote, it));
-                if let Some(evidence) = evidence {
+                if let Some(other_vote) = theirs.iter().find(|other| other.voter == vote.voter)
+                    && let Some(evidence) = Evidence::of_votes(&vote, other_vote)
+                {
                     self.keep_evidence(ctx, evidence);
                 }
             }
         }
 
         if ruling == Ruling::Halts {
-            let (held, other) = (Box::new(ours.clone()), Box::new(other.clone()));
+            let held = Box::new(ours.clone());
+            let other = Box::new(other.clone());
             self.halt.halt(ctx, HaltReason::Certificates { held, other }, &voters);
         }
     }
@@ -188,15 +199,21 @@ impl Blocks {
             (None, None) => return,
         };
 
-        let stored = tables::seal(&ctx.db, index).map(|stored| stored.seal.certificate);
-        // If the seal is not stored, the checkpoint in the network file stands in for it, without
-        // votes.
-        let listed = || Some(Quorum::new(self.network.listed(index)?.checkpoint, 0, &[]));
-        let Some(certificate) = stored.or_else(listed).map(Box::new) else { return };
+        let certificate = if let Some(stored) = tables::seal(&ctx.db, index) {
+            Box::new(stored.seal.certificate)
+        } else if let Some(listed) = self.network.listed(index) {
+            // The checkpoint in the network file stands in for the seal, without votes.
+            Box::new(Quorum::new(listed.checkpoint, 0, &[]))
+        } else {
+            return;
+        };
         let voters = self.certificates.voters(index, &ctx.db);
 
-        let listed = contradiction.map(|(listed, _)| listed);
-        let reason = match (listed.or_else(|| self.find_ignored_restart(breach?)), breach) {
+        let listed = match contradiction {
+            Some((listed, _)) => Some(listed),
+            None => breach.and_then(|breach| self.find_ignored_restart(breach)),
+        };
+        let reason = match (listed, breach) {
             (Some(listed), _) => HaltReason::Listed { held: certificate, listed },
             (None, Some(Breach::State { ours, .. })) => HaltReason::State { certificate, ours },
             (None, Some(Breach::Refused { why, .. })) => HaltReason::Refused { certificate, why },
@@ -262,12 +279,12 @@ impl Blocks {
         peers: &mut Peers,
         restart: &Checkpoint,
     ) -> bool {
-        let is_stored =
-            tables::seal(&ctx.db, restart.index).is_some_and(|it| it.checkpoint() == restart);
+        let is_stored = tables::seal(&ctx.db, restart.index)
+            .is_some_and(|stored| stored.checkpoint() == restart);
         // Certificates of its chain also hold after another seal that has the same voters.
         let adopted_index = self.chain.seals().adopted().index;
         let has_its_seals = is_stored
-            || restart.index == adopted_index && self.chain.certified_index() > adopted_index;
+            || (restart.index == adopted_index && self.chain.certified_index() > adopted_index);
         if has_its_seals {
             self.chain.discard(false);
             self.drop_discarded_seals(ctx, peers);
@@ -286,8 +303,10 @@ impl Blocks {
     /// A halt keeps only its first reason, so this also looks for two certificates that came later.
     fn is_halted_only_over(&self, restart: &Checkpoint) -> bool {
         let Some(halt) = self.halt.record() else { return false };
-        let mut held = halt.reason.certificates().into_iter().map(|it| &it.checkpoint);
-        let is_named = halt.reason.disputed_checkpoint() == restart || held.any(|it| it == restart);
+        let mut held =
+            halt.reason.certificates().into_iter().map(|certificate| &certificate.checkpoint);
+        let is_named = halt.reason.disputed_checkpoint() == restart
+            || held.any(|checkpoint| checkpoint == restart);
         // A breach names any seal of the chain that the restart has led us to. If the restart was
         // not its cause, the chain meets it again before we sign anything.
         let adopted = self.chain.seals().adopted();
@@ -296,10 +315,13 @@ impl Blocks {
             HaltReason::Listed { listed, .. } => listed == adopted,
             HaltReason::Certificates { .. } => false,
         };
-        let is_over_it = is_named || is_breach && restart.index >= adopted.index;
+        let is_over_it = is_named || (is_breach && restart.index >= adopted.index);
 
         let conflicts = self.conflicts.list();
-        is_over_it && !conflicts.iter().any(|it| it.ruling == Ruling::Halts && it.at >= halt.at)
+        is_over_it
+            && !conflicts
+                .iter()
+                .any(|conflict| conflict.ruling == Ruling::Halts && conflict.at >= halt.at)
     }
 
     /// Forgets the seals that the chain has discarded (`chain/finality.rs`).

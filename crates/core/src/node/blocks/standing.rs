@@ -77,12 +77,14 @@ impl OwnMembership {
 
     /// Reads the registry of the newest certificate, if it has changed.
     pub(super) fn read_registry(&mut self, network: &Network, last: &Checkpoint, db: &dyn Reader) {
-        if self.registry_digest.replace(last.registry) == Some(last.registry) {
+        if self.registry_digest == Some(last.registry) {
             return;
         }
+        self.registry_digest = Some(last.registry);
+
         let registry = pruned::seal_and_registry(db, network, last.index);
         let members = registry.iter().flat_map(|(_, all)| all);
-        self.certified_members = members.map(|it| (it.address, it.name)).collect();
+        self.certified_members = members.map(|member| (member.address, member.name)).collect();
         self.is_missing_from_registry =
             registry.is_some() && !self.certified_members.contains_key(&self.address);
     }

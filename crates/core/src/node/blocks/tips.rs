@@ -22,8 +22,9 @@ impl Blocks {
     /// whoever lacks the blocks asks for them.
     pub(super) fn announce_tip(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
         // Voters that an earlier call has left out (see below) get our tip after a delay.
-        if !self.chain.has_work() && self.delayed_tip_at.take_if(|at| *at <= ctx.now.mono).is_some()
-        {
+        let is_delay_over = self.delayed_tip_at.is_some_and(|at| at <= ctx.now.mono);
+        if is_delay_over && !self.chain.has_work() {
+            self.delayed_tip_at = None;
             let members = peers.masternodes().map(|peer| peer.id).collect();
             ctx.out.broadcast(members, Message::Tip(self.own_tip(ctx.now)));
         }
@@ -36,24 +37,26 @@ impl Blocks {
         }
 
         let round = best.at.map_or(Round(0), |(round, _)| round);
-        let recent = self.round.is_some_and(|now| round.next() >= now);
+        let is_recent = self.round.is_some_and(|now| round.next() >= now);
         // After a standstill our tip is old, too, but then peers need each new seal at once.
-        let is_catching_up = !recent && (self.sync.is_running() || self.chain.awaits_seal());
+        let is_catching_up = !is_recent && (self.sync.is_running() || self.chain.awaits_seal());
         if is_catching_up && ctx.now.mono.since(self.tip_announced_at) < TIP_ANNOUNCE_INTERVAL_MS {
             return;
         }
 
         let mut to: Vec<PeerId> = peers.ready().map(|peer| peer.id).collect();
-        let block_to_announce =
-            || Some((self.header_to_announce(peers)?, ctx.db.body(&best.point)?));
         if self.chain.is_proposers_block(&best.point, &ctx.db) && !self.chain.awaits_seal() {
             // The block has come with its proposal. Those who take part in the voting are about to
             // make the same certificate, and would only ask us for it.
             let index = self.chain.certified_index();
-            let is_voting = |peer: &Peer| peer.voted_on_seal.is_some_and(|it| it >= index - 1);
-            to.retain(|peer| !peers.get(*peer).is_some_and(is_voting));
+            to.retain(|id| {
+                let voted_on = peers.get(*id).and_then(|peer| peer.voted_on_seal);
+                voted_on.is_none_or(|voted_on| voted_on < index - 1)
+            });
             self.delayed_tip_at.get_or_insert(ctx.now.mono.plus(VOTERS_TIP_DELAY_MS));
-        } else if let Some((header, body)) = block_to_announce() {
+        } else if let Some(header) = self.header_to_announce(peers)
+            && let Some(body) = ctx.db.body(&best.point)
+        {
             let ids = body.ids().to_vec();
             let told = self.relay.announce_block(ctx, best.point.hash, &header, ids, peers);
             // Peers that hold the block already must learn that we share their tip, so that they
@@ -113,12 +116,12 @@ impl Blocks {
         let forger = self.present_juror(now);
         // A tip promises that the chain goes through the seal that it shows. During a rollback ours
         // may not: then we show the last seal that is on it for sure.
-        let seal = match self.chain.is_rolling_back() {
-            true => self.chain.seals().adopted().seal(),
-            false => self.chain.certified_seal(),
+        let seal = if self.chain.is_rolling_back() {
+            self.chain.seals().adopted().seal()
+        } else {
+            self.chain.certified_seal()
         };
-        let (point, weight) = (best.point, best.weight);
-        Tip { point, round, slot, weight, seal, forger }
+        Tip { point: best.point, round, slot, weight: best.weight, seal, forger }
     }
 
     /// Records an announced block as the peer's tip, which it usually is, until the peer sends its
@@ -161,8 +164,10 @@ impl Blocks {
         let follows_proposers = entry.point != self.announced_tip
             && parent == self.chain.seals().adopted().block
             && self.chain.proposers_forge_in(entry.header.header.round);
-        let step = parent == self.announced_tip.hash || follows_proposers;
-        (step && self.is_masternode(peers) && !self.is_offer(&entry.header))
-            .then(|| entry.header.clone())
+        let is_next = parent == self.announced_tip.hash || follows_proposers;
+        if !is_next || !self.is_masternode(peers) || self.is_offer(&entry.header) {
+            return None;
+        }
+        Some(entry.header.clone())
     }
 }
