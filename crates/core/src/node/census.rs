@@ -67,9 +67,11 @@ impl Node {
         // Both lists are sorted by address, so one pass joins them.
         let mut heard = state.heard.iter().peekable();
         for Registered { address, weight, .. } in &state.registry {
-            while heard.next_if(|it| it.address < *address).is_some() {}
-            let key = heard.next_if(|it| it.address == *address).map(|it| &it.public_key);
-            let sum = match key.and_then(|it| self.members.versions().version_of(it)) {
+            while heard.next_if(|member| member.address < *address).is_some() {}
+            let member = heard.next_if(|member| member.address == *address);
+            let version =
+                member.and_then(|member| self.members.versions().version_of(&member.public_key));
+            let sum = match version {
                 Some(version) => census.weight_by_version.entry(version).or_default(),
                 None => &mut census.weight_without_version,
             };

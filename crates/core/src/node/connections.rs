@@ -30,6 +30,7 @@ use crate::types::hash::hash;
 use crate::types::host_port::HostPort;
 use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;
+use crate::types::network::Network;
 use crate::types::peer_record::AddressMessage;
 use crate::types::point::SealRef;
 use substitutes::Substitutes;
@@ -102,46 +103,50 @@ impl Connections {
     /// When addresses or substitutes are to be reviewed. Without news, addresses can wait for the
     /// next event.
     pub(super) fn due(&self, peers: &Peers) -> Option<Monotonic> {
-        let addresses = self.addresses_reviewed_at.plus(ADDRESS_REVIEW_INTERVAL_MS);
-        self.has_address_news
-            .then_some(addresses)
-            .into_iter()
-            .chain(self.substitutes_due(peers))
-            .min()
+        let addresses = self
+            .has_address_news
+            .then_some(self.addresses_reviewed_at.plus(ADDRESS_REVIEW_INTERVAL_MS));
+        [addresses, self.substitutes_due(peers)].into_iter().flatten().min()
     }
 
     fn substitutes_due(&self, peers: &Peers) -> Option<Monotonic> {
-        match self.substitutes_reviewed_for == Some(peers.dial_changes()) {
-            true => self.substitutes.due(),
-            false => peers.is_large_network().then_some(Monotonic(0)),
+        if self.substitutes_reviewed_for == Some(peers.dial_changes()) {
+            self.substitutes.due()
+        } else {
+            peers.is_large_network().then_some(Monotonic(0))
         }
     }
 
     /// Replaces the members of the dial list that do not answer (`connections/substitutes.rs`).
     pub(super) fn review_substitutes(&mut self, replica: &mut Replica, now: Monotonic) {
         let is_due = self.substitutes_due(&replica.peers).is_some_and(|at| at <= now);
-        let Some(round) = replica.blocks.round().filter(|_| is_due) else { return };
+        if !is_due {
+            return;
+        }
+        let Some(round) = replica.blocks.round() else { return };
 
-        let (anchor, book) = (replica.chain().anchor_of(round), &self.address_book);
+        let anchor = replica.chain().anchor_of(round);
         let state = &anchor.state;
-        let target = |key: &PublicKey| {
-            Some(book.dial_target(state.member(&replica.network.address_of(key))?, *key))
-        };
-
-        let rank = || {
-            let plan = replica.chain().plan(round);
-            let active = rank_for_dialling(state, &plan, &replica.own_address);
-            let active = active.filter_map(|it| Some(state.active_at(&it)?.public_key));
-            active.chain(inactive_members(book, replica, state).map(|it| it.key)).collect()
-        };
-        let needed = replica.network.constants.forge_peers_min as usize;
+        let network = &replica.network;
+        let book = &self.address_book;
         let substitutes = &mut self.substitutes;
-        substitutes.kept.retain(|key| state.member(&replica.network.address_of(key)).is_some());
-        substitutes.readers = replica.network.readers().iter().map(|it| it.key).collect();
-        substitutes.tick(now, &replica.peers, needed, rank);
 
-        let kept = substitutes.kept.iter().filter_map(target).collect();
-        let trials = substitutes.trials.iter().filter_map(|(key, _)| target(key)).collect();
+        let needed = network.constants.forge_peers_min as usize;
+        substitutes.kept.retain(|key| state.member(&network.address_of(key)).is_some());
+        substitutes.readers = network.readers().iter().map(|reader| reader.key).collect();
+        substitutes
+            .tick(now, &replica.peers, needed, || rank_substitutes(book, replica, state, round));
+
+        let kept = substitutes
+            .kept
+            .iter()
+            .filter_map(|key| member_target(book, network, state, *key))
+            .collect();
+        let trials = substitutes
+            .trials
+            .iter()
+            .filter_map(|(key, _)| member_target(book, network, state, *key))
+            .collect();
         replica.peers.set_substitutes(kept, trials);
         self.substitutes_reviewed_for = Some(replica.peers.dial_changes());
     }
@@ -163,7 +168,7 @@ impl Connections {
     /// The IPv4 address and the port that we would tell the members.
     pub(super) fn own_ipv4_and_port(&self, replica: &Replica) -> (Option<Ipv4Addr>, u16) {
         let hosts = self.own_hosts(replica);
-        match hosts.iter().filter_map(HostPort::endpoint).find(|it| it.ip.is_ipv4()) {
+        match hosts.iter().filter_map(HostPort::endpoint).find(|endpoint| endpoint.ip.is_ipv4()) {
             Some(endpoint) => (ipv4_of(endpoint.ip), endpoint.port),
             None => (None, self.reachability.configured_port()),
         }
@@ -183,11 +188,12 @@ impl Connections {
         let plan = replica.blocks.chain().plan(round);
         let list = dial_list(state, &plan, &replica.own_address);
         let mut list: Vec<Target> =
-            list.iter().filter_map(|it| self.dial_target(state, it)).collect();
+            list.iter().filter_map(|address| self.dial_target(state, address)).collect();
         // A node with only IPv6 draws its list from the members that it can reach.
         if self.ipv6_member_count.is_some() {
-            let others = state.active().filter(|it| it.address != replica.own_address);
-            let others = others.filter_map(|it| self.dial_target(state, &it.address)).collect();
+            let others = state.active().filter(|member| member.address != replica.own_address);
+            let others =
+                others.filter_map(|member| self.dial_target(state, &member.address)).collect();
             let seed =
                 hash("redraw", &[&state.beacon.0, &replica.own_address.0, &round.0.to_be_bytes()]);
             list = ipv6::redraw_dial_list(list, others, &seed);
@@ -197,9 +203,10 @@ impl Connections {
         let is_small_network = replica.peers.set_member_count(count);
         let extra_targets = if is_small_network {
             // Every pair of members is connected, so we also dial all that are not on the list.
-            let unlisted = state.active().filter(|it| it.address != replica.own_address);
-            let unlisted = unlisted.filter(|it| list.iter().all(|on| on.key != it.public_key));
-            let unlisted = unlisted.filter_map(|it| self.dial_target(state, &it.address));
+            let unlisted = state.active().filter(|member| member.address != replica.own_address);
+            let unlisted =
+                unlisted.filter(|member| list.iter().all(|listed| listed.key != member.public_key));
+            let unlisted = unlisted.filter_map(|member| self.dial_target(state, &member.address));
             unlisted.chain(inactive_members(&self.address_book, replica, state)).collect()
         } else {
             // Inactive members only fill up a short dial list. With a full one there are enough
@@ -223,7 +230,9 @@ impl Connections {
         let rotate_at = now.mono.plus(replica.network.clock.slot_ms.min(most_ms));
         replica.peers.set_targets(list, extra_targets, rotate_at);
 
-        replica.peers.set_member_ips(state.members().flat_map(|it| self.address_book.ips_of(it)));
+        replica
+            .peers
+            .set_member_ips(state.members().flat_map(|member| self.address_book.ips_of(member)));
         replica.peers.set_round(anchor, plan);
         self.review_substitutes(replica, now.mono);
     }
@@ -237,28 +246,30 @@ impl Connections {
         registered: impl Iterator<Item = &'a Registered>,
     ) {
         if replica.member_peers().next().is_some() {
-            if self.entry_points_drawn_at.take().is_some() {
+            if self.entry_points_drawn_at.is_some() {
+                self.entry_points_drawn_at = None;
                 replica.peers.draw_entry_points(Vec::new());
             }
-        } else if self
-            .entry_points_drawn_at
-            .is_none_or(|at| now.since(at) >= ENTRY_POINT_DRAW_INTERVAL_MS)
+            return;
+        }
+        if self.entry_points_drawn_at.is_some_and(|at| now.since(at) < ENTRY_POINT_DRAW_INTERVAL_MS)
         {
-            let others = registered.filter(|it| it.address != replica.own_address);
-            let endpoints: Vec<_> = others.map(Registered::endpoint).collect();
-            if !endpoints.is_empty() {
-                self.entry_points_drawn_at = Some(now);
-                replica.peers.draw_entry_points(endpoints);
-            }
+            return;
+        }
+
+        let others = registered.filter(|entry| entry.address != replica.own_address);
+        let endpoints: Vec<_> = others.map(Registered::endpoint).collect();
+        if !endpoints.is_empty() {
+            self.entry_points_drawn_at = Some(now);
+            replica.peers.draw_entry_points(endpoints);
         }
     }
 
     /// The key and hosts of a member, for the dialler. `None` if the member is not active.
     pub(super) fn dial_target(&self, state: &SealedState, address: &Address) -> Option<Target> {
-        Some(
-            self.address_book
-                .dial_target(state.member(address)?, state.active_at(address)?.public_key),
-        )
+        let member = state.member(address)?;
+        let key = state.active_at(address)?.public_key;
+        Some(self.address_book.dial_target(member, key))
     }
 
     /// Signs and checks our own addresses, passes new records on, and tells the dialler of them.
@@ -306,10 +317,8 @@ impl Connections {
         if has_target_changed {
             let state = &replica.blocks.chain().anchor_of(round).state;
             let book = &self.address_book;
-            let find =
-                |key| Some(book.dial_target(state.member(&replica.network.address_of(&key))?, key));
-            replica.peers.update_targets(find);
-            replica.peers.set_member_ips(state.members().flat_map(|it| book.ips_of(it)));
+            replica.peers.update_targets(|key| member_target(book, &replica.network, state, key));
+            replica.peers.set_member_ips(state.members().flat_map(|member| book.ips_of(member)));
         }
     }
 
@@ -320,10 +329,12 @@ impl Connections {
             let interval_ms = replica.network.clock.round_ms().min(READER_RECORDS_INTERVAL_MS);
             self.ask_for_records_at = ctx.now.mono.plus(interval_ms);
         }
+
         let book = &self.address_book;
         let with_ipv6 = book.keys().values().filter(|key| ipv6::has_ipv6(book.hosts_of(key)));
         let count = self.reachability.has_only_ipv6().then(|| with_ipv6.count());
-        if std::mem::replace(&mut self.ipv6_member_count, count) != count {
+        if count != self.ipv6_member_count {
+            self.ipv6_member_count = count;
             self.dial_list_anchor = None;
         }
     }
@@ -385,7 +396,11 @@ impl Connections {
             if matches!(message, AddressMessage::Want { .. }) {
                 let before = ctx.out.count();
                 let readers = replica.network.readers();
-                self.address_book.send_records_of(ctx, from, readers.iter().map(|it| it.key));
+                self.address_book.send_records_of(
+                    ctx,
+                    from,
+                    readers.iter().map(|reader| reader.key),
+                );
                 let answer_bytes = ctx.out.frame_bytes_from_output(before);
                 replica.peers.charge(ctx, from, ADDRESS_ANSWER_COST_FACTOR * answer_bytes);
             }
@@ -417,6 +432,32 @@ impl Connections {
     }
 }
 
+/// The hosts of the member with this key, for the dialler. `None` if the key is no member's.
+fn member_target(
+    book: &AddressBook,
+    network: &Network,
+    state: &SealedState,
+    key: PublicKey,
+) -> Option<Target> {
+    let member = state.member(&network.address_of(&key))?;
+    Some(book.dial_target(member, key))
+}
+
+/// The members in the order in which we try them as substitutes: the active ones as the round's plan
+/// ranks them, and then the inactive ones.
+fn rank_substitutes(
+    book: &AddressBook,
+    replica: &Replica,
+    state: &SealedState,
+    round: Round,
+) -> Vec<PublicKey> {
+    let plan = replica.chain().plan(round);
+    let ranked = rank_for_dialling(state, &plan, &replica.own_address);
+    let active = ranked.filter_map(|address| Some(state.active_at(&address)?.public_key));
+    let inactive = inactive_members(book, replica, state).map(|target| target.key);
+    active.chain(inactive).collect()
+}
+
 /// The members that are not active, and of which we know an address. They begin after our own
 /// address: if all nodes began with the same ones, these would have to serve a whole launch.
 fn inactive_members(
@@ -424,7 +465,8 @@ fn inactive_members(
     replica: &Replica,
     state: &SealedState,
 ) -> impl Iterator<Item = Target> {
-    let (keys, own) = (book.keys(), replica.own_address);
+    let keys = book.keys();
+    let own = replica.own_address;
     let others = keys.range((Excluded(own), Unbounded)).chain(keys.range(..own));
     let absent = others.filter(|(address, _)| state.active_at(address).is_none());
     absent.filter_map(|(address, key)| Some(book.dial_target(state.member(address)?, *key)))

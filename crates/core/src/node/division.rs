@@ -51,8 +51,8 @@ impl Node {
     pub fn next_list(&self, now: Now) -> TrustList {
         let mut list = TrustList::after(self.network());
         if self.needs_list(now) {
-            let adopted = self.trust.restarts().all().filter(|it| it.is_adopted);
-            list.restarts = adopted.map(|it| it.checkpoint.id()).collect();
+            let adopted = self.trust.restarts().all().filter(|restart| restart.is_adopted);
+            list.restarts = adopted.map(|restart| restart.checkpoint.id()).collect();
         }
         list
     }
@@ -72,9 +72,10 @@ impl Node {
         self.check_trusted_keys(signed, consent)?;
 
         let named = &signed.list.restarts;
-
         let needed = self.next_list(now).restarts;
-        if let Some(omitted) = needed.difference(named).next().filter(|_| !consent.may_undo_seals) {
+        if !consent.may_undo_seals
+            && let Some(omitted) = needed.difference(named).next()
+        {
             return Err(ListRefusal::OmitsRestart(*omitted));
         }
         if consent.may_halt {
@@ -89,10 +90,10 @@ impl Node {
         }
 
         let takes_our_side = self.needs_list(now) && *named == needed && !consent.may_undo_seals;
-        match self.seals_to_undo(now).filter(|_| takes_our_side) {
-            Some(seals) => Err(ListRefusal::UndoesSeals(seals)),
-            None => Ok(()),
+        if takes_our_side && let Some(seals) = self.seals_to_undo(now) {
+            return Err(ListRefusal::UndoesSeals(seals));
         }
+        Ok(())
     }
 
     /// Whether the network has other members, and none of them is connected.
@@ -111,7 +112,10 @@ impl Node {
         }
 
         let mut members = self.members_on_other_chains();
-        if let Some(winner) = self.halting_restart().filter(|it| it.counts() && !it.is_adopted) {
+        if let Some(winner) = self.halting_restart()
+            && winner.counts()
+            && !winner.is_adopted
+        {
             return members.any(|peer| self.goes_on_after(peer, &winner.checkpoint, now));
         }
 
@@ -119,14 +123,17 @@ impl Node {
         // of our own chain.
         let Some(voided) = restarts.first_followed_void() else { return false };
         let conflicts = self.replica.blocks.conflicts().list();
-        conflicts.iter().any(|it| it.ruling == Ruling::Listed && it.held == voided.id())
+        conflicts
+            .iter()
+            .any(|conflict| conflict.ruling == Ruling::Listed && conflict.held == voided.id())
             && members.any(|peer| peer.void_restart.is_none() && seal_index(peer) >= voided.index)
     }
 
     /// The ids of the restarts that this node follows, although its trust list has voided them.
     pub fn voided_restarts(&self) -> Vec<Hash> {
-        let followed = self.trust.restarts().all().filter(|it| it.is_adopted && it.is_void());
-        followed.map(|it| it.checkpoint.id()).collect()
+        let followed =
+            self.trust.restarts().all().filter(|restart| restart.is_adopted && restart.is_void());
+        followed.map(|restart| restart.checkpoint.id()).collect()
     }
 
     /// The connected members that show another last seal than this node has, each with its index.
@@ -145,15 +152,17 @@ impl Node {
             Some(Division::FollowsVoided)
         } else if self.restart_awaited_in_vain(now).is_some() {
             Some(Division::LacksRestartedChain)
+        } else if self.voided_restarts_of_members().next().is_some() {
+            Some(Division::OthersFollowVoided)
         } else {
-            self.voided_restarts_of_members().next().map(|_| Division::OthersFollowVoided)
+            None
         }
     }
 
     /// Whether the keepers must send a list before a restart from this node could help.
     pub fn needs_list(&self, now: Now) -> bool {
         let is_own_chain_in_dispute =
-            self.division(now).is_some_and(|it| it != Division::OthersFollowVoided);
+            self.division(now).is_some_and(|division| division != Division::OthersFollowVoided);
         is_own_chain_in_dispute || self.trust.has_rival_list()
     }
 
@@ -163,8 +172,11 @@ impl Node {
         let ours = self.replica.chain().seals().adopted().index;
         // Members that show this seal wait for its blocks, as we do.
         let awaited = self.restart_awaited_in_vain(now).map(Checkpoint::seal);
-        let has_own_chain = |peer: &&Peer| peer.tip.map(|it| it.seal) != awaited;
-        let theirs = self.members_on_other_chains().filter(has_own_chain).map(seal_index).max()?;
+        let theirs = self
+            .members_on_other_chains()
+            .filter(|peer| peer.tip.map(|tip| tip.seal) != awaited)
+            .map(seal_index)
+            .max()?;
         if theirs <= ours && !self.is_left_behind(now) {
             return None;
         }
@@ -172,16 +184,17 @@ impl Node {
         // The chains part at a restart that is void, has halted us, or has had no seal after it.
         // Without one, they part at our end.
         let restarts = self.trust.restarts();
-        let unconfirmed = restarts.all().filter(|it| it.is_adopted && it.checkpoint.index == ours);
-        let disputed = unconfirmed.chain(self.halting_restart()).map(|it| &it.checkpoint);
+        let unconfirmed =
+            restarts.all().filter(|restart| restart.is_adopted && restart.checkpoint.index == ours);
+        let disputed = unconfirmed.chain(self.halting_restart()).map(|restart| &restart.checkpoint);
         let disputed = disputed.chain(restarts.first_followed_void());
-        let shared = disputed.map(|it| it.index - 1).fold(ours, u64::min);
+        let shared = disputed.map(|checkpoint| checkpoint.index - 1).fold(ours, u64::min);
         Some(theirs.saturating_sub(shared))
     }
 
     /// Whether the voters of our own restart have sealed on without it, so that our chain cannot win.
     pub(super) fn is_restart_ignored(&self) -> bool {
-        self.halting_restart().is_some_and(|it| it.is_adopted)
+        self.halting_restart().is_some_and(|restart| restart.is_adopted)
     }
 
     /// A list that is drafted from an outdated one would undo the changes that its node has missed.
@@ -239,10 +252,12 @@ impl Node {
     /// The restart over which this node has halted. The halt may name an ordinary seal of that
     /// restart's chain, and may be older than the restart's arrival.
     fn halting_restart(&self) -> Option<&KnownRestart> {
-        let (named, restarts) =
-            (self.halted()?.reason.disputed_checkpoint(), self.trust.restarts());
-        let unadopted = restarts.all().filter(|it| it.counts() && !it.is_adopted);
-        restarts.get(&named.id()).or_else(|| unadopted.min_by_key(|it| it.checkpoint.index))
+        let named = self.halted()?.reason.disputed_checkpoint();
+        let restarts = self.trust.restarts();
+        let unadopted = restarts.all().filter(|restart| restart.counts() && !restart.is_adopted);
+        restarts
+            .get(&named.id())
+            .or_else(|| unadopted.min_by_key(|restart| restart.checkpoint.index))
     }
 
     /// The restart that binds us to blocks which have not come for a round. The only node that had
@@ -261,7 +276,7 @@ impl Node {
     /// would not do, since we also store those that follow a restart of another chain.
     fn members_on_other_chains(&self) -> impl Iterator<Item = &Peer> {
         let ours = self.replica.chain().seals().adopted().seal();
-        self.replica.member_peers().filter(move |peer| peer.tip.is_some_and(|it| it.seal != ours))
+        self.replica.member_peers().filter(move |peer| peer.tip.is_some_and(|tip| tip.seal != ours))
     }
 
     /// Whether a member shows a seal after a restart, and a block from after our halt. The latter
@@ -277,8 +292,13 @@ impl Node {
     fn counting_restarts(&self) -> BTreeSet<Hash> {
         let restarts = self.trust.restarts();
         let mut ids = TrustList::after(self.network()).restarts;
-        ids.retain(|id| restarts.get(id).is_none_or(|it| !it.is_void()));
-        ids.extend(restarts.all().filter(|it| it.counts()).map(|it| it.checkpoint.id()));
+        ids.retain(|id| restarts.get(id).is_none_or(|restart| !restart.is_void()));
+        ids.extend(
+            restarts
+                .all()
+                .filter(|restart| restart.counts())
+                .map(|restart| restart.checkpoint.id()),
+        );
         ids
     }
 
@@ -290,15 +310,15 @@ impl Node {
     /// What speaks against a list that makes a restart count again.
     fn risk_of_naming(&self, id: &Hash, consent: Consent, now: Now) -> Option<RestartRisk> {
         let known = self.trust.restarts().get(id);
-        let shown = || self.voided_restarts_of_members().find(|it| it.checkpoint.id() == *id);
-        let Some(voided) = known.and_then(|it| it.to_voided()).or_else(shown) else {
-            return Some(RestartRisk::Unknown);
-        };
+        let voided = known.and_then(|restart| restart.to_voided()).or_else(|| {
+            self.voided_restarts_of_members().find(|shown| shown.checkpoint.id() == *id)
+        });
+        let Some(voided) = voided else { return Some(RestartRisk::Unknown) };
         if !voided.is_by_present_keys {
             return Some(RestartRisk::ReplacedKeys);
         }
 
-        if known.is_some_and(|it| it.is_adopted) {
+        if known.is_some_and(|restart| restart.is_adopted) {
             // A keeper who only replaces a reader must not revive this chain unawares.
             return (!consent.is_reunion).then_some(RestartRisk::Followed);
         }

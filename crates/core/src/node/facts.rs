@@ -16,7 +16,6 @@ impl Facts {
         let status = node.status(now);
         let has_ledger = node.replica.network.source == Source::Ledger;
         let outdated = node.replica.peers.outdated_members(now.mono);
-        let name = |key| node.replica.display_name(&key);
 
         Facts {
             calendar: has_ledger.then(|| node.signing.calendar(&node.replica, now)),
@@ -26,12 +25,14 @@ impl Facts {
             is_chain_full: node.replica.chain().is_full(),
             seals_until_vote: node.seals_until_vote(&status),
             has_only_ipv6: node.connections.reachability().has_only_ipv6(),
-            outdated_members: outdated.map(|(key, version)| (name(key), version)).collect(),
+            outdated_members: outdated
+                .map(|(key, version)| (node.replica.display_name(&key), version))
+                .collect(),
             ports: node.port_facts(),
             reorganisation: node.ledger().reorganisation(),
             space: node.space_facts(),
             trust: node.trust_facts(now),
-            restore: node.restore_progress().map(|it| it.stage),
+            restore: node.restore_progress().map(|progress| progress.stage),
             board: BoardFacts::default(),
             status,
         }
@@ -46,19 +47,29 @@ impl Node {
     /// its sign state keeps it from making others in their place. Without any seal, a founder cannot
     /// know from its database that it is the only member.
     pub fn has_lost_own_seals(&self, now: Now) -> bool {
-        let (replica, chain) = (&self.replica, self.replica.chain());
-        let (Some(vote), adopted) = (self.signing.sign_state().vote, chain.seals().adopted().index)
-        else {
+        let replica = &self.replica;
+        let chain = replica.chain();
+        let Some(vote) = self.signing.sign_state().vote else { return false };
+        let adopted = chain.seals().adopted().index;
+        if vote.index <= adopted {
             return false;
-        };
-        let is_stuck = || {
-            let open = self.signing.consensus().status(now, chain, &|_| false).open;
-            vote.lock.is_some() && open.is_some_and(|it| it.open_ms >= LONE_SEAL_STUCK_MS)
-        };
-        vote.index > adopted
-            && replica.member_peers().next().is_none()
-            && replica.sealed_state().registry.iter().all(|it| it.address == replica.own_address)
-            && (vote.index > adopted + 1 || is_stuck())
+        }
+
+        let is_only_member = replica.member_peers().next().is_none()
+            && replica
+                .sealed_state()
+                .registry
+                .iter()
+                .all(|member| member.address == replica.own_address);
+        if !is_only_member {
+            return false;
+        }
+        if vote.index > adopted + 1 {
+            return true;
+        }
+
+        let open = self.signing.consensus().status(now, chain, &|_| false).open;
+        vote.lock.is_some() && open.is_some_and(|seal| seal.open_ms >= LONE_SEAL_STUCK_MS)
     }
 
     /// The reward addresses behind which the newest seal has too much of the weight.
@@ -82,7 +93,10 @@ impl Node {
         let ours = replica.chain().certified_seal();
         let is_up_to_date = !replica.chain().is_behind()
             && replica.member_peers().any(|peer| peer.tip.is_some_and(|tip| tip.seal == ours));
-        self.signing.seals_until_vote(replica).filter(|_| status.masternode && is_up_to_date)
+        if !status.masternode || !is_up_to_date {
+            return None;
+        }
+        self.signing.seals_until_vote(replica)
     }
 
     pub(crate) fn space_facts(&self) -> SpaceFacts {
@@ -119,7 +133,8 @@ impl Node {
             counts: &self.holder_counts,
             presence: availability.presence(),
             is_back: &|voter| {
-                let has_heartbeat = status.round.is_some_and(|it| replica.has_heartbeat(voter, it));
+                let has_heartbeat =
+                    status.round.is_some_and(|round| replica.has_heartbeat(voter, round));
                 *voter == status.public_key
                     || replica.peers.member(voter).is_some()
                     || has_heartbeat

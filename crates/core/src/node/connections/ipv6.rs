@@ -16,16 +16,17 @@ use crate::types::peer_record::AddressMessage;
 
 /// Whether any of these hosts is an IPv6 address.
 pub(super) fn has_ipv6(hosts: &[HostPort]) -> bool {
-    hosts.iter().filter_map(HostPort::endpoint).any(|it| it.ip.is_ipv6())
+    hosts.iter().filter_map(HostPort::endpoint).any(|endpoint| endpoint.ip.is_ipv6())
 }
 
 /// Asks the members that we have dialled over IPv6 for records. Returns whether there is any.
 pub(super) fn ask_for_records(ctx: &mut EventContext, peers: &Peers) -> bool {
-    let members = || peers.masternodes().filter(|it| it.dialled && it.endpoint.ip.is_ipv6());
-    for member in members() {
+    let mut has_asked = false;
+    for member in peers.masternodes().filter(|peer| peer.dialled && peer.endpoint.ip.is_ipv6()) {
         ctx.out.send(member.id, Message::Addresses(AddressMessage::Want { buckets: u16::MAX }));
+        has_asked = true;
     }
-    members().next().is_some()
+    has_asked
 }
 
 /// A dial list in which `candidates` with IPv6 take the places of members without. The list stays
@@ -35,8 +36,9 @@ pub(super) fn redraw_dial_list(
     mut candidates: Vec<Target>,
     seed: &Hash,
 ) -> Vec<Target> {
-    candidates.retain(|it| has_ipv6(&it.hosts));
-    candidates.sort_by_key(|it| (!list.contains(it), hash("redraw", &[&seed.0, &it.key.0])));
+    candidates.retain(|target| has_ipv6(&target.hosts));
+    candidates
+        .sort_by_key(|target| (!list.contains(target), hash("redraw", &[&seed.0, &target.key.0])));
     candidates.truncate(list.len());
     if candidates.is_empty() { list } else { candidates }
 }

@@ -71,7 +71,8 @@ struct Search {
 impl Substitutes {
     /// Keeps those who have counted so far. Call it before the peers get a new dial list.
     pub(super) fn begin_round(&mut self, peers: &Peers) {
-        self.kept.extend(peers.ready().filter(|it| it.on_dial_list).filter_map(|it| it.key));
+        self.kept
+            .extend(peers.ready().filter(|peer| peer.on_dial_list).filter_map(|peer| peer.key));
         self.search = None;
         self.is_crowded = false;
         self.has_tried_relief = false;
@@ -80,10 +81,11 @@ impl Substitutes {
     /// When `tick` has work even if no connection changes.
     pub(super) fn due(&self) -> Option<Monotonic> {
         let search = self.search.as_ref()?;
-        let waits =
-            self.trials.len() >= TRIALS_MAX || search.untried.is_empty() && !self.trials.is_empty();
-        let ends = self.trials.iter().map(|(_, until)| *until);
-        ends.chain((!waits).then_some(search.next_trial_at)).min()
+        let waits_for_trials = self.trials.len() >= TRIALS_MAX
+            || (search.untried.is_empty() && !self.trials.is_empty());
+        let next_trial = (!waits_for_trials).then_some(search.next_trial_at);
+        let trial_ends = self.trials.iter().map(|(_, until)| *until);
+        trial_ends.chain(next_trial).min()
     }
 
     /// Keeps the candidates that have answered, lets surplus substitutes go, and picks the next
@@ -96,14 +98,16 @@ impl Substitutes {
         rank: impl FnOnce() -> Vec<PublicKey>,
     ) {
         let wanted = WANTED.max(needed + 1).min(peers.dial_list().count());
-        let drawn = peers.ready().filter(|it| it.on_dial_list).count();
+        let drawn = peers.ready().filter(|peer| peer.on_dial_list).count();
 
         self.is_crowded |= self.kept.iter().any(|key| peers.is_full(key));
         self.kept.retain(|key| !peers.is_full(key));
         self.trials.retain(|(key, until)| {
-            let has_answered = peers.member(key).is_some();
-            self.kept.extend(has_answered.then_some(*key));
-            !has_answered && now < *until && !peers.has_tried(key)
+            if peers.member(key).is_some() {
+                self.kept.push(*key);
+                return false;
+            }
+            now < *until && !peers.has_tried(key)
         });
 
         // Readers count as the oldest, so they are the first to go.
@@ -125,7 +129,9 @@ impl Substitutes {
 
     /// Whether to search although enough members are connected, because some of them are readers.
     fn goes_on_relieving(&mut self) -> bool {
-        if let Some(search) = self.search.as_ref().filter(|it| it.passes > 0) {
+        if let Some(search) = &self.search
+            && search.passes > 0
+        {
             let is_nobody_left = search.untried.is_empty() && self.trials.is_empty();
             self.has_tried_relief |= is_nobody_left || search.turns > RELIEF_CANDIDATES_MAX;
         }
@@ -137,22 +143,27 @@ impl Substitutes {
     /// Keeps the `most` newest connected substitutes, one for each subnet, and fills up with lost
     /// ones. Returns how many are connected.
     fn keep_newest(&mut self, peers: &Peers, most: usize) -> usize {
-        let (mut stay, mut lost, mut subnets) = (Vec::new(), Vec::new(), Vec::new());
-        for key in self.kept.iter().rev().filter(|key| peers.dial_list().all(|it| it != **key)) {
+        let mut connected = Vec::new();
+        let mut lost = Vec::new();
+        let mut subnets = Vec::new();
+        for key in
+            self.kept.iter().rev().filter(|key| peers.dial_list().all(|listed| listed != **key))
+        {
             match peers.with_key(key).map(|peer: &Peer| subnet(peer.endpoint.ip)) {
                 Some(subnet) if subnets.contains(&subnet) => {}
                 Some(subnet) => {
                     subnets.push(subnet);
-                    stay.push(*key);
+                    connected.push(*key);
                 }
                 None if lost.contains(key) => {}
                 None => lost.push(*key),
             }
         }
-        let connected = stay.len().min(most);
-        self.kept = stay.into_iter().chain(lost).take(most).collect();
+
+        let connected_count = connected.len().min(most);
+        self.kept = connected.into_iter().chain(lost).take(most).collect();
         self.kept.reverse();
-        connected
+        connected_count
     }
 
     /// Begins a search if none is running, and tries the next candidate when its time has come.
@@ -160,7 +171,8 @@ impl Substitutes {
         let is_alone = peers.masternodes().next().is_none();
         // Dials that failed while we reached nobody say nothing about the others' ports, so the
         // search begins anew once a member is connected.
-        if self.search.take_if(|it| it.was_alone && !is_alone).is_some() {
+        if !is_alone && self.search.as_ref().is_some_and(|search| search.was_alone) {
+            self.search = None;
             self.is_exhausted = false;
         }
 
@@ -186,7 +198,7 @@ impl Substitutes {
             self.is_exhausted |= has_tried_everybody;
             search.passes += 1;
             search.untried = rank();
-            search.untried.retain(|key| peers.dial_list().all(|it| it != *key));
+            search.untried.retain(|key| peers.dial_list().all(|listed| listed != *key));
             search.untried.reverse();
         }
 
