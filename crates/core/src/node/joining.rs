@@ -102,9 +102,11 @@ impl Joining {
         request: &JoinRequest,
     ) -> JoinVerdict {
         let sealed = replica.chain().sealed().clone();
-        let Some(peer) = replica.peers.get(from).filter(|_| replica.is_membership_by_vote()) else {
+        if !replica.is_membership_by_vote() {
             return JoinVerdict::NotInvited;
-        };
+        }
+        let Some(peer) = replica.peers.get(from) else { return JoinVerdict::NotInvited };
+
         let known = (&replica.peers, &*replica.network, &replica.verifier);
         let keys = possible_inviters(replica, address_book, &request.voucher, peer.key).into_iter();
         self.join_requests.received(ctx, peer, request, &sealed.state, keys, known)
@@ -128,7 +130,7 @@ impl Joining {
             InvitationOrder::Decline(invitation) => {
                 self.withdraw_admission_vote(ctx, replica, members, &invitation)?;
                 self.join_requests.decline(&mut ctx.db, &invitation);
-                let members = replica.member_peers().map(|it| it.id);
+                let members = replica.member_peers().map(|peer| peer.id);
                 self.send_decline(ctx, invitation, members.collect());
             }
             InvitationOrder::Revoke(invitations) => {
@@ -145,7 +147,9 @@ impl Joining {
         members: &mut Members,
         invitations: &[OpenInvitation],
     ) -> Result<(), Refusal> {
-        let (own, id, mut made) = (replica.key.public(), replica.network.id(), Vec::new());
+        let own = replica.key.public();
+        let id = replica.network.id();
+        let mut made = Vec::new();
         for invitation in invitations.iter().take(REVOCATIONS_PER_MESSAGE_MAX) {
             self.withdraw_admission_vote(ctx, replica, members, &invitation.key)?;
             let revocation = Revocation::sign(&replica.key, *invitation, &id, &replica.verifier);
@@ -156,7 +160,8 @@ impl Joining {
         }
 
         forward_revocations(ctx, replica, made, None);
-        let is_done = invitations.iter().all(|it| self.join_requests.is_revoked(&it.key));
+        let is_done =
+            invitations.iter().all(|invitation| self.join_requests.is_revoked(&invitation.key));
         if is_done { Ok(()) } else { Err(Refusal::PoolFull) }
     }
 
@@ -168,11 +173,9 @@ impl Joining {
         members: &mut Members,
         invitation: &PublicKey,
     ) -> Result<(), Refusal> {
-        let vote = self
-            .join_requests
-            .applicant(invitation)
-            .and_then(|key| members.admission_vote(replica, &key));
-        vote.map_or(Ok(()), |decision| members.vote_on(ctx, replica, decision, false))
+        let Some(applicant) = self.join_requests.applicant(invitation) else { return Ok(()) };
+        let Some(decision) = members.admission_vote(replica, &applicant) else { return Ok(()) };
+        members.vote_on(ctx, replica, decision, false)
     }
 
     /// Verifies, stores and forwards the revocations of invitations that a member has sent. One
@@ -185,26 +188,26 @@ impl Joining {
         from: PeerId,
         list: &[Revocation],
     ) {
-        let Some(sender) = replica.peers.get(from).filter(|peer| peer.masternode).map(|it| it.key)
-        else {
+        let Some(peer) = replica.peers.get(from) else { return };
+        if !peer.masternode || !replica.is_membership_by_vote() {
             return;
-        };
+        }
+        let sender = peer.key;
 
-        let (mut taken, mut checks) = (Vec::new(), 0);
+        let mut taken = Vec::new();
+        let mut checks = 0;
         for revocation in list {
-            if self.join_requests.is_revoked(&revocation.invitation)
-                || !replica.is_membership_by_vote()
-            {
+            if self.join_requests.is_revoked(&revocation.invitation) {
                 continue;
             }
 
             for inviter in possible_inviters(replica, address_book, &revocation.voucher, sender) {
                 let is_new =
                     self.join_requests.accepts_revocation(revocation, &inviter, ctx.now.wall);
-                if !is_new
-                    || checks == REVOCATIONS_PER_EVENT_MAX
-                    || !replica.peers.charge(ctx, from, 0)
-                {
+                if !is_new || checks == REVOCATIONS_PER_EVENT_MAX {
+                    continue;
+                }
+                if !replica.peers.charge(ctx, from, 0) {
                     continue;
                 }
 
@@ -236,8 +239,10 @@ fn possible_inviters(
     // A new member may invite somebody before its address record has arrived, so our own key and
     // the sender's are candidates, too.
     let keys = keys.chain([replica.key.public()]).chain(sender);
-    let is_member = |key: &PublicKey| state.registered(&replica.network.address_of(key)).is_some();
-    let keys: BTreeSet<_> = keys.filter(|key| voucher.may_be_of(key) && is_member(key)).collect();
+    let keys: BTreeSet<_> = keys
+        .filter(|key| voucher.may_be_of(key))
+        .filter(|key| state.registered(&replica.network.address_of(key)).is_some())
+        .collect();
     keys.into_iter().collect()
 }
 
@@ -248,7 +253,7 @@ fn forward_revocations(
     from: Option<PeerId>,
 ) {
     if !revoked.is_empty() {
-        let members = replica.peers.ready().filter(|it| it.masternode && Some(it.id) != from);
+        let members = replica.peers.ready().filter(|peer| peer.masternode && Some(peer.id) != from);
         ctx.out.broadcast(members.map(|peer| peer.id).collect(), Message::Revoked(revoked));
     }
 }

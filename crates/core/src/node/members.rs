@@ -80,16 +80,16 @@ impl Members {
         // Until it has found a member, a node fetches the chain from its readers.
         let wants_all_readers =
             replica.member_peers().next().is_none() || self.inquiry.wants_readers(ctx.now.mono);
-        let wanted = match wants_all_readers {
-            true => WantedReaders::All,
-            false => WantedReaders::These(watchers),
-        };
+        let wanted =
+            if wants_all_readers { WantedReaders::All } else { WantedReaders::These(watchers) };
         self.registry.settle(ctx, replica, &self.ledger, connections.address_book(), wanted);
 
         let agreed = self.registry.newest_agreed(replica.voting_round(ctx.now));
-        let is_own_better = agreed.is_empty() && self.ledger.is_current();
-        let own = self.ledger.registry().by_owner().take_while(|_| is_own_better);
-        connections.dial_registered(replica, ctx.now.mono, agreed.iter().chain(own));
+        if agreed.is_empty() && self.ledger.is_current() {
+            connections.dial_registered(replica, ctx.now.mono, self.ledger.registry().by_owner());
+        } else {
+            connections.dial_registered(replica, ctx.now.mono, agreed.iter());
+        }
     }
 
     pub(super) fn ballot(&self) -> &BallotKeeper {
@@ -107,25 +107,31 @@ impl Members {
         record_index: &RecordIndex,
         now: Monotonic,
     ) -> Option<Monotonic> {
-        self.has_cold_orders_to_read(replica, record_index).then_some(now).or(self.registry.due())
+        if self.has_cold_orders_to_read(replica, record_index) {
+            return Some(now);
+        }
+        self.registry.due()
     }
 
     /// Applies what the driver has read from the PoW ledger, and reports faults and rollbacks.
     pub(super) fn on_ledger_news(&mut self, ctx: &mut EventContext, news: &LedgerNews) {
-        let is_whole =
-            |ledger: &LedgerFollower| !ledger.is_unreadable() && ledger.damage().is_none();
-        let before = is_whole(&self.ledger);
+        let was_readable = self.is_ledger_readable();
         self.ledger.receive(news);
         self.ledger.observe_growth(ctx.now.mono);
         self.ledger.date_reorganisation(ctx.now.wall);
-        let after = is_whole(&self.ledger);
+
+        let readable = self.is_ledger_readable();
         let height = self.ledger.tip().map_or(0, |tip| tip.height);
-        if before != after {
-            ctx.out.note(Note::LedgerState { height, readable: after });
+        if readable != was_readable {
+            ctx.out.note(Note::LedgerState { height, readable });
         }
         if let Some(blocks) = self.ledger.take_undone_block_count() {
             ctx.out.note(Note::LedgerRolledBack { height, blocks });
         }
+    }
+
+    fn is_ledger_readable(&self) -> bool {
+        !self.ledger.is_unreadable() && self.ledger.damage().is_none()
     }
 
     /// Continues following the PoW ledger from a summary that an earlier run has stored.
@@ -152,9 +158,11 @@ impl Members {
             return;
         }
         let is_member = replica.sealed_state().member(&replica.own_address).is_some();
-        self.inquiry.set_readers(self.registry.readers().list().map(|it| it.key).collect());
-        let own_ip = || connections.own_ipv4_and_port(replica).0;
-        self.inquiry.tick(ctx, &replica.peers, &self.ledger, is_member, own_ip);
+        self.inquiry.set_readers(self.registry.readers().list().map(|reader| reader.key).collect());
+        self.inquiry.tick(ctx, &replica.peers, &self.ledger, is_member, || {
+            let (own_ip, _) = connections.own_ipv4_and_port(replica);
+            own_ip
+        });
     }
 
     pub(super) fn on_inquiry_message(
@@ -192,14 +200,13 @@ impl Members {
     /// The decision on our ballot that would admit this key, if there is one.
     pub(super) fn admission_vote(&self, replica: &Replica, key: &PublicKey) -> Option<Decision> {
         let address = replica.network.address_of(key);
-        let admits = |decision: &Decision| match decision {
+        self.ballot.decisions().into_iter().find(|decision| match decision {
             Decision::Admit { member, .. } => *member == address,
             Decision::Drop { .. }
             | Decision::Set(_)
             | Decision::Void { .. }
             | Decision::Unvoid { .. } => false,
-        };
-        self.ballot.decisions().into_iter().find(admits)
+        })
     }
 
     /// Sends our ballot as long as the sealed state does not show it.
@@ -240,19 +247,22 @@ impl Members {
     /// Whether only members may read records. If we have voted for that, we act as if it were
     /// decided.
     fn is_network_private(&self, replica: &Replica) -> bool {
-        let (state, round) = (replica.sealed_state(), replica.blocks.round().unwrap_or_default());
-        let is_for_it =
-            |it: &Decision| matches!(it, Decision::Set(Setting { parameter: PRIVATE, value: 1.. }));
+        let state = replica.sealed_state();
+        let round = replica.blocks.round().unwrap_or_default();
         state.is_private()
-            || self.ballot.decisions().iter().any(is_for_it)
+            || self.ballot.decisions().iter().any(makes_network_private)
             || self.ballot.upgrade.wants_private(state, round, &replica.network)
     }
 
     /// Whether a peer is served messages, bodies and states.
     pub(super) fn may_read(&self, replica: &Replica, peer: PeerId) -> bool {
         let state = replica.sealed_state();
-        let key = || replica.peers.get(peer).and_then(|peer| peer.key);
-        key().is_some_and(|key| state.may_read(&key, &replica.network))
+        let key = replica.peers.get(peer).and_then(|peer| peer.key);
+        key.is_some_and(|key| state.may_read(&key, &replica.network))
             || !self.is_network_private(replica)
     }
+}
+
+fn makes_network_private(decision: &Decision) -> bool {
+    matches!(decision, Decision::Set(Setting { parameter: PRIVATE, value: 1.. }))
 }

@@ -11,6 +11,7 @@
 //! member that is off is missed after two rounds.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use super::Joining;
 use crate::contract::event::PeerId;
@@ -24,7 +25,6 @@ use crate::node::signing::Signing;
 use crate::p2p::peers::Peer;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Round, Slot};
-use crate::types::invitation::JoinRequest;
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::message::join::{JoinMessage, JoinReport, JoinStage};
@@ -59,33 +59,31 @@ impl Joining {
             return None;
         }
 
-        let (own, registry) = (replica.key.public(), replica.blocks.membership().certified());
-        let title = |it: &Address| title(registry.get(it).copied().flatten(), &it.to_string());
+        let own = replica.key.public();
+        let registry = replica.blocks.membership().certified();
+        let title_of = |address: &Address| {
+            title(registry.get(address).copied().flatten(), &address.to_string())
+        };
         if registry.contains_key(&replica.own_address) {
-            return Some(AdmissionProgress::new(
-                own,
-                &JoinReport::with_stage(JoinStage::Admitted),
-                title,
-            ));
+            let report = JoinReport::with_stage(JoinStage::Admitted);
+            return Some(AdmissionProgress::new(own, &report, title_of));
         }
 
         let reports = self.join_reports.received.iter().filter_map(|(peer, report)| {
-            let member =
-                replica.peers.get(*peer)?.address.filter(|it| registry.contains_key(it))?;
-            Some((member, report.as_ref()?))
+            let sender = replica.peers.get(*peer)?.address?;
+            let report = report.as_ref()?;
+            registry.contains_key(&sender).then_some((sender, report))
         });
-        let best = reports.max_by_key(|(_, it)| (it.stage, it.yes.len() + it.no.len()));
+        let best =
+            reports.max_by_key(|(_, report)| (report.stage, report.yes.len() + report.no.len()));
         let Some((member, report)) = best else {
-            return Some(AdmissionProgress::new(
-                own,
-                &JoinReport::with_stage(JoinStage::Unknown),
-                title,
-            ));
+            let report = JoinReport::with_stage(JoinStage::Unknown);
+            return Some(AdmissionProgress::new(own, &report, title_of));
         };
 
         Some(AdmissionProgress {
-            told_by: Some(title(&member)),
-            ..AdmissionProgress::new(own, report, title)
+            told_by: Some(title_of(&member)),
+            ..AdmissionProgress::new(own, report, title_of)
         })
     }
 
@@ -104,7 +102,9 @@ impl Joining {
             }
             JoinMessage::Ask => {}
             JoinMessage::Report(report) => {
-                self.join_reports.received.entry(from).and_modify(|it| *it = Some(report.clone()));
+                if let Some(last_report) = self.join_reports.received.get_mut(&from) {
+                    *last_report = Some(report.clone());
+                }
             }
             JoinMessage::Declined { invitation } => self.on_decline(ctx, replica, invitation, key),
         }
@@ -118,15 +118,16 @@ impl Joining {
         sender: PublicKey,
     ) {
         let voters = &replica.sealed_state().voters;
-        let is_voter = |key: PublicKey| voters.iter().any(|it| it.public_key == key);
-        if !is_voter(sender) {
+        if !voters.iter().any(|voter| voter.public_key == sender) {
             return;
         }
         self.join_requests.record_decline(invitation, sender);
 
         // A member without a vote takes over the voters' answer. Otherwise the request would open
         // again as soon as that member gets a vote.
-        if !is_voter(replica.key.public()) && self.join_requests.is_outvoted(invitation, voters) {
+        let own = replica.key.public();
+        let has_vote = voters.iter().any(|voter| voter.public_key == own);
+        if !has_vote && self.join_requests.is_outvoted(invitation, voters) {
             self.join_requests.decline(&mut ctx.db, invitation);
         }
     }
@@ -135,8 +136,10 @@ impl Joining {
     /// forgets at each restart.
     pub(in crate::node) fn greet(&self, ctx: &mut EventContext, member: &Peer) {
         self.join_requests.greet(ctx, member);
-        let invitations = self.join_requests.contested().map(|it| it.invitation);
-        for invitation in invitations.filter(|it| self.join_requests.is_declined(it)) {
+        let invitations = self.join_requests.contested().map(|request| request.invitation);
+        for invitation in
+            invitations.filter(|invitation| self.join_requests.is_declined(invitation))
+        {
             self.send_decline(ctx, invitation, vec![member.id]);
         }
     }
@@ -147,17 +150,24 @@ impl Joining {
         &self,
         stage_of: impl Fn(PublicKey) -> JoinStage,
     ) -> Vec<PublicKey> {
-        let is_over = |it: &&JoinRequest| match stage_of(it.applicant) {
-            JoinStage::Declined => true,
-            JoinStage::Waiting => self.join_requests.is_declined(&it.invitation),
-            _ => false,
-        };
-        // An applicant may have asked again, with another invitation.
-        let is_newest = |it: &&JoinRequest| {
-            self.join_requests.undecided_request(&it.applicant).is_some_and(|newest| newest == *it)
-        };
-        let over = self.join_requests.contested().filter(is_newest).filter(is_over);
-        over.map(|it| it.applicant).collect()
+        let mut declined = Vec::new();
+        for request in self.join_requests.contested() {
+            // An applicant may have asked again, with another invitation.
+            let newest = self.join_requests.undecided_request(&request.applicant);
+            if newest != Some(request) {
+                continue;
+            }
+
+            let is_declined = match stage_of(request.applicant) {
+                JoinStage::Declined => true,
+                JoinStage::Waiting => self.join_requests.is_declined(&request.invitation),
+                _ => false,
+            };
+            if is_declined {
+                declined.push(request.applicant);
+            }
+        }
+        declined
     }
 
     /// Asks new peers about our own admission, and tells those who have asked us what has changed.
@@ -169,7 +179,8 @@ impl Joining {
         availability: &Availability,
         members: &Members,
     ) {
-        let (reports, peers) = (&mut self.join_reports, &replica.peers);
+        let reports = &mut self.join_reports;
+        let peers = &replica.peers;
         reports.sent.retain(|peer, _| peers.get(*peer).is_some());
         reports.received.retain(|peer, _| peers.get(*peer).is_some());
         reports.is_stale = false;
@@ -196,10 +207,8 @@ impl Joining {
 
     fn ask_for_reports(&mut self, ctx: &mut EventContext, replica: &Replica) {
         for peer in replica.peers.ready().map(|peer| peer.id) {
-            if let std::collections::btree_map::Entry::Vacant(e) =
-                self.join_reports.received.entry(peer)
-            {
-                e.insert(None);
+            if let Entry::Vacant(entry) = self.join_reports.received.entry(peer) {
+                entry.insert(None);
                 send(ctx, peer, JoinMessage::Ask);
             }
         }
@@ -217,7 +226,7 @@ impl Joining {
         // member.
         let waiting = self.join_reports.sent.iter().filter_map(|(id, told)| {
             let peer = replica.peers.get(*id)?;
-            let is_told = told.as_ref().is_some_and(|it| it.stage == JoinStage::Admitted);
+            let is_told = told.as_ref().is_some_and(|report| report.stage == JoinStage::Admitted);
             if is_told && peer.masternode {
                 return None;
             }
@@ -256,16 +265,19 @@ impl Joining {
         now: Now,
     ) -> Vec<JoinReport> {
         let round = replica.voting_round(now).max(replica.network.first_round);
-        let (next, coming) = (
-            next_round_to_seal(replica, round),
-            self.pending_ballots(replica, signing, members, round, now),
-        );
+        let next = next_round_to_seal(replica, round);
+        let coming = self.pending_ballots(replica, signing, members, round, now);
         let forecast =
             AdmissionForecast::new(&replica.network, replica.sealed_state(), next, &coming);
+
         let can_seal = !availability.lacks_online_quorum(replica);
-        let sealed_at = |round| can_seal.then(|| replica.chain().seals().sealable_at(round));
         let own = replica.key.public();
-        keys.iter().map(|key| forecast.report(key, &self.join_requests, &own, sealed_at)).collect()
+        let reports = keys.iter().map(|key| {
+            forecast.report(key, &self.join_requests, &own, |round| {
+                can_seal.then(|| replica.chain().seals().sealable_at(round))
+            })
+        });
+        reports.collect()
     }
 
     /// The ballots of the voters for this round and the one before, and what we will send next.
@@ -277,24 +289,17 @@ impl Joining {
         round: Round,
         now: Now,
     ) -> Vec<UnsealedBallot> {
-        let (sealed, own) = (replica.chain().sealed(), replica.key.public());
+        let sealed = replica.chain().sealed();
+        let own = replica.key.public();
         let next_block =
             if has_block_left_in_round(replica, round, now) { round } else { round.next() };
 
-        let find = |member: PublicKey, of: Round| {
-            let statement = Statement { round: of, sender: member, subject: Subject::Ballot };
-            let (tx, is_in_chain) =
-                replica.blocks.mempool().by_key(&TxKey::Statement(statement))?;
-            let Body::Ballot(decisions) = &tx.body else { return None };
-            // A ballot that came too late for the seal of its round is sent again.
-            let round = if is_in_chain { of } else { next_block };
-            let is_news = !is_in_chain || !sealed.checkpoint.closes(of);
-            is_news.then(|| UnsealedBallot { round, member, decisions: decisions.clone() })
-        };
-
-        let voters = sealed.state.voters.iter().map(|voter| voter.public_key);
-        let held = voters.flat_map(|it| [find(it, round.previous()), find(it, round)]);
-        let mut coming: Vec<UnsealedBallot> = held.flatten().collect();
+        let mut coming = Vec::new();
+        for voter in &sealed.state.voters {
+            for ballot_round in [round.previous(), round] {
+                coming.extend(unsealed_ballot(replica, voter.public_key, ballot_round, next_block));
+            }
+        }
 
         if signing.is_blocked(replica) {
             return coming;
@@ -302,7 +307,7 @@ impl Joining {
 
         // The chain accepts one ballot of ours per round, so votes that are not on this round's
         // ballot follow in the next round.
-        if find(own, round).is_none() {
+        if unsealed_ballot(replica, own, round, next_block).is_none() {
             let decisions = members.ballot().full_ballot(sealed, round, &replica.network);
             coming.push(UnsealedBallot { round: next_block, member: own, decisions });
         }
@@ -310,6 +315,26 @@ impl Joining {
         coming.push(UnsealedBallot { round: round.next(), member: own, decisions });
         coming
     }
+}
+
+/// A member's ballot for a round, if we hold one that no seal has counted yet. `next_block` is the
+/// round of the next block that can take a waiting message.
+fn unsealed_ballot(
+    replica: &Replica,
+    member: PublicKey,
+    round: Round,
+    next_block: Round,
+) -> Option<UnsealedBallot> {
+    let statement = Statement { round, sender: member, subject: Subject::Ballot };
+    let (tx, is_in_chain) = replica.blocks.mempool().by_key(&TxKey::Statement(statement))?;
+    let Body::Ballot(decisions) = &tx.body else { return None };
+    if is_in_chain && replica.chain().sealed().checkpoint.closes(round) {
+        return None;
+    }
+
+    // A ballot that came too late for the seal of its round is sent again.
+    let round = if is_in_chain { round } else { next_block };
+    Some(UnsealedBallot { round, member, decisions: decisions.clone() })
 }
 
 fn send(ctx: &mut EventContext, to: PeerId, message: JoinMessage) {
@@ -337,7 +362,9 @@ fn has_block_left_in_round(replica: &Replica, round: Round, now: Now) -> bool {
     let clock = &replica.network.clock;
     let last = Slot(clock.slots.saturating_sub(1));
     let is_forged = replica.chain().tip().at >= Some((round, last));
-    !is_forged
-        && now.wall
-            < clock.start_of(round, last).plus(clock.slot_ms * FORGE_UNTIL_SLOT_PERCENT / 100)
+    if is_forged {
+        return false;
+    }
+    let forging_ms = clock.slot_ms * FORGE_UNTIL_SLOT_PERCENT / 100;
+    now.wall < clock.start_of(round, last).plus(forging_ms)
 }

@@ -87,29 +87,32 @@ impl Members {
         }
 
         for _ in 0..BLOCKS_PER_EVENT_MAX {
-            if !self.has_cold_orders_to_read(replica, record_index)
-                || !self.apply_cold_orders(ctx, replica)
-            {
+            if !self.has_cold_orders_to_read(replica, record_index) {
+                break;
+            }
+            let are_all_applied = self.apply_cold_orders(ctx, replica);
+            if !are_all_applied {
                 break;
             }
             self.scan_block_for_cold_orders(ctx, record_index);
         }
 
-        let (sealed, reader) = (replica.chain().sealed(), &mut self.cold_keys);
+        let sealed = replica.chain().sealed();
+        let reader = &mut self.cold_keys;
         let is_read = reader.scanned_height == sealed.checkpoint.height
             && reader.unverified_orders.is_empty();
         // The keys and our votes are worked out once for each seal, when all its orders are read.
-        if !is_read
-            || reader.scanned_seal_index.replace(sealed.seal.index) == Some(sealed.seal.index)
-        {
+        if !is_read || reader.scanned_seal_index == Some(sealed.seal.index) {
             return;
         }
+        reader.scanned_seal_index = Some(sealed.seal.index);
 
         let all: Vec<_> = reader.keys.member_keys(&sealed.state, &replica.network).collect();
-        let vote = |(cold, member): &(ColdKey, &_)| {
-            requested_admission(cold, member, &replica.network).map(|it| (member.address, it))
-        };
-        self.ballot.key_replacements = all.iter().filter_map(vote).collect();
+        let replacements = all.iter().filter_map(|(cold, member)| {
+            let admission = requested_admission(cold, member, &replica.network)?;
+            Some((member.address, admission))
+        });
+        self.ballot.key_replacements = replacements.collect();
         reader.keys_by_member = all.iter().map(|(cold, member)| (member.address, *cold)).collect();
     }
 
@@ -135,7 +138,9 @@ impl Members {
         }
         for former in departed {
             let present = self.cold_keys.keys.successor(&former, &sealed.state, &replica.network);
-            present.into_iter().for_each(|it| self.ballot.move_vote(ctx, &former, it));
+            if let Some(present) = present {
+                self.ballot.move_vote(ctx, &former, present);
+            }
         }
         true
     }
@@ -155,16 +160,25 @@ impl Members {
 
     fn scan_block_for_cold_orders(&mut self, ctx: &EventContext, record_index: &RecordIndex) {
         let filter = Filter { topic: Some(TOPIC.to_owned()), ..Filter::default() };
-        let (reader, end) = (&mut self.cold_keys, record_index.indexed_height());
+        let reader = &mut self.cold_keys;
+        let end = record_index.indexed_height();
         let next = record_index
             .select(&ctx.db, &filter)
             .at_or_above(&ctx.db, reader.scanned_height.next());
-        let block = pruned::block_from(&ctx.db, next).filter(|it| it.height <= end);
-        reader.scanned_height = block.map_or(end, |it| it.height);
-        for tx in block.and_then(|it| tables::body(&ctx.db, &it)).unwrap_or_default() {
-            let Body::Record(record) = &tx.body else { continue };
-            let order = (record.topic == TOPIC).then(|| ColdOrder::parse(&record.content));
-            reader.unverified_orders.extend(order.flatten().map(|it| (it, tx.sender, tx.round)));
+        let Some(block) = pruned::block_from(&ctx.db, next).filter(|block| block.height <= end)
+        else {
+            reader.scanned_height = end;
+            return;
+        };
+
+        reader.scanned_height = block.height;
+        for tx in tables::body(&ctx.db, &block).unwrap_or_default() {
+            if let Body::Record(record) = &tx.body
+                && record.topic == TOPIC
+                && let Some(order) = ColdOrder::parse(&record.content)
+            {
+                reader.unverified_orders.push_back((order, tx.sender, tx.round));
+            }
         }
     }
 
@@ -195,7 +209,7 @@ impl Members {
         records: &Records,
         key: &PublicKey,
     ) -> Result<ColdKey, ColdRefusal> {
-        let found = self.cold_keys.keys_by_member.values().find(|it| it.key == *key);
+        let found = self.cold_keys.keys_by_member.values().find(|cold| cold.key == *key);
         let is_read =
             self.cold_keys.scanned_seal_index == Some(replica.chain().sealed().seal.index);
         let why = if is_read && records.has_caught_up() {
@@ -225,7 +239,9 @@ impl Members {
         // We may have written an order with this number that is not sealed yet. Only one of the two
         // could count.
         let last_written = self.cold_keys.last_written_by_seat.get(&seat);
-        if let Some(last) = last_written.filter(|it| it.number == order.number) {
+        if let Some(last) = last_written
+            && last.number == order.number
+        {
             return if last == order { Ok(cold) } else { Err(ColdRefusal::Later) };
         }
 
@@ -234,8 +250,12 @@ impl Members {
             return Err(ColdRefusal::Invalid);
         }
 
-        let (topic, content) = (TOPIC.to_owned(), order.to_text());
-        let record = WriteOrder { topic, content, number: None, key: None };
+        let record = WriteOrder {
+            topic: TOPIC.to_owned(),
+            content: order.to_text(),
+            number: None,
+            key: None,
+        };
         records
             .write(ctx, replica, storage, signing, vec![record])
             .map_err(|_| ColdRefusal::Later)?;
