@@ -63,10 +63,10 @@ impl Node {
         if ctx.budget.spent() > 0 {
             return;
         }
-        let next = self.work.next(ctx.now.mono, |it| matches!(it, Work::Frame(_)));
+        let next = self.work.next(ctx.now.mono, |work| matches!(work, Work::Frame(_)));
         let Some((from, Work::Frame(encoded))) = next else { return };
-        if let (Some(message), Ok(bytes)) =
-            (Message::from_frame(&encoded), u32::try_from(encoded.len()))
+        if let Some(message) = Message::from_frame(&encoded)
+            && let Ok(bytes) = u32::try_from(encoded.len())
         {
             self.handle_and_charge(ctx, from, &message, bytes);
         }
@@ -75,7 +75,7 @@ impl Node {
     /// Answers the request whose turn it is. Each event answers only one, so that a vote or a block
     /// never waits for more than one answer.
     pub(super) fn answer_next_request(&mut self, ctx: &mut EventContext) {
-        let next = self.work.next(ctx.now.mono, |it| matches!(it, Work::Request(_)));
+        let next = self.work.next(ctx.now.mono, |work| matches!(work, Work::Request(_)));
         let Some((to, Work::Request(request))) = next else { return };
         let meter = Meter::start(ctx);
         ctx.db.take_reads();
@@ -104,8 +104,8 @@ impl Node {
         message: &Message,
         bytes: u32,
     ) -> bool {
-        let (meter, group_before) =
-            (Meter::start(ctx), self.replica.peers.get(from).map(Group::of));
+        let meter = Meter::start(ctx);
+        let group_before = self.replica.peers.get(from).map(Group::of);
         let is_forged =
             !self.signing.scan_for_own_signatures(ctx, &mut self.replica, from, message);
 
@@ -119,7 +119,9 @@ impl Node {
 
         // A hello may have shown that the peer is a member, or may have ended the connection.
         let group = self.replica.peers.get(from).map(Group::of).or(group_before);
-        if let Some(group) = group.filter(|it| *it != Group::Members) {
+        if let Some(group) = group
+            && group != Group::Members
+        {
             self.work.charge_urgent(group, ctx.now.mono, meter.cost(ctx));
         }
         is_forged || is_about_connection
@@ -133,10 +135,15 @@ impl Node {
         bytes: u32,
     ) {
         let Some(peer) = self.replica.peers.get(from) else { return };
-        let meter = (!peer.masternode).then(|| Meter::start(ctx));
+        if peer.masternode {
+            return self.route_message(ctx, from, message, bytes);
+        }
+
+        let meter = Meter::start(ctx);
         self.route_message(ctx, from, message, bytes);
+        let cost = meter.cost(ctx);
         // A frame that causes nothing is free: members that we take for strangers send thousands.
-        if let Some(cost) = meter.map(|it| it.cost(ctx)).filter(|cost| *cost > 0) {
+        if cost > 0 {
             self.work.charge(from, ctx.now.mono, cost.max(COST_UNIT));
         }
     }

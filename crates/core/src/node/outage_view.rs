@@ -34,8 +34,13 @@ impl<'a> OutageView<'a> {
     ) -> impl Iterator<Item = (&'a Registered, History)> {
         let verdicts = &self.line.verdicts;
         self.node.outages(now, members).map(move |(member, mut history)| {
-            let said_at = |it: &Address| self.key_of(it).map_or(&[][..], |it| verdicts.said_by(it));
-            Verdicts::blame_other_side(&mut history, &said_at);
+            Verdicts::blame_other_side(
+                &mut history,
+                &|address: &Address| match self.key_of(address) {
+                    Some(key) => verdicts.said_by(key),
+                    None => &[],
+                },
+            );
             if let Some(key) = self.key_of(&member.address) {
                 verdicts.correct(&mut history, key);
             }
@@ -52,19 +57,25 @@ impl<'a> OutageView<'a> {
     /// said goodbye, or our own line is no longer in doubt.
     pub fn connectivity(&self, now: Now) -> MemberConnectivity {
         let mut reach = self.node.member_connectivity_at(now);
-        if self.line.is_isolated() {
-            let is_open = !self.line.is_settled(now.mono) && !self.line.are_members_at_home();
-            let mut away: BTreeSet<String> = self.unreachable_names().into_iter().collect();
-            let heard = self.node.sealed_state().heard.iter().map(|it| &it.public_key);
-            let has_left = |key: &&PublicKey| {
-                self.node.presence().missing(key).is_some_and(|it| it.is_leaving)
-            };
-            away.extend(heard.filter(has_left).map(|key| self.name_of(key)));
-            let listed: BTreeSet<String> = reach.unknown.iter().cloned().collect();
-            let silent = reach.silent.iter().filter(|name| is_open && !listed.contains(*name));
-            reach.unknown.extend(silent.cloned());
-            reach.unknown.retain(|name| !away.contains(name));
+        if !self.line.is_isolated() {
+            return reach;
         }
+
+        let mut away: BTreeSet<String> = self.unreachable_names().into_iter().collect();
+        for member in &self.node.sealed_state().heard {
+            let missing = self.node.presence().missing(&member.public_key);
+            if missing.is_some_and(|missing| missing.is_leaving) {
+                away.insert(self.name_of(&member.public_key));
+            }
+        }
+
+        let is_line_in_doubt = !self.line.is_settled(now.mono) && !self.line.are_members_at_home();
+        if is_line_in_doubt {
+            let listed: BTreeSet<String> = reach.unknown.iter().cloned().collect();
+            let silent = reach.silent.iter().filter(|name| !listed.contains(*name));
+            reach.unknown.extend(silent.cloned());
+        }
+        reach.unknown.retain(|name| !away.contains(name));
         reach
     }
 

@@ -70,35 +70,26 @@ impl Node {
 
     pub(super) fn peer_counts(&self, now: Monotonic) -> PeerCounts {
         let replica = &self.replica;
-        let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         let (dial_list, sharing_tip) =
             replica.peers.count_sharing_tip(&replica.chain().tip().point);
         let seals_alone = forging::has_quorum_alone(replica.sealed_state(), &replica.key.public());
         PeerCounts {
-            dialled: count(replica.peers.ready().filter(|peer| peer.dialled).count()),
-            accepted: count(replica.peers.ready().filter(|peer| !peer.dialled).count()),
-            masternodes: count(replica.member_peers().count()),
+            dialled: saturating_u32(replica.peers.ready().filter(|peer| peer.dialled).count()),
+            accepted: saturating_u32(replica.peers.ready().filter(|peer| !peer.dialled).count()),
+            masternodes: saturating_u32(replica.member_peers().count()),
             to_dial: replica.peers.dial_list_len(),
             dial_list,
             sharing_tip,
             needed: if seals_alone { 0 } else { replica.network.constants.forge_peers_min },
             apart_ms: self.availability.progress().tip_diverged_since.map(|since| now.since(since)),
-            banned: count(replica.peers.ban_count()),
+            banned: saturating_u32(replica.peers.ban_count()),
             other_network: replica.peers.has_met_incompatible(),
         }
     }
 
     /// The open connections with members.
     pub fn member_links(&self, now: Now) -> Vec<MemberLink> {
-        let link = |peer: &Peer| {
-            let heard_at = Monotonic(now.mono.0.saturating_sub(now.wall.since(peer.heard_at(now))));
-            Some(MemberLink {
-                is_silent: peer.is_silent(now.mono),
-                is_remote: is_public(peer.endpoint.ip),
-                ..MemberLink::new(peer.id, peer.key?, heard_at)
-            })
-        };
-        self.replica.member_peers().filter_map(link).collect()
+        self.replica.member_peers().filter_map(|peer| member_link(peer, now)).collect()
     }
 
     /// How this node reaches the other members, and which of them do not answer now.
@@ -116,10 +107,9 @@ impl Node {
     pub fn member_connectivity(&self) -> MemberConnectivity {
         let mut reach = MemberConnectivity::default();
         for peer in self.replica.member_peers() {
-            let Some(member) = peer.key.map(|key| self.replica.display_name(&key)) else {
-                continue;
-            };
-            match peer.relayed.map(|it| self.replica.display_name(&it.relay)) {
+            let Some(key) = peer.key else { continue };
+            let member = self.replica.display_name(&key);
+            match peer.relayed.map(|relayed| self.replica.display_name(&relayed.relay)) {
                 Some(through) => {
                     reach.relayed.push(RelayedMember { member, through, peer: peer.id.0 })
                 }
@@ -135,7 +125,7 @@ impl Node {
             let is_known = *key == replica.key.public()
                 || replica.peers.member(key).is_some()
                 || presence.away(key).is_some();
-            presence.is_state_unknown(key) || is_blind && !is_known
+            presence.is_state_unknown(key) || (is_blind && !is_known)
         });
 
         let open = self.member_port_states().filter(|(_, is_open)| *is_open == Some(true));
@@ -145,7 +135,8 @@ impl Node {
 
     /// Which open ports the members depend on.
     pub(crate) fn port_facts(&self) -> PortFacts {
-        let (peers, presence) = (&self.replica.peers, self.availability.presence());
+        let peers = &self.replica.peers;
+        let presence = self.availability.presence();
         let is_cut_off = presence.cut_off().is_some();
 
         // On a network with a PoW ledger the members are strangers. Nobody can ask another one to
@@ -159,7 +150,7 @@ impl Node {
             // The node that has the only open port does not find ports scarce, since those who have
             // dialled it serve as its substitutes. So it is recognised by its many connections.
             let possibly_open_ports =
-                self.member_port_states().filter(|(_, it)| *it != Some(false)).count();
+                self.member_port_states().filter(|(_, is_open)| *is_open != Some(false)).count();
             let is_hub = peers.is_port_open() == Some(true)
                 && peers.masternodes().count() >= FULL_MESH_MEMBERS_MAX;
             let depend_on_one_member = (are_scarce || is_hub) && possibly_open_ports == 1;
@@ -171,7 +162,6 @@ impl Node {
             };
         }
 
-        let owes_port_report = |peer: &Peer| peer.has_open_port().is_none();
         PortFacts {
             is_cut_off,
             are_scarce: false,
@@ -186,8 +176,13 @@ impl Node {
                 .collect(),
             is_own_open: self.replica.is_masternode() && peers.is_port_open() == Some(true),
             are_tested: peers.is_port_open().is_some()
-                && !self.replica.member_peers().any(owes_port_report),
-            relayed: self.member_connectivity().relayed.into_iter().map(|it| it.member).collect(),
+                && self.replica.member_peers().all(|peer| peer.has_open_port().is_some()),
+            relayed: self
+                .member_connectivity()
+                .relayed
+                .into_iter()
+                .map(|relayed| relayed.member)
+                .collect(),
         }
     }
 
@@ -199,17 +194,38 @@ impl Node {
         self.replica.is_masternode().then_some(own).into_iter().chain(others)
     }
 
-    /// The names of the heard members that are in doubt and meant, in the order of their addresses.
-    fn member_names_where(&self, is_meant: impl Fn(&PublicKey) -> bool) -> Vec<String> {
-        let (replica, heard) = (&self.replica, &self.replica.sealed_state().heard);
-        let all = || heard.iter().map(|it| it.public_key).collect();
-        let doubtful = self.availability.doubtful_members(replica).unwrap_or_else(all);
-
-        let position = |key: &PublicKey| {
-            heard.binary_search_by_key(&replica.network.address_of(key), |it| it.address).ok()
+    /// The names of the heard members that are in doubt and meet a condition, in the order of their
+    /// addresses.
+    fn member_names_where(&self, condition: impl Fn(&PublicKey) -> bool) -> Vec<String> {
+        let replica = &self.replica;
+        let heard = &replica.sealed_state().heard;
+        let doubtful = match self.availability.doubtful_members(replica) {
+            Some(doubtful) => doubtful,
+            None => heard.iter().map(|member| member.public_key).collect(),
         };
-        let meant =
-            BTreeSet::from_iter(doubtful.iter().filter(|it| is_meant(it)).filter_map(position));
-        meant.into_iter().map(|at| replica.display_name(&heard[at].public_key)).collect()
+
+        let mut positions = BTreeSet::new();
+        for key in doubtful.iter().filter(|key| condition(key)) {
+            let address = replica.network.address_of(key);
+            if let Ok(position) = heard.binary_search_by_key(&address, |member| member.address) {
+                positions.insert(position);
+            }
+        }
+        positions.into_iter().map(|at| replica.display_name(&heard[at].public_key)).collect()
     }
+}
+
+/// The link with a member. `None` if the peer has not proven a key.
+fn member_link(peer: &Peer, now: Now) -> Option<MemberLink> {
+    let silent_ms = now.wall.since(peer.heard_at(now));
+    let heard_at = Monotonic(now.mono.0.saturating_sub(silent_ms));
+    Some(MemberLink {
+        is_silent: peer.is_silent(now.mono),
+        is_remote: is_public(peer.endpoint.ip),
+        ..MemberLink::new(peer.id, peer.key?, heard_at)
+    })
+}
+
+fn saturating_u32(count: usize) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
 }

@@ -24,7 +24,7 @@ use crate::rules::decisions::{self, Ballots};
 use crate::rules::names::Names;
 use crate::rules::plan::Plan;
 use crate::rules::proof::Proof;
-use crate::rules::sealed::{Heard, SealedState};
+use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Height, Now, Round, Slot, Timestamp};
@@ -128,12 +128,14 @@ impl Node {
     /// Like [`Node::prove`], but uses the first seal above the block if its voters vouch for a
     /// time.
     pub fn prove_with_time(&self, db: &dyn Reader, height: Height, id: &TxId) -> Option<Proof> {
-        let first =
-            proofs::first_seal_covering(db, height, self.replica.chain().seals().adopted().index);
-        let timed = first.filter(|seal| seal.vouched_time().is_some());
-        let proof =
-            timed.and_then(|seal| proofs::prove(db, &self.replica.network, &seal, (height, id)));
-        proof.or_else(|| self.prove(db, height, id))
+        let adopted_index = self.replica.chain().seals().adopted().index;
+        if let Some(seal) = proofs::first_seal_covering(db, height, adopted_index)
+            && seal.vouched_time().is_some()
+            && let Some(proof) = proofs::prove(db, &self.replica.network, &seal, (height, id))
+        {
+            return Some(proof);
+        }
+        self.prove(db, height, id)
     }
 
     /// The index that says which blocks hold records.
@@ -228,12 +230,11 @@ impl Node {
 
     /// The display names of the connected members that claim to have all blocks from `height` on.
     pub fn holders(&self, height: Height) -> impl Iterator<Item = String> {
-        let has = move |peer: &&Peer| {
+        let holders = self.replica.peers.ready().filter(|peer| {
             peer.masternode
                 && peer.has_blocks_from.is_none_or(|floor| !pruned::may_lack_block(floor, height))
-        };
-        let keys: BTreeSet<_> =
-            self.replica.peers.ready().filter(has).filter_map(|peer| peer.key).collect();
+        });
+        let keys: BTreeSet<_> = holders.filter_map(|peer| peer.key).collect();
         keys.into_iter().map(|key| self.replica.display_name(&key))
     }
 
@@ -258,9 +259,11 @@ impl Node {
     /// one, since a client may have been told that it is final (§24).
     pub fn listing_without(&self, gone: &[Address], now: Now, db: &dyn Reader) -> Option<Listed> {
         let chain = self.replica.chain();
-        let prepared = self.signing.consensus().prepared_checkpoint().filter(|it| {
-            let point = it.point();
-            it.is_quick() && !chain.is_main(&point, db) && chain.round_of_full(&point, db).is_some()
+        let prepared = self.signing.consensus().prepared_checkpoint().filter(|checkpoint| {
+            let point = checkpoint.point();
+            checkpoint.is_quick()
+                && !chain.is_main(&point, db)
+                && chain.round_of_full(&point, db).is_some()
         });
         let (round, point) = match prepared {
             Some(checkpoint) => (checkpoint.round, checkpoint.point()),
@@ -271,12 +274,18 @@ impl Node {
             }
         };
 
+        if now.wall < chain.seals().sealable_at(round) {
+            return None;
+        }
+
         let state = self.replica.sealed_state();
-        let stays = |hn: &Heard| {
-            !gone.contains(&hn.address) && state.may_send(&hn.address, &self.replica.network)
-        };
-        let is_over = now.wall >= chain.seals().sealable_at(round);
-        is_over.then(|| chain.checkpoint_with_new_voters(point, stays, &[], db)).flatten()
+        let network = &self.replica.network;
+        chain.checkpoint_with_new_voters(
+            point,
+            |member| !gone.contains(&member.address) && state.may_send(&member.address, network),
+            &[],
+            db,
+        )
     }
 
     /// The peers that have proven who they are.
@@ -346,10 +355,11 @@ impl Node {
     /// The message that the driver sends to all peers before a clean stop, so that nobody takes the
     /// stop for a failure. `None` if we are not a member.
     pub fn farewell(&self, now: Now) -> Option<Message> {
-        let sign = || self.availability.presence().farewell(now, self.replica.identity());
-        self.replica
-            .is_masternode()
-            .then(|| Message::Watch(Box::new(WatchMessage::LifeSign(sign()))))
+        if !self.replica.is_masternode() {
+            return None;
+        }
+        let sign = self.availability.presence().farewell(now, self.replica.identity());
+        Some(Message::Watch(Box::new(WatchMessage::LifeSign(sign))))
     }
 
     /// The history of outages of each of these members. A node that was never a member knows none.
@@ -358,13 +368,14 @@ impl Node {
         now: Now,
         members: impl Iterator<Item = &'a Registered>,
     ) -> impl Iterator<Item = (&'a Registered, History)> {
-        let (review, state) =
-            (self.availability.outages().review(now), self.replica.sealed_state());
+        let review = self.availability.outages().review(now);
+        let state = self.replica.sealed_state();
         members.map(move |member| {
-            let joined = state.figures.of(&member.address).map_or(state.round, |it| it.since);
+            let joined =
+                state.figures.of(&member.address).map_or(state.round, |figures| figures.since);
             // A new board has new figures, but its member's outages go on.
             let cold = self.members.cold_key_of(&member.address);
-            let seated = cold.and_then(|it| self.members.seats().first_round(&it.key));
+            let seated = cold.and_then(|cold| self.members.seats().first_round(&cold.key));
             let joined = seated.map_or(joined, |round| round.min(joined));
             let joined = self.replica.network.clock.start_of(joined, Slot(0));
             let mut history = review.history(&member.address, joined);
@@ -402,14 +413,16 @@ impl Node {
     /// are not a member, if a PoW ledger decides membership, or if the network's definition is too
     /// long to send.
     pub fn invite(&self, invitation: &PublicKey, now: Now) -> Option<Voucher> {
-        let until = now.wall.plus(INVITATION_MS);
         let may_invite = self.replica.is_membership_by_vote()
             && self.replica.sealed_state().registered(&self.replica.own_address).is_some()
             && self.replica.network.definition().len() <= NETWORK_DEFINITION_BYTES_MAX;
+        if !may_invite {
+            return None;
+        }
+
+        let until = now.wall.plus(INVITATION_MS);
         let id = self.replica.network.id();
-        may_invite.then(|| {
-            Voucher::sign(&self.replica.key, invitation, until, &id, &self.replica.verifier)
-        })
+        Some(Voucher::sign(&self.replica.key, invitation, until, &id, &self.replica.verifier))
     }
 
     /// Our own invitations that can still be used, or whose requests are open.
@@ -447,15 +460,12 @@ impl Node {
     /// The progress of these keys' requests to join, as we would report it to their owners.
     pub fn admissions(&self, keys: &[PublicKey], now: Now) -> Vec<AdmissionProgress> {
         let Node { replica, signing, availability, members, .. } = self;
-        let title = |it: &Address| title(replica.names().at(it), &it.to_string());
-        let reports = keys.iter().zip(self.joining.reports_on(
-            replica,
-            signing,
-            availability,
-            members,
-            keys,
-            now,
-        ));
-        reports.map(|(key, report)| AdmissionProgress::new(*key, &report, title)).collect()
+        let reports = self.joining.reports_on(replica, signing, availability, members, keys, now);
+        let progress = keys.iter().zip(reports).map(|(key, report)| {
+            AdmissionProgress::new(*key, &report, |address| {
+                title(replica.names().at(address), &address.to_string())
+            })
+        });
+        progress.collect()
     }
 }

@@ -177,7 +177,8 @@ impl RegistryTracker {
         book: &AddressBook,
         wanted: WantedReaders,
     ) {
-        let (now, round) = (ctx.now.mono, replica.voting_round(ctx.now));
+        let now = ctx.now.mono;
+        let round = replica.voting_round(ctx.now);
         let inputs = SettleInputs {
             round,
             seal_index: replica.chain().sealed().checkpoint.index,
@@ -192,7 +193,7 @@ impl RegistryTracker {
         if self.own.update(ctx, ledger, round) {
             self.readers.on_readings(&replica.key.public(), &self.own.all());
         }
-        let (sealed, slot_ms) = (replica.chain().sealed(), replica.network.clock.slot_ms);
+        let sealed = replica.chain().sealed();
         self.readers.tick(ctx, &replica.peers, round, &self.own, sealed);
         self.compare_with_seal(replica.chain().sealed().checkpoint);
 
@@ -201,48 +202,58 @@ impl RegistryTracker {
         }
 
         let turn = visiting_time(replica, round, ctx.now);
-        let visits = || self.readers.visits(round, turn, slot_ms);
-        let times = visits().map(|(_, at)| at).chain(self.readers.due());
-        self.next_visit_at = times.filter(|at| *at > now).min();
-        let is_visited = |reader: &&LedgerReader| match &inputs.wanted {
+        let slot_ms = replica.network.clock.slot_ms;
+        let visit_times = self.readers.visits(round, turn, slot_ms).map(|(_, at)| at);
+        self.next_visit_at = visit_times.chain(self.readers.due()).filter(|at| *at > now).min();
+
+        let to_dial = self.readers.list().filter(|reader| match &inputs.wanted {
             WantedReaders::All => true,
             WantedReaders::These(keys) => {
-                keys.contains(&reader.key) || visits().any(|(it, at)| it == *reader && at <= now)
+                let mut visits = self.readers.visits(round, turn, slot_ms);
+                keys.contains(&reader.key)
+                    || visits.any(|(visited, at)| visited == *reader && at <= now)
             }
-        };
-        let targets =
-            self.readers.list().filter(is_visited).map(|it| dial_target(it, book)).collect();
+        });
+        let targets = to_dial.map(|reader| dial_target(reader, book)).collect();
         replica.peers.set_readers(targets);
         replica.peers.set_fellow_readers(self.fellow_readers(replica, book));
 
         let review_at = now.plus(REVIEW_INTERVAL_MS);
-        self.settled = Some((inputs, self.next_visit_at.map_or(review_at, |at| at.min(review_at))));
+        let settled_until = self.next_visit_at.map_or(review_at, |at| at.min(review_at));
+        self.settled = Some((inputs, settled_until));
     }
 
     /// The other readers, if this node is a registered one. They stay connected, since each must know
     /// at once what the others have written to a board's owner (§15).
     fn fellow_readers(&self, replica: &Replica, book: &AddressBook) -> Vec<Target> {
-        let is_own = |reader: &&LedgerReader| reader.key == replica.peers.own_key();
-        if !self.readers.list().any(|it| is_own(&it)) || !replica.is_masternode() {
+        let own_key = replica.peers.own_key();
+        let is_reader = self.readers.list().any(|reader| reader.key == own_key);
+        if !is_reader || !replica.is_masternode() {
             return Vec::new();
         }
-        self.readers.list().filter(|it| !is_own(it)).map(|it| dial_target(it, book)).collect()
+        let others = self.readers.list().filter(|reader| reader.key != own_key);
+        others.map(|reader| dial_target(reader, book)).collect()
     }
 
     /// The newest registry on which the readers agree.
     pub(super) fn newest_agreed(&self, present: Round) -> &[Registered] {
-        let of = |round| self.readers.registry_of(round);
-        of(present.next()).or_else(|| of(present)).map_or(&[], |it| it)
+        for round in [present.next(), present] {
+            if let Some(registry) = self.readers.registry_of(round) {
+                return registry;
+            }
+        }
+        &[]
     }
 
     pub(in crate::node) fn status(&self, replica: &Replica, now: Now) -> RegistryStatus {
         let present = replica.voting_round(now);
-        let recent = || [present.next(), present].into_iter();
-        let own_round = recent().find(|round| self.own.get(*round).is_some());
-        let agreed_round = recent().find(|round| self.readers.registry_of(*round).is_some());
+        let recent = [present.next(), present];
+        let own_round = recent.into_iter().find(|round| self.own.get(*round).is_some());
+        let agreed_round =
+            recent.into_iter().find(|round| self.readers.registry_of(*round).is_some());
 
         // Only the newest round that both sides know counts.
-        let readers_differ = recent().find_map(|round| {
+        let readers_differ = recent.into_iter().find_map(|round| {
             Some(self.own.get(round)?.registry != self.readers.agreed_digest(round)?)
         });
         let differs = self.is_outvoted || readers_differ == Some(true);
@@ -251,8 +262,11 @@ impl RegistryTracker {
         if present == replica.network.first_round {
             // No ledger can tell a registry before it has a block of the first round, so no reader
             // is to blame for that.
-            let behind = readers.iter_mut().filter(|it| it.state == ReaderState::Behind);
-            behind.for_each(|it| it.state = ReaderState::Unconfirmed);
+            for reader in &mut readers {
+                if reader.state == ReaderState::Behind {
+                    reader.state = ReaderState::Unconfirmed;
+                }
+            }
         }
 
         let needed = self.readers.majority().min(readers.len());
@@ -287,11 +301,14 @@ impl RegistryTracker {
     /// Notes whether a new seal has the registry that we would have proposed for it.
     fn compare_with_seal(&mut self, seal: Checkpoint) {
         let before = std::mem::replace(&mut self.compared_seal, seal);
-        let Some(ours) = self.digest_of(seal.round.next()).filter(|_| seal != before) else {
+        if seal == before {
             return;
-        };
+        }
+        let Some(ours) = self.digest_of(seal.round.next()) else { return };
+
         if seal.registry == ours {
-            (self.ignoring_seals, self.is_outvoted) = (0, false);
+            self.ignoring_seals = 0;
+            self.is_outvoted = false;
         } else if seal.registry == before.registry {
             self.ignoring_seals = self.ignoring_seals.saturating_add(1);
         } else {
@@ -302,7 +319,10 @@ impl RegistryTracker {
     }
 
     fn digest_of(&self, round: Round) -> Option<Hash> {
-        self.own.get(round).map(|it| it.registry).or_else(|| self.readers.agreed_digest(round))
+        match self.own.get(round) {
+            Some(reading) => Some(reading.registry),
+            None => self.readers.agreed_digest(round),
+        }
     }
 }
 
@@ -312,23 +332,25 @@ fn visiting_time(replica: &Replica, round: Round, now: Now) -> Monotonic {
     let clock = &replica.network.clock;
     let quarter_ms = u64::from(clock.slots) * clock.slot_ms / 4;
     let offset_ms = hash("visit", &[&replica.key.public().0]).leading_u64() % quarter_ms;
-    now.mono.plus(clock.start_of(round, Slot(0)).plus(quarter_ms + offset_ms).since(now.wall))
+    let visit_at = clock.start_of(round, Slot(0)).plus(quarter_ms + offset_ms);
+    now.mono.plus(visit_at.since(now.wall))
 }
 
 /// A reader is dialled where it is named, and else at the hosts in its record, which may have the
 /// only address of our family.
 fn dial_target(reader: &LedgerReader, book: &AddressBook) -> Target {
     let mut hosts = vec![reader.host.clone()];
-    hosts.extend(book.hosts_of(&reader.key).iter().filter(|it| **it != reader.host).cloned());
+    hosts.extend(book.hosts_of(&reader.key).iter().filter(|host| **host != reader.host).cloned());
     Target { hosts, ..Target::at(reader.key, reader.host.endpoint()) }
 }
 
 fn why_readers_fail(readers: &[ReaderStatus], needed: usize) -> StuckCause {
-    let count = |state| readers.iter().filter(|reader| reader.state == state).count();
-    let answering = readers.len() - count(ReaderState::Silent);
+    let silent = readers.iter().filter(|reader| reader.state == ReaderState::Silent).count();
+    let behind = readers.iter().filter(|reader| reader.state == ReaderState::Behind).count();
+    let answering = readers.len() - silent;
     if answering < needed {
         StuckCause::ReadersSilent
-    } else if answering - count(ReaderState::Behind) < needed {
+    } else if answering - behind < needed {
         StuckCause::ReadersBehind
     } else {
         StuckCause::ReadersDisagree

@@ -52,7 +52,8 @@ impl Members {
         if !replica.is_eligible_sender() {
             return Err(Refusal::Unregistered);
         }
-        let (state, round) = (replica.sealed_state(), replica.voting_round(ctx.now));
+        let state = replica.sealed_state();
+        let round = replica.voting_round(ctx.now);
         self.ballot.upgrade.vote(&mut ctx.db, state, is_for, round, &replica.network);
         Ok(())
     }
@@ -67,7 +68,8 @@ impl Members {
         round: Round,
     ) {
         let sealed = replica.chain().sealed();
-        let (upgrade, state) = (&mut self.ballot.upgrade, &sealed.state);
+        let state = &sealed.state;
+        let upgrade = &mut self.ballot.upgrade;
 
         // A node that catches up with an old network sees its first seals, too, but long after
         // their rounds.
@@ -82,11 +84,11 @@ impl Members {
 
         let wait_ms = if upgrade.has_run_since_founding { 0 } else { DAY_MS };
         let updated = self.updated_members(replica);
-        let is_ready = |member: &Registered| {
+        let mut members = state.members().filter(|member| !state.is_void(&member.address));
+        let are_ready = members.all(|member| {
             let since = updated.get(&member.address);
-            since.is_some_and(|since| now.mono.since(since.unwrap_or(now.mono)) >= wait_ms)
-        };
-        let are_ready = state.members().filter(|it| !state.is_void(&it.address)).all(is_ready);
+            since.is_some_and(|since| updated_for_ms(*since, now.mono) >= wait_ms)
+        });
         self.ballot.upgrade.last_readiness_check = Some((round, are_ready));
     }
 
@@ -95,7 +97,10 @@ impl Members {
         replica: &Replica,
         now: Now,
     ) -> Option<SwitchStatus> {
-        let state = Some(replica.sealed_state()).filter(|state| state.rule_set().has_rules_2())?;
+        let state = replica.sealed_state();
+        if !state.rule_set().has_rules_2() {
+            return None;
+        }
         if let height @ Some(_) = state.rule_switch_height() {
             return Some(SwitchStatus { height, ..SwitchStatus::default() });
         }
@@ -114,27 +119,36 @@ impl Members {
         let is_served = replica.is_masternode()
             || !replica.blocks.sync().was_refused_by_peer
             || !storage.is_behind(replica, now.mono);
-        is_served.then(|| RulesStatus {
-            version: 1 + u8::from(state.rule_set().has_rules_2()),
+        if !is_served {
+            return None;
+        }
+
+        let has_rules_2 = state.rule_set().has_rules_2();
+        Some(RulesStatus {
+            version: if has_rules_2 { 2 } else { 1 },
             pace_ms: state.min_block_interval_ms(),
             private: self.is_network_private(replica),
-            upgrade: (!state.rule_set().has_rules_2()).then(|| self.upgrade_status(replica, now)),
+            upgrade: (!has_rules_2).then(|| self.upgrade_status(replica, now)),
         })
     }
 
     fn upgrade_status(&self, replica: &Replica, now: Now) -> UpgradeStatus {
         let state = replica.sealed_state();
-        let members = || state.members().filter(|it| !state.is_void(&it.address));
+        let members = state.members().filter(|member| !state.is_void(&member.address));
         let updated = self.updated_members(replica);
 
-        let (mut all, mut ready, mut waited_for) = (0, 0, Vec::new());
-        for Registered { address, name, weight, .. } in members() {
-            let since = updated.get(address);
-            all += u64::from(*weight);
-            if since.is_some_and(|since| now.mono.since(since.unwrap_or(now.mono)) >= DAY_MS) {
-                ready += u64::from(*weight);
+        let mut total_weight = 0;
+        let mut ready_weight = 0;
+        let mut waited_for = Vec::new();
+        for Registered { address, name, weight, .. } in members {
+            total_weight += u64::from(*weight);
+            let Some(since) = updated.get(address) else {
+                waited_for.push((name, address));
+                continue;
+            };
+            if updated_for_ms(*since, now.mono) >= DAY_MS {
+                ready_weight += u64::from(*weight);
             }
-            waited_for.extend(since.is_none().then_some((name, address)));
         }
 
         let upgrade = &self.ballot.upgrade;
@@ -145,7 +159,7 @@ impl Members {
         UpgradeStatus {
             waits_for: shown.map(|(name, address)| title(**name, &address.to_string())).collect(),
             waits_for_count: u32::try_from(waited_for.len()).unwrap_or(u32::MAX),
-            offered: 10 * ready > 9 * all
+            offered: 10 * ready_weight > 9 * total_weight
                 && replica.is_eligible_sender()
                 && upgrade.has_no_operator_vote()
                 && !voted,
@@ -156,9 +170,10 @@ impl Members {
     /// The members that run a version with which we connect, each with the time since which blocks
     /// show that. It is `None` if only a connection does.
     fn updated_members(&self, replica: &Replica) -> BTreeMap<Address, Option<Monotonic>> {
-        let since = |key| self.versions.updated_since(key);
-        let heard = replica.sealed_state().heard.iter();
-        let heard = heard.filter_map(|it| Some((it.address, Some(since(&it.public_key)?))));
+        let heard = replica.sealed_state().heard.iter().filter_map(|member| {
+            let since = self.versions.updated_since(&member.public_key)?;
+            Some((member.address, Some(since)))
+        });
         let mut updated: BTreeMap<_, _> = heard.collect();
         for address in replica.peers.ready().filter_map(|peer| peer.address) {
             updated.entry(address).or_default();
@@ -166,4 +181,10 @@ impl Members {
         updated.insert(replica.own_address, Some(replica.started_at));
         updated
     }
+}
+
+/// For how long blocks have shown that a member is updated. `since` is its entry in
+/// `updated_members`.
+fn updated_for_ms(since: Option<Monotonic>, now: Monotonic) -> u64 {
+    since.map_or(0, |since| now.since(since))
 }
