@@ -18,6 +18,7 @@ use crate::records::recovery::Recovery;
 use crate::rules::beats::Beats;
 use crate::rules::written::record_number;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::message::past::OldBlock;
 use crate::types::message::space::{SnapshotPart, SpaceMessage};
@@ -57,7 +58,7 @@ impl Records {
             recovery: Recovery::open(db),
             index_at_start,
             is_older_than_last_vote: last_vote
-                .is_some_and(|it| is_empty || it.index > index_at_start + 1),
+                .is_some_and(|vote| is_empty || vote.index > index_at_start + 1),
             own_records: OwnRecords::open(db),
             reads: FreshReads::default(),
             snapshot_part_requests: SnapshotPartRequests::default(),
@@ -91,7 +92,8 @@ impl Records {
     /// Whether a final block has a record of ours with this number.
     pub(super) fn is_number_final(&self, replica: &Replica, db: &dyn Reader, number: u64) -> bool {
         number <= self.last_own_record_number(replica)
-            && own_records::height_of(db, number).is_some_and(|it| it <= replica.sealed_height())
+            && own_records::height_of(db, number)
+                .is_some_and(|height| height <= replica.sealed_height())
     }
 
     /// Begins a recovery if the database does not know a number that we used before the start.
@@ -120,7 +122,8 @@ impl Records {
             signing.sign_state().protection,
             ProtectionState::Waiting | ProtectionState::Unproven(_)
         );
-        if std::mem::take(&mut self.is_older_than_last_vote) || is_sign_state_doubted {
+        let was_older_than_last_vote = std::mem::take(&mut self.is_older_than_last_vote);
+        if was_older_than_last_vote || is_sign_state_doubted {
             self.recovery.begin(&mut ctx.db);
         }
         if !self.recovery.is_running() {
@@ -147,8 +150,8 @@ impl Records {
     /// Drops the waiting writes of a restored database that the chain has under other numbers.
     fn drop_waiting_copies(&mut self, ctx: &mut EventContext, replica: &Replica) {
         for number in self.own_records.numbers_after(self.last_own_record_number(replica)) {
-            let (record, key) =
-                (self.own_records.record(number), self.own_records.idempotency_key(number));
+            let record = self.own_records.record(number);
+            let key = self.own_records.idempotency_key(number);
             let order =
                 WriteOrder { topic: record.topic, content: record.content, number: None, key };
             self.recover_retried_write(ctx, replica, &order);
@@ -183,20 +186,21 @@ impl Records {
 
         // A retry gets the original answer, even if the node could not accept new writes now.
         let repeated: Option<Result<Vec<u64>, _>> =
-            orders.iter().map(|it| self.own_records.answer_for_retry(it)).collect();
+            orders.iter().map(|order| self.own_records.answer_for_retry(order)).collect();
         if let Some(answer) = repeated {
             // During a recovery, a record that is not final may still get another number.
-            let may_move = |number: &u64| {
-                !self.is_number_final(replica, &ctx.db, *number)
-                    || self.own_records.is_displaced(*number)
-            };
-            let is_uncertain = self.is_recovering() && answer.iter().flatten().any(may_move);
-            return if is_uncertain { Err(WriteRefusal::NotReady) } else { answer };
+            if self.is_recovering()
+                && let Ok(numbers) = &answer
+                && numbers.iter().any(|number| self.may_number_change(replica, &ctx.db, *number))
+            {
+                return Err(WriteRefusal::NotReady);
+            }
+            return answer;
         }
 
         let is_catching_up = !self.has_caught_up && storage.is_behind(replica, ctx.now.mono);
         if replica.blocks.is_refused_as_ex_member()
-            || !replica.is_eligible_sender() && !is_catching_up
+            || (!replica.is_eligible_sender() && !is_catching_up)
         {
             return Err(WriteRefusal::NoMember);
         }
@@ -225,6 +229,11 @@ impl Records {
         ctx.at_time(replica.time_for_records(ctx.now), |ctx| {
             self.own_records.submit_all(ctx, orders, last, share, rules)
         })
+    }
+
+    /// Whether the write that was given this number may still end up with another one.
+    fn may_number_change(&self, replica: &Replica, db: &dyn Reader, number: u64) -> bool {
+        !self.is_number_final(replica, db, number) || self.own_records.is_displaced(number)
     }
 
     /// Looks in the chain for the record of a repeated write that our database has lost.
@@ -304,11 +313,11 @@ impl Records {
 
     /// Whether records of clients wait to be signed, and we may sign them now.
     fn has_records_to_send(&self, replica: &Replica, signing: &Signing, now: Now) -> bool {
-        let round =
-            replica.network.clock.at(replica.time_for_records(now).wall).map(|(round, _)| round);
-        let is_due = round
-            .is_some_and(|it| self.own_records.is_due(it, self.last_own_record_number(replica)));
-        is_due && !self.is_recovering() && self.has_all_own_records(replica, signing, now)
+        let wall = replica.time_for_records(now).wall;
+        let Some((round, _)) = replica.network.clock.at(wall) else { return false };
+        self.own_records.is_due(round, self.last_own_record_number(replica))
+            && !self.is_recovering()
+            && self.has_all_own_records(replica, signing, now)
     }
 
     /// Looks for our own records in the blocks that have joined the chain.
@@ -320,8 +329,11 @@ impl Records {
         change: &Change,
     ) {
         let own = replica.key.public();
-        let is_own = |tx: &Tx| tx.sender == own && matches!(tx.body, Body::Record(_));
-        for block in change.applied.iter().filter(|block| block.body.messages.iter().any(is_own)) {
+        for block in &change.applied {
+            if own_records_in(&block.body.messages, own).next().is_none() {
+                continue;
+            }
+
             let stored = tables::header(&ctx.db, &block.point);
             let at = stored.map_or(ctx.now.wall, |stored| stored.header.header.timestamp);
             self.scan_block(ctx, replica, block.point.height, at, &block.body.messages);
@@ -332,7 +344,7 @@ impl Records {
                 && block.point.height <= replica.sealed_height().next()
             {
                 // The parent of this block is final, and so are all our records before this block.
-                let own_here = block.body.messages.iter().filter(|it| is_own(it));
+                let own_here = own_records_in(&block.body.messages, own);
                 let first_here = own_here.filter_map(record_number).min();
                 let last_final = first_here.unwrap_or(0).saturating_sub(1);
                 self.forget_sealed_records(ctx, replica, storage, last_final);
@@ -348,8 +360,8 @@ impl Records {
         blocks: &[OldBlock],
     ) {
         for block in blocks {
-            let (height, at) = (block.header.header.height, block.header.header.timestamp);
-            self.scan_block(ctx, replica, height, at, &block.messages);
+            let header = &block.header.header;
+            self.scan_block(ctx, replica, header.height, header.timestamp, &block.messages);
         }
     }
 
@@ -363,16 +375,20 @@ impl Records {
         at: Timestamp,
         messages: &[Tx],
     ) {
-        let (own, start) = (replica.key.public(), replica.start_round(ctx.now));
+        let own = replica.key.public();
+        let start = replica.start_round(ctx.now);
         self.own_records.scan_block(ctx, &own, height, at, messages);
+
         for tx in messages.iter().filter(|tx| tx.sender == own && tx.round <= start) {
-            let waiting = record_number(tx).filter(|it| self.own_records.text_of(*it).is_some());
-            let Some(number) = waiting else { continue };
-            let has_mark = |mark| {
-                sign_record(replica, tx.round, tx.body.clone(), mark).signature == tx.signature
-            };
+            let Some(number) = record_number(tx) else { continue };
+            let is_waiting = self.own_records.text_of(number).is_some();
+            if !is_waiting {
+                continue;
+            }
+
             // A stored record may have been signed without a mark.
-            if !has_mark(self.own_records.idempotency_key(number)) && !has_mark(None) {
+            let mark = self.own_records.idempotency_key(number);
+            if !is_signed_with_mark(replica, tx, mark) && !is_signed_with_mark(replica, tx, None) {
                 self.own_records.set_displaced(ctx, number, true);
             }
         }
@@ -401,11 +417,11 @@ impl Records {
         storage: &Storage,
         sealed: u64,
     ) {
-        let last =
-            storage.backfill().last_record_before_gap(&replica.key.public()).unwrap_or(sealed);
+        let own = replica.key.public();
+        let last = storage.backfill().last_record_before_gap(&own).unwrap_or(sealed);
         let round = replica.chain().seals().adopted().round;
         let sealed_at = replica.network.clock.start_of(round.next(), Slot(0));
-        let (own, in_chain) = (replica.key.public(), self.last_own_record_number(replica));
+        let in_chain = self.last_own_record_number(replica);
         self.own_records.forget_sealed(ctx, Some(&own), last, in_chain, sealed_at);
     }
 
@@ -425,12 +441,12 @@ impl Records {
         // A beat has no block if the network is split during it, or if its jurors are off. Then no
         // member has a recent one.
         let is_recent = present.0 < beats.from(last.next()).0.saturating_add(ROUNDS_BEHIND_MAX)
-            || self.has_caught_up && most_peers_share_tip(replica);
+            || (self.has_caught_up && most_peers_share_tip(replica));
 
         // Our last vote shows a seal that the database lacks, however recent its last block is.
         let last_vote = signing.sign_state().vote;
         let lacks_seal =
-            last_vote.is_some_and(|it| it.index > replica.chain().certified_index() + 1);
+            last_vote.is_some_and(|vote| vote.index > replica.chain().certified_index() + 1);
 
         signing.may_sign_record(replica, present, now)
             && is_recent
@@ -496,7 +512,8 @@ impl Records {
         signing: &Signing,
     ) {
         let certificates = replica.blocks.certificates();
-        let (newest, voters) = (certificates.last(), certificates.electorate());
+        let newest = certificates.last();
+        let voters = certificates.electorate();
         self.reads.set_node_wants_confirmation(signing.wants_seal_confirmed(replica, ctx.now));
         self.reads.tick(
             ctx,
@@ -516,6 +533,16 @@ fn sign_record(replica: &Replica, round: Round, body: Body, mark: Option<Idempot
         Some(mark) => Tx::sign_with_nonce_mark(round, body, &mark.into(), key, network, verifier),
         None => Tx::sign(round, body, key, network, verifier),
     }
+}
+
+/// Whether we would give one of our records the same signature again, with this mark.
+fn is_signed_with_mark(replica: &Replica, tx: &Tx, mark: Option<IdempotencyKey>) -> bool {
+    sign_record(replica, tx.round, tx.body.clone(), mark).signature == tx.signature
+}
+
+/// The records among these messages that our key has signed.
+fn own_records_in(messages: &[Tx], own: PublicKey) -> impl Iterator<Item = &Tx> {
+    messages.iter().filter(move |tx| tx.sender == own && matches!(tx.body, Body::Record(_)))
 }
 
 /// Whether most of our peers share our tip. On an idle network the age of our last block does not

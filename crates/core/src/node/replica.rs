@@ -96,9 +96,12 @@ impl Replica {
     /// `round`, that counts on our chain (§6). It need not be in a block yet.
     pub(crate) fn has_counting_heartbeat(&self, member: &PublicKey, round: Round) -> bool {
         let statement = Statement { round, sender: *member, subject: Subject::Heartbeat };
-        let [named, anchor] =
-            [round, round.previous()].map(|it| self.chain().state().anchor_of(it));
-        let (earlier, newest) = (EarlierSeals { named, anchor }, self.chain().sealed().seal);
+        let state = self.chain().state();
+        let earlier = EarlierSeals {
+            named: state.anchor_of(round),
+            anchor: state.anchor_of(round.previous()),
+        };
+        let newest = self.chain().sealed().seal;
         let held = self.blocks.mempool().by_key(&TxKey::Statement(statement));
         held.is_some_and(|(heartbeat, _)| earlier.is_heard_by(heartbeat, newest, &self.network))
     }
@@ -137,11 +140,12 @@ impl Replica {
     /// The time by which we sign records: that of our peers if our clock is ahead of theirs. Peers
     /// that lie can only make a record too old, and then it is signed again.
     pub(super) fn time_for_records(&self, mut now: Now) -> Now {
-        let is_corrected = |ms: &u64| {
-            *ms > CLOCK_SKEW_MS_MAX && self.sealed_state().rule_set().dates_records_by_peers()
-        };
-        let lead_ms = self.peers.clock_lead_ms(now).filter(is_corrected).unwrap_or(0);
-        now.wall.0 = now.wall.0.saturating_sub(lead_ms);
+        if let Some(lead_ms) = self.peers.clock_lead_ms(now)
+            && lead_ms > CLOCK_SKEW_MS_MAX
+            && self.sealed_state().rule_set().dates_records_by_peers()
+        {
+            now.wall.0 = now.wall.0.saturating_sub(lead_ms);
+        }
         now
     }
 
@@ -152,7 +156,8 @@ impl Replica {
 
     /// The key of a peer that has proven to be a member.
     pub(super) fn member_key(&self, peer: PeerId) -> Option<PublicKey> {
-        self.peers.get(peer).filter(|peer| peer.masternode)?.key
+        let peer = self.peers.get(peer)?;
+        if peer.masternode { peer.key } else { None }
     }
 
     /// Whether a peer has proven to be a masternode.

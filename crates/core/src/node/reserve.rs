@@ -71,20 +71,19 @@ impl Reserve {
 
     /// Whose records are refused because this node or other members lack disk space.
     pub(super) fn facts(&self, replica: &Replica) -> SpaceFacts {
-        let (own, binding) = (self.locally_refused_writers(), &self.quorum_blocking_since);
-        let writers = |refused: &Refused| match refused {
-            Refused::Nobody => None,
-            Refused::Member(key) => Some(Writers::Member(replica.display_name(key))),
-            Refused::Everybody => Some(Writers::All),
-        };
+        let own = self.locally_refused_writers();
+        let binding = &self.quorum_blocking_since;
         let voters = self.refused_writers_by_voter(replica).into_iter();
-        let short = voters.filter(|(_, it)| *it != Refused::Nobody);
+        let short = voters.filter(|(_, refused)| *refused != Refused::Nobody);
         SpaceFacts {
             is_in_reserve: self.disk_level != DiskReserve::Untouched,
-            refused_here: writers(&own),
+            refused_here: describe_writers(replica, &own),
             is_own_refusal_binding: binding.contains_key(&own),
             // `Everybody` sorts last, and includes all other refusals.
-            refused_by_members: binding.keys().next_back().and_then(writers),
+            refused_by_members: binding
+                .keys()
+                .next_back()
+                .and_then(|refused| describe_writers(replica, refused)),
             short_of_space: short.map(|(key, _)| replica.display_name(&key)).collect(),
             evicted_below: None,
         }
@@ -92,7 +91,9 @@ impl Reserve {
 
     /// Whether the records of this node wait because disk space is short, here or at other members.
     pub(super) fn are_own_records_refused(&self, replica: &Replica) -> bool {
-        self.quorum_blocking_since.keys().any(|it| it.applies_to_writer(&replica.key.public()))
+        self.quorum_blocking_since
+            .keys()
+            .any(|refused| refused.applies_to_writer(&replica.key.public()))
     }
 
     /// Notes whose records a peer says that it refuses.
@@ -120,7 +121,7 @@ impl Reserve {
             self.refusals_received
                 .values()
                 .chain(self.refusals_sent.values())
-                .all(|it| *it != Refused::Nobody)
+                .all(|refused| *refused != Refused::Nobody)
         );
 
         let height = replica.sealed_height();
@@ -133,33 +134,43 @@ impl Reserve {
 
         // Nothing is left to do if no disk is nearly full, and none was at the last event.
         let is_idle = self.stored_bytes.is_none() && self.refusals_received.is_empty();
-        if std::mem::replace(&mut self.was_idle, is_idle) && is_idle {
+        let was_idle = self.was_idle;
+        self.was_idle = is_idle;
+        if was_idle && is_idle {
             return;
         }
 
         self.refusals_received.retain(|peer, _| replica.peers.get(*peer).is_some());
         self.refusals_sent.retain(|peer, _| replica.peers.get(*peer).is_some());
-        let (own, now) = (self.locally_refused_writers(), ctx.now.mono);
+        let own = self.locally_refused_writers();
         self.announce_refused_writers(ctx, replica, own);
 
-        let since = |it: Refused| (it, self.quorum_blocking_since.get(&it).copied().unwrap_or(now));
-        self.quorum_blocking_since =
-            self.quorum_blocking_refusals(replica, own).into_iter().map(since).collect();
+        let now = ctx.now.mono;
+        let mut blocking_since = BTreeMap::new();
+        for refused in self.quorum_blocking_refusals(replica, own) {
+            let since = self.quorum_blocking_since.get(&refused).copied().unwrap_or(now);
+            blocking_since.insert(refused, since);
+        }
+        self.quorum_blocking_since = blocking_since;
 
         // Stage 1: our blocks leave out what we refuse, and what could not be sealed anyway.
         let blocking = &self.quorum_blocking_since;
-        let unforged = blocking.keys().copied().chain([own]).filter(|it| *it != Refused::Nobody);
+        let unforged =
+            blocking.keys().copied().chain([own]).filter(|refused| *refused != Refused::Nobody);
 
         // Stage 2: a slot later, we also decline others' blocks with records that cannot be sealed.
         // That may put voters on different chains, so it needs rules 2, under which a voting that
         // keeps failing seals only the next block. Otherwise they would never seal again.
-        let has_waited = |since: &Monotonic| {
-            replica.blocks.chain().rule_set().late_views_seal_one_block()
-                && now.since(*since) >= replica.network.clock.slot_ms
-        };
-        let declined = blocking.iter().filter(|(_, since)| has_waited(since)).map(|(it, _)| *it);
+        let mut declined = BTreeSet::new();
+        if replica.blocks.chain().rule_set().late_views_seal_one_block() {
+            for (refused, since) in blocking {
+                if now.since(*since) >= replica.network.clock.slot_ms {
+                    declined.insert(*refused);
+                }
+            }
+        }
 
-        replica.blocks.set_refused_writers(unforged.collect(), declined.collect(), &ctx.db);
+        replica.blocks.set_refused_writers(unforged.collect(), declined, &ctx.db);
     }
 
     fn announce_refused_writers(
@@ -172,18 +183,21 @@ impl Reserve {
         if own == Refused::Nobody && told.is_empty() {
             return;
         }
-        let members = replica.peers.masternodes();
-        let untold = |peer: &PeerId| told.get(peer).copied().unwrap_or_default() != own;
-        let peers: Vec<PeerId> = members.map(|it| it.id).filter(untold).collect();
+
+        let members = replica.peers.masternodes().map(|peer| peer.id);
+        let peers: Vec<PeerId> =
+            members.filter(|peer| told.get(peer).copied().unwrap_or_default() != own).collect();
         told.extend(peers.iter().map(|peer| (*peer, own)));
-        told.retain(|_, it| *it != Refused::Nobody);
+        told.retain(|_, refused| *refused != Refused::Nobody);
         ctx.out.broadcast(peers, Message::Reserve(own));
     }
 
     /// Whose records each voter refuses, among this node and its peers.
     fn refused_writers_by_voter(&self, replica: &Replica) -> BTreeMap<PublicKey, Refused> {
-        let heard = |peer| self.refusals_received.get(peer).copied().unwrap_or_default();
-        let peers = replica.peers.ready().filter_map(|peer| Some((peer.key?, heard(&peer.id))));
+        let peers = replica.peers.ready().filter_map(|peer| {
+            let refused = self.refusals_received.get(&peer.id).copied().unwrap_or_default();
+            Some((peer.key?, refused))
+        });
         let all = peers.chain([(replica.key.public(), self.locally_refused_writers())]);
         all.filter(|(key, _)| replica.blocks.certificates().electorate().position(key).is_some())
             .collect()
@@ -194,22 +208,38 @@ impl Reserve {
         if own == Refused::Nobody && self.refusals_received.is_empty() {
             return BTreeSet::new();
         }
-        let (voters, refusals) =
-            (replica.blocks.certificates().electorate(), self.refused_writers_by_voter(replica));
+
+        let voters = replica.blocks.certificates().electorate();
+        let refusals = self.refused_writers_by_voter(replica);
         let weight = |key: &PublicKey| voters.position(key).map_or(0, |at| voters.weight(at));
 
         // In a large network we are connected with only some voters, and treat them as a sample of
         // all.
-        let total = match voters.voters().len() <= FULL_MESH_MEMBERS_MAX {
-            true => voters.total(),
-            false => refusals.keys().map(weight).sum(),
+        let total = if voters.voters().len() <= FULL_MESH_MEMBERS_MAX {
+            voters.total()
+        } else {
+            refusals.keys().map(weight).sum()
         };
 
-        let is_binding = |refused: &Refused| {
-            let willing =
-                refusals.iter().filter(|(_, it)| ![*refused, Refused::Everybody].contains(it));
-            !is_two_thirds(willing.map(|(key, _)| weight(key)).sum(), total)
-        };
-        refusals.values().copied().filter(|it| *it != Refused::Nobody).filter(is_binding).collect()
+        let mut blocking = BTreeSet::new();
+        for refused in refusals.values().filter(|refused| **refused != Refused::Nobody) {
+            let willing = refusals
+                .iter()
+                .filter(|(_, other)| *other != refused && **other != Refused::Everybody);
+            let willing_weight = willing.map(|(key, _)| weight(key)).sum();
+            if !is_two_thirds(willing_weight, total) {
+                blocking.insert(*refused);
+            }
+        }
+        blocking
+    }
+}
+
+/// The refused writers as people read them. `None` if nobody is refused.
+fn describe_writers(replica: &Replica, refused: &Refused) -> Option<Writers> {
+    match refused {
+        Refused::Nobody => None,
+        Refused::Member(key) => Some(Writers::Member(replica.display_name(key))),
+        Refused::Everybody => Some(Writers::All),
     }
 }

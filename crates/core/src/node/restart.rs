@@ -18,7 +18,6 @@ use super::Node;
 use super::replica::Replica;
 use crate::contract::tables::Reader;
 use crate::rules::quorum::is_two_thirds;
-use crate::rules::sealed::Heard;
 use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, Voter};
 use crate::types::clock::{Now, Round, Timestamp};
@@ -127,7 +126,8 @@ impl<'a> Standstill<'a> {
         is_forced: bool,
         now: Now,
     ) -> Result<Standstill<'a>, RestartRefusal> {
-        let (replica, consensus) = (&node.replica, node.signing.consensus());
+        let replica = &node.replica;
+        let consensus = node.signing.consensus();
         if node.needs_list(now) {
             let can_vote = replica.is_masternode()
                 && node.signing.can_vote_on_own_chain(replica)
@@ -181,30 +181,50 @@ impl<'a> Standstill<'a> {
     /// An unsigned restart whose voters are all members that would vote. It seals the last finished
     /// round that has blocks, so that all rounds up to it earn their shares.
     fn draft(&self, db: &dyn Reader) -> Result<Restart, RestartRefusal> {
-        let chain = self.node.replica.chain();
-        let prepared = self.prepared_block(db).filter(|it| !chain.is_main(it, db));
-        let last = || {
-            Some(chain.last_before(self.node.replica.first_unfinished_round(self.now), db)?.point)
-        };
-        let point = prepared.or_else(last);
-        let restart = point.and_then(|it| self.draft_at(it, db)).ok_or(RestartRefusal::NoBlock)?;
-        self.check_followers(&restart.voters).map(|()| restart)
+        let point = self.block_to_seal(db).ok_or(RestartRefusal::NoBlock)?;
+        let restart = self.draft_at(point, db).ok_or(RestartRefusal::NoBlock)?;
+        self.check_followers(&restart.voters)?;
+        Ok(restart)
+    }
+
+    /// The block that a draft seals. A prepared block beside our chain comes first. Otherwise it is
+    /// our last block of a finished round.
+    fn block_to_seal(&self, db: &dyn Reader) -> Option<Point> {
+        let replica = &self.node.replica;
+        let chain = replica.chain();
+        if let Some(prepared) = self.prepared_block(db)
+            && !chain.is_main(&prepared, db)
+        {
+            return Some(prepared);
+        }
+
+        let last = chain.last_before(replica.first_unfinished_round(self.now), db)?;
+        Some(last.point)
     }
 
     /// Checks that a restart fits our chain, and that its voters would seal.
     fn check(&self, restart: &Restart, db: &dyn Reader) -> Result<(), RestartRefusal> {
-        let (chain, point) = (self.node.replica.chain(), restart.checkpoint.point());
-        let keeps = |prepared: Point| {
-            let are_both_main = chain.is_main(&prepared, db) && chain.is_main(&point, db);
-            prepared == point || are_both_main && prepared.height < point.height
-        };
+        let chain = self.node.replica.chain();
+        let point = restart.checkpoint.point();
         let voters = keys_of(&restart.voters);
-        let stays = |member: &Heard| voters.contains(&member.public_key);
-        let ours = chain.checkpoint_with_new_voters(point, stays, &[], db);
-        if ours != Some(restart.to_listed()) || !self.prepared_block(db).is_none_or(keeps) {
+        let ours = chain.checkpoint_with_new_voters(
+            point,
+            |member| voters.contains(&member.public_key),
+            &[],
+            db,
+        );
+        if ours != Some(restart.to_listed()) || !self.includes_prepared_block(point, db) {
             return Err(RestartRefusal::Outdated);
         }
         self.check_followers(&restart.voters)
+    }
+
+    /// Whether the chain that ends at `point` has the prepared block. True if there is none.
+    fn includes_prepared_block(&self, point: Point, db: &dyn Reader) -> bool {
+        let Some(prepared) = self.prepared_block(db) else { return true };
+        let chain = self.node.replica.chain();
+        let are_both_main = chain.is_main(&prepared, db) && chain.is_main(&point, db);
+        prepared == point || (are_both_main && prepared.height < point.height)
     }
 
     /// What a keeper's node does with a request: it checks the given restart, or else drafts one.
@@ -213,10 +233,14 @@ impl<'a> Standstill<'a> {
         given: Option<&Restart>,
         db: &dyn Reader,
     ) -> Result<Restart, RestartRefusal> {
-        let restart = given.cloned().map_or_else(|| self.draft(db), Ok)?;
-        match restart.missing_signatures(self.node.network()) {
-            0 => self.check(&restart, db)?,
-            _ => self.check_before_signing(&restart, db)?,
+        let restart = match given {
+            Some(restart) => restart.clone(),
+            None => self.draft(db)?,
+        };
+        if restart.missing_signatures(self.node.network()) == 0 {
+            self.check(&restart, db)?;
+        } else {
+            self.check_before_signing(&restart, db)?;
         }
         Ok(restart)
     }
@@ -231,18 +255,28 @@ impl<'a> Standstill<'a> {
         let ours = self.draft_at(restart.checkpoint.point(), db).ok_or(RestartRefusal::Outdated)?;
         let voters = keys_of(&restart.voters);
         let (kept, all) = weigh(&ours.voters, |key| voters.contains(key));
-        is_two_thirds(kept, all).then_some(()).ok_or(RestartRefusal::LeavesOut { kept, all })
+        if !is_two_thirds(kept, all) {
+            return Err(RestartRefusal::LeavesOut { kept, all });
+        }
+        Ok(())
     }
 
     fn draft_at(&self, point: Point, db: &dyn Reader) -> Option<Restart> {
-        let Standstill { node, .. } = self;
-        let stays = |member: &Heard| {
-            self.would_vote(&member.public_key)
-                && node.sealed_state().may_send(&member.address, node.network())
-        };
-        let listed = node.replica.chain().checkpoint_with_new_voters(point, stays, &[], db)?;
-        let (checkpoint, voters) = (listed.checkpoint, listed.voters?);
-        Some(Restart { checkpoint, voters, signatures: BTreeMap::new() })
+        let node = self.node;
+        let listed = node.replica.chain().checkpoint_with_new_voters(
+            point,
+            |member| {
+                self.would_vote(&member.public_key)
+                    && node.sealed_state().may_send(&member.address, node.network())
+            },
+            &[],
+            db,
+        )?;
+        Some(Restart {
+            checkpoint: listed.checkpoint,
+            voters: listed.voters?,
+            signatures: BTreeMap::new(),
+        })
     }
 
     /// Checks that the old voters have not sealed on, and cannot do so.
@@ -267,14 +301,23 @@ impl<'a> Standstill<'a> {
 
     /// Checks that a quorum of the new voters will follow the restart without their owners' help.
     fn check_followers(&self, voters: &[Voter]) -> Result<(), RestartRefusal> {
-        let (node, ours) = (self.node, TrustSummary::of(self.node.network()));
-        let follows = |key: &PublicKey| match node.replica.peers.with_key(key) {
-            Some(peer) => peer.trust.is_none_or(|theirs| theirs.takes_restarts_of(&ours)),
+        let ours = TrustSummary::of(self.node.network());
+        let (ready, all) =
+            weigh(voters, |key| self.would_vote(key) && self.would_follow(key, &ours));
+        if !is_two_thirds(ready, all) {
+            return Err(RestartRefusal::TooFewFollow { ready, all });
+        }
+        Ok(())
+    }
+
+    /// Whether a member would take a restart that is signed under our trust list.
+    fn would_follow(&self, key: &PublicKey, ours: &TrustSummary) -> bool {
+        let node = self.node;
+        match node.replica.peers.with_key(key) {
+            Some(peer) => peer.trust.is_none_or(|theirs| theirs.takes_restarts_of(ours)),
             None if *key == node.public_key() => true,
             None => node.members.versions().updated_since(key).is_some(),
-        };
-        let (ready, all) = weigh(voters, |key| self.would_vote(key) && follows(key));
-        is_two_thirds(ready, all).then_some(()).ok_or(RestartRefusal::TooFewFollow { ready, all })
+        }
     }
 
     /// Whether a member runs and signs. A voter shows the latter by not being mute, and another
@@ -288,14 +331,18 @@ impl<'a> Standstill<'a> {
         // Its earlier votes do not show that a member has gone on to another chain since.
         let peer = node.replica.peers.with_key(key);
         let ours = node.replica.chain().certified_index();
-        if peer.and_then(|it| it.tip).is_some_and(|tip| tip.seal.index > ours) {
+        if let Some(peer) = peer
+            && let Some(tip) = peer.tip
+            && tip.seal.index > ours
+        {
             return false;
         }
 
         let is_connected = *key == node.public_key() || peer.is_some();
-        match self.has_recent_heartbeat(key) {
-            true => is_connected || node.presence().away(key).is_none(),
-            false => is_connected && has_voter(&node.sealed_state().voters, key),
+        if self.has_recent_heartbeat(key) {
+            is_connected || node.presence().away(key).is_none()
+        } else {
+            is_connected && has_voter(&node.sealed_state().voters, key)
         }
     }
 
@@ -310,7 +357,8 @@ impl<'a> Standstill<'a> {
     /// The block on which the voters were about to agree, if we have it.
     fn prepared_block(&self, db: &dyn Reader) -> Option<Point> {
         let point = self.node.signing.consensus().prepared_checkpoint()?.point();
-        self.node.replica.chain().round_of_full(&point, db).map(|_| point)
+        let has_block = self.node.replica.chain().round_of_full(&point, db).is_some();
+        has_block.then_some(point)
     }
 }
 
@@ -324,7 +372,13 @@ fn keys_of(voters: &[Voter]) -> BTreeSet<PublicKey> {
 
 /// The weight of the voters that pass `counts`, and that of all.
 fn weigh(voters: &[Voter], counts: impl Fn(&PublicKey) -> bool) -> (u64, u64) {
-    let weight = |voter: &Voter| u64::from(voter.weight);
-    let counted = voters.iter().filter(|voter| counts(&voter.public_key));
-    (counted.map(weight).sum(), voters.iter().map(weight).sum())
+    let mut counted = 0;
+    let mut all = 0;
+    for voter in voters {
+        all += u64::from(voter.weight);
+        if counts(&voter.public_key) {
+            counted += u64::from(voter.weight);
+        }
+    }
+    (counted, all)
 }

@@ -28,14 +28,7 @@ impl Node {
             Input::Discovery(discovery) => {
                 self.connections.on_discovery(&mut self.replica, ctx.now, &discovery)
             }
-            Input::Received { peer, message, bytes } => {
-                let peers = &mut self.replica.peers;
-                let is_visit = matches!(*message, Message::Compact(CompactMessage::Visit))
-                    && peers.accept_visit(peer);
-                if !is_visit && peers.spend(ctx, peer, &message, bytes) {
-                    self.on_frame(ctx, peer, &message, bytes);
-                }
-            }
+            Input::Received { peer, message, bytes } => self.receive(ctx, peer, &message, bytes),
             Input::Disconnected { peer, fault } => {
                 self.replica.peers.on_disconnected(ctx, peer, fault);
             }
@@ -62,11 +55,22 @@ impl Node {
             Input::UrgentCalls => self.records.reserve_quota(&self.replica, ctx.now.mono),
             Input::Registration(intended) => self.members.set_intended_registration(intended),
             Input::Contact(text) => {
-                let contact = text.and_then(|it| Contact::parse_own(&it).ok());
+                let contact = text.and_then(|text| Contact::parse_own(&text).ok());
                 self.availability.set_contact(ctx, &self.replica, contact);
             }
             Input::OwnerWishes(wishes) => self.availability.set_wishes(ctx, &self.replica, wishes),
             Input::DialWatchers => self.availability.dial_watchers(ctx.now.mono),
+        }
+    }
+
+    /// Charges a peer for a frame, and passes the frame on if the peer could pay for it.
+    fn receive(&mut self, ctx: &mut EventContext, peer: PeerId, message: &Message, bytes: u32) {
+        let peers = &mut self.replica.peers;
+        if matches!(message, Message::Compact(CompactMessage::Visit)) && peers.accept_visit(peer) {
+            return;
+        }
+        if peers.spend(ctx, peer, message, bytes) {
+            self.on_frame(ctx, peer, message, bytes);
         }
     }
 
@@ -89,7 +93,9 @@ impl Node {
                 Answer::Acknowledged(members.vote_on(ctx, replica, decision, is_for))
             }
             Request::Write(order) => Answer::Written(
-                records.write(ctx, replica, storage, signing, vec![*order]).map(|it| it[0]),
+                records
+                    .write(ctx, replica, storage, signing, vec![*order])
+                    .map(|numbers| numbers[0]),
             ),
             Request::WriteAll(orders) => {
                 Answer::WrittenAll(records.write(ctx, replica, storage, signing, orders))
@@ -265,19 +271,18 @@ impl Node {
     /// charged for the answer, because it may be thirty times as long as the question and could
     /// fill our line.
     fn on_messages_wanted(&mut self, ctx: &mut EventContext, from: PeerId, request: &Message) {
-        let is_masternode = self.replica.is_masternode_peer(from);
-        if is_masternode
+        let skips_queue = self.replica.is_masternode_peer(from)
             && !self.work.has_tx_requests(from)
-            && self.members.may_read(&self.replica, from)
-        {
-            if let Message::Want(ids) = request {
-                let sent_before = ctx.out.count();
-                self.replica.blocks.serve_messages(ctx, from, ids);
-                let bytes = ctx.out.frame_bytes_from_output(sent_before);
-                self.replica.peers.charge(ctx, from, bytes);
-            }
-        } else {
-            self.queue_request(from, request);
+            && self.members.may_read(&self.replica, from);
+        if !skips_queue {
+            return self.queue_request(from, request);
+        }
+
+        if let Message::Want(ids) = request {
+            let sent_before = ctx.out.count();
+            self.replica.blocks.serve_messages(ctx, from, ids);
+            let bytes = ctx.out.frame_bytes_from_output(sent_before);
+            self.replica.peers.charge(ctx, from, bytes);
         }
     }
 
@@ -292,10 +297,8 @@ impl Node {
 
         match request {
             Message::Find { request: ANNOUNCEMENT_REQUEST, locator }
-                if replica
-                    .peers
-                    .get(to)
-                    .is_some_and(|it| replica.peers.asks_for_announcements(it)) =>
+                if let Some(peer) = replica.peers.get(to)
+                    && replica.peers.asks_for_announcements(peer) =>
             {
                 replica.blocks.serve_announcement(ctx, to, locator)
             }
@@ -334,7 +337,9 @@ impl Node {
                     &mut self.records,
                     message,
                 );
-                answer.into_iter().for_each(|it| ctx.out.send(to, Message::Cold(it)));
+                if let Some(answer) = answer {
+                    ctx.out.send(to, Message::Cold(answer));
+                }
             }
             Message::Join(request) => {
                 let book = self.connections.address_book();
@@ -346,14 +351,10 @@ impl Node {
     }
 
     fn serve_snapshot_part(&self, ctx: &mut EventContext, to: PeerId, message: &SpaceMessage) {
-        if let SpaceMessage::WantPart { request, part } = message {
-            let bytes = self
-                .members
-                .may_read(&self.replica, to)
-                .then(|| ctx.db.snapshot_part(part))
-                .flatten();
-            ctx.out.send(to, Message::Space(SpaceMessage::Part { request: *request, bytes }));
-        }
+        let SpaceMessage::WantPart { request, part } = message else { return };
+        let may_read = self.members.may_read(&self.replica, to);
+        let bytes = if may_read { ctx.db.snapshot_part(part) } else { None };
+        ctx.out.send(to, Message::Space(SpaceMessage::Part { request: *request, bytes }));
     }
 }
 

@@ -53,12 +53,16 @@ impl Records {
         if !self.is_quota_reserved(now.mono) {
             return false;
         }
+
         let last = self.last_own_record_number(replica);
-        let is_free = |number| number > last && self.own_records.text_of(number).is_none();
-        let new = orders
-            .iter()
-            .filter(|it| it.number.is_none_or(is_free) && !is_program_topic(&it.topic));
-        let bytes: u64 = new.map(|it| size(&it.topic, &it.content)).sum();
+        let new = orders.iter().filter(|order| {
+            let is_new = order
+                .number
+                .is_none_or(|number| number > last && self.own_records.text_of(number).is_none());
+            is_new && !is_program_topic(&order.topic)
+        });
+        let bytes: u64 = new.map(|order| size(&order.topic, &order.content)).sum();
+
         let (quota, left) = self.quota(replica, now);
         let reserve = quota / RESERVE_DIVISOR;
         let kept_free = if bytes <= SHORT_WRITE_BYTES { reserve / 4 * 3 } else { reserve };
