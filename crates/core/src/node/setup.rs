@@ -1,6 +1,5 @@
 //! The arguments and the error of [`Node::open`](super::Node::open).
 
-use std::fmt;
 use std::rc::Rc;
 
 use crate::contract::limits::Limits;
@@ -46,30 +45,26 @@ pub struct Setup {
 }
 
 /// Why a node cannot start on its database.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
     /// A record that must be there is missing or damaged.
+    #[error("the database is damaged: {0}")]
     Damaged(&'static str),
 }
 
 impl Setup {
     /// Makes the empty set of peers with which a node starts.
     pub(super) fn new_peers(&self) -> Peers {
-        let (network, key) = (self.network.clone(), self.key.clone());
         let rng = Rng::new(&self.seed).fork("peers");
-        let mut peers = Peers::new(network, key, self.verifier.clone(), self.limits, rng);
+        let mut peers = Peers::new(
+            self.network.clone(),
+            self.key.clone(),
+            self.verifier.clone(),
+            self.limits,
+            rng,
+        );
         peers.set_entry_points(self.entry_points.clone());
         peers.set_up_relay(hash("tickets", &[&self.seed.0]), self.is_metered);
         peers
     }
 }
-
-impl fmt::Display for OpenError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            OpenError::Damaged(what) => write!(f, "the database is damaged: {what}"),
-        }
-    }
-}
-
-impl std::error::Error for OpenError {}

@@ -26,6 +26,7 @@ use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now, Round, Timestamp};
 use crate::types::evidence::Evidence;
 use crate::types::message::{ByeReason, Message};
+use crate::types::point::Point;
 use crate::types::seal::{Quorum, Step, Vote};
 use crate::types::sign::{ProtectionState, SignRecord, SignState};
 use crate::types::tx::Body;
@@ -138,7 +139,7 @@ impl Signing {
     /// When voting, forging or the heartbeat next has work.
     pub(super) fn due(&self, now: Now) -> Monotonic {
         let due = self.consensus.due().min(now.mono.plus(self.schedule.due_in_ms(now.wall)));
-        self.earning.due(now.mono).map_or(due, |it| it.min(due))
+        self.earning.due(now.mono).map_or(due, |heartbeat| heartbeat.min(due))
     }
 
     /// Decides whether the wall clock can be trusted. Returns true if there is no change to report.
@@ -152,7 +153,9 @@ impl Signing {
             is_ahead,
         );
         let is_steady = notes.is_empty();
-        notes.into_iter().for_each(|note| ctx.out.note(note));
+        for note in notes {
+            ctx.out.note(note);
+        }
 
         let sealed_round = replica.chain().sealed().checkpoint.round;
         let lacks_seals = replica.blocks.round() > Some(sealed_round.next().next());
@@ -202,7 +205,10 @@ impl Signing {
     /// On a coin's network: how many more seals must come before our sign state lets us vote again.
     /// Our key has voted on them already, on a chain that we no longer have.
     pub(super) fn seals_until_vote(&self, replica: &Replica) -> Option<u64> {
-        let last_vote = self.sign_state.vote.filter(|_| !replica.is_membership_by_vote())?;
+        if replica.is_membership_by_vote() {
+            return None;
+        }
+        let last_vote = self.sign_state.vote?;
         let open_index = replica.chain().seals().adopted().index + 1;
         (last_vote.index > open_index).then(|| last_vote.index - open_index)
     }
@@ -248,7 +254,10 @@ impl Signing {
         if replica.blocks.round().is_some_and(|round| !replica.knows_rules_of(round)) {
             return Some(MissReason::UpdateNeeded);
         }
-        (self.is_blocked(replica) || ctx.out.writes_sign_state()).then_some(MissReason::SignState)
+        if self.is_blocked(replica) || ctx.out.writes_sign_state() {
+            return Some(MissReason::SignState);
+        }
+        None
     }
 
     /// Allows one block after the present seal to be forged without peers.
@@ -349,17 +358,18 @@ impl Signing {
             return None;
         }
 
-        if self.schedule.take_due_heartbeat(
+        let is_due = self.schedule.take_due_heartbeat(
             ctx.now,
             round,
             &replica.network,
             ctx.out.writes_sign_state(),
-        ) {
-            self.wake_heartbeats.is_heartbeat_wanted = false;
-            self.send_heartbeat(ctx, replica, round);
-            return Some(round);
+        );
+        if !is_due {
+            return None;
         }
-        None
+        self.wake_heartbeats.is_heartbeat_wanted = false;
+        self.send_heartbeat(ctx, replica, round);
+        Some(round)
     }
 
     /// Sends our heartbeat, the message which says that we run. It also contains the hash of a
@@ -373,9 +383,10 @@ impl Signing {
         let commitment = secret.as_ref().map(commitment_to).unwrap_or_default();
 
         let is_strict = replica.network.has_strict_shares();
-        let seal_tag = match is_strict {
-            true => heartbeat_tag(&replica.chain().state().anchor_of(round), &replica.key.public()),
-            false => ADVERTISED_PEER_CAPACITY,
+        let seal_tag = if is_strict {
+            heartbeat_tag(&replica.chain().state().anchor_of(round), &replica.key.public())
+        } else {
+            ADVERTISED_PEER_CAPACITY
         };
         let body = Body::Heartbeat { version: version::OWN, commitment, seal_tag };
 
@@ -391,7 +402,8 @@ impl Signing {
 
         // After a restart, this heartbeat may be in the chain already. Then it is refused, and
         // nothing is lost.
-        if replica.publish(ctx, round, body).is_ok() && is_strict {
+        let is_published = replica.publish(ctx, round, body).is_ok();
+        if is_published && is_strict {
             self.earning.on_heartbeat_sent(ctx, replica, round);
         }
     }
@@ -409,9 +421,10 @@ impl Signing {
         self.wake_heartbeats.on_seal_adopted(replica.chain().sealed(), &replica.key.public());
         // Only a node that took part in the voting has seen who else did.
         let sealed = replica.chain().sealed();
-        if self.sign_state.vote.is_some_and(|it| it.index == sealed.seal.index) {
-            let is_connected = |key: &_| replica.peers.member(key).is_some();
-            self.consensus.mute_voters.record_seal(&sealed.state.voters, is_connected);
+        if self.sign_state.vote.is_some_and(|vote| vote.index == sealed.seal.index) {
+            self.consensus
+                .mute_voters
+                .record_seal(&sealed.state.voters, |key| replica.peers.member(key).is_some());
         }
     }
 
@@ -441,7 +454,7 @@ impl Signing {
     pub(super) fn on_peer_tip(&mut self, replica: &Replica, now: Monotonic, from: PeerId) {
         let Some(peer) = replica.peers.get(from) else { return };
         let serves_commits = peer.masternode && replica.peers.uses_compact_messages();
-        if let Some(tip) = peer.tip.filter(|_| serves_commits) {
+        if serves_commits && let Some(tip) = peer.tip {
             self.consensus.on_peer_decided(now, tip.seal.index);
         }
     }
@@ -455,9 +468,11 @@ impl Signing {
         from: PeerId,
         message: &Message,
     ) {
-        let Some(peer) = replica.peers.notes_mut(from).filter(|peer| peer.masternode) else {
+        let Some(peer) = replica.peers.notes_mut(from) else { return };
+        if !peer.masternode {
             return;
-        };
+        }
+
         if let Some(own) = message.votes().iter().find(|vote| Some(vote.voter) == peer.key) {
             peer.voted_on_seal = Some(own.index);
             self.consensus.on_voter_heard(&own.voter);
@@ -467,7 +482,9 @@ impl Signing {
         } else if let Message::Prepared(quorum) = message {
             self.consensus.handle_prepare_quorum(from, quorum);
         } else {
-            message.votes().iter().for_each(|vote| self.consensus.handle_vote(now, from, vote));
+            for vote in message.votes() {
+                self.consensus.handle_vote(now, from, vote);
+            }
         }
     }
 
@@ -482,9 +499,11 @@ impl Signing {
     ) {
         loop {
             let outcomes = self.tick_consensus(ctx, replica, presence, ledger);
-            let wanted = self.consensus.wanted_block(ctx.now, replica.blocks.chain());
-            let (wanted, proposer) = wanted.unzip();
-            replica.blocks.want_block(wanted, proposer.flatten());
+            match self.consensus.wanted_block(ctx.now, replica.blocks.chain()) {
+                Some((wanted, proposer)) => replica.blocks.want_block(Some(wanted), proposer),
+                None => replica.blocks.want_block(None, None),
+            }
+
             let revision = replica.chain().revision();
             self.handle_outcomes(ctx, replica, outcomes);
             replica.blocks.take_offered_block(ctx, &mut replica.peers);
@@ -502,7 +521,8 @@ impl Signing {
         presence: &Presence,
         ledger: RegistrySources,
     ) -> Vec<ConsensusOutcome> {
-        let (chain, mempool) = (replica.chain(), replica.blocks.mempool());
+        let chain = replica.chain();
+        let mempool = replica.blocks.mempool();
         let round = replica.voting_round(ctx.now);
         let waiting_writers = mempool.waiting_writers();
         // The sign state would refuse each vote, and that reads as if another node had our key.
@@ -552,15 +572,21 @@ impl Signing {
                     on_double_vote(ctx, replica, first, second)
                 }
                 ConsensusOutcome::NeedsBlock => {
-                    let inputs = self.forge_inputs(ctx, replica);
-                    let forged = forging::forge_as_proposer(ctx, &inputs, &self.sign_state);
-                    let stored =
-                        forged.filter(|it| replica.blocks.add_own_proposers_block(ctx, it));
-                    self.consensus.set_own_block(stored.map(|it| it.point));
+                    let point = self.forge_for_proposal(ctx, replica);
+                    self.consensus.set_own_block(point);
                 }
                 ConsensusOutcome::Ban(peer) => replica.peers.ban(ctx, peer, ByeReason::Invalid),
             }
         }
+    }
+
+    /// Forges and stores the block for our proposal. `None` if we cannot forge one, or if our chain
+    /// refuses it.
+    fn forge_for_proposal(&self, ctx: &mut EventContext, replica: &mut Replica) -> Option<Point> {
+        let inputs = self.forge_inputs(ctx, replica);
+        let forged = forging::forge_as_proposer(ctx, &inputs, &self.sign_state)?;
+        let is_stored = replica.blocks.add_own_proposers_block(ctx, &forged);
+        is_stored.then_some(forged.point)
     }
 
     /// Notes how long the voting on a new seal has taken, and passes the seal on to the chain.
@@ -589,9 +615,12 @@ impl Signing {
                 replica.peers.top_up_budgets_after_seal();
                 continue;
             }
-            let (seal, point, round) = (checkpoint.seal(), checkpoint.point(), checkpoint.round);
-            let delay_ms = self.consensus.decision_delay_ms(index);
-            ctx.out.note(Note::Sealed { seal, point, round, delay_ms });
+            ctx.out.note(Note::Sealed {
+                seal: checkpoint.seal(),
+                point: checkpoint.point(),
+                round: checkpoint.round,
+                delay_ms: self.consensus.decision_delay_ms(index),
+            });
         }
     }
 
@@ -610,28 +639,22 @@ impl Signing {
 
         let is_vote_needed = self.sign_state.protection != ProtectionState::Proven
             && standstill::is_vote_needed(replica, &self.consensus, ctx.now);
-        let can_hear_peers = replica.peers.is_connected_to_members() || is_vote_needed;
-        let is_behind = replica.chain().is_behind();
-        let (built, distrust) = (self.build_time, self.timekeeper.distrust());
-        let newcomer = self.newcomer_seal(replica, ctx.now, confirmed_index);
-        let has_substitute = replica.peers.has_substitute();
         let checkpoint = &replica.chain().sealed().checkpoint;
-        let sealed_round = (checkpoint.index > 0).then_some(checkpoint.round);
         let mut inputs = ListeningInputs {
-            built,
-            distrust,
-            can_hear_peers,
-            has_substitute,
-            sealed_round,
-            is_behind,
-            newcomer,
+            built: self.build_time,
+            distrust: self.timekeeper.distrust(),
+            can_hear_peers: replica.peers.is_connected_to_members() || is_vote_needed,
+            has_substitute: replica.peers.has_substitute(),
+            sealed_round: (checkpoint.index > 0).then_some(checkpoint.round),
+            is_behind: replica.chain().is_behind(),
+            newcomer: self.newcomer_seal(replica, ctx.now, confirmed_index),
         };
 
         // A restored key has stricter rules for what counts as listening.
-        let hears_all = self
-            .restore
-            .as_mut()
-            .is_some_and(|it| it.restrict_listening(ctx, replica, is_vote_needed, &mut inputs));
+        let hears_all = match &mut self.restore {
+            Some(restore) => restore.restrict_listening(ctx, replica, is_vote_needed, &mut inputs),
+            None => false,
+        };
 
         // The listening must include a beat, since a second node with our key signs nothing between
         // beats. Every round counts as one if a restored node hears all members. The same holds
@@ -654,7 +677,9 @@ impl Signing {
         self.double_sign.set_last_seal_with_guarded_proposals(last_guarded);
 
         self.double_sign.tick(ctx, &inputs, &mut self.sign_state);
-        self.restore.take_if(|_| self.sign_state.protection == ProtectionState::Proven);
+        if self.sign_state.protection == ProtectionState::Proven {
+            self.restore = None;
+        }
     }
 
     /// Whether we could stop listening if a quorum confirmed our newest seal. Under rules 1 peers
@@ -673,7 +698,8 @@ impl Signing {
         if !self.sign_state.is_new_and_empty() {
             return None;
         }
-        let (own, mempool) = (replica.key.public(), replica.blocks.mempool());
+        let own = replica.key.public();
+        let mempool = replica.blocks.mempool();
         let present = replica.voting_round(now);
         NewcomerSeal::find(&own, replica.chain(), mempool, present, confirmed_index)
     }
@@ -692,7 +718,9 @@ impl Signing {
         from: PeerId,
         message: &Message,
     ) -> bool {
-        if self.double_sign.scan_for_own_signatures(ctx, message, &mut self.sign_state) {
+        let has_forged_signature =
+            self.double_sign.scan_for_own_signatures(ctx, message, &mut self.sign_state);
+        if has_forged_signature {
             replica.peers.ban(ctx, from, ByeReason::Invalid);
             return false;
         }
@@ -700,11 +728,10 @@ impl Signing {
         if let Message::Prepared(quorum) = message {
             self.find_own_vote_in_peer_quorum(ctx, replica, from, quorum);
         }
-        if let Message::Proposal(proposal) = message {
-            proposal
-                .prepared
-                .iter()
-                .for_each(|quorum| self.find_own_vote_in_peer_quorum(ctx, replica, from, quorum));
+        if let Message::Proposal(proposal) = message
+            && let Some(quorum) = &proposal.prepared
+        {
+            self.find_own_vote_in_peer_quorum(ctx, replica, from, quorum);
         }
         true
     }
@@ -757,7 +784,8 @@ impl Signing {
         if replica.peers.get(from).is_none_or(|peer| peer.shows_invalid_quorums) {
             return;
         }
-        if self.find_own_prepare_vote(ctx, replica, quorum) == SignatureCheck::Forged
+        let check = self.find_own_prepare_vote(ctx, replica, quorum);
+        if check == SignatureCheck::Forged
             && let Some(peer) = replica.peers.notes_mut(from)
         {
             peer.shows_invalid_quorums = true;
@@ -796,7 +824,12 @@ impl Signing {
 fn on_double_vote(ctx: &mut EventContext, replica: &mut Replica, first: Vote, second: Vote) {
     let Some(evidence) = Evidence::of_votes(&first, &second) else { return };
     let is_allowed = evidence.is_of_proposer() && replica.chain().allows_double_proposals(&ctx.db);
-    if !is_allowed && replica.blocks.keep_evidence(ctx, evidence) {
+    if is_allowed {
+        return;
+    }
+
+    let is_new = replica.blocks.keep_evidence(ctx, evidence);
+    if is_new {
         let peers: Vec<PeerId> = replica.member_peers().map(|peer| peer.id).collect();
         for vote in [first, second] {
             ctx.out.broadcast(peers.clone(), Message::Vote(vote));

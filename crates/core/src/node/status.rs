@@ -130,14 +130,15 @@ impl Node {
         }
 
         let presence = self.availability.presence();
-        let may_run = |key: &&PublicKey| {
-            let is_silent = presence.away(key).is_some() || presence.is_state_unknown(key);
-            connected.contains(key) || !presence.was_lost_lately(key, now.mono) && !is_silent
-        };
         let keys = voters.voters().iter().map(|voter| &voter.public_key);
-        match fresh::is_quorum(voters, keys.filter(may_run)) {
-            true => FreshReadFailure::NotConnected,
-            false => FreshReadFailure::Connecting,
+        let maybe_running = keys.filter(|key| {
+            let is_silent = presence.away(key).is_some() || presence.is_state_unknown(key);
+            connected.contains(key) || (!presence.was_lost_lately(key, now.mono) && !is_silent)
+        });
+        if fresh::is_quorum(voters, maybe_running) {
+            FreshReadFailure::NotConnected
+        } else {
+            FreshReadFailure::Connecting
         }
     }
 
@@ -151,7 +152,8 @@ impl Node {
 
         let present = replica.voting_round(now);
         let unsealed = replica.chain().seals().certified_round_seal().round.next();
-        let mut rounds = [present, present.previous()].into_iter().filter(|it| *it > unsealed);
+        let mut rounds =
+            [present, present.previous()].into_iter().filter(|round| *round > unsealed);
 
         self.availability.is_answering(replica, voter, now.mono)
             && (is_in_sight || rounds.any(|round| replica.has_heartbeat(voter, round)))
@@ -163,15 +165,19 @@ impl Node {
             return Vec::new();
         }
         let declined = self.declined_applicants(now);
-        let is_answered = |key: &PublicKey| self.is_for_admitting(key) || declined.contains(key);
         let requests = self.join_requests().map(|invited| &invited.request);
-        requests.filter(|it| !is_answered(&it.applicant)).map(|it| it.name).collect()
+        let unanswered = requests.filter(|request| {
+            !self.is_for_admitting(&request.applicant) && !declined.contains(&request.applicant)
+        });
+        unanswered.map(|request| request.name).collect()
     }
 
     fn leaving_members(&self) -> Vec<String> {
         let leaving = self.replica.sealed_state().leaving.iter().take(LEAVING_MEMBERS_SHOWN_MAX);
         leaving
-            .map(|hn| title(self.replica.names().at(&hn.address), &hn.address.to_string()))
+            .map(|member| {
+                title(self.replica.names().at(&member.address), &member.address.to_string())
+            })
             .collect()
     }
 
@@ -190,7 +196,8 @@ impl Node {
     }
 
     fn clock_status(&self, now: Now) -> ClockStatus {
-        let (replica, distrust) = (&self.replica, self.signing.timekeeper().distrust());
+        let replica = &self.replica;
+        let distrust = self.signing.timekeeper().distrust();
         ClockStatus {
             trusted: distrust.is_none(),
             distrust,

@@ -67,10 +67,11 @@ impl Storage {
 
     /// When pruning, a jump, the fetching of older blocks or the index next has work.
     pub(super) fn due(&self, replica: &Replica, now: Monotonic) -> Option<Monotonic> {
-        let older = self
-            .older_seal_fetcher
-            .as_ref()
-            .map(|it| if it.has_seals_to_verify() { now } else { it.due() });
+        let older = match &self.older_seal_fetcher {
+            Some(fetcher) if fetcher.has_seals_to_verify() => Some(now),
+            Some(fetcher) => Some(fetcher.due()),
+            None => None,
+        };
         let index = self.record_index.due(replica.chain().sealed());
         let times = [
             self.pruner.due(),
@@ -141,11 +142,10 @@ impl Storage {
             || replica.network.is_reader(&replica.key.public());
 
         let landing = self.jump.tick(ctx, replica.blocks.chain(), &mut replica.peers, avoids_jumps);
-        let Some(landing) = landing
-            .filter(|it| it.lands_above_seal(replica.blocks.chain().seals().adopted().index))
-        else {
+        let Some(landing) = landing else { return false };
+        if !landing.lands_above_seal(replica.blocks.chain().seals().adopted().index) {
             return false;
-        };
+        }
 
         if let Some(certificate) =
             landing.conflicting_certificate(&ctx.db, replica.blocks.chain().sealed())
@@ -179,7 +179,8 @@ impl Storage {
         self.backfill
             .set_paused(reserve >= DiskReserve::HalfUsed && self.evictor.is_disk_outgrown());
         self.backfill.set_archive(self.pruner.retention().keep == Keep::All, &ctx.db);
-        let (chain, index) = (replica.blocks.chain(), &mut self.record_index);
+        let chain = replica.blocks.chain();
+        let index = &mut self.record_index;
         self.backfill.tick(ctx, &replica.network, chain.sealed(), &mut replica.peers, index);
 
         let has_pruned = self.pruner.tick(ctx, chain, index);
@@ -210,8 +211,9 @@ impl Storage {
             return &[];
         }
 
-        let past = if let Message::Past { answer, .. } = message { Some(&**answer) } else { None };
-        let page = if let Some(PastAnswer::Blocks { blocks, next }) = past {
+        let page = if let Message::Past { answer, .. } = message
+            && let PastAnswer::Blocks { blocks, next } = &**answer
+        {
             Some((&blocks[..], *next))
         } else {
             None
@@ -226,7 +228,9 @@ impl Storage {
             PageOutcome::Unasked => {}
             PageOutcome::Stored(count) => {
                 replica.peers.answered(from, true, bytes);
-                return page.map_or(&[], |(blocks, _)| &blocks[..count.min(blocks.len())]);
+                if let Some((blocks, _)) = page {
+                    return &blocks[..count.min(blocks.len())];
+                }
             }
             PageOutcome::Contradicts => {
                 if let Some(stored) =
@@ -251,9 +255,11 @@ impl Storage {
         bytes: u32,
     ) {
         let mut result = replica.blocks.on_seals(ctx, &mut replica.peers, from, request, seals);
-        if let (Ok(was_asked), Some(older)) = (result, &mut self.older_seal_fetcher) {
+        if let Ok(was_asked) = result
+            && let Some(older) = &mut self.older_seal_fetcher
+        {
             let received = older.receive(ctx, &mut replica.peers, from, request, seals);
-            result = received.map(|it| it || was_asked);
+            result = received.map(|was_asked_as_older| was_asked || was_asked_as_older);
         }
         match result {
             Ok(was_asked) => replica.peers.answered(from, was_asked, bytes),
@@ -262,7 +268,9 @@ impl Storage {
     }
 
     pub(super) fn on_peer_tip(&mut self) {
-        self.older_seal_fetcher.iter_mut().for_each(Certificates::on_tip_moved);
+        if let Some(older) = &mut self.older_seal_fetcher {
+            older.on_tip_moved();
+        }
     }
 
     pub(super) fn on_disconnected(&mut self, peer: PeerId) {
@@ -287,11 +295,13 @@ impl Storage {
             sealed,
             index: &self.record_index,
         };
-        let answer = sources
-            .answer(question)
-            .filter(|_| !self.evictor.must_decline(question))
-            .map(|answer| Message::Past { request, answer: Box::new(answer) });
-        ctx.out.send(to, answer.unwrap_or(Message::Gone { request }));
+        let reply = match sources.answer(question) {
+            Some(answer) if !self.evictor.must_decline(question) => {
+                Message::Past { request, answer: Box::new(answer) }
+            }
+            _ => Message::Gone { request },
+        };
+        ctx.out.send(to, reply);
     }
 
     pub(super) fn status(&self, replica: &Replica) -> KeptStatus {
@@ -310,16 +320,20 @@ impl Storage {
 
     /// When eviction has work next. It is the last resort after pruning.
     fn eviction_due(&self) -> Option<Monotonic> {
-        self.evictor.due().filter(|_| self.pruner.is_at_limit() && !self.backfill.lacks_records())
+        let due = self.evictor.due()?;
+        let is_needed = self.pruner.is_at_limit() && !self.backfill.lacks_records();
+        is_needed.then_some(due)
     }
 
     /// Evicts old records, or begins to fetch them back if the owner now wants all.
     fn settle_eviction(&mut self, ctx: &mut EventContext, replica: &Replica) {
-        if self.pruner.retention().keep == Keep::All && self.evicted_below.take().is_some() {
+        if self.pruner.retention().keep == Keep::All && self.evicted_below.is_some() {
+            self.evicted_below = None;
             pruned::end_eviction(&mut ctx.db);
             self.backfill = Backfill::open(&replica.network, &ctx.db);
         } else if self.eviction_due().is_some_and(|at| at <= ctx.now.mono) {
-            let (sealed, own) = (replica.chain().sealed(), replica.key.public());
+            let sealed = replica.chain().sealed();
+            let own = replica.key.public();
             self.evictor.tick(ctx, sealed, &replica.peers, &self.record_index, &own);
             self.evicted_below = pruned::records_evicted_below(&ctx.db);
         }
@@ -332,16 +346,11 @@ impl Storage {
             self.older_seal_fetcher = None;
             return false;
         };
-        let open = || {
-            Certificates::for_old_seals(
-                replica.network.clone(),
-                replica.verifier.clone(),
-                &ctx.db,
-                after,
-                end,
-            )
-        };
-        let older = self.older_seal_fetcher.get_or_insert_with(open);
+
+        let older = self.older_seal_fetcher.get_or_insert_with(|| {
+            let Replica { network, verifier, .. } = &*replica;
+            Certificates::for_old_seals(network.clone(), verifier.clone(), &ctx.db, after, end)
+        });
         if let Some((peer, reason)) = older.verify_page(ctx, &mut replica.peers).blamed {
             replica.peers.ban(ctx, peer, reason);
         }

@@ -46,11 +46,11 @@ impl Earning {
         round: Round,
         now: Monotonic,
     ) -> bool {
-        let wait = self.wait.take().filter(|(_, of)| *of == round);
+        let wait = self.wait.take();
         let entry = replica.sealed_state().registered(&replica.own_address);
         if replica.blocks.halt().is_halted()
             || replica.chain().needs_update()
-            || entry.is_some_and(|it| self.refuses(it, intended, replica))
+            || entry.is_some_and(|entry| self.refuses(entry, intended, replica))
             || is_cut_off(replica)
         {
             return false;
@@ -63,7 +63,11 @@ impl Earning {
         // A peer can always claim to be ahead, so the wait must end in time for a block.
         let clock = &replica.network.clock;
         let longest_ms = clock.slot_ms * u64::from(clock.slots) / 2;
-        let (until, _) = *self.wait.insert(wait.unwrap_or((now.plus(longest_ms), round)));
+        let until = match wait {
+            Some((until, waiting_round)) if waiting_round == round => until,
+            _ => now.plus(longest_ms),
+        };
+        self.wait = Some((until, round));
         now >= until
     }
 
@@ -76,7 +80,7 @@ impl Earning {
         let tip_round = replica.chain().tip().at.map(|(round, _)| round.next());
         let entry = replica.sealed_state().registered(&replica.own_address);
         tip_round >= replica.blocks.round()
-            && entry.is_some_and(|it| self.refuses(it, intended, replica))
+            && entry.is_some_and(|entry| self.refuses(entry, intended, replica))
     }
 
     pub(super) fn on_heartbeat_sent(
@@ -87,8 +91,9 @@ impl Earning {
     ) {
         self.sent_in.rotate_right(1);
         self.sent_in[0] = Some(round);
-        let digest = replica.sealed_state().registered(&replica.own_address).map(reward_digest);
-        if let Some(digest) = digest.filter(|it| self.worked_for != Some(*it)) {
+        let Some(entry) = replica.sealed_state().registered(&replica.own_address) else { return };
+        let digest = reward_digest(entry);
+        if self.worked_for != Some(digest) {
             self.worked_for = Some(digest);
             pruned::put(&mut ctx.db, RowKind::WorkedFor, &replica.key.public().0, &digest);
         }
@@ -103,31 +108,43 @@ impl Earning {
         replica: &Replica,
     ) -> bool {
         let network = &replica.network;
-        let has_worked_for_it = || match self.worked_for {
-            Some(digest) => digest == reward_digest(entry),
-            // The database may be new, and then only the seal tells whether we have earned.
-            None => {
-                replica.sealed_state().figures.of(&entry.address).is_some_and(|it| it.shares > 0)
-            }
-        };
         let is_founders = entry.since == 0;
-        if !network.has_strict_shares() || is_founders || has_worked_for_it() {
+        if !network.has_strict_shares() || is_founders || self.has_worked_for(entry, replica) {
             return false;
         }
 
-        let read = |text: &Option<String>| network.read_given_address(text.as_ref()?);
+        if let Some(text) = &intended.reward
+            && let Some(reward) = network.read_given_address(text)
+        {
+            return reward != entry.reward;
+        }
+
         // A program that sends registrations chooses the owner itself.
-        let owner = read(&intended.owner).filter(|_| network.registers_by_operation());
-        match read(&intended.reward) {
-            Some(reward) => reward != entry.reward,
-            None => owner.is_some_and(|it| it != entry.owner && it != entry.reward),
+        if network.registers_by_operation()
+            && let Some(text) = &intended.owner
+            && let Some(owner) = network.read_given_address(text)
+        {
+            return owner != entry.owner && owner != entry.reward;
+        }
+        false
+    }
+
+    /// Whether we have earned for the reward address of this entry before.
+    fn has_worked_for(&self, entry: &Registered, replica: &Replica) -> bool {
+        match self.worked_for {
+            Some(digest) => digest == reward_digest(entry),
+            // The database may be new, and then only the seal tells whether we have earned.
+            None => {
+                let figures = replica.sealed_state().figures.of(&entry.address);
+                figures.is_some_and(|figures| figures.shares > 0)
+            }
         }
     }
 
     /// Whether two of our heartbeats in a row have not counted, although their rounds are sealed.
     pub(in crate::node) fn are_heartbeats_lost(&self, replica: &Replica) -> bool {
         let state = replica.sealed_state();
-        let heard_in = state.active_at(&replica.own_address).map(|it| it.last_round);
+        let heard_in = state.active_at(&replica.own_address).map(|member| member.last_round);
         // A seal forgets that it has heard a member who leaves, even if that one comes back.
         let Some(figures) = state.figures.of(&replica.own_address) else { return false };
         let sealed = self
@@ -158,11 +175,15 @@ fn has_caught_up(replica: &Replica, round: Round, now: Monotonic) -> bool {
     if chain.sealed().checkpoint.round.next() >= round {
         return true;
     }
+
     // After a power cut, our first peers may be just as far behind as we are.
-    let has_met_peers = now.since(replica.started_at) >= replica.network.clock.slot_ms
-        || 2 * replica.peers.count_sharing_tip(&chain.tip().point).1
-            >= replica.peers.dial_list_len();
+    if now.since(replica.started_at) < replica.network.clock.slot_ms {
+        let (_, sharing) = replica.peers.count_sharing_tip(&chain.tip().point);
+        if 2 * sharing < replica.peers.dial_list_len() {
+            return false;
+        }
+    }
+
     let peers = replica.peers.ready().filter(|peer| peer.masternode || peer.dialled);
-    has_met_peers
-        && peers.filter_map(|it| it.tip).all(|it| it.seal.index <= chain.certified_index())
+    peers.filter_map(|peer| peer.tip).all(|tip| tip.seal.index <= chain.certified_index())
 }

@@ -35,20 +35,27 @@ impl RestoreWait {
             self.progress.insert(facts.judge(&self.key));
 
         // Each member that turns up is listened to for the whole time.
-        let is_steady = before.is_some_and(|it| it.answered == *answered);
+        let is_steady = before.is_some_and(|before| before.answered == *answered);
         let hears_all = is_steady && !answered.is_empty() && missing.is_empty();
         let hears_enough = hears_all || is_vote_needed;
-        inputs.can_hear_peers = hears_enough || inputs.can_hear_peers && facts.has_seal_since_start;
+        inputs.can_hear_peers =
+            hears_enough || (inputs.can_hear_peers && facts.has_seal_since_start);
         inputs.has_substitute &= facts.has_seal_since_start;
         inputs.is_behind |= *stage != RestoreStage::Listening;
         inputs.newcomer = None;
 
         let round = replica.voting_round(ctx.now);
-        if hears_enough && self.asked_for_votes_in.replace(round) != Some(round) {
+        if hears_enough && self.asked_for_votes_in != Some(round) {
+            self.asked_for_votes_in = Some(round);
             // Members repeat only their own votes unasked. View 0 gets those of their present view.
-            let (index, prepares, commits) = (facts.own_seal + 1, Vec::new(), Vec::new());
+            let request = Message::WantVotes {
+                index: facts.own_seal + 1,
+                view: 0,
+                prepares: Vec::new(),
+                commits: Vec::new(),
+            };
             let members = replica.member_peers().map(|peer| peer.id).collect();
-            ctx.out.broadcast(members, Message::WantVotes { index, view: 0, prepares, commits });
+            ctx.out.broadcast(members, request);
         }
         hears_all
     }
@@ -56,12 +63,13 @@ impl RestoreWait {
 
 fn gather_facts(replica: &Replica, is_vote_needed: bool, now: Now) -> RestoreFacts {
     let state = replica.sealed_state();
-    let members = state.members().map(|it| it.address);
-    let shown = replica.member_peers().filter_map(|it| Some((it.address?, it.tip?.seal.index)));
+    let members = state.members().map(|member| member.address);
+    let shown =
+        replica.member_peers().filter_map(|peer| Some((peer.address?, peer.tip?.seal.index)));
     // By a clock that is behind, an old seal would seem to be from after the start.
     let sealed_round = state.round.min(replica.voting_round(now));
     RestoreFacts {
-        others: members.filter(|it| *it != replica.own_address).collect(),
+        others: members.filter(|address| *address != replica.own_address).collect(),
         shown_seals: shown.collect(),
         own_seal: replica.chain().seals().adopted().index,
         has_quorum_alone: has_quorum_alone(state, &replica.key.public()),

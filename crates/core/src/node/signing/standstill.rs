@@ -8,13 +8,13 @@ use std::collections::BTreeSet;
 
 use crate::consensus::Consensus;
 use crate::node::replica::Replica;
-use crate::types::checkpoint::Voter;
 use crate::types::clock::Now;
 use crate::types::key::PublicKey;
 
 /// Whether seals have stalled everywhere, and we are among the voters that could end that.
 pub(super) fn is_vote_needed(replica: &Replica, consensus: &Consensus, now: Now) -> bool {
-    let (voters, own_key) = (replica.blocks.certificates().electorate(), replica.key.public());
+    let voters = replica.blocks.certificates().electorate();
+    let own_key = replica.key.public();
     if replica.is_membership_by_vote()
         || !replica.have_seals_stalled(now)
         || voters.position(&own_key).is_none()
@@ -24,12 +24,11 @@ pub(super) fn is_vote_needed(replica: &Replica, consensus: &Consensus, now: Now)
     }
 
     let absent: Option<BTreeSet<PublicKey>> =
-        consensus.absent_voters(now.mono).map(|it| it.into_iter().collect());
-    let is_heard = |Voter { public_key: key, .. }: &&Voter| {
-        absent.as_ref().is_some_and(|it| !it.contains(key))
-            || *key == own_key
-            || replica.peers.with_key(key).is_some()
-    };
-    let heard = voters.voters().iter().filter(is_heard);
-    voters.exceeds_one_third(heard.map(|it| u64::from(it.weight)).sum())
+        consensus.absent_voters(now.mono).map(|keys| keys.into_iter().collect());
+    let heard = voters.voters().iter().filter(|voter| {
+        let key = &voter.public_key;
+        let is_voting = absent.as_ref().is_some_and(|absent| !absent.contains(key));
+        is_voting || *key == own_key || replica.peers.with_key(key).is_some()
+    });
+    voters.exceeds_one_third(heard.map(|voter| u64::from(voter.weight)).sum())
 }
