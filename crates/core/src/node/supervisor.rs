@@ -129,16 +129,18 @@ impl<E> Supervisor<E> {
     /// once. If refusals repeat quickly, there is a pause.
     pub fn refused(&mut self, now: Monotonic, cause: E) {
         let last = self.signature_refused_at.replace(now);
-        match last.is_some_and(|last| now.since(last) < REOPEN_BACKOFF_MIN_MS) {
-            true => self.failed(now, cause),
-            false => self.stop(cause, now),
+        if last.is_some_and(|last| now.since(last) < REOPEN_BACKOFF_MIN_MS) {
+            self.failed(now, cause);
+        } else {
+            self.stop(cause, now);
         }
     }
 
     fn stop(&mut self, cause: E, retry_at: Monotonic) {
         self.outputs.clear();
         self.is_persisting = false;
-        (self.node, self.reopen_at) = (Err(cause), retry_at);
+        self.node = Err(cause);
+        self.reopen_at = retry_at;
     }
 }
 

@@ -59,7 +59,8 @@ impl Trust {
     }
 
     pub(super) fn entry_points(&self) -> Vec<HostPort> {
-        let listed = self.network().peers.iter().filter(|it| !self.own_entry_points.contains(it));
+        let listed =
+            self.network().peers.iter().filter(|host| !self.own_entry_points.contains(host));
         self.own_entry_points.iter().chain(listed).cloned().collect()
     }
 
@@ -132,8 +133,9 @@ impl Node {
     pub(super) fn follow_trust(&mut self, ctx: &mut EventContext) {
         let Node { trust, replica, storage, members, .. } = self;
         let mut has_dropped = false;
-        if std::mem::take(&mut trust.is_list_new) {
-            for voided in trust.restarts.all().filter(|it| it.is_dropped()) {
+        if trust.is_list_new {
+            trust.is_list_new = false;
+            for voided in trust.restarts.all().filter(|restart| restart.is_dropped()) {
                 let peers = &mut replica.peers;
                 has_dropped |= replica.blocks.drop_restart(ctx, peers, &voided.checkpoint);
             }
@@ -141,14 +143,16 @@ impl Node {
         if let Some(checkpoints) = trust.restarts.contradiction() {
             replica.blocks.halt_on_two_restarts(ctx, checkpoints);
         }
-        replica.blocks.set_contested_index(trust.restarts.first_followed_void().map(|it| it.index));
+        let contested = trust.restarts.first_followed_void();
+        replica.blocks.set_contested_index(contested.map(|checkpoint| checkpoint.index));
 
         let network = trust.network();
         if Rc::ptr_eq(network, &replica.network) && !has_dropped {
             return;
         }
         if network.checkpoints != replica.network.checkpoints || has_dropped {
-            if !replica.blocks.set_network(ctx, network, &replica.verifier) {
+            let is_reloaded = replica.blocks.set_network(ctx, network, &replica.verifier);
+            if !is_reloaded {
                 return;
             }
             storage.set_network(network);
@@ -160,16 +164,19 @@ impl Node {
 
     pub(super) fn trust_facts(&self, now: Now) -> TrustFacts {
         let Node { trust, replica, .. } = self;
-        let (network, key) = (self.network(), self.public_key());
+        let network = self.network();
+        let key = self.public_key();
         if network.source != Source::Ledger {
             return TrustFacts::default();
         }
 
         let ours = TrustSummary::of(network);
         let theirs = replica.member_peers().filter_map(|peer| peer.trust);
-        let differing = theirs.filter(|it| it.number >= ours.number && *it != ours).count();
+        let differing =
+            theirs.filter(|summary| summary.number >= ours.number && *summary != ours).count();
         let is_reader = network.is_reader(&key);
-        let is_maintainer = is_reader || network.founders.iter().any(|it| it.public_key == key);
+        let is_maintainer =
+            is_reader || network.founders.iter().any(|founder| founder.public_key == key);
 
         TrustFacts {
             number: ours.number,

@@ -19,6 +19,7 @@ use crate::homes::line::HomeLine;
 use crate::report::turns::{PastTurn, TurnOutcome};
 use crate::types::address::Address;
 use crate::types::clock::{DAY_MS, Height, Round, Slot, Timestamp};
+use crate::types::header::SignedHeader;
 use crate::types::point::Point;
 
 /// How many of the newest turns are listed. As many older ones that have failed are listed too.
@@ -74,7 +75,8 @@ impl TurnLog {
 
     /// Forgets what the last event has judged, and notices if the node was frozen since then.
     pub(super) fn begin_event(&mut self, now: Timestamp, replica: &Replica) {
-        let pause_ms = now.since(std::mem::replace(&mut self.last_event_at, now));
+        let pause_ms = now.since(self.last_event_at);
+        self.last_event_at = now;
         if pause_ms > replica.network.clock.slot_ms + FROZEN_AFTER_MS {
             self.awake_since = now;
         }
@@ -83,23 +85,27 @@ impl TurnLog {
 
     /// Judges the turns of newly sealed rounds. Call it at the end of each event.
     pub(super) fn judge_sealed_rounds(&mut self, ctx: &mut EventContext, replica: &Replica) {
-        let end = (first_unsealed_round(replica), Slot(0));
+        let first_unsealed = first_unsealed_round(replica);
+        let end = (first_unsealed, Slot(0));
         if self.next_to_judge >= end {
             return;
         }
+
         self.correct_records(ctx, replica);
-        self.next_round = end.0;
-        let mut sealed = records_from(&ctx.db, self.next_to_judge).take_while(|it| it.0 < end);
+        self.next_round = first_unsealed;
+
+        let mut sealed = records_from(&ctx.db, self.next_to_judge).take_while(|(at, _)| *at < end);
         let batch = sealed.by_ref().take(JUDGED_PER_EVENT_MAX);
         self.just_sealed = batch.map(|(at, record)| judge(replica, &ctx.db, at, &record)).collect();
-        self.next_to_judge = sealed.next().map_or(end, |it| it.0);
+        self.next_to_judge = sealed.next().map_or(end, |(at, _)| at);
     }
 
     /// Records the slots that we missed without noticing, and deletes misses in slots of others.
     fn correct_records(&self, ctx: &mut EventContext, replica: &Replica) {
         for draw in replica.chain().draws_from(self.next_round) {
             for (slot, juror) in (0..).map(Slot).zip(&draw.jurors) {
-                let (at, key) = ((draw.round, slot), tables::duty_key(draw.round, slot));
+                let at = (draw.round, slot);
+                let key = tables::duty_key(draw.round, slot);
                 if *juror != replica.own_address {
                     if let Some(DutyRecord::Missed(_)) = record_at(&ctx.db, at) {
                         ctx.db.delete(Table::Duties, key);
@@ -115,8 +121,9 @@ impl TurnLog {
 
     /// The record for a past slot of ours in a beat, if it has neither a record nor a block.
     fn unrecorded_miss(&self, replica: &Replica, db: &dyn Reader, at: Place) -> Option<DutyRecord> {
-        let start = replica.network.clock.start_of(at.0, at.1);
-        let is_missed = replica.network.clock.is_forging(at.1)
+        let (round, slot) = at;
+        let start = replica.network.clock.start_of(round, slot);
+        let is_missed = replica.network.clock.is_forging(slot)
             && start >= self.known_since
             && record_at(db, at).is_none()
             && own_block(replica, db, at).is_none()
@@ -137,8 +144,8 @@ impl TurnView<'_> {
     /// The jurors of a sealed round, and whether it was a beat. They are known for the newest rounds
     /// that were sealed since the start.
     pub fn sealed_draw(&self, round: Round) -> Option<(&[Address], bool)> {
-        let draw = self.node.replica.chain().draws_from(round).next();
-        draw.filter(|it| it.round == round).map(|it| (&it.jurors[..], it.is_beat))
+        let draw = self.node.replica.chain().draws_from(round).next()?;
+        (draw.round == round).then_some((&draw.jurors[..], draw.is_beat))
     }
 
     /// What became of one slot in which the node did what `record` says.
@@ -153,7 +160,7 @@ impl TurnView<'_> {
         let newest = turns.split_off(turns.len().saturating_sub(LISTED_MAX));
         turns.retain(PastTurn::has_failed);
         turns.drain(..turns.len().saturating_sub(LISTED_MAX));
-        turns.into_iter().chain(newest).map(|it| self.explain(it)).collect()
+        turns.into_iter().chain(newest).map(|turn| self.explain(turn)).collect()
     }
 
     fn explain(&self, turn: PastTurn) -> PastTurn {
@@ -164,8 +171,8 @@ impl TurnView<'_> {
         let Node { replica, turns: log, .. } = self.node;
         let (until, turns) = &mut *log.cache.borrow_mut();
         if *until < log.next_round {
-            let from = std::mem::replace(until, log.next_round);
-            let records = newest_records(replica, db, from, *until);
+            let records = newest_records(replica, db, *until, log.next_round);
+            *until = log.next_round;
             turns.extend(records.iter().map(|(at, record)| judge(replica, db, *at, record)));
             turns.drain(..turns.len().saturating_sub(SEARCHED_MAX));
         }
@@ -176,33 +183,41 @@ impl TurnView<'_> {
         let Node { replica, turns: log, .. } = self.node;
         let chain = replica.chain();
         let Some(present) = replica.network.clock.at(now) else { return Vec::new() };
-        let mut records = Vec::from(newest_records(replica, db, log.next_round, present.0.next()));
+        let (present_round, _) = present;
+        let mut records =
+            Vec::from(newest_records(replica, db, log.next_round, present_round.next()));
 
         // The jurors of a round are known only if our chain reaches it.
-        let reached = chain.tip().at.filter(|_| !chain.is_behind()).map(|it| it.0.next());
-        let rounds = (present.0.previous().max(log.next_round).0..=present.0.0).map(Round);
-        for round in rounds.filter(|it| Some(*it) <= reached && chain.beats(*it).has(*it)) {
-            for (slot, juror) in (0..).map(Slot).zip(&chain.plan(round).jurors) {
-                let at = (round, slot);
-                if *juror == replica.own_address && at < present {
-                    records.extend(log.unrecorded_miss(replica, db, at).map(|it| (at, it)));
+        if let Some((tip_round, _)) = chain.tip().at
+            && !chain.is_behind()
+        {
+            let first = present_round.previous().max(log.next_round);
+            let last = present_round.min(tip_round.next());
+            let rounds = (first.0..=last.0).map(Round);
+            for round in rounds.filter(|round| chain.beats(*round).has(*round)) {
+                for (slot, juror) in (0..).map(Slot).zip(&chain.plan(round).jurors) {
+                    let at = (round, slot);
+                    if *juror == replica.own_address
+                        && at < present
+                        && let Some(miss) = log.unrecorded_miss(replica, db, at)
+                    {
+                        records.push((at, miss));
+                    }
                 }
             }
         }
 
-        records.retain(|it| it.0 <= present);
-        records.sort_by_key(|it| it.0);
+        records.retain(|(at, _)| *at <= present);
+        records.sort_by_key(|(at, _)| *at);
         records.iter().map(|(at, record)| judge(replica, db, *at, record)).collect()
     }
 }
 
 /// Decides the outcome of a turn in which the node did what `record` says.
 fn judge(replica: &Replica, db: &dyn Reader, at: Place, record: &DutyRecord) -> PastTurn {
-    let ((round, slot), chain) = (at, replica.chain());
-    let sealed = chain.sealed().checkpoint.closes(round);
-    let block = (round <= chain.seals().adopted().round).then(|| own_block(replica, db, at));
-    let block = block.flatten().filter(|it| it.height <= replica.sealed_height());
-    let (outcome, hash, why) = match (block, record) {
+    let (round, slot) = at;
+    let sealed = replica.chain().sealed().checkpoint.closes(round);
+    let (outcome, hash, why) = match (final_own_block(replica, db, at), record) {
         (Some(block), _) => (TurnOutcome::Forged, Some(block.hash), None),
         (None, DutyRecord::Missed(why)) => (TurnOutcome::Missed, None, Some(*why)),
         (None, DutyRecord::Forged(hash)) if !sealed => (TurnOutcome::Pending, Some(*hash), None),
@@ -215,19 +230,41 @@ fn judge(replica: &Replica, db: &dyn Reader, at: Place, record: &DutyRecord) -> 
     PastTurn { round, slot, starts_at, outcome, sealed, hash, why, outage: None }
 }
 
+/// Like [`own_block`], but only if that block is final.
+fn final_own_block(replica: &Replica, db: &dyn Reader, at: Place) -> Option<Point> {
+    let (round, _) = at;
+    if round > replica.chain().seals().adopted().round {
+        return None;
+    }
+    own_block(replica, db, at).filter(|block| block.height <= replica.sealed_height())
+}
+
 /// The block with which our key fills a slot on the best chain.
 fn own_block(replica: &Replica, db: &dyn Reader, at: Place) -> Option<Point> {
     let chain = replica.chain();
-    let block = |height| pruned::header_at(db, Height(height)).map(|it| it.header);
+
     // Most turns are recent. Searching from the tip leaves the old parts of the card alone.
-    let (floor, mut low, mut step) = (Floor::of(db).height.0, chain.tip().point.height.0, 4);
-    while low > floor && block(low).is_some_and(|it| (it.header.round, it.header.slot) >= at) {
-        (low, step) = (low.saturating_sub(step).max(floor), step * 2);
+    let floor = Floor::of(db).height.0;
+    let mut low = chain.tip().point.height.0;
+    let mut step = 4;
+    while low > floor && header_at(db, low).is_some_and(|header| place_of(&header) >= at) {
+        low = low.saturating_sub(step).max(floor);
+        step *= 2;
     }
-    let blocks = (chain.first_height_from(Height(low), at, db).0..).map_while(block);
-    let mut of_slot = blocks.take_while(|it| (it.header.round, it.header.slot) == at);
-    let first = of_slot.find(|it| !it.header.is_further())?;
+
+    let first_height = chain.first_height_from(Height(low), at, db);
+    let headers = (first_height.0..).map_while(|height| header_at(db, height));
+    let mut of_slot = headers.take_while(|header| place_of(header) == at);
+    let first = of_slot.find(|header| !header.header.is_further())?;
     (first.header.forger == replica.key.public()).then(|| first.point())
+}
+
+fn header_at(db: &dyn Reader, height: u64) -> Option<SignedHeader> {
+    pruned::header_at(db, Height(height)).map(|stored| stored.header)
+}
+
+fn place_of(header: &SignedHeader) -> Place {
+    (header.header.round, header.header.slot)
 }
 
 /// Whether the chain before a slot had as many unsealed blocks as it may, so that nobody could forge.
@@ -237,7 +274,7 @@ fn was_chain_full(replica: &Replica, db: &dyn Reader, at: Place) -> bool {
     let Some(before) = pruned::header_at(db, Height(height.0 - 1)) else { return false };
 
     let sealed = tables::seal(db, before.header.header.seal.index);
-    let sealed_height = sealed.map_or(Floor::of(db).height, |it| it.checkpoint().height);
+    let sealed_height = sealed.map_or(Floor::of(db).height, |stored| stored.checkpoint().height);
     chain.seals().is_too_far_above(sealed_height, height)
 }
 
@@ -250,8 +287,11 @@ fn record_at(db: &dyn Reader, (round, slot): Place) -> Option<DutyRecord> {
     tables::parse(&db.get(Table::Duties, &tables::duty_key(round, slot))?)
 }
 
-fn records_from(db: &dyn Reader, from: Place) -> impl Iterator<Item = (Place, DutyRecord)> {
-    let rows = tables::entries(db, Table::Duties, tables::duty_key(from.0, from.1));
+fn records_from(
+    db: &dyn Reader,
+    (round, slot): Place,
+) -> impl Iterator<Item = (Place, DutyRecord)> {
+    let rows = tables::entries(db, Table::Duties, tables::duty_key(round, slot));
     rows.filter_map(|(key, value)| Some((tables::parse_duty_key(&key)?, tables::parse(&value)?)))
 }
 
@@ -263,19 +303,27 @@ fn newest_records(
     from: Round,
     until: Round,
 ) -> VecDeque<(Place, DutyRecord)> {
-    let from = from.0.max(until.0.saturating_sub(SEARCHED_MS / replica.network.clock.round_ms()));
-    let (mut found, mut until, mut span) = (VecDeque::new(), until.0, 8);
+    let searched_rounds = SEARCHED_MS / replica.network.clock.round_ms();
+    let from = from.0.max(until.0.saturating_sub(searched_rounds));
+
+    let mut found = VecDeque::new();
+    let mut until = until.0;
+    let mut span = 8;
     while until > from && found.len() < SEARCHED_MAX {
         let start = until.saturating_sub(span).max(from);
+        let records = records_from(db, (Round(start), Slot(0)));
         let mut older = VecDeque::new();
-        for record in records_from(db, (Round(start), Slot(0))).take_while(|it| it.0.0.0 < until) {
+        for record in records.take_while(|((round, _), _)| round.0 < until) {
             older.push_back(record);
             if older.len() + found.len() > SEARCHED_MAX {
                 older.pop_front();
             }
         }
+
         older.append(&mut found);
-        (found, until, span) = (older, start, span * 2);
+        found = older;
+        until = start;
+        span *= 2;
     }
     found
 }

@@ -25,12 +25,14 @@ pub struct Whereabouts {
 impl Node {
     /// All other members whose keys we know, and those who have used our invitations.
     pub fn whereabouts(&self) -> Vec<Whereabouts> {
-        let (state, peers) = (self.sealed_state(), &self.replica.peers);
+        let state = self.sealed_state();
+        let peers = &self.replica.peers;
         let book = self.connections.address_book();
         let recorded = book.keys().iter().filter(|(address, _)| state.member(address).is_some());
-        let heard = state.heard.iter().map(|it| it.public_key);
-        let applicants = self.join_requests().filter(|it| it.inviter == self.public_key());
-        let applicants = applicants.map(|it| it.request.applicant);
+        let heard = state.heard.iter().map(|member| member.public_key);
+        let applicants =
+            self.join_requests().filter(|invited| invited.inviter == self.public_key());
+        let applicants = applicants.map(|invited| invited.request.applicant);
 
         let is_alone = self.replica.member_peers().next().is_none();
         let mut all: Vec<Whereabouts> = Vec::new();
@@ -48,9 +50,9 @@ impl Node {
             all.push(Whereabouts {
                 key,
                 is_missing: peer.is_none() && is_expected && !is_heard,
-                is_remote: peer.is_some_and(|it| it.masternode && is_public(it.endpoint.ip)),
+                is_remote: peer.is_some_and(|peer| peer.masternode && is_public(peer.endpoint.ip)),
                 has_name: book.hosts_of(&key).iter().any(is_public_name),
-                has_open_port: peer.and_then(|it| it.has_open_port()),
+                has_open_port: peer.and_then(|peer| peer.has_open_port()),
             });
         }
         all

@@ -257,7 +257,8 @@ impl DoubleSignProtection {
             return SignatureCheck::Skipped;
         }
 
-        let (round, slot) = (fields.round, fields.slot);
+        let round = fields.round;
+        let slot = fields.slot;
         let record = SignRecord::Block(BlockRecord { round, slot, hash: header.hash() });
         let clock = self.network.clock;
 
@@ -301,7 +302,10 @@ impl DoubleSignProtection {
 
         let &Vote { index, view, step, value, .. } = vote;
         // A commit for a value shows the lock under which it was cast.
-        let lock = value.filter(|_| step == Step::Commit).map(|value| Lock { view, value });
+        let lock = match value {
+            Some(value) if step == Step::Commit => Some(Lock { view, value }),
+            _ => None,
+        };
         let record = VoteRecord { index, view, step, value, lock };
         let compared = signed.compare(&SignRecord::Vote(record));
         let is_lost =
@@ -338,9 +342,9 @@ impl DoubleSignProtection {
         signed: &mut SignState,
     ) -> SignatureCheck {
         let Some(own) = electorate.position(&self.own_key) else { return SignatureCheck::Skipped };
-        let key_at = |at| (at == own).then_some(self.own_key);
-        let vote = quorum.votes(step, key_at).next();
-        vote.map_or(SignatureCheck::Skipped, |vote| self.check_vote(ctx, &vote, signed))
+        let vote = quorum.votes(step, |position| (position == own).then_some(self.own_key)).next();
+        let Some(vote) = vote else { return SignatureCheck::Skipped };
+        self.check_vote(ctx, &vote, signed)
     }
 
     /// Checks a message for the mempool. A heartbeat under our key that we did not send shows that
@@ -430,8 +434,7 @@ impl DoubleSignProtection {
             ProtectionState::Unproven(reason) => (SignProtection::Unproven, Some(reason), None),
         };
         let proven = signed.protection == ProtectionState::Proven;
-        let (block, vote) = (signed.block, signed.vote);
-        SignStatus { proven, protection, reason, ready_in, block, vote }
+        SignStatus { proven, protection, reason, ready_in, block: signed.block, vote: signed.vote }
     }
 
     /// Handles a valid signature of our key that is new to the sign state. Another node has made it
@@ -447,7 +450,8 @@ impl DoubleSignProtection {
         let conflicts = signed.compare(&record) == Comparison::Conflicting;
         if conflicts && !was_watching && signed.protection == ProtectionState::Waiting {
             // The operator knows of the other node, and has ended it.
-            (*signed, self.is_sign_state_dirty) = (signed.past_conflict(), true);
+            *signed = signed.past_conflict();
+            self.is_sign_state_dirty = true;
             return;
         }
         if was_watching || conflicts {
@@ -520,18 +524,20 @@ impl DoubleSignProtection {
     /// checkpoint to which we have committed. An earlier commit of the same instance brings the
     /// lock back.
     fn shows_lost_lock(&self, vote: &VoteRecord, signed: &SignState) -> bool {
-        let held = signed.vote.filter(|held| held.index == vote.index);
-        let known = held.and_then(|held| held.lock).map(|lock| lock.view);
-        let is_later = vote.lock.is_some_and(|lock| known.is_none_or(|known| known < lock.view));
-        signed.protection != ProtectionState::Proven && held.is_some() && is_later
+        if signed.protection == ProtectionState::Proven {
+            return false;
+        }
+        let Some(held) = signed.vote else { return false };
+        let Some(lock) = vote.lock else { return false };
+        held.index == vote.index && held.lock.is_none_or(|held_lock| held_lock.view < lock.view)
     }
 
     /// The first round in which we have listened long enough; `None` while we do not listen. A node
     /// that begins in round 100 hears rounds 101 and 102 in full, and is ready in 103. The first of
     /// the two must be a beat, since a second node signs nothing between beats.
     fn listening_end_round(&self) -> Option<Round> {
-        self.listening_since
-            .map(|round| Round(self.beats.from(round.next()).0 + LISTEN_ROUNDS_BEFORE_SIGNING))
+        let first_beat = self.beats.from(self.listening_since?.next());
+        Some(Round(first_beat.0 + LISTEN_ROUNDS_BEFORE_SIGNING))
     }
 
     /// Lets listening prove a sign state that is *missing*, as that of a key from a backup file is.
@@ -541,7 +547,8 @@ impl DoubleSignProtection {
 
     /// Sets which rounds are beats, and whether seal slots have jurors.
     pub(crate) fn set_rules(&mut self, beats: Beats, is_paced: bool) {
-        (self.beats, self.seal_slots_have_jurors) = (beats, is_paced);
+        self.beats = beats;
+        self.seal_slots_have_jurors = is_paced;
     }
 
     /// Sets the last seal for which each proposal of ours is known to be in the sign state.
@@ -552,25 +559,37 @@ impl DoubleSignProtection {
     /// Whether we have listened for two full rounds without a break.
     fn has_listened_long_enough(&self, now: Round) -> bool {
         self.listening_end_round().is_some_and(|ready| now >= ready)
-            && self.doubtful_round.is_none_or(|it| now.0 > it.0 + LISTEN_ROUNDS_BEFORE_SIGNING)
+            && self
+                .doubtful_round
+                .is_none_or(|doubtful| now.0 > doubtful.0 + LISTEN_ROUNDS_BEFORE_SIGNING)
     }
 
     /// Takes note of whether we can listen now, and trusts a new or waiting sign state when we have
     /// listened long enough.
     fn update_listening(&mut self, round: Round, inputs: &ListeningInputs, signed: &mut SignState) {
-        if inputs.distrust.is_some() || !inputs.can_hear_peers && !inputs.has_substitute {
-            (self.listening_since, self.doubtful_round) = (None, None);
+        let is_connected = inputs.can_hear_peers || inputs.has_substitute;
+        if inputs.distrust.is_some() || !is_connected {
+            self.listening_since = None;
+            self.doubtful_round = None;
             return;
         }
+
         // `watching_since` may be earlier than this round, because a break does not reset it.
         let since = *self.listening_since.get_or_insert(round);
         // Any island has substitutes. But only the part that holds the quorum seals new rounds.
-        let has_fresh_seal = inputs.sealed_round.is_some_and(|it| since < it && round <= it.next());
-        let doubtful = if inputs.can_hear_peers { self.doubtful_round } else { Some(round) };
-        self.doubtful_round = doubtful.filter(|_| !has_fresh_seal);
-        let waits = matches!(signed.protection, ProtectionState::New | ProtectionState::Waiting)
-            || self.is_key_restored
-                && signed.protection == ProtectionState::Unproven(UnprovenReason::Missing);
+        let has_fresh_seal =
+            inputs.sealed_round.is_some_and(|sealed| since < sealed && round <= sealed.next());
+        if has_fresh_seal {
+            self.doubtful_round = None;
+        } else if !inputs.can_hear_peers {
+            self.doubtful_round = Some(round);
+        }
+
+        let waits = match signed.protection {
+            ProtectionState::New | ProtectionState::Waiting => true,
+            ProtectionState::Unproven(UnprovenReason::Missing) => self.is_key_restored,
+            ProtectionState::Unproven(_) | ProtectionState::Proven => false,
+        };
         if waits && !inputs.is_behind && self.has_listened_long_enough(round) {
             // We cannot know whether this key signed slots before we began to listen. So these
             // slots stay closed, whatever the clock says later.
@@ -583,16 +602,20 @@ impl DoubleSignProtection {
     /// Trusts a new sign state without the rest of the listening, if its key cannot have signed a
     /// block or a vote that still matters.
     fn trust_newcomer(&mut self, now: Now, inputs: &ListeningInputs, signed: &mut SignState) {
-        let Some((seal, since)) = inputs.newcomer.zip(self.listening_since) else { return };
+        let Some(seal) = inputs.newcomer else { return };
+        let Some(since) = self.listening_since else { return };
         if !signed.is_new_and_empty() || inputs.is_behind || !seal.was_newest_at_start(since) {
             return;
         }
+
         // A key that has left and come back may have signed any slot up to that of our start. So we
         // wait until that slot is over, and close it with all before it.
         let clock = &self.network.clock;
         let previous = clock.at(Timestamp(now.wall.0.saturating_sub(clock.slot_ms)));
         let at_start = self.watching_since.and_then(|(_, at)| clock.at(at));
-        if let Some((round, slot)) = previous.filter(|_| previous >= at_start) {
+        if previous >= at_start
+            && let Some((round, slot)) = previous
+        {
             *signed = signed.closed(round, slot);
             self.set_protection(ProtectionState::Proven, signed);
         }
@@ -629,7 +652,8 @@ fn newest_own_stored_block(
     let mut newest: Option<BlockRecord> = None;
     for (_, stored) in tables::headers(db, from) {
         let header = &stored.header.header;
-        let (round, slot) = (header.round, header.slot);
+        let round = header.round;
+        let slot = header.slot;
         let is_newer = newest.is_none_or(|newest| (newest.round, newest.slot) < (round, slot));
         if header.forger == own && !header.is_further() && is_newer {
             newest = Some(BlockRecord { round, slot, hash: stored.header.hash() });

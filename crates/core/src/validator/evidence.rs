@@ -10,6 +10,7 @@
 //! does is enough.
 
 use std::collections::BTreeMap;
+use std::mem::discriminant;
 
 use crate::contract::event_context::EventContext;
 use crate::contract::status::EvidenceStatus;
@@ -38,9 +39,12 @@ impl EvidenceKeeper {
     /// nothing any more.
     pub(crate) fn open(db: &dyn Reader) -> EvidenceKeeper {
         let end = tables::conflict_key(0);
-        let all = tables::entries(db, Table::Evidence, Vec::new()).take_while(|it| it.0 < end);
-        let evidence = all.filter_map(|(_, value)| tables::parse::<Evidence>(&value));
-        EvidenceKeeper { by_offence: evidence.map(|it| (it.offence(), it)).collect() }
+        let all =
+            tables::entries(db, Table::Evidence, Vec::new()).take_while(|(key, _)| *key < end);
+        let stored = all.filter_map(|(_, value)| tables::parse::<Evidence>(&value));
+        EvidenceKeeper {
+            by_offence: stored.map(|evidence| (evidence.offence(), evidence)).collect(),
+        }
     }
 
     /// Keeps a piece of evidence whose signatures have been verified. Returns whether the offence
@@ -88,15 +92,13 @@ impl EvidenceKeeper {
         names: Names<'_>,
         limit: usize,
     ) -> Vec<EvidenceStatus> {
-        let newest = |votes: bool| {
-            let is_meant = move |offence: &&Offence| {
-                matches!(offence.kind, OffenceKind::Votes { .. }) == votes
-            };
-            self.by_offence.keys().rev().filter(is_meant).enumerate()
-        };
+        let newest_first = self.by_offence.keys().rev();
+        let of_votes = newest_first.clone().filter(|offence| is_about_votes(offence)).take(limit);
+        let of_blocks = newest_first.filter(|offence| !is_about_votes(offence)).take(limit);
         let mut in_turn: Vec<(usize, &Offence)> =
-            newest(true).take(limit).chain(newest(false).take(limit)).collect();
+            of_votes.enumerate().chain(of_blocks.enumerate()).collect();
         in_turn.sort_by_key(|(place, _)| *place);
+
         let status = in_turn.into_iter().take(limit).map(|(_, offence)| {
             let (offender, offender_name) = names.of(&offence.offender);
             let in_chain = state.holds(&TxKey::Offence(*offence));
@@ -107,13 +109,16 @@ impl EvidenceKeeper {
 
     /// The oldest evidence of this kind, if there are too many of the kind.
     fn next_to_evict(&self, kind: &OffenceKind) -> Option<Offence> {
-        let alike = |offence: &&Offence| {
-            std::mem::discriminant(&offence.kind) == std::mem::discriminant(kind)
-        };
-        let mut all = self.by_offence.keys().filter(alike);
-        let oldest = all.next().copied();
-        if all.count() >= EVIDENCE_PER_KIND_MAX { oldest } else { None }
+        let kind = discriminant(kind);
+        let mut alike =
+            self.by_offence.keys().filter(|offence| discriminant(&offence.kind) == kind);
+        let oldest = alike.next().copied();
+        if alike.count() >= EVIDENCE_PER_KIND_MAX { oldest } else { None }
     }
+}
+
+fn is_about_votes(offence: &Offence) -> bool {
+    matches!(offence.kind, OffenceKind::Votes { .. })
 }
 
 #[cfg(test)]

@@ -45,7 +45,8 @@ impl FlushSchedule {
 
     /// Returns the outputs of one event, with the journal's writes and flushes in their places.
     pub(super) fn rewrite(&mut self, now: Monotonic, outputs: Vec<Output>) -> Vec<Output> {
-        let (mut rewritten, is_quiet) = (Vec::new(), outputs.is_empty());
+        let is_quiet = outputs.is_empty();
+        let mut rewritten = Vec::new();
         if self.committed_at.is_none() {
             // The previous node may have ended before a flush, and this one has read its batches.
             self.commit(now, Output::Intake, &mut rewritten);
@@ -63,10 +64,9 @@ impl FlushSchedule {
         }
 
         let wait_ms = if is_quiet { 0 } else { QUIET_EVENT_WAIT_MS };
-        let is_due = |at: Option<Monotonic>| at.is_some_and(|at| now >= at.plus(wait_ms));
-        if is_due(self.intake_at) {
+        if self.intake_at.is_some_and(|at| now >= at.plus(wait_ms)) {
             self.commit(now, Output::Intake, &mut rewritten);
-        } else if is_due(self.flush_at) {
+        } else if self.flush_at.is_some_and(|at| now >= at.plus(wait_ms)) {
             self.flush(&mut rewritten);
         }
         rewritten
@@ -89,7 +89,10 @@ impl FlushSchedule {
     }
 
     fn flush(&mut self, outputs: &mut Vec<Output>) {
-        outputs.extend(self.flush_at.take().map(|_| Output::Flush));
+        if self.flush_at.is_some() {
+            self.flush_at = None;
+            outputs.push(Output::Flush);
+        }
     }
 
     /// Adds an output that writes to the database itself, and so empties the journal.
