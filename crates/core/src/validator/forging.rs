@@ -22,7 +22,6 @@ use crate::rules::refusal::Refusal;
 use crate::rules::sealed::SealedState;
 use crate::rules::validity::IdentifiedTx;
 use crate::types::block::Block;
-use crate::types::checkpoint::Voter;
 use crate::types::clock::{Now, Round, Slot, Timestamp};
 use crate::types::hash::TxId;
 use crate::types::key::{PublicKey, SecretKey, Verifier};
@@ -75,7 +74,7 @@ pub(super) fn forge(
     may_forge(ctx.now, inputs, (round, slot), &ctx.db)?;
     // The block before ours may be of this slot, by a proposer whose clock is ahead.
     let parent_time = inputs.chain.store().timestamp_of(&inputs.chain.tip().point, &ctx.db);
-    let time = parent_time.map_or(ctx.now.wall, |it| it.max(ctx.now.wall));
+    let time = parent_time.map_or(ctx.now.wall, |parent_time| parent_time.max(ctx.now.wall));
     let (block, rejected_txs) = build_block(time, inputs, round, false)?;
     let point = block.header.point();
     let record = SignRecord::Block(BlockRecord { round, slot, hash: point.hash });
@@ -218,9 +217,13 @@ pub(super) fn is_awaited(inputs: &ForgeInputs, at: (Round, Slot), db: &dyn Reade
 
 /// Whether this key has more than two thirds of the votes on seals.
 pub(crate) fn has_quorum_alone(state: &SealedState, key: &PublicKey) -> bool {
-    let weight = |voter: &Voter| u64::from(voter.weight);
-    let own = state.voters.iter().filter(|voter| voter.public_key == *key).map(weight);
     // Nobody outweighs more voters than a weight can count.
-    state.voters.len() <= u8::MAX.into()
-        && is_two_thirds(own.sum(), state.voters.iter().map(weight).sum())
+    if state.voters.len() > u8::MAX.into() {
+        return false;
+    }
+
+    let own = state.voters.iter().filter(|voter| voter.public_key == *key);
+    let own_weight = own.map(|voter| u64::from(voter.weight)).sum();
+    let total_weight = state.voters.iter().map(|voter| u64::from(voter.weight)).sum();
+    is_two_thirds(own_weight, total_weight)
 }

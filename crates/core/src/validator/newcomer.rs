@@ -65,7 +65,8 @@ impl NewcomerSeal {
         present: Round,
         confirmed_index: Option<u64>,
     ) -> Option<NewcomerSeal> {
-        let (sealed, address) = (chain.sealed(), chain.network().address_of(own));
+        let sealed = chain.sealed();
+        let address = chain.network().address_of(own);
         // A node with this key that is running now sends a heartbeat in every round until a seal
         // has heard it.
         let has_unsealed_heartbeat =
@@ -97,8 +98,8 @@ impl NewcomerSeal {
 /// Whether a sealed state shows that the key has been in use. Safety needs only the first two
 /// tests. The others leave a key that is known to have a past to the ordinary listening.
 fn has_trace_of(key: &PublicKey, address: &Address, state: &SealedState) -> bool {
-    state.voters.iter().any(|it| it.public_key == *key)
-        || state.heard.iter().any(|it| it.public_key == *key)
-        || state.figures.of(address).is_some_and(|it| it.rounds > 0 || it.slots > 0)
-        || state.penalties.iter().any(|it| it.address == *address)
+    state.voters.iter().any(|voter| voter.public_key == *key)
+        || state.heard.iter().any(|member| member.public_key == *key)
+        || state.figures.of(address).is_some_and(|figures| figures.rounds > 0 || figures.slots > 0)
+        || state.penalties.iter().any(|penalty| penalty.address == *address)
 }

@@ -79,8 +79,8 @@ impl RestoreFacts {
     /// What the key has to wait for.
     pub(crate) fn judge(&self, key: &RestoredKey) -> RestoreProgress {
         let (answered, mut missing): (Vec<Address>, Vec<Address>) =
-            self.others.iter().partition(|it| self.shown_seals.contains_key(it));
-        missing.retain(|it| !key.gone.as_ref().is_some_and(|gone| gone.contains(it)));
+            self.others.iter().partition(|member| self.shown_seals.contains_key(member));
+        missing.retain(|member| !key.gone.as_ref().is_some_and(|gone| gone.contains(member)));
         let stage = if answered.is_empty() {
             RestoreStage::Searching
         } else if self.has_seal_since_start {

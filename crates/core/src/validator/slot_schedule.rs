@@ -129,8 +129,8 @@ impl SlotSchedule {
         let round = network.clock.at(now.wall).map_or(0, |(round, _)| round.0);
         let from = tables::duty_key(Round(round.saturating_sub(ROUNDS_LOADED_AT_START)), Slot(0));
         for (key, value) in tables::entries(db, Table::Duties, from) {
-            if let (Some((round, slot)), Some(record)) =
-                (tables::parse_duty_key(&key), tables::parse(&value))
+            if let Some((round, slot)) = tables::parse_duty_key(&key)
+                && let Some(record) = tables::parse(&value)
             {
                 schedule.push_recent(round, slot, &record);
             }
@@ -348,14 +348,17 @@ impl SlotSchedule {
     ) {
         let ForgedBlock { block, point, .. } = forged;
         let header = &block.header.header;
-        let (round, slot) = (header.round, header.slot);
+        let round = header.round;
+        let slot = header.slot;
         self.last_forged_block = Some((*point, header.timestamp));
-        let mut record = DutyRecord::Missed(MissReason::Refused);
-        if accepted {
+
+        let record = if accepted {
             let messages = u32::try_from(block.messages.len()).expect("bounded");
             ctx.out.note(Note::Forged { point: *point, round, slot, messages });
-            record = DutyRecord::Forged(point.hash);
-        }
+            DutyRecord::Forged(point.hash)
+        } else {
+            DutyRecord::Missed(MissReason::Refused)
+        };
         if !header.is_further() {
             self.record_outcome(ctx, round, slot, record);
         }
@@ -389,9 +392,8 @@ impl SlotSchedule {
         inputs: &ForgeInputs,
         now: (Round, Slot),
     ) {
-        for (round, slot) in
-            self.upcoming.update(now, &self.own_address, inputs.network, inputs.chain)
-        {
+        let passed = self.upcoming.update(now, &self.own_address, inputs.network, inputs.chain);
+        for (round, slot) in passed {
             if ctx.db.get(Table::Duties, &tables::duty_key(round, slot)).is_none() {
                 self.record_outcome(ctx, round, slot, DutyRecord::Missed(MissReason::NotRunning));
             }
@@ -478,7 +480,7 @@ impl SlotSchedule {
         let (round, _) = inputs.chain.tip().at?;
         let is_marked = true;
         if let Ok((block, rejected_txs)) = build_block(now, inputs, round, is_marked) {
-            let holds_record = block.messages.iter().any(|it| record_number(it).is_some());
+            let holds_record = block.messages.iter().any(|tx| record_number(tx).is_some());
             if holds_record {
                 let point = block.header.point();
                 return Some(ForgedBlock { block, point, signed: *signed, rejected_txs });
@@ -565,7 +567,7 @@ fn is_round_idle(inputs: &ForgeInputs, round: Round, db: &dyn Reader) -> bool {
         && !inputs.mempool.has_waiting_record()
         && !inputs.is_voting
         && inputs.signing_blocked.is_none()
-        && ![round, round.next()].into_iter().any(|it| chain.beats(it).has(it))
+        && ![round, round.next()].into_iter().any(|round| chain.beats(round).has(round))
         && !chain.is_behind()
         && !is_block_needed(inputs, round, db)
 }

@@ -81,12 +81,14 @@ impl Timekeeper {
     ) -> Vec<Note> {
         let mut notes = Vec::new();
         if let Some(ms) = self.detect_clock_step(now) {
-            let start = self.pause.as_ref().map_or(now.mono, |it| it.start);
+            let start = self.pause.as_ref().map_or(now.mono, |pause| pause.start);
             self.pause = Some(start..now.mono.plus(network.clock.slot_ms));
             self.recent_steps = (self.recent_steps_ms(now).saturating_add(ms), now.mono);
             notes.push(Note::ClockStepped { ms });
         }
-        self.pause.take_if(|it| now.mono >= it.end);
+        if self.pause.as_ref().is_some_and(|pause| now.mono >= pause.end) {
+            self.pause = None;
+        }
 
         let ahead = ahead.then_some(ClockDistrust::AheadOfPeers);
         let distrust = self.local_distrust_reason(now, network, built, signed).or(ahead);
@@ -139,7 +141,7 @@ impl Timekeeper {
         if network.constants.clock == ClockSource::Synchronised && !now.synchronised {
             return Some(ClockDistrust::Unsynchronised);
         }
-        self.pause.as_ref().map(|_| ClockDistrust::Stepped)
+        self.pause.is_some().then_some(ClockDistrust::Stepped)
     }
 }
 

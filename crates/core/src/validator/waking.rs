@@ -40,11 +40,19 @@ impl WakeHeartbeats {
     /// Asks for a heartbeat if a new round seal has changed the members. All members send one,
     /// because the voters change only when enough are heard in one round.
     pub(crate) fn on_seal_adopted(&mut self, sealed: &Anchor, own: &PublicKey) {
-        self.last_vote_before_start.take_if(|_| !is_voter(sealed, own));
-        let before =
-            std::mem::replace(&mut self.members_at_last_seal, registry_hash_and_members(sealed));
-        self.is_heartbeat_wanted |= before != self.members_at_last_seal;
-        if before.0 != self.members_at_last_seal.0 {
+        if !is_voter(sealed, own) {
+            self.last_vote_before_start = None;
+        }
+
+        let (registry, members) = registry_hash_and_members(sealed);
+        let (last_registry, last_members) = &self.members_at_last_seal;
+        let has_new_registry = registry != *last_registry;
+        if has_new_registry || members != *last_members {
+            self.is_heartbeat_wanted = true;
+        }
+        self.members_at_last_seal = (registry, members);
+
+        if has_new_registry {
             // A block of the next round names this seal, and so makes it the anchor of the round
             // after that.
             self.newcomers_first_round = Some(sealed.checkpoint.round.next().next());
@@ -69,5 +77,5 @@ fn is_voter(sealed: &Anchor, own: &PublicKey) -> bool {
 }
 
 fn registry_hash_and_members(sealed: &Anchor) -> (Hash, Vec<PublicKey>) {
-    (sealed.checkpoint.registry, sealed.state.active().map(|it| it.public_key).collect())
+    (sealed.checkpoint.registry, sealed.state.active().map(|member| member.public_key).collect())
 }

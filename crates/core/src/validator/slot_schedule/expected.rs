@@ -34,10 +34,13 @@ impl UpcomingSlots {
         }
         let passed = self.slots.iter().copied().filter(|slot| *slot < now).collect();
         self.last_update_slot = Some(now);
+
         self.slots.clear();
-        let is_due =
-            |round: &Round| *round >= network.first_round && chain.beats(*round).has(*round);
-        for round in [now.0, now.0.next()].into_iter().filter(is_due) {
+        let (present_round, _) = now;
+        for round in [present_round, present_round.next()] {
+            if round < network.first_round || !chain.beats(round).has(round) {
+                continue;
+            }
             let plan = chain.plan(round);
             let slots = (0..network.clock.slots).map(Slot);
             let ours = slots.filter(|slot| plan.juror(*slot) == Some(own));

@@ -50,21 +50,30 @@ impl RecordWait {
     /// Returns from when on the waiting records are a juror's job, or `None` if none waits. Where
     /// proposers forge, that is only after a whole slot, so that blocks go on without a quorum.
     pub(crate) fn update(&mut self, now: Now, inputs: &ForgeInputs) -> Option<Timestamp> {
+        if !inputs.mempool.has_waiting_record() {
+            self.since = None;
+            return None;
+        }
+
         let tip = inputs.chain.tip().point;
-        let waited = self.since.filter(|(on, _)| *on == tip).unwrap_or((tip, now.mono));
-        self.since = inputs.mempool.has_waiting_record().then_some(waited);
-        let due = self.since?.1.plus(inputs.network.clock.slot_ms);
-        Some(match inputs.chain.proposers_forge_at(now.wall) {
-            true => now.wall.plus(due.since(now.mono)),
-            false => now.wall,
-        })
+        let since = match self.since {
+            Some((point, since)) if point == tip => since,
+            _ => now.mono,
+        };
+        self.since = Some((tip, since));
+
+        if !inputs.chain.proposers_forge_at(now.wall) {
+            return Some(now.wall);
+        }
+        let due = since.plus(inputs.network.clock.slot_ms);
+        Some(now.wall.plus(due.since(now.mono)))
     }
 }
 
 impl BlockDemandHistory {
     /// Whether the slot that began at this time needed a block. `None` if we did not see it.
     pub(crate) fn was_needed(&self, start: Timestamp) -> Option<bool> {
-        if self.asleep.as_ref().is_some_and(|it| it.contains(&start)) {
+        if self.asleep.as_ref().is_some_and(|asleep| asleep.contains(&start)) {
             return Some(false);
         }
         let run = self.runs.get(self.runs.partition_point(|run| run.until <= start))?;
@@ -74,21 +83,28 @@ impl BlockDemandHistory {
     /// Notes that no block is needed in this time, unless an update comes first. That counts only
     /// if we have seen the slot before it.
     pub(crate) fn sleep(&mut self, time: Range<Timestamp>) {
-        self.asleep = self.runs.back().is_some_and(|run| run.until == time.start).then_some(time);
+        let has_seen_slot_before = self.runs.back().is_some_and(|run| run.until == time.start);
+        self.asleep = has_seen_slot_before.then_some(time);
     }
 
     /// Notes whether messages are waiting, and classifies the slots that have ended. Call it after
     /// each event and at the end of each slot. `has_record` says whether a record waits for a juror.
     pub(crate) fn update(&mut self, now: Timestamp, inputs: &ForgeInputs, has_record: bool) {
         let at = inputs.network.clock.at(now);
-        if let Some(last) =
-            std::mem::replace(&mut self.last_update_slot, at).filter(|last| Some(*last) != at)
+        if let Some(last) = self.last_update_slot
+            && Some(last) != at
         {
             self.record_finished_slots(last, now, inputs);
         }
-        (self.had_record, self.asleep) = (has_record, None);
-        let is_waiting = has_record || inputs.mempool.has_waiting_statement();
-        self.txs_waiting_since = is_waiting.then(|| self.txs_waiting_since.unwrap_or(now));
+        self.last_update_slot = at;
+        self.had_record = has_record;
+        self.asleep = None;
+
+        if has_record || inputs.mempool.has_waiting_statement() {
+            self.txs_waiting_since.get_or_insert(now);
+        } else {
+            self.txs_waiting_since = None;
+        }
     }
 
     /// Records for each finished slot from `first` on whether it needed a block.
@@ -152,7 +168,7 @@ impl BlockDemandHistory {
         debug_assert!(self.runs.back().is_none_or(|last| last.until <= run.from));
         match self.runs.back_mut() {
             Some(last)
-                if (last.until, last.was_block_needed) == (run.from, run.was_block_needed) =>
+                if last.until == run.from && last.was_block_needed == run.was_block_needed =>
             {
                 last.until = run.until;
             }
