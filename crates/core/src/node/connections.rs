@@ -103,9 +103,8 @@ impl Connections {
     /// When addresses or substitutes are to be reviewed. Without news, addresses can wait for the
     /// next event.
     pub(super) fn due(&self, peers: &Peers) -> Option<Monotonic> {
-        let addresses = self
-            .has_address_news
-            .then_some(self.addresses_reviewed_at.plus(ADDRESS_REVIEW_INTERVAL_MS));
+        let review_at = self.addresses_reviewed_at.plus(ADDRESS_REVIEW_INTERVAL_MS);
+        let addresses = self.has_address_news.then_some(review_at);
         [addresses, self.substitutes_due(peers)].into_iter().flatten().min()
     }
 
@@ -230,9 +229,8 @@ impl Connections {
         let rotate_at = now.mono.plus(replica.network.clock.slot_ms.min(most_ms));
         replica.peers.set_targets(list, extra_targets, rotate_at);
 
-        replica
-            .peers
-            .set_member_ips(state.members().flat_map(|member| self.address_book.ips_of(member)));
+        let member_ips = state.members().flat_map(|member| self.address_book.ips_of(member));
+        replica.peers.set_member_ips(member_ips);
         replica.peers.set_round(anchor, plan);
         self.review_substitutes(replica, now.mono);
     }
@@ -325,9 +323,12 @@ impl Connections {
     /// Does what a node with only IPv6 needs (`connections/ipv6.rs`).
     fn review_ipv6(&mut self, ctx: &mut EventContext, replica: &Replica) {
         let is_due = !replica.is_masternode() && ctx.now.mono >= self.ask_for_records_at;
-        if is_due && ipv6::ask_for_records(ctx, &replica.peers) {
-            let interval_ms = replica.network.clock.round_ms().min(READER_RECORDS_INTERVAL_MS);
-            self.ask_for_records_at = ctx.now.mono.plus(interval_ms);
+        if is_due {
+            let has_asked = ipv6::ask_for_records(ctx, &replica.peers);
+            if has_asked {
+                let interval_ms = replica.network.clock.round_ms().min(READER_RECORDS_INTERVAL_MS);
+                self.ask_for_records_at = ctx.now.mono.plus(interval_ms);
+            }
         }
 
         let book = &self.address_book;
@@ -395,12 +396,8 @@ impl Connections {
         if !replica.is_masternode_peer(from) {
             if matches!(message, AddressMessage::Want { .. }) {
                 let before = ctx.out.count();
-                let readers = replica.network.readers();
-                self.address_book.send_records_of(
-                    ctx,
-                    from,
-                    readers.iter().map(|reader| reader.key),
-                );
+                let readers = replica.network.readers().iter().map(|reader| reader.key);
+                self.address_book.send_records_of(ctx, from, readers);
                 let answer_bytes = ctx.out.frame_bytes_from_output(before);
                 replica.peers.charge(ctx, from, ADDRESS_ANSWER_COST_FACTOR * answer_bytes);
             }
@@ -443,8 +440,8 @@ fn member_target(
     Some(book.dial_target(member, key))
 }
 
-/// The members in the order in which we try them as substitutes: the active ones as the round's plan
-/// ranks them, and then the inactive ones.
+/// The members in the order in which we try them as substitutes: the active ones as the round's
+/// plan ranks them, and then the inactive ones.
 fn rank_substitutes(
     book: &AddressBook,
     replica: &Replica,

@@ -123,9 +123,10 @@ impl Node {
         // of our own chain.
         let Some(voided) = restarts.first_followed_void() else { return false };
         let conflicts = self.replica.blocks.conflicts().list();
-        conflicts
+        let has_certificate = conflicts
             .iter()
-            .any(|conflict| conflict.ruling == Ruling::Listed && conflict.held == voided.id())
+            .any(|conflict| conflict.ruling == Ruling::Listed && conflict.held == voided.id());
+        has_certificate
             && members.any(|peer| peer.void_restart.is_none() && seal_index(peer) >= voided.index)
     }
 
@@ -293,12 +294,8 @@ impl Node {
         let restarts = self.trust.restarts();
         let mut ids = TrustList::after(self.network()).restarts;
         ids.retain(|id| restarts.get(id).is_none_or(|restart| !restart.is_void()));
-        ids.extend(
-            restarts
-                .all()
-                .filter(|restart| restart.counts())
-                .map(|restart| restart.checkpoint.id()),
-        );
+        let counting = restarts.all().filter(|restart| restart.counts());
+        ids.extend(counting.map(|restart| restart.checkpoint.id()));
         ids
     }
 

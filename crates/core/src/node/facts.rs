@@ -55,12 +55,9 @@ impl Node {
             return false;
         }
 
+        let registry = &replica.sealed_state().registry;
         let is_only_member = replica.member_peers().next().is_none()
-            && replica
-                .sealed_state()
-                .registry
-                .iter()
-                .all(|member| member.address == replica.own_address);
+            && registry.iter().all(|member| member.address == replica.own_address);
         if !is_only_member {
             return false;
         }

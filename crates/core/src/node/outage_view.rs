@@ -34,13 +34,9 @@ impl<'a> OutageView<'a> {
     ) -> impl Iterator<Item = (&'a Registered, History)> {
         let verdicts = &self.line.verdicts;
         self.node.outages(now, members).map(move |(member, mut history)| {
-            Verdicts::blame_other_side(
-                &mut history,
-                &|address: &Address| match self.key_of(address) {
-                    Some(key) => verdicts.said_by(key),
-                    None => &[],
-                },
-            );
+            Verdicts::blame_other_side(&mut history, &|address| {
+                self.key_of(address).map_or(&[], |key| verdicts.said_by(key))
+            });
             if let Some(key) = self.key_of(&member.address) {
                 verdicts.correct(&mut history, key);
             }

@@ -92,11 +92,10 @@ impl Node {
             Request::Vote { decision, is_for } => {
                 Answer::Acknowledged(members.vote_on(ctx, replica, decision, is_for))
             }
-            Request::Write(order) => Answer::Written(
-                records
-                    .write(ctx, replica, storage, signing, vec![*order])
-                    .map(|numbers| numbers[0]),
-            ),
+            Request::Write(order) => {
+                let written = records.write(ctx, replica, storage, signing, vec![*order]);
+                Answer::Written(written.map(|numbers| numbers[0]))
+            }
             Request::WriteAll(orders) => {
                 Answer::WrittenAll(records.write(ctx, replica, storage, signing, orders))
             }

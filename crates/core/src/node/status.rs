@@ -174,10 +174,9 @@ impl Node {
 
     fn leaving_members(&self) -> Vec<String> {
         let leaving = self.replica.sealed_state().leaving.iter().take(LEAVING_MEMBERS_SHOWN_MAX);
+        let names = self.replica.names();
         leaving
-            .map(|member| {
-                title(self.replica.names().at(&member.address), &member.address.to_string())
-            })
+            .map(|member| title(names.at(&member.address), &member.address.to_string()))
             .collect()
     }
 

@@ -176,8 +176,8 @@ impl Storage {
         self.settle_eviction(ctx, replica);
 
         // Old blocks must not take the room that the node needs to go on voting.
-        self.backfill
-            .set_paused(reserve >= DiskReserve::HalfUsed && self.evictor.is_disk_outgrown());
+        let lacks_room = reserve >= DiskReserve::HalfUsed && self.evictor.is_disk_outgrown();
+        self.backfill.set_paused(lacks_room);
         self.backfill.set_archive(self.pruner.retention().keep == Keep::All, &ctx.db);
         let chain = replica.blocks.chain();
         let index = &mut self.record_index;

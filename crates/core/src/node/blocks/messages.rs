@@ -48,7 +48,10 @@ impl Blocks {
         positions: &Positions,
     ) {
         let is_member = peers.get(from).is_some_and(|peer| peer.masternode);
-        if is_member && peers.charge_frames(ctx, from, positions.count() / IDS_MAX) {
+        if !is_member {
+            return;
+        }
+        if peers.charge_frames(ctx, from, positions.count() / IDS_MAX) {
             let lacking = self.relay.lacking(series, positions, &self.mempool);
             self.relay.fetch(ctx, from, &lacking, peers);
         }
@@ -199,8 +202,7 @@ impl Blocks {
                 Err(why) => {
                     // A record that is valid under rules 2 is not the peer's fault, since our chain
                     // may not have reached those rules yet.
-                    let is_of_rules_2 = why == Refusal::Record
-                        && matches!(&tx.body, Body::Record(record) if record.is_valid_under(RuleSet::V2));
+                    let is_of_rules_2 = why == Refusal::Record && is_record_under_rules_2(tx);
                     let is_provable = why.is_provable() && !is_of_rules_2;
                     if !is_provable {
                         self.relay.keep_for_pending_blocks(id, tx);
@@ -320,4 +322,8 @@ impl Blocks {
         let voter_count = self.certificates.electorate().voters().len();
         peers.members_out_of_reach(next_index, voter_count).next().is_some()
     }
+}
+
+fn is_record_under_rules_2(tx: &Tx) -> bool {
+    matches!(&tx.body, Body::Record(record) if record.is_valid_under(RuleSet::V2))
 }

@@ -318,10 +318,10 @@ impl Blocks {
         let is_over_it = is_named || (is_breach && restart.index >= adopted.index);
 
         let conflicts = self.conflicts.list();
-        is_over_it
-            && !conflicts
-                .iter()
-                .any(|conflict| conflict.ruling == Ruling::Halts && conflict.at >= halt.at)
+        let has_later_conflict = conflicts
+            .iter()
+            .any(|conflict| conflict.ruling == Ruling::Halts && conflict.at >= halt.at);
+        is_over_it && !has_later_conflict
     }
 
     /// Forgets the seals that the chain has discarded (`chain/finality.rs`).

@@ -71,8 +71,8 @@ struct Search {
 impl Substitutes {
     /// Keeps those who have counted so far. Call it before the peers get a new dial list.
     pub(super) fn begin_round(&mut self, peers: &Peers) {
-        self.kept
-            .extend(peers.ready().filter(|peer| peer.on_dial_list).filter_map(|peer| peer.key));
+        let drawn = peers.ready().filter(|peer| peer.on_dial_list);
+        self.kept.extend(drawn.filter_map(|peer| peer.key));
         self.search = None;
         self.is_crowded = false;
         self.has_tried_relief = false;
@@ -146,9 +146,10 @@ impl Substitutes {
         let mut connected = Vec::new();
         let mut lost = Vec::new();
         let mut subnets = Vec::new();
-        for key in
-            self.kept.iter().rev().filter(|key| peers.dial_list().all(|listed| listed != **key))
-        {
+        for key in self.kept.iter().rev() {
+            if peers.dial_list().any(|listed| listed == *key) {
+                continue;
+            }
             match peers.with_key(key).map(|peer: &Peer| subnet(peer.endpoint.ip)) {
                 Some(subnet) if subnets.contains(&subnet) => {}
                 Some(subnet) => {

@@ -136,11 +136,10 @@ impl Joining {
     /// forgets at each restart.
     pub(in crate::node) fn greet(&self, ctx: &mut EventContext, member: &Peer) {
         self.join_requests.greet(ctx, member);
-        let invitations = self.join_requests.contested().map(|request| request.invitation);
-        for invitation in
-            invitations.filter(|invitation| self.join_requests.is_declined(invitation))
-        {
-            self.send_decline(ctx, invitation, vec![member.id]);
+        for request in self.join_requests.contested() {
+            if self.join_requests.is_declined(&request.invitation) {
+                self.send_decline(ctx, request.invitation, vec![member.id]);
+            }
         }
     }
 
