@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::Blocks;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::p2p::peers::{Peer, Peers};
+use crate::p2p::peers::Peers;
 use crate::types::clock::{Now, Round};
 use crate::types::header::SignedHeader;
 use crate::types::message::{Message, Tip};
