@@ -18,15 +18,21 @@ const ADDRESS_CHARS_MAX: usize = 35;
 pub struct Address(pub [u8; 25]);
 
 /// What is wrong with an address.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
     /// This character does not occur in base58. With its position, counted from 1.
+    #[error("character {1}, {0:?}, is not used in addresses")]
     Character(char, usize),
     /// The text, which has this many characters, does not decode to 25 bytes.
+    #[error("{0} characters do not hold the 25 bytes of an address")]
     Length(usize),
     /// The checksum does not fit the rest, so a character is mistyped.
+    #[error("the checksum does not fit: a character is mistyped")]
     Checksum,
     /// The address belongs to another network, whose prefix is `found`.
+    #[error(
+        "an address of another network: its prefix is {found:#04x}, this network's is {expected:#04x}"
+    )]
     Network { found: u8, expected: u8 },
 }
 
@@ -41,28 +47,6 @@ impl AddressError {
         }
     }
 }
-
-impl fmt::Display for AddressError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            AddressError::Character(character, at) => {
-                write!(f, "character {at}, {character:?}, is not used in addresses")
-            }
-            AddressError::Length(found) => {
-                write!(f, "{found} characters do not hold the 25 bytes of an address")
-            }
-            AddressError::Checksum => {
-                f.write_str("the checksum does not fit: a character is mistyped")
-            }
-            AddressError::Network { found, expected } => write!(
-                f,
-                "an address of another network: its prefix is {found:#04x}, this network's is {expected:#04x}"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for AddressError {}
 
 impl Address {
     /// The address of an Ed25519 key.

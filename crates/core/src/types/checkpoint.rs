@@ -84,9 +84,16 @@ pub fn registry_digest(registry: &[Registered]) -> Hash {
 impl Registered {
     /// The entry of a founder or an admitted member, which has no PoW owner and no endpoint.
     pub fn member(address: Address, name: Option<Name>, weight: u8) -> Registered {
-        let (ip, port, since) = (Ipv4Addr::UNSPECIFIED, 0, 0);
-        let (owner, reward) = (PowAddress([0; 28]), PowAddress([0; 28]));
-        Registered { address, name, ip, port, weight, owner, reward, since }
+        Registered {
+            address,
+            name,
+            ip: Ipv4Addr::UNSPECIFIED,
+            port: 0,
+            weight,
+            owner: PowAddress([0; 28]),
+            reward: PowAddress([0; 28]),
+            since: 0,
+        }
     }
 
     /// The hash of this entry as a leaf of the registry's Merkle tree.
@@ -137,22 +144,29 @@ impl Checkpoint {
         history: Hash,
         time: Option<Timestamp>,
     ) -> Checkpoint {
+        let time_ms = time.map_or(0, |time| time.0);
         let mut state = Hash([0; 32]);
-        state.0[QUICK_SEAL_ZERO_BYTES..]
-            .copy_from_slice(&time.map_or(0, |time| time.0).to_be_bytes());
-        let (index, Point { height, hash: block }) = (self.index + 1, block);
-        Checkpoint { index, round, height, block, history, state, signers: self.voters, ..*self }
+        state.0[QUICK_SEAL_ZERO_BYTES..].copy_from_slice(&time_ms.to_be_bytes());
+        Checkpoint {
+            index: self.index + 1,
+            round,
+            height: block.height,
+            block: block.hash,
+            history,
+            state,
+            signers: self.voters,
+            ..*self
+        }
     }
 
     /// Whether `next` may directly follow this checkpoint, given its round, block and kind.
     pub(crate) fn may_precede(&self, next: &Checkpoint) -> bool {
         let is_higher = next.height > self.height;
-        let fits = match next.is_quick() {
-            true => {
-                let is_same = (next.registry, next.voters) == (self.registry, self.voters);
-                is_higher && is_same && (next.round == self.round || !self.is_quick())
-            }
-            false => is_higher || self.is_quick() && next.point() == self.point(),
+        let fits = if next.is_quick() {
+            let has_same_members = next.registry == self.registry && next.voters == self.voters;
+            is_higher && has_same_members && (next.round == self.round || !self.is_quick())
+        } else {
+            is_higher || (self.is_quick() && next.point() == self.point())
         };
         fits && !self.closes(next.round)
     }

@@ -6,7 +6,6 @@
 //! `decode` encodes the value again, and refuses the bytes if they differ.
 
 use std::convert::Infallible;
-use std::fmt;
 
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
@@ -20,27 +19,18 @@ const INITIAL_CAPACITY: usize = 384;
 const HASHED_AT_ONCE: usize = 4_096;
 
 /// Why bytes cannot be decoded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
     /// The input is longer than the limit for this kind of value.
+    #[error("too long")]
     TooLong,
     /// The bytes do not encode a value of this type.
+    #[error("malformed")]
     Malformed,
     /// The bytes encode a value of this type, but not in its canonical form.
+    #[error("not in canonical form")]
     NotCanonical,
 }
-
-impl fmt::Display for CodecError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            CodecError::TooLong => "too long",
-            CodecError::Malformed => "malformed",
-            CodecError::NotCanonical => "not in canonical form",
-        })
-    }
-}
-
-impl std::error::Error for CodecError {}
 
 /// The canonical bytes of a value.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {

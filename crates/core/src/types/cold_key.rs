@@ -88,27 +88,29 @@ impl ColdOrder {
         let [cold, named] = keys.map(SecretKey::public);
         let unsigned = ColdOrder { role, number, cold, named, signatures: [Signature([0; 64]); 2] };
         let text = unsigned.signed_text();
-        let signatures = keys.map(|it| it.sign(Purpose::ColdKey, network_id, &[text.as_bytes()]));
+        let signatures = keys.map(|key| key.sign(Purpose::ColdKey, network_id, &[text.as_bytes()]));
         ColdOrder { signatures, ..unsigned }
     }
 
     /// The text of the record in which this order is written into the chain.
     pub fn to_text(&self) -> String {
-        let [first, second] = self.signatures.map(|it| hex::encode(&it.0));
+        let [first, second] = self.signatures.map(|signature| hex::encode(&signature.0));
         format!("{} {first} {second}", self.signed_text())
     }
 
     pub(crate) fn parse(text: &str) -> Option<ColdOrder> {
         let words: Vec<&str> = text.splitn(6, ' ').collect();
         let [role, number, cold, named, first, second] = words[..] else { return None };
-        let role = [Role::Board, Role::Cold].into_iter().find(|it| it.as_str() == role)?;
-        let signature = |text| hex::decode_array(text).ok().map(Signature);
+        let role = [Role::Board, Role::Cold].into_iter().find(|known| known.as_str() == role)?;
         Some(ColdOrder {
             role,
             number: number.parse().ok()?,
             cold: cold.parse().ok()?,
             named: named.parse().ok()?,
-            signatures: [signature(first)?, signature(second)?],
+            signatures: [
+                Signature(hex::decode_array(first).ok()?),
+                Signature(hex::decode_array(second).ok()?),
+            ],
         })
     }
 

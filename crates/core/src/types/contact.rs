@@ -36,17 +36,22 @@ const PRIVATE_DOMAINS: [&str; 9] =
 pub struct Contact(String);
 
 /// Why a text is not a valid contact.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ContactError {
     /// The contact begins with neither `mailto:` nor `https://`.
+    #[error("a contact is mailto: with a mail address, or https:// with a page that takes a text")]
     Kind,
     /// `mailto:` is not followed by exactly one valid mail address.
+    #[error("expected one mail address after mailto:, such as anna@example.org")]
     Mail,
     /// The contact is longer than [`CONTACT_MAX`], or has a forbidden character.
+    #[error("a contact has at most {CONTACT_MAX} characters: letters, digits, and few others")]
     Characters,
     /// What follows `@` or `://` is no host name.
+    #[error("the name of its server is missing or misspelt; it has a form such as example.org")]
     Host,
     /// The host is an IP address, or a name that only a home network knows.
+    #[error("other members must reach it, so it needs a public name, such as example.org")]
     Private,
 }
 
@@ -73,9 +78,8 @@ impl Contact {
 
         if let Some(mail) = text.strip_prefix("mailto:") {
             let (user, host) = mail.rsplit_once('@').ok_or(ContactError::Mail)?;
-            let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._+-".contains(&byte);
             // A dash in front would be an option for a mail program.
-            if user.is_empty() || user.starts_with('-') || !user.bytes().all(is_plain) {
+            if user.is_empty() || user.starts_with('-') || !is_alphanumeric_or(user, b"._+-") {
                 return Err(ContactError::Mail);
             }
             check_host_name(host)?;
@@ -86,16 +90,15 @@ impl Contact {
             return Err(ContactError::Kind);
         };
         let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/._~=&?+%-".contains(&byte);
-        if !path.bytes().all(is_plain) {
+        if !is_alphanumeric_or(path, b"/._~=&?+%-") {
             return Err(ContactError::Characters);
         }
 
         let (host, _) = split_port(authority)?;
-        match scheme == "https" || is_private_host(host) || is_home_name(host) {
-            true => Ok(Contact(text.to_owned())),
-            false => Err(ContactError::Kind),
+        if scheme == "http" && !is_private_host(host) && !is_home_name(host) {
+            return Err(ContactError::Kind);
         }
+        Ok(Contact(text.to_owned()))
     }
 
     /// Whether other members may send alerts to this contact.
@@ -110,8 +113,11 @@ impl Contact {
 
     /// The host of a web contact without its port, or `None` for a mail address.
     pub fn web_host(&self) -> Option<&str> {
+        if self.0.starts_with("mailto:") {
+            return None;
+        }
         let (host, _) = split_port(self.authority()).ok()?;
-        (!self.0.starts_with("mailto:")).then_some(host)
+        Some(host)
     }
 
     /// The host, with its port if there is one.
@@ -125,26 +131,40 @@ impl Contact {
 
 /// Splits a URL's authority into host and port. An IPv6 address loses its brackets.
 fn split_port(authority: &str) -> Result<(&str, Option<u16>), ContactError> {
-    let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
-        Some((host, port)) => {
-            let is_number = port.bytes().all(|byte| byte.is_ascii_digit());
-            let port = port.parse().ok().filter(|port| is_number && *port > 0);
-            (host, Some(port.ok_or(ContactError::Characters)?))
-        }
-        None => (authority, None),
+    let (host, port) = match authority.rsplit_once(':') {
+        Some((host, port)) if !authority.ends_with(']') => (host, Some(parse_port(port)?)),
+        _ => (authority, None),
     };
-    match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-        Some(ip) if ip.parse::<Ipv6Addr>().is_ok() => Ok((ip, port)),
-        Some(_) | None => check_host_name(host).map(|()| (host, port)),
+    if let Some(rest) = host.strip_prefix('[')
+        && let Some(ip) = rest.strip_suffix(']')
+        && ip.parse::<Ipv6Addr>().is_ok()
+    {
+        return Ok((ip, port));
+    }
+    check_host_name(host)?;
+    Ok((host, port))
+}
+
+fn parse_port(text: &str) -> Result<u16, ContactError> {
+    let has_only_digits = text.bytes().all(|byte| byte.is_ascii_digit());
+    match text.parse() {
+        Ok(port) if has_only_digits && port > 0 => Ok(port),
+        _ => Err(ContactError::Characters),
     }
 }
 
 fn check_host_name(host: &str) -> Result<(), ContactError> {
-    let is_label = |label: &str| {
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
-        !label.is_empty() && !label.starts_with('-') && label.bytes().all(is_plain)
-    };
-    if host.split('.').all(is_label) { Ok(()) } else { Err(ContactError::Host) }
+    for label in host.split('.') {
+        if label.is_empty() || label.starts_with('-') || !is_alphanumeric_or(label, b"-") {
+            return Err(ContactError::Host);
+        }
+    }
+    Ok(())
+}
+
+/// Whether a text has only ASCII letters, digits and the characters in `others`.
+fn is_alphanumeric_or(text: &str, others: &[u8]) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || others.contains(&byte))
 }
 
 /// Whether a host is an IP address, or has a name that cannot be public.
@@ -152,8 +172,8 @@ fn is_private_host(host: &str) -> bool {
     let Some((_, end)) = host.rsplit_once('.') else { return true };
     let end = end.to_ascii_lowercase();
     // The end of an IP address is a number, and no name ends like that.
-    end.bytes().any(|byte| byte.is_ascii_digit()) && !end.starts_with("xn--")
-        || PRIVATE_DOMAINS.contains(&end.as_str())
+    let is_ip = end.bytes().any(|byte| byte.is_ascii_digit()) && !end.starts_with("xn--");
+    is_ip || PRIVATE_DOMAINS.contains(&end.as_str())
 }
 
 impl fmt::Display for Contact {
@@ -161,31 +181,6 @@ impl fmt::Display for Contact {
         f.write_str(&self.0)
     }
 }
-
-impl fmt::Display for ContactError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ContactError::Kind => f.write_str(
-                "a contact is mailto: with a mail address, or https:// with a page that takes a text",
-            ),
-            ContactError::Mail => {
-                f.write_str("expected one mail address after mailto:, such as anna@example.org")
-            }
-            ContactError::Characters => write!(
-                f,
-                "a contact has at most {CONTACT_MAX} characters: letters, digits, and few others"
-            ),
-            ContactError::Host => f.write_str(
-                "the name of its server is missing or misspelt; it has a form such as example.org",
-            ),
-            ContactError::Private => f.write_str(
-                "other members must reach it, so it needs a public name, such as example.org",
-            ),
-        }
-    }
-}
-
-impl std::error::Error for ContactError {}
 
 impl FromStr for Contact {
     type Err = ContactError;

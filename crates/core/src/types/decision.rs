@@ -71,8 +71,15 @@ impl Decision {
 /// can be carried out is not asked here: that changes with time, and a parameter may be one that
 /// only newer versions know.
 pub fn is_ballot(decisions: &[Decision], source: Source) -> bool {
-    let excluded = |at: usize| decisions[..at].iter().any(|other| decisions[at].excludes(other));
     decisions.len() <= BALLOT_MAX
         && decisions.iter().all(|decision| decision.is_allowed_for(source))
-        && !(0..decisions.len()).any(excluded)
+        && !has_conflict(decisions)
+}
+
+/// Whether one of the decisions excludes another.
+fn has_conflict(decisions: &[Decision]) -> bool {
+    decisions
+        .iter()
+        .enumerate()
+        .any(|(at, decision)| decisions[..at].iter().any(|earlier| decision.excludes(earlier)))
 }

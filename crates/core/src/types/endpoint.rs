@@ -127,18 +127,9 @@ impl fmt::Debug for Endpoint {
 }
 
 /// The error for a text that is not an IP address with a port.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("write an IP address and a port, such as 203.0.113.1:6969 or [2001:db8::1]:6969")]
 pub struct EndpointError;
-
-impl fmt::Display for EndpointError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(
-            "write an IP address and a port, such as 203.0.113.1:6969 or [2001:db8::1]:6969",
-        )
-    }
-}
-
-impl std::error::Error for EndpointError {}
 
 impl FromStr for Endpoint {
     type Err = EndpointError;

@@ -45,12 +45,14 @@ impl Evidence {
     /// Makes evidence of two headers, unless both were allowed. Their signatures are not checked.
     pub fn of_blocks(a: &SignedHeader, b: &SignedHeader) -> Option<Evidence> {
         let (low, high) = if a.hash() < b.hash() { (a, b) } else { (b, a) };
-        Some(Evidence::Blocks(low.clone(), high.clone())).filter(Evidence::is_proof)
+        let evidence = Evidence::Blocks(low.clone(), high.clone());
+        evidence.is_proof().then_some(evidence)
     }
 
     /// Makes evidence of two votes, unless both were allowed. Their signatures are not checked.
     pub fn of_votes(a: &Vote, b: &Vote) -> Option<Evidence> {
-        Some(Evidence::Votes(*a.min(b), *a.max(b))).filter(Evidence::is_proof)
+        let evidence = Evidence::Votes(*a.min(b), *a.max(b));
+        evidence.is_proof().then_some(evidence)
     }
 
     /// Who has signed twice according to this evidence, and in which round or seal.
@@ -71,7 +73,8 @@ impl Evidence {
     pub fn is_proof(&self) -> bool {
         match self {
             Evidence::Blocks(low, high) => {
-                let (a, b) = (&low.header, &high.header);
+                let a = &low.header;
+                let b = &high.header;
                 let same = a.forger == b.forger && (a.round, a.slot) == (b.round, b.slot);
                 same && a != b && low.hash() < high.hash()
             }
@@ -86,7 +89,12 @@ impl Evidence {
     /// Whether these are two headers that rules 2 allow in one slot: see
     /// `Header::signing_position`.
     pub(crate) fn has_distinct_positions(&self) -> bool {
-        matches!(self, Evidence::Blocks(low, high) if low.header.signing_position() != high.header.signing_position())
+        match self {
+            Evidence::Blocks(low, high) => {
+                low.header.signing_position() != high.header.signing_position()
+            }
+            Evidence::Votes(..) => false,
+        }
     }
 
     /// Whether these are two proposals, or one of them is a marked header. After the switch a

@@ -1,33 +1,20 @@
 //! Lower-case hexadecimal text.
 
-use std::fmt;
-
 use ct_codecs::{Decoder, Encoder, Hex};
 
 /// Why a text cannot be decoded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HexError {
     /// The character at this position, counted from 0, is not a hex digit.
+    #[error("character {} is not a hex digit", .0 + 1)]
     Digit(usize),
     /// The text has another number of digits than it should.
+    #[error("{found} hex digits, expected {expected}")]
     Length { found: usize, expected: usize },
     /// The text has an odd number of digits.
+    #[error("an odd number of hex digits")]
     Odd,
 }
-
-impl fmt::Display for HexError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            HexError::Digit(at) => write!(f, "character {} is not a hex digit", at + 1),
-            HexError::Length { found, expected } => {
-                write!(f, "{found} hex digits, expected {expected}")
-            }
-            HexError::Odd => f.write_str("an odd number of hex digits"),
-        }
-    }
-}
-
-impl std::error::Error for HexError {}
 
 /// Bytes as text, two digits for each.
 pub fn encode(bytes: &[u8]) -> String {
@@ -37,7 +24,10 @@ pub fn encode(bytes: &[u8]) -> String {
 /// Bytes of a text of hex digits, upper or lower case.
 pub fn decode(text: &str) -> Result<Vec<u8>, HexError> {
     Hex::decode_to_vec(text, None).map_err(|_| {
-        text.chars().position(|it| !it.is_ascii_hexdigit()).map_or(HexError::Odd, HexError::Digit)
+        match text.chars().position(|character| !character.is_ascii_hexdigit()) {
+            Some(at) => HexError::Digit(at),
+            None => HexError::Odd,
+        }
     })
 }
 

@@ -28,7 +28,10 @@ pub enum HostPort {
 }
 
 /// The error for a text that is not a dialable host with a port.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "write a host and a port that others can dial, such as anna.example.org:6969, 203.0.113.1:6969 or [2001:db8::1]:6969"
+)]
 pub struct HostPortError;
 
 /// The binary form. It has one tag where [`HostPort`] and [`IpAddr`] would have two, which keeps
@@ -50,14 +53,18 @@ impl HostName {
 impl HostPort {
     /// Parses a host as people type it. A missing port defaults to [`PORT`].
     pub fn typed(text: &str) -> Result<HostPort, String> {
-        let with_port = [format!("{text}:{PORT}"), format!("[{text}]:{PORT}")];
-        let found = with_port.iter().find_map(|text| text.parse().ok());
-        found.map_or_else(|| text.parse().map_err(|error| format!("{text:?}: {error}")), Ok)
+        for with_port in [format!("{text}:{PORT}"), format!("[{text}]:{PORT}")] {
+            if let Ok(host) = with_port.parse() {
+                return Ok(host);
+            }
+        }
+        text.parse().map_err(|error| format!("{text:?}: {error}"))
     }
 
     /// Parses hosts with optional ports, separated by commas, semicolons or spaces.
     pub fn typed_list(text: &str) -> Result<Vec<HostPort>, String> {
-        let hosts = text.split(|it: char| it.is_whitespace() || matches!(it, ',' | ';'));
+        let hosts = text
+            .split(|character: char| character.is_whitespace() || matches!(character, ',' | ';'));
         hosts.filter(|host| !host.is_empty()).map(HostPort::typed).collect()
     }
 
@@ -93,28 +100,32 @@ impl HostPort {
     }
 
     fn from_ip(ip: IpAddr, port: u16) -> Result<HostPort, HostPortError> {
-        Some(Endpoint { ip, port })
-            .filter(Endpoint::is_dialable)
-            .map(HostPort::Ip)
-            .ok_or(HostPortError)
+        let endpoint = Endpoint { ip, port };
+        if !endpoint.is_dialable() {
+            return Err(HostPortError);
+        }
+        Ok(HostPort::Ip(endpoint))
     }
 
     fn from_name(name: String, port: u16) -> Result<HostPort, HostPortError> {
-        let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
-        let is_label = |label: &str| {
-            (1..=63).contains(&label.len())
-                && !label.starts_with('-')
-                && label.bytes().all(is_allowed)
-        };
         // The C library would read 192.168.1 or 0x7f000001 as an IP address.
         let last = name.rsplit('.').next().unwrap_or_default();
         let is_number = last.starts_with("0x") || last.bytes().all(|byte| byte.is_ascii_digit());
         let is_valid = port > 0
             && name.len() <= HOST_NAME_BYTES_MAX
-            && name.split('.').all(is_label)
+            && name.split('.').all(is_dns_label)
             && !is_number;
-        is_valid.then_some(HostPort::Name(HostName(name), port)).ok_or(HostPortError)
+        if !is_valid {
+            return Err(HostPortError);
+        }
+        Ok(HostPort::Name(HostName(name), port))
     }
+}
+
+fn is_dns_label(label: &str) -> bool {
+    (1..=63).contains(&label.len())
+        && !label.starts_with('-')
+        && label.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'))
 }
 
 impl FromStr for HostPort {
@@ -138,14 +149,6 @@ impl fmt::Display for HostPort {
         }
     }
 }
-
-impl fmt::Display for HostPortError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("write a host and a port that others can dial, such as anna.example.org:6969, 203.0.113.1:6969 or [2001:db8::1]:6969")
-    }
-}
-
-impl std::error::Error for HostPortError {}
 
 impl Serialize for HostPort {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
