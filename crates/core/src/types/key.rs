@@ -87,32 +87,23 @@ pub(crate) struct Claim {
 }
 
 /// Why a key file's text is refused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PemError {
     /// The file ends before the key does, or has nothing in it.
+    #[error("it is empty or cut off: there is no line -----END PRIVATE KEY-----")]
     CutOff,
     /// The text is not a private key in PEM.
+    #[error("it does not begin with the line -----BEGIN PRIVATE KEY-----")]
     NoKey,
     /// There is other text before or after the key.
+    #[error("there is text beside the key")]
     Beside,
     /// What is between the first and the last line is not the encoding of an Ed25519 key.
+    #[error(
+        "what it holds is no Ed25519 key: characters are missing or wrong, or it is a key of another kind"
+    )]
     Damaged,
 }
-
-impl fmt::Display for PemError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            PemError::CutOff => "it is empty or cut off: there is no line -----END PRIVATE KEY-----",
-            PemError::NoKey => "it does not begin with the line -----BEGIN PRIVATE KEY-----",
-            PemError::Beside => "there is text beside the key",
-            PemError::Damaged => {
-                "what it holds is no Ed25519 key: characters are missing or wrong, or it is a key of another kind"
-            }
-        })
-    }
-}
-
-impl std::error::Error for PemError {}
 
 /// The bytes that Ed25519 signs: "hypernode" and a hash of purpose, network and content.
 fn bytes_to_sign(purpose: Purpose, network_id: &Hash, parts: &[&[u8]]) -> [u8; 41] {
@@ -179,8 +170,10 @@ impl SecretKey {
     pub fn shared_secret(&self, other: &PublicKey, network_id: &Hash) -> Option<Hash> {
         use ed25519_compact::x25519;
         let ours = x25519::SecretKey::from_ed25519(&self.0.sk).ok()?;
-        let theirs = x25519::PublicKey::from_ed25519(&ed25519_compact::PublicKey::new(other.0));
-        Some(hash("pair", &[&network_id.0, &*theirs.ok()?.dh(&ours).ok()?]))
+        let theirs = ed25519_compact::PublicKey::new(other.0);
+        let theirs = x25519::PublicKey::from_ed25519(&theirs).ok()?;
+        let shared = theirs.dh(&ours).ok()?;
+        Some(hash("pair", &[&network_id.0, &*shared]))
     }
 
     /// Signs the concatenation of `parts` for one purpose and network, deterministically.
@@ -287,9 +280,9 @@ impl Serialize for Signature {
         if serializer.is_human_readable() {
             return serializer.serialize_str(&hex::encode(&self.0));
         }
-        let (low, high) = self.0.split_at(32);
-        let half = |part: &[u8]| <[u8; 32]>::try_from(part).expect("half of 64 bytes");
-        (half(low), half(high)).serialize(serializer)
+        let low: [u8; 32] = self.0[..32].try_into().expect("half of 64 bytes");
+        let high: [u8; 32] = self.0[32..].try_into().expect("half of 64 bytes");
+        (low, high).serialize(serializer)
     }
 }
 

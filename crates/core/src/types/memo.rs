@@ -9,8 +9,12 @@ pub struct Memo<K, V>(RefCell<Option<(K, Rc<V>)>>);
 impl<K: PartialEq, V> Memo<K, V> {
     /// The value for `key`, which must hold all that `compute` depends on.
     pub fn get(&self, key: K, compute: impl FnOnce() -> V) -> Rc<V> {
-        let kept = self.0.take().filter(|(kept, _)| *kept == key);
-        let value = kept.map_or_else(|| Rc::new(compute()), |(_, value)| value);
+        // An outdated value is dropped here, before the new one takes up memory.
+        let kept = self.0.take().filter(|(kept_key, _)| *kept_key == key);
+        let value = match kept {
+            Some((_, value)) => value,
+            None => Rc::new(compute()),
+        };
         self.0.replace(Some((key, Rc::clone(&value))));
         value
     }

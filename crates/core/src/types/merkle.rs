@@ -47,7 +47,9 @@ pub fn join(left: &Hash, right: &Hash) -> Hash {
 /// The root over these leaves. That of no leaves is H("node", nothing).
 pub fn root(leaves: impl IntoIterator<Item = Hash>) -> Hash {
     let mut tree = GrowingTree::default();
-    leaves.into_iter().for_each(|leaf| tree.push(leaf));
+    for leaf in leaves {
+        tree.push(leaf);
+    }
     tree.root()
 }
 
@@ -92,8 +94,14 @@ impl GrowingTree {
 impl Inclusion {
     /// Builds the Merkle path of the leaf at `at`. `part(from, count)` returns the root over a
     /// range of leaves. If one of those is missing, the result is `None`.
-    pub fn find(at: u64, size: u64, part: impl Fn(u64, u64) -> Option<Hash>) -> Option<Inclusion> {
-        let (mut from, mut rest, mut path) = (0, size, Vec::new());
+    pub fn find(
+        at: u64,
+        size: u64,
+        mut part: impl FnMut(u64, u64) -> Option<Hash>,
+    ) -> Option<Inclusion> {
+        let mut from = 0;
+        let mut rest = size;
+        let mut path = Vec::new();
         while rest > 1 {
             let left = left_subtree_size(rest);
             if at < from + left {
@@ -101,7 +109,8 @@ impl Inclusion {
                 rest = left;
             } else {
                 path.push(part(from, left)?);
-                (from, rest) = (from + left, rest - left);
+                from += left;
+                rest -= left;
             }
         }
         path.reverse();
@@ -110,27 +119,24 @@ impl Inclusion {
 
     /// The path's sibling subtrees, each as the position of its end, its size and its root.
     pub(crate) fn sibling_subtrees(&self) -> Vec<(u64, u64, Hash)> {
-        let parts = std::cell::RefCell::new(Vec::new());
+        let mut parts = Vec::new();
         Inclusion::find(self.at, self.size, |from, size| {
-            parts.borrow_mut().push((from + size, size));
+            parts.push((from + size, size));
             Some(Hash::default())
         });
-        parts
-            .into_inner()
-            .into_iter()
-            .rev()
-            .zip(&self.path)
-            .map(|((end, size), root)| (end, size, *root))
-            .collect()
+
+        // `find` goes down from the root, but the path leads up to it.
+        parts.reverse();
+        parts.into_iter().zip(&self.path).map(|((end, size), root)| (end, size, *root)).collect()
     }
 
     /// Builds the Merkle path of `leaves[at]`.
     pub fn in_list(leaves: &[Hash], at: usize) -> Option<Inclusion> {
-        let part = |from, count| {
-            let (from, count) = (usize::try_from(from).ok()?, usize::try_from(count).ok()?);
+        Inclusion::find(at as u64, leaves.len() as u64, |from, count| {
+            let from = usize::try_from(from).ok()?;
+            let count = usize::try_from(count).ok()?;
             Some(root(leaves.iter().skip(from).take(count).copied()))
-        };
-        Inclusion::find(at as u64, leaves.len() as u64, part)
+        })
     }
 
     /// The root to which the path leads from this leaf. `None` when the path has another length
@@ -139,18 +145,30 @@ impl Inclusion {
         if self.at >= self.size {
             return None;
         }
-        let (mut at, mut size, mut lefts) = (self.at, self.size, Vec::new());
+
+        // Go down from the root, and note at each node on which side the leaf is.
+        let mut at = self.at;
+        let mut size = self.size;
+        let mut goes_left = Vec::new();
         while size > 1 {
             let left = left_subtree_size(size);
-            lefts.push(at < left);
-            (at, size) = if at < left { (at, left) } else { (at - left, size - left) };
+            goes_left.push(at < left);
+            if at < left {
+                size = left;
+            } else {
+                at -= left;
+                size -= left;
+            }
         }
-        let forks = lefts.iter().rev().zip(&self.path);
-        let up = |node: Hash, (is_left, other): (&bool, &Hash)| match is_left {
-            true => join(&node, other),
-            false => join(other, &node),
-        };
-        (lefts.len() == self.path.len()).then(|| forks.fold(leaf, up))
+        if goes_left.len() != self.path.len() {
+            return None;
+        }
+
+        let mut node = leaf;
+        for (is_left, sibling) in goes_left.into_iter().rev().zip(&self.path) {
+            node = if is_left { join(&node, sibling) } else { join(sibling, &node) };
+        }
+        Some(node)
     }
 }
 

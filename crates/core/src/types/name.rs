@@ -20,12 +20,16 @@ pub struct Name {
 }
 
 /// The error for a text that is not a valid name of a member.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("a name has 1 to {NAME_MAX} small letters, digits or dashes, and no dash at its ends")]
 pub struct NameError;
 
 /// The text to display for a member: its name, or its address if it has none.
 pub fn title(name: Option<Name>, address: &str) -> String {
-    name.map_or_else(|| address.to_owned(), |name| name.to_string())
+    match name {
+        Some(name) => name.to_string(),
+        None => address.to_owned(),
+    }
 }
 
 /// Whether somebody who types `who` means the member with this name and address.
@@ -37,13 +41,12 @@ pub fn is_called(name: Option<Name>, address: &str, who: &str) -> bool {
 impl Name {
     /// Checks that a text is a valid name, and converts it.
     pub fn parse(text: &str) -> Result<Name, NameError> {
-        let plain = |byte: &u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
-        let inner = text.bytes().all(|byte| plain(&byte) || byte == b'-');
-        let ends =
-            text.as_bytes().first().is_some_and(plain) && text.as_bytes().last().is_some_and(plain);
-        if text.len() > NAME_MAX || !inner || !ends {
+        let is_plain = text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+        let has_outer_dash = text.starts_with('-') || text.ends_with('-');
+        if text.is_empty() || text.len() > NAME_MAX || !is_plain || has_outer_dash {
             return Err(NameError);
         }
+
         let mut bytes = [0; NAME_MAX];
         bytes[..text.len()].copy_from_slice(text.as_bytes());
         Ok(Name { bytes })
@@ -67,17 +70,6 @@ impl fmt::Debug for Name {
         f.write_str(self.as_str())
     }
 }
-
-impl fmt::Display for NameError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "a name has 1 to {NAME_MAX} small letters, digits or dashes, and no dash at its ends"
-        )
-    }
-}
-
-impl std::error::Error for NameError {}
 
 impl FromStr for Name {
     type Err = NameError;

@@ -66,12 +66,15 @@ impl BatchChecker {
             let Terms { r, k, a, s } = self.terms(claim)?;
             return Some(r + EdwardsPoint::vartime_double_scalar_mul_basepoint(&k, &a, &-s));
         }
+
         let seed = digest(claims);
-        let (mut scalars, mut points) = (vec![Scalar::ZERO], vec![ED25519_BASEPOINT_POINT]);
+        let mut scalars = vec![Scalar::ZERO];
+        let mut points = vec![ED25519_BASEPOINT_POINT];
         // The signatures of one key share its term.
         let mut key_positions: BTreeMap<PublicKey, usize> = BTreeMap::new();
         for (index, claim) in (0..).zip(claims) {
-            let (Terms { r, k, a, s }, weight) = (self.terms(claim)?, weight(&seed, index));
+            let Terms { r, k, a, s } = self.terms(claim)?;
+            let weight = weight(&seed, index);
             let key_position = *key_positions.entry(claim.key).or_insert_with(|| {
                 scalars.push(Scalar::ZERO);
                 points.push(a);
@@ -86,7 +89,8 @@ impl BatchChecker {
     }
 
     fn terms(&mut self, claim: &Claim) -> Option<Terms> {
-        let (r, s) = (claim.signature.0.first_chunk()?, claim.signature.0.last_chunk()?);
+        let r = claim.signature.0.first_chunk()?;
+        let s = claim.signature.0.last_chunk()?;
         Some(Terms {
             s: Option::from(Scalar::from_canonical_bytes(*s))?,
             r: decode_point(r)?,
@@ -111,7 +115,8 @@ impl BatchChecker {
 /// Decodes a point that is canonical and not of small order. The sign of `x` needs no check: it has
 /// two forms only for `x = 0`, and those points have small order.
 fn decode_point(bytes: &[u8; 32]) -> Option<EdwardsPoint> {
-    let [high, low] = [*bytes.last_chunk()?, *bytes.first_chunk()?].map(u128::from_le_bytes);
+    let high = u128::from_le_bytes(*bytes.last_chunk()?);
+    let low = u128::from_le_bytes(*bytes.first_chunk()?);
     let y: Wide = (high & (u128::MAX >> 1), low);
     if y >= PRIME || SMALL_ORDER_YS.contains(&y) {
         return None;
@@ -126,7 +131,9 @@ fn challenge(r: &[u8; 32], claim: &Claim) -> Scalar {
 
 fn digest(claims: &[Claim]) -> Hash {
     let mut hasher = Hasher::new("batch");
-    claims.iter().for_each(|claim| hasher.update(&claim.id.0));
+    for claim in claims {
+        hasher.update(&claim.id.0);
+    }
     hasher.finish()
 }
 

@@ -50,15 +50,13 @@ impl Default for Verifier {
 impl Verifier {
     /// A verifier that remembers up to `cache_capacity` signatures.
     pub fn remembering(cache_capacity: usize) -> Verifier {
-        let (verified_cache, eviction_order, hello_signatures) =
-            (BTreeSet::new(), VecDeque::new(), None);
         Verifier(Rc::new(RefCell::new(VerifierState {
             cache_capacity,
             checks: 0,
             batches: BatchChecker::default(),
-            verified_cache,
-            eviction_order,
-            hello_signatures,
+            verified_cache: BTreeSet::new(),
+            eviction_order: VecDeque::new(),
+            hello_signatures: None,
             recorder: KeyOperationRecorder::Off,
         })))
     }
@@ -90,9 +88,16 @@ impl Verifier {
 
     /// Whether all of these signatures are valid.
     pub(crate) fn verify_all(&self, claims: impl IntoIterator<Item = Claim>) -> bool {
-        self.unknown(&mut claims.into_iter()).chunks(BATCH_MAX).all(|batch| {
-            self.accept_batch(batch) || batch.iter().all(|claim| self.verify_claim(claim))
-        })
+        let unknown = self.unknown(&mut claims.into_iter());
+        for batch in unknown.chunks(BATCH_MAX) {
+            if self.accept_batch(batch) {
+                continue;
+            }
+            if !batch.iter().all(|claim| self.verify_claim(claim)) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Checks signatures in batches before the caller asks about each. That changes no answer, but
@@ -106,7 +111,10 @@ impl Verifier {
     /// Those of the claims that are not remembered, each once.
     fn unknown(&self, claims: &mut dyn Iterator<Item = Claim>) -> Vec<Claim> {
         let mut seen: BTreeSet<Hash> = BTreeSet::new();
-        claims.filter(|claim| !self.knows_claim(claim) && seen.insert(claim.id)).collect()
+        claims
+            .filter(|claim| !self.knows_claim(claim))
+            .filter(|claim| seen.insert(claim.id))
+            .collect()
     }
 
     /// Remembers the signatures if all are valid, and returns whether they are.
@@ -114,7 +122,9 @@ impl Verifier {
         let is_valid = self.0.borrow_mut().batches.accepts(batch);
         if is_valid {
             self.0.borrow_mut().checks += batch.len() as u64;
-            batch.iter().for_each(|claim| self.cache_as_verified(claim.id));
+            for claim in batch {
+                self.cache_as_verified(claim.id);
+            }
         }
         is_valid
     }
@@ -153,8 +163,9 @@ impl Verifier {
     ) -> Signature {
         let text = bytes_to_sign(purpose, network_id, parts);
         let noise = *mark.0.first_chunk().expect("a hash is longer than the noise");
-        let sign = || Signature(*key.0.sk.sign(text, Some(ed25519_compact::Noise::new(noise))));
-        let signature = self.0.borrow_mut().recorder.compute_or_replay(&[&text, &mark.0], sign);
+        let signature = self.0.borrow_mut().recorder.compute_or_replay(&[&text, &mark.0], || {
+            Signature(*key.0.sk.sign(text, Some(ed25519_compact::Noise::new(noise))))
+        });
         self.cache_as_verified(Claim::of_text(key.public(), text, signature).id);
         signature
     }
@@ -168,21 +179,19 @@ impl Verifier {
         network_id: &Hash,
         parts: &[&[u8]],
     ) -> Signature {
-        let (public, text) = (key.public(), bytes_to_sign(purpose, network_id, parts));
-        let made = self
-            .0
-            .borrow()
-            .hello_signatures
-            .as_ref()
-            .and_then(|it| it.get(&(public, text)).copied());
-        let sign = || made.unwrap_or_else(|| Signature(*key.0.sk.sign(text, None)));
-        let signature = self.0.borrow_mut().recorder.compute_or_replay(&[&text, &public.0], sign);
+        let public = key.public();
+        let text = bytes_to_sign(purpose, network_id, parts);
+        let cached = match &self.0.borrow().hello_signatures {
+            Some(greetings) => greetings.get(&(public, text)).copied(),
+            None => None,
+        };
+        let signature = self.0.borrow_mut().recorder.compute_or_replay(&[&text, &public.0], || {
+            cached.unwrap_or_else(|| Signature(*key.0.sk.sign(text, None)))
+        });
         self.cache_as_verified(Claim::of_text(public, text, signature).id);
 
-        let is_new_greeting = made.is_none() && matches!(purpose, Purpose::Identity);
-        if let (true, Some(greetings)) =
-            (is_new_greeting, &mut self.0.borrow_mut().hello_signatures)
-        {
+        let is_new_greeting = cached.is_none() && purpose == Purpose::Identity;
+        if is_new_greeting && let Some(greetings) = &mut self.0.borrow_mut().hello_signatures {
             if greetings.len() >= HELLO_SIGNATURES_MAX {
                 greetings.clear();
             }
@@ -218,19 +227,19 @@ impl Verifier {
 
     /// Starts a replay: signatures and secrets are looked up in `results` instead of computed.
     pub fn play_key_results(&self, results: &[KeyResult]) {
-        self.0.borrow_mut().recorder =
-            KeyOperationRecorder::Playing(results.iter().map(|it| (it.0, it.1)).collect());
+        let by_input = results.iter().map(|KeyResult(input, result)| (*input, *result)).collect();
+        self.0.borrow_mut().recorder = KeyOperationRecorder::Playing(by_input);
     }
 
     /// Like [`SecretKey::secret_of`], but the result is recorded or replayed.
     pub(crate) fn round_secret(&self, key: &SecretKey, network_id: &Hash, round: Round) -> Hash {
-        let compute = || {
-            let mut result = [0; 64];
-            result[..32].copy_from_slice(&key.secret_of(network_id, round).0);
-            Signature(result)
-        };
+        // The recorder stores signatures, so the secret is padded to their length.
         let result =
-            self.0.borrow_mut().recorder.compute_or_replay(&[&round.0.to_be_bytes()], compute);
+            self.0.borrow_mut().recorder.compute_or_replay(&[&round.0.to_be_bytes()], || {
+                let mut padded = [0; 64];
+                padded[..32].copy_from_slice(&key.secret_of(network_id, round).0);
+                Signature(padded)
+            });
         Hash(*result.0.first_chunk().expect("it has twice as many bytes"))
     }
 }
@@ -250,18 +259,18 @@ impl KeyOperationRecorder {
     /// Runs, records or replays an operation of a key. A result that was not recorded is all zeros.
     fn compute_or_replay(
         &mut self,
-        of: &[&[u8]],
+        input: &[&[u8]],
         compute: impl FnOnce() -> Signature,
     ) -> Signature {
         match self {
             KeyOperationRecorder::Off => compute(),
             KeyOperationRecorder::Recording(results) => {
                 let result = compute();
-                results.push(KeyResult(hash("key result", of), result));
+                results.push(KeyResult(hash("key result", input), result));
                 result
             }
             KeyOperationRecorder::Playing(results) => {
-                results.get(&hash("key result", of)).copied().unwrap_or(Signature([0; 64]))
+                results.get(&hash("key result", input)).copied().unwrap_or(Signature([0; 64]))
             }
         }
     }

@@ -159,7 +159,8 @@ impl RegistryChanges {
         let mut changes = RegistryChanges::default();
         let mut rest = old.iter().peekable();
         for entry in new {
-            while let Some(gone) = rest.next_if(|it| it.address <= entry.address && *it != entry) {
+            while let Some(gone) = rest.next_if(|old| old.address <= entry.address && *old != entry)
+            {
                 changes.removed.push(gone.address);
             }
             if rest.next_if_eq(&entry).is_none() {
@@ -174,11 +175,13 @@ impl RegistryChanges {
     /// Makes the new registry from the old one. The caller must check the result, since a peer can
     /// send any changes.
     pub fn apply_to(&self, old: &[Registered]) -> Vec<Registered> {
-        let stays = |entry: &&Registered| self.removed.binary_search(&entry.address).is_err();
         let mut new = Vec::with_capacity(old.len() + self.added.len());
         let mut added = self.added.iter().peekable();
-        for entry in old.iter().filter(stays) {
-            while let Some(before) = added.next_if(|it| it.address < entry.address) {
+        for entry in old {
+            if self.removed.binary_search(&entry.address).is_ok() {
+                continue;
+            }
+            while let Some(before) = added.next_if(|next| next.address < entry.address) {
                 new.push(*before);
             }
             new.push(*entry);

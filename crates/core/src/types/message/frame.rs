@@ -9,8 +9,6 @@
 
 mod bundled;
 
-use std::fmt;
-
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -39,29 +37,18 @@ const HEADERS_BYTES_MAX: usize = 1024 * 1024;
 pub const BODIES_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// Why a frame is refused; the connection ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The frame's kind is unknown, and too low to be skipped.
+    #[error("a frame of unknown kind {0}")]
     Kind(u8),
     /// The frame is longer than its kind allows.
+    #[error("a frame of kind {kind} with {length} bytes, more than its limit")]
     TooLong { kind: u8, length: u32 },
     /// The body is not the canonical form of its kind, or a list is too long.
+    #[error("a frame of kind {kind}: {error}")]
     Body { kind: u8, error: CodecError },
 }
-
-impl fmt::Display for FrameError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            FrameError::Kind(kind) => write!(f, "a frame of unknown kind {kind}"),
-            FrameError::TooLong { kind, length } => {
-                write!(f, "a frame of kind {kind} with {length} bytes, more than its limit")
-            }
-            FrameError::Body { kind, error } => write!(f, "a frame of kind {kind}: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for FrameError {}
 
 /// The most bytes that the body of a kind may have. We do not know the limits of later kinds, and
 /// skip them up to the usual limit.
@@ -123,7 +110,10 @@ impl Message {
     pub fn from_frame(frame: &[u8]) -> Option<Message> {
         let (head, body) = frame.split_first_chunk()?;
         let (kind, length) = parse_head(*head).ok()?;
-        Message::from_body(kind, body).ok()?.filter(|_| length == body.len())
+        if length != body.len() {
+            return None;
+        }
+        Message::from_body(kind, body).ok()?
     }
 
     /// Returns the message's kind and, if `mode` asks for it, its frame. `decode` is the inverse.
@@ -192,7 +182,6 @@ impl Message {
         }
     }
 
-    #[allow(clippy::too_many_lines, reason = "one table with a row for each kind of message")]
     fn decode(kind: u8, body: &FrameBody) -> Result<Option<Message>, CodecError> {
         Ok(Some(match kind {
             1 => Message::Hello(body.decode()?),

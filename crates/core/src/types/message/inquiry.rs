@@ -115,14 +115,14 @@ impl InquiryMessage {
             texts.extend([&row.sender, &row.data, &row.code]);
             amounts.push(&row.missing);
         }
-        match facts.ending.as_ref().map(|it| &it.cause) {
+        match facts.ending.as_ref().map(|ending| &ending.cause) {
             Some(EndCause::Sold { missing }) => amounts.push(missing),
             Some(EndCause::Removed { reason }) => texts.extend(reason),
             Some(EndCause::Unregistered) | None => {}
         }
         // No ledger reaches this bound on amounts, and sums below it cannot overflow.
-        texts.iter().all(|it| it.len() <= TEXT_BYTES_MAX)
-            && amounts.iter().all(|it| it.unsigned_abs() < 1 << 120)
+        texts.iter().all(|text| text.len() <= TEXT_BYTES_MAX)
+            && amounts.iter().all(|amount| amount.unsigned_abs() < 1 << 120)
     }
 }
 

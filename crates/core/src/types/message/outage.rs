@@ -70,12 +70,17 @@ impl OutageMessage {
     /// Whether no list in the message is longer than it may be.
     pub(super) fn is_within_limits(&self) -> bool {
         let OutageMessage::Log(Log { entries, .. }) = self else { return true };
-        let is_long = |it: &Entry| matches!(&it.fact, OutageObservation::Alone { links } if links.len() > LOST_LINKS_MAX);
-        entries.len() <= LOG_ENTRIES_MAX && !entries.iter().any(is_long)
+        entries.len() <= LOG_ENTRIES_MAX
+            && entries.iter().all(|entry| entry.fact.is_within_limits())
     }
 }
 
 impl OutageObservation {
+    fn is_within_limits(&self) -> bool {
+        let OutageObservation::Alone { links } = self else { return true };
+        links.len() <= LOST_LINKS_MAX
+    }
+
     /// The member that this is about. `None` if it is about the writer.
     pub(crate) fn observed_member(&self) -> Option<Address> {
         match self {

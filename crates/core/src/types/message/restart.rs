@@ -44,8 +44,8 @@ impl Restart {
     /// Adds the signature of a key.
     pub fn sign(&mut self, key: &SecretKey, network: &Network) {
         let digest = self.digest_to_sign(network.list_number());
-        self.signatures
-            .insert(key.public(), key.sign(Purpose::Restart, &network.id(), &[&digest.0]));
+        let signature = key.sign(Purpose::Restart, &network.id(), &[&digest.0]);
+        self.signatures.insert(key.public(), signature);
     }
 
     /// How many more restart keys have to sign. It is never 0 on a network that has none.
@@ -65,22 +65,23 @@ impl Restart {
         }
 
         let digest = self.digest_to_sign(list);
-        let has_signed = |key: &&PublicKey| {
-            let signature = self.signatures.get(key);
-            signature
-                .is_some_and(|it| key.verify(Purpose::Restart, &network.id(), &[&digest.0], it))
-        };
-        needed - network.restart_keys().iter().filter(has_signed).take(needed).count()
+        let signers = network.restart_keys().iter().filter(|key| {
+            let Some(signature) = self.signatures.get(key) else { return false };
+            key.verify(Purpose::Restart, &network.id(), &[&digest.0], signature)
+        });
+        needed - signers.take(needed).count()
     }
 
     /// Whether the voters are those of the checkpoint, and each signature is valid on this network.
     pub fn is_intact(&self, network: &Network) -> bool {
-        let (network_id, id) = (network.id(), self.digest_to_sign(network.list_number()));
-        voters_digest(&self.voters) == self.checkpoint.voters
-            && self
-                .signatures
-                .iter()
-                .all(|(key, it)| key.verify(Purpose::Restart, &network_id, &[&id.0], it))
+        if voters_digest(&self.voters) != self.checkpoint.voters {
+            return false;
+        }
+
+        let digest = self.digest_to_sign(network.list_number());
+        self.signatures.iter().all(|(key, signature)| {
+            key.verify(Purpose::Restart, &network.id(), &[&digest.0], signature)
+        })
     }
 
     /// The entry of a network file that has the same effect.

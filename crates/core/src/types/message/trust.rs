@@ -38,14 +38,10 @@ impl TrustMessage {
 
 impl TrustSummary {
     pub(crate) fn of(network: &Network) -> TrustSummary {
-        let digest = |mut keys: Vec<PublicKey>| {
-            keys.sort();
-            hash("trusted-keys", &[&codec::encode(&keys)])
-        };
         TrustSummary {
             number: network.list_number(),
-            readers: digest(network.readers().iter().map(|it| it.key).collect()),
-            restart_keys: digest(network.restart_keys().to_vec()),
+            readers: keys_digest(network.readers().iter().map(|reader| reader.key).collect()),
+            restart_keys: keys_digest(network.restart_keys().to_vec()),
         }
     }
 
@@ -53,4 +49,10 @@ impl TrustSummary {
     pub(crate) fn takes_restarts_of(&self, other: &TrustSummary) -> bool {
         (self.number, self.restart_keys) == (other.number, other.restart_keys)
     }
+}
+
+/// The digest of a set of keys, in whatever order they come.
+fn keys_digest(mut keys: Vec<PublicKey>) -> Hash {
+    keys.sort();
+    hash("trusted-keys", &[&codec::encode(&keys)])
 }
