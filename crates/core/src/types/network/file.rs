@@ -1,7 +1,6 @@
 //! The file of a network, in TOML: reading it, checking every bound, writing it.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -20,6 +19,7 @@ use super::{
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::{Clock, Round, Timestamp};
 use crate::types::codec;
+use crate::types::endpoint::Endpoint;
 use crate::types::hash::{Hash, hash};
 use crate::types::host_port::{HostPort, PEERS_MAX};
 use crate::types::key::PublicKey;
@@ -111,30 +111,25 @@ struct NetworkDefinition {
 }
 
 /// What is wrong with a network file.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NetworkError {
     /// The text is not TOML, or a key is unknown, missing or of the wrong type. `why` is in the
     /// words of the parser.
+    #[error("{}{why}", line_prefix(*.line))]
     Syntax { line: Option<usize>, why: String },
     /// A value is out of its bounds. If the key belongs to a list, `item` is the position in it,
     /// from 0.
+    #[error("{key}{}: {why}", item_suffix(*.item))]
     Value { key: &'static str, item: Option<usize>, why: String },
 }
 
-impl fmt::Display for NetworkError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            NetworkError::Syntax { line: Some(line), why } => write!(f, "line {line}: {why}"),
-            NetworkError::Syntax { line: None, why } => f.write_str(why),
-            NetworkError::Value { key, item: Some(item), why } => {
-                write!(f, "{key}, number {}: {why}", item + 1)
-            }
-            NetworkError::Value { key, item: None, why } => write!(f, "{key}: {why}"),
-        }
-    }
+fn line_prefix(line: Option<usize>) -> String {
+    line.map(|line| format!("line {line}: ")).unwrap_or_default()
 }
 
-impl std::error::Error for NetworkError {}
+fn item_suffix(item: Option<usize>) -> String {
+    item.map(|item| format!(", number {}", item + 1)).unwrap_or_default()
+}
 
 impl Network {
     /// A network like this one that begins with the settings of a profile. It has another id.
@@ -143,15 +138,19 @@ impl Network {
         settings.push(profile.beat_rounds_setting(&self.clock));
         let mut network = self.clone();
         for Setting { parameter, value } in &settings {
-            if let (Some(known), Ok(value)) = (Parameter::of(*parameter), u32::try_from(*value)) {
+            if let Some(known) = Parameter::of(*parameter)
+                && let Ok(value) = u32::try_from(*value)
+            {
                 network.parameters.set(known, value);
             }
         }
 
-        settings.retain(|it| it.parameter != super::PRIVATE || self.source == Source::Members);
+        let has_ledger = self.source == Source::Ledger;
+        if has_ledger {
+            settings.retain(|setting| setting.parameter != super::PRIVATE);
+        }
         let rules = GenesisRules::from_settings(&settings);
         // Among friends the revision changes nothing, so it is left out.
-        let has_ledger = self.source == Source::Ledger;
         network.genesis_rules = Some(if has_ledger { rules.with_newest_revision() } else { rules });
         network.profile = Some(profile);
         validate(to_file(&network))
@@ -168,13 +167,15 @@ impl Network {
         toml_size::check(text)
             .map_err(|error| NetworkError::Syntax { line: None, why: error.to_string() })?;
         let file: NetworkFile = toml::from_str(text).map_err(|error| syntax_error(text, &error))?;
-        let profile =
-            Profile::from_file_text(text).map_err(|why| value_error("Rules 2 for", why))?;
+        let profile = Profile::from_file_text(text)
+            .map_err(|error| value_error("Rules 2 for", error.to_string()))?;
         let mut network = validate(file)?;
         // The comments count in both forms, since scripts append them to a new file.
         network.profile = network.profile.or(profile);
         network.read_trusted_keys(text)?;
-        network.trust_list = network.trust_list.or_else(|| ListMark::from_comments(text));
+        if network.trust_list.is_none() {
+            network.trust_list = ListMark::from_comments(text);
+        }
         network.read_register_command(text);
         Ok(network)
     }
@@ -196,18 +197,24 @@ impl Network {
     /// others.
     pub fn with_checkpoint(&self, listed: &Listed) -> Result<Network, NetworkError> {
         let mut network = self.clone();
-        let at =
-            self.checkpoints.partition_point(|it| it.checkpoint.index < listed.checkpoint.index);
+        let at = self
+            .checkpoints
+            .partition_point(|other| other.checkpoint.index < listed.checkpoint.index);
         network.checkpoints.insert(at, listed.clone());
-        check_listed_checkpoints(&to_file(&network)).map(|()| network)
+        check_listed_checkpoints(&to_file(&network))?;
+        Ok(network)
     }
 
     /// A network from its definition: the bytes of which its id is the hash.
     pub fn from_definition(bytes: &[u8]) -> Result<Network, NetworkError> {
         let definition: NetworkDefinition = codec::decode(bytes, DEFINITION_BYTES_MAX)
             .map_err(|error| NetworkError::Syntax { line: None, why: error.to_string() })?;
-        let founder =
-            |(public_key, name, weight)| Founder { public_key, name, weight, endpoint: None };
+        let founders = definition.founders.into_iter().map(|(public_key, name, weight)| Founder {
+            public_key,
+            name,
+            weight,
+            endpoint: None,
+        });
         let rules = definition.source.genesis_rules()?;
         let (source, addresses, collateral) = definition.source.to_file_values();
 
@@ -222,7 +229,7 @@ impl Network {
             constants: definition.constants,
             parameters: definition.parameters,
             ledger: definition.ledger.map(|rules| LedgerTable::new(rules, addresses, collateral)),
-            founders: definition.founders.into_iter().map(founder).collect(),
+            founders: founders.collect(),
             rules,
             peers: Vec::new(),
             kind: None,
@@ -264,19 +271,22 @@ impl Network {
 
 /// Whether a network accepts `Bis1` addresses although its definition does not say so.
 fn has_implied_address_forms(network: &Network) -> bool {
-    network.source == Source::Ledger
+    let may_imply = network.source == Source::Ledger
         && network.collateral == DEFAULT_COLLATERAL
         && network.genesis_rules.is_none()
-        && network.founders.is_empty()
-        && implies_all_addresses(hash(
-            "network",
-            &[&encode_definition(network, DefinedSource::Ledger)],
-        ))
+        && network.founders.is_empty();
+    if !may_imply {
+        return false;
+    }
+
+    let id = hash("network", &[&encode_definition(network, DefinedSource::Ledger)]);
+    implies_all_addresses(id)
 }
 
 fn encode_definition(network: &Network, source: DefinedSource) -> Vec<u8> {
     let file = to_file(network);
-    let founder = |it: &Founder| (it.public_key, it.name, it.weight);
+    let founders =
+        file.founders.iter().map(|founder| (founder.public_key, founder.name, founder.weight));
     codec::encode(&NetworkDefinition {
         name: file.name,
         origin: file.origin,
@@ -288,23 +298,18 @@ fn encode_definition(network: &Network, source: DefinedSource) -> Vec<u8> {
         constants: file.constants,
         parameters: file.parameters,
         ledger: file.ledger.map(LedgerTable::rules),
-        founders: file.founders.iter().map(founder).collect(),
+        founders: founders.collect(),
     })
 }
 
 fn to_file(network: &Network) -> NetworkFile {
-    let with_keys = Some(network).filter(|it| it.genesis_rules.is_some());
-    NetworkFile {
+    let mut file = NetworkFile {
         rules: network.genesis_rules,
-        kind: with_keys.and_then(|it| Some(it.profile?.name().to_owned())),
-        readers: with_keys.iter().flat_map(|it| &it.readers).map(ToString::to_string).collect(),
-        restart_keys: with_keys
-            .iter()
-            .flat_map(|it| &it.restart_keys)
-            .map(ToString::to_string)
-            .collect(),
-        trust_list: with_keys.and_then(|it| it.trust_list.clone()),
-        register_with: with_keys.and_then(|it| it.register_command.clone()),
+        kind: None,
+        readers: Vec::new(),
+        restart_keys: Vec::new(),
+        trust_list: None,
+        register_with: None,
         coin: network.coin.as_ref().map(ToString::to_string),
         name: network.name.clone(),
         origin: network.clock.origin.0 / 1000,
@@ -321,18 +326,22 @@ fn to_file(network: &Network) -> NetworkFile {
         peers: network.peers.clone(),
         founders: network.founders.clone(),
         checkpoint: network.checkpoints.iter().map(listed::Entry::from).collect(),
+    };
+
+    // A file of the older form has these as comments, which `to_toml` writes.
+    if network.genesis_rules.is_some() {
+        file.kind = network.profile.map(|profile| profile.name().to_owned());
+        file.readers = network.readers.iter().map(ToString::to_string).collect();
+        file.restart_keys = network.restart_keys.iter().map(ToString::to_string).collect();
+        file.trust_list = network.trust_list.clone();
+        file.register_with = network.register_command.clone();
     }
+    file
 }
 
 /// Checks every value of a file against its bounds, and builds the network.
 fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
-    check_definition_bounds(&file).map_err(|bound| bounds_error(None, bound))?;
-    check_form(&file).map_err(|bound| bounds_error(None, bound))?;
-    let quota_max = file.rules.map_or(RECORD_QUOTA_CEILING, |_| RULES_2_RECORD_BYTES_MAX);
-    check_parameters(&file.parameters, quota_max).map_err(|bound| bounds_error(None, bound))?;
-    check_constants(&file.constants, &file.parameters)
-        .map_err(|bound| bounds_error(None, bound))?;
-    check_ledger(&file).map_err(|bound| bounds_error(None, bound))?;
+    check_bounds(&file).map_err(|bound| bounds_error(None, bound))?;
     check_founders(&file.founders)?;
     check_listed_checkpoints(&file)?;
     if file.peers.len() > PEERS_MAX {
@@ -350,7 +359,12 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
         rules.check(&clock, file.source).map_err(|bound| bounds_error(None, bound))?;
     }
     let coin = parse_coin(&file).map_err(|why| value_error("coin", why.to_owned()))?;
-    let profile = file.kind.as_deref().map(Profile::from_name).transpose();
+    let profile = file
+        .kind
+        .as_deref()
+        .map(Profile::from_name)
+        .transpose()
+        .map_err(|error| value_error("kind", error.to_string()))?;
 
     let mut network = Network {
         id: Default::default(),
@@ -367,7 +381,7 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
         peers: file.peers,
         checkpoints: file.checkpoint.into_iter().map(Listed::from).collect(),
         parameters_known: SWITCH_HEIGHT_PARAMETER_ID + 1,
-        profile: profile.map_err(|why| value_error("kind", why))?,
+        profile,
         genesis_rules: file.rules,
         readers: Vec::new(),
         restart_keys: Vec::new(),
@@ -386,6 +400,17 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
 
     network.id = hash("network", &[&network.definition()]);
     Ok(network)
+}
+
+/// Checks the values at the top of a file, and in its tables of constants, parameters and ledger.
+fn check_bounds(file: &NetworkFile) -> BoundsResult {
+    check_definition_bounds(file)?;
+    check_form(file)?;
+    let quota_max =
+        if file.rules.is_some() { RULES_2_RECORD_BYTES_MAX } else { RECORD_QUOTA_CEILING };
+    check_parameters(&file.parameters, quota_max)?;
+    check_constants(&file.constants, &file.parameters)?;
+    check_ledger(file)
 }
 
 fn parse_coin(file: &NetworkFile) -> Result<Option<Coin>, &'static str> {
@@ -418,6 +443,10 @@ pub fn is_name(name: &str) -> bool {
 
 /// A file of the older form must stay readable for the members that have not updated.
 fn check_form(file: &NetworkFile) -> BoundsResult {
+    if file.rules.is_some() {
+        return Ok(());
+    }
+
     let keys = [
         (file.kind.is_some(), "kind", "# Rules 2 for: KIND"),
         (!file.readers.is_empty(), "readers", "# Ledger reader: PUBLIC-KEY@HOST"),
@@ -425,7 +454,7 @@ fn check_form(file: &NetworkFile) -> BoundsResult {
         (file.trust_list.is_some(), "trust_list", "# Trust list: NUMBER DIGEST RESTARTS"),
         (file.register_with.is_some(), "register_with", "# Register with: COMMAND"),
     ];
-    match keys.into_iter().find(|(is_given, ..)| *is_given && file.rules.is_none()) {
+    match keys.into_iter().find(|(is_given, ..)| *is_given) {
         Some((_, key, comment)) => out_of_bounds_error(
             key,
             format!(
@@ -464,29 +493,49 @@ fn check_definition_bounds(file: &NetworkFile) -> BoundsResult {
 }
 
 fn check_founders(founders: &[Founder]) -> Result<(), NetworkError> {
-    let mut keys = BTreeSet::new();
-    let mut endpoints = BTreeSet::new();
-    let mut names = BTreeSet::new();
+    let mut seen = SeenFounders::default();
     for (item, founder) in founders.iter().enumerate() {
-        let bound = if !(1..=3).contains(&founder.weight) {
-            out_of_bounds_error("founders.weight", format!("{} is not 1, 2 or 3", founder.weight))
-        } else if founder.endpoint.is_some_and(|endpoint| endpoint.port == 0) {
-            out_of_bounds_error("founders.endpoint", "0 is no port")
-        } else if !keys.insert(founder.public_key) {
-            out_of_bounds_error(
-                "founders.public_key",
-                format!("{} is there twice", founder.public_key),
-            )
-        } else if let Some(name) = founder.name.filter(|name| !names.insert(*name)) {
-            out_of_bounds_error("founders.name", format!("{name} is there twice"))
-        } else if let Some(endpoint) = founder.endpoint.filter(|it| !endpoints.insert(*it)) {
-            out_of_bounds_error("founders.endpoint", format!("{endpoint} is there twice"))
-        } else {
-            Ok(())
-        };
-        bound.map_err(|bound| bounds_error(Some(item), bound))?;
+        seen.check_and_add(founder).map_err(|bound| bounds_error(Some(item), bound))?;
     }
     Ok(())
+}
+
+/// What the founders that were checked so far have, and no other founder may have.
+#[derive(Default)]
+struct SeenFounders {
+    keys: BTreeSet<PublicKey>,
+    names: BTreeSet<Name>,
+    endpoints: BTreeSet<Endpoint>,
+}
+
+impl SeenFounders {
+    fn check_and_add(&mut self, founder: &Founder) -> BoundsResult {
+        let Founder { public_key, name, weight, endpoint } = *founder;
+        if !(1..=3).contains(&weight) {
+            return out_of_bounds_error("founders.weight", format!("{weight} is not 1, 2 or 3"));
+        }
+        if endpoint.is_some_and(|endpoint| endpoint.port == 0) {
+            return out_of_bounds_error("founders.endpoint", "0 is no port");
+        }
+
+        if !self.keys.insert(public_key) {
+            return out_of_bounds_error(
+                "founders.public_key",
+                format!("{public_key} is there twice"),
+            );
+        }
+        if let Some(name) = name
+            && !self.names.insert(name)
+        {
+            return out_of_bounds_error("founders.name", format!("{name} is there twice"));
+        }
+        if let Some(endpoint) = endpoint
+            && !self.endpoints.insert(endpoint)
+        {
+            return out_of_bounds_error("founders.endpoint", format!("{endpoint} is there twice"));
+        }
+        Ok(())
+    }
 }
 
 fn check_listed_checkpoints(file: &NetworkFile) -> Result<(), NetworkError> {
@@ -496,12 +545,12 @@ fn check_listed_checkpoints(file: &NetworkFile) -> Result<(), NetworkError> {
     }
     let mut before = None;
     for (item, entry) in file.checkpoint.iter().enumerate() {
-        let bound = listed::check_entry(entry, before, file.first_round, file.constants.prefix);
-        let bound = bound.and_then(|()| match &entry.parameters {
-            Some(parameters) => check_constants(&file.constants, parameters),
-            None => Ok(()),
-        });
-        bound.map_err(|bound| bounds_error(Some(item), bound))?;
+        listed::check_entry(entry, before, file.first_round, file.constants.prefix)
+            .map_err(|bound| bounds_error(Some(item), bound))?;
+        if let Some(parameters) = &entry.parameters {
+            check_constants(&file.constants, parameters)
+                .map_err(|bound| bounds_error(Some(item), bound))?;
+        }
         before = Some(entry);
     }
     Ok(())
@@ -603,7 +652,7 @@ pub(crate) enum DefinedSource {
 impl LedgerTable {
     fn new(rules: LedgerRules, addresses: AddressForms, collateral: u64) -> LedgerTable {
         let LedgerRules { depth, step, first_height, controller } = rules;
-        let collateral = Some(collateral).filter(|coins| *coins != DEFAULT_COLLATERAL);
+        let collateral = (collateral != DEFAULT_COLLATERAL).then_some(collateral);
         LedgerTable { depth, step, first_height, controller, addresses, collateral }
     }
 
@@ -620,7 +669,6 @@ impl LedgerTable {
 impl DefinedSource {
     /// Splits this into the values of the keys `source`, `addresses` and `collateral`.
     fn to_file_values(&self) -> (Source, AddressForms, u64) {
-        let forms = |has_all| if has_all { AddressForms::All } else { AddressForms::Hex };
         match *self {
             DefinedSource::Members => (Source::Members, AddressForms::Hex, DEFAULT_COLLATERAL),
             DefinedSource::Ledger => (Source::Ledger, AddressForms::Hex, DEFAULT_COLLATERAL),
@@ -628,10 +676,10 @@ impl DefinedSource {
                 (Source::Ledger, AddressForms::All, DEFAULT_COLLATERAL)
             }
             DefinedSource::LedgerWithCollateral { has_all_addresses, coins } => {
-                (Source::Ledger, forms(has_all_addresses), coins)
+                (Source::Ledger, address_forms(has_all_addresses), coins)
             }
             DefinedSource::WithRules { source, has_all_addresses, coins, .. } => {
-                (source, forms(has_all_addresses), coins)
+                (source, address_forms(has_all_addresses), coins)
             }
         }
     }
@@ -644,6 +692,10 @@ impl DefinedSource {
         }
         Ok(Some(rules))
     }
+}
+
+fn address_forms(has_all_addresses: bool) -> AddressForms {
+    if has_all_addresses { AddressForms::All } else { AddressForms::Hex }
 }
 
 /// Whether the network with this id accepts `Bis1` addresses without saying so.
@@ -664,20 +716,34 @@ fn deserialize_origin<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64,
     let seconds = match Value::deserialize(deserializer)? {
         Value::Integer(seconds) => Some(seconds),
         Value::Datetime(moment) => unix_seconds(moment),
-        Value::String(text) => text.parse().ok().or_else(|| unix_seconds(text.parse().ok()?)),
+        Value::String(text) => match text.parse() {
+            Ok(seconds) => Some(seconds),
+            Err(_) => text.parse().ok().and_then(unix_seconds),
+        },
         Value::Float(_) | Value::Boolean(_) | Value::Array(_) | Value::Table(_) => None,
     };
-    seconds.and_then(|it| u64::try_from(it).ok()).ok_or_else(|| Error::custom(ORIGIN_FORMAT_HINT))
+    seconds
+        .and_then(|seconds| u64::try_from(seconds).ok())
+        .ok_or_else(|| Error::custom(ORIGIN_FORMAT_HINT))
 }
 
 /// Reads whole coins, also in quotes. A fraction is refused, since `1.000` may mean a thousand.
 fn deserialize_collateral<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<u64>, D::Error> {
-    let value = Value::deserialize(deserializer)?;
-    let number = value.as_integer().and_then(|coins| u64::try_from(coins).ok());
-    let coins = number.or_else(|| value.as_str()?.trim().parse().ok());
-    coins.map(Some).ok_or_else(|| Error::custom("collateral: expected whole coins, such as 1000"))
+    let coins = match Value::deserialize(deserializer)? {
+        Value::Integer(coins) => u64::try_from(coins).ok(),
+        Value::String(text) => text.trim().parse().ok(),
+        Value::Datetime(_)
+        | Value::Float(_)
+        | Value::Boolean(_)
+        | Value::Array(_)
+        | Value::Table(_) => None,
+    };
+    match coins {
+        Some(coins) => Ok(Some(coins)),
+        None => Err(Error::custom("collateral: expected whole coins, such as 1000")),
+    }
 }
 
 /// Reads a list of hosts, or one string with commas between them.
@@ -702,7 +768,8 @@ fn deserialize_words<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<S
 }
 
 fn unix_seconds(moment: Datetime) -> Option<i64> {
-    let (time, days) = (moment.time?, days_since_1970(moment.date?));
+    let time = moment.time?;
+    let days = days_since_1970(moment.date?);
     let offset = match moment.offset? {
         Offset::Z => 0,
         Offset::Custom { minutes } => i64::from(minutes),
@@ -713,7 +780,8 @@ fn unix_seconds(moment: Datetime) -> Option<i64> {
 
 /// Years are counted from March here, so that a leap day is the last of its year.
 fn days_since_1970(Date { year, month, day }: Date) -> i64 {
-    let (year, month) = (i64::from(year) - i64::from(month <= 2), (i64::from(month) + 9) % 12);
+    let year = i64::from(year) - i64::from(month <= 2);
+    let month = (i64::from(month) + 9) % 12;
     let days_of_years = year * 365 + year / 4 - year / 100 + year / 400;
     days_of_years + (153 * month + 2) / 5 + i64::from(day) - 719_469
 }

@@ -42,13 +42,11 @@ impl Default for GenesisRules {
 
 impl GenesisRules {
     pub(super) fn from_settings(settings: &[Setting]) -> GenesisRules {
-        let value =
-            |number| settings.iter().find(|it| it.parameter == number).map_or(0, |it| it.value);
         GenesisRules {
-            beat_rounds: value(BEAT_ROUNDS),
-            pace_ms: value(PACE_MS),
-            private: value(PRIVATE) > 0,
-            revision: value(REVISION_NUMBER).min(REVISION_MAX),
+            beat_rounds: value_of(settings, BEAT_ROUNDS),
+            pace_ms: value_of(settings, PACE_MS),
+            private: value_of(settings, PRIVATE) > 0,
+            revision: value_of(settings, REVISION_NUMBER).min(REVISION_MAX),
         }
     }
 
@@ -72,8 +70,11 @@ impl GenesisRules {
 
     /// What the network's definition lists. Revision 0 is left out, so that older ids stay.
     pub(super) fn defined_values(self) -> Vec<Setting> {
-        let revision = Setting { parameter: REVISION_NUMBER, value: self.revision };
-        self.settings().into_iter().chain(Some(revision).filter(|it| it.value > 0)).collect()
+        let mut values = self.settings();
+        if self.revision > 0 {
+            values.push(Setting { parameter: REVISION_NUMBER, value: self.revision });
+        }
+        values
     }
 
     /// The later parameters of the genesis state, by ascending number.
@@ -106,6 +107,14 @@ impl GenesisRules {
         }
         Ok(())
     }
+}
+
+/// The value of a parameter, or 0 if no setting names it.
+fn value_of(settings: &[Setting], parameter: u16) -> u64 {
+    settings
+        .iter()
+        .find(|setting| setting.parameter == parameter)
+        .map_or(0, |setting| setting.value)
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]

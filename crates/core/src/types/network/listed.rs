@@ -60,9 +60,8 @@ impl From<Entry> for Listed {
         let Entry { state, registry, signers, voters, .. } = entry;
         let checkpoint =
             Checkpoint { index, round, height, block, history, state, registry, signers, voters };
-        let (electorate, parameters) = (entry.electorate, entry.parameters);
-        let voters = (!electorate.is_empty()).then_some(electorate);
-        Listed { checkpoint, voters, parameters }
+        let voters = if entry.electorate.is_empty() { None } else { Some(entry.electorate) };
+        Listed { checkpoint, voters, parameters: entry.parameters }
     }
 }
 
@@ -140,7 +139,7 @@ pub(crate) fn check_entry(
             format!("at most {REGISTRY_MAX} are possible"),
         );
     }
-    if let Some(voter) = entry.electorate.iter().find(|it| !(1..=3).contains(&it.weight)) {
+    if let Some(voter) = entry.electorate.iter().find(|voter| !(1..=3).contains(&voter.weight)) {
         return out_of_bounds_error(
             "checkpoint.electorate",
             format!("{} is not 1, 2 or 3", voter.weight),
@@ -148,7 +147,7 @@ pub(crate) fn check_entry(
     }
 
     let addresses: Vec<Address> =
-        entry.electorate.iter().map(|it| Address::of(&it.public_key, prefix)).collect();
+        entry.electorate.iter().map(|voter| Address::of(&voter.public_key, prefix)).collect();
     let distinct: BTreeSet<_> = addresses.iter().collect();
     if distinct.len() < addresses.len() || !addresses.is_sorted() {
         return out_of_bounds_error(
@@ -157,8 +156,8 @@ pub(crate) fn check_entry(
         );
     }
 
-    if voters_digest(&entry.electorate) != entry.voters {
-        let digest = voters_digest(&entry.electorate);
+    let digest = voters_digest(&entry.electorate);
+    if digest != entry.voters {
         return out_of_bounds_error(
             "checkpoint.voters",
             format!("the digest of its electorate is {digest}"),

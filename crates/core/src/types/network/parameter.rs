@@ -64,11 +64,14 @@ impl Setting {
 
     /// The name of its parameter, if this version knows it.
     pub fn name(&self) -> Option<&'static str> {
+        if let Some(parameter) = Parameter::of(self.parameter) {
+            return Some(parameter.name());
+        }
+
         let of_switch =
             [("switch", SWITCH_PARAMETER_ID), ("switch_height", SWITCH_HEIGHT_PARAMETER_ID)];
         let mut names = Setting::OF_RULES_2.into_iter().chain(of_switch);
-        let mut later = || names.find(|it| it.1 == self.parameter);
-        Parameter::of(self.parameter).map(Parameter::name).or_else(|| Some(later()?.0))
+        names.find(|(_, number)| *number == self.parameter).map(|(name, _)| name)
     }
 }
 
@@ -151,14 +154,14 @@ impl Parameters {
 
     /// Sets the value of a parameter, without checking its bounds.
     pub fn set(&mut self, parameter: Parameter, value: u32) {
-        *match parameter {
-            Parameter::MessagesMax => &mut self.messages_max,
-            Parameter::ActivityRounds => &mut self.activity_rounds,
-            Parameter::VotingRounds => &mut self.voting_rounds,
-            Parameter::TestsPerSlot => &mut self.tests_per_slot,
-            Parameter::DialCount => &mut self.dial_count,
-            Parameter::RecordBytes => &mut self.record_bytes,
-        } = value;
+        match parameter {
+            Parameter::MessagesMax => self.messages_max = value,
+            Parameter::ActivityRounds => self.activity_rounds = value,
+            Parameter::VotingRounds => self.voting_rounds = value,
+            Parameter::TestsPerSlot => self.tests_per_slot = value,
+            Parameter::DialCount => self.dial_count = value,
+            Parameter::RecordBytes => self.record_bytes = value,
+        }
     }
 }
 

@@ -24,6 +24,11 @@ pub enum Profile {
     Ledger,
 }
 
+/// The error for a name that no profile has.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is neither friends nor programs nor ledger")]
+pub(super) struct UnknownProfileError(String);
+
 impl Profile {
     /// The name of this profile in files and commands.
     pub fn name(self) -> &'static str {
@@ -41,17 +46,20 @@ impl Profile {
     }
 
     /// Finds the profile that the text of a network file names, ignoring case and spaces.
-    pub(super) fn from_file_text(text: &str) -> Result<Option<Profile>, String> {
-        let plain = |line: &str| line.to_ascii_lowercase().replace(char::is_whitespace, "");
-        let start = plain(PROFILE_LINE_PREFIX);
-        let name = text.lines().find_map(|line| Some(plain(line).strip_prefix(&start)?.to_owned()));
-        name.as_deref().map(Profile::from_name).transpose()
+    pub(super) fn from_file_text(text: &str) -> Result<Option<Profile>, UnknownProfileError> {
+        let prefix = normalize(PROFILE_LINE_PREFIX);
+        for line in text.lines() {
+            if let Some(name) = normalize(line).strip_prefix(&prefix) {
+                return Profile::from_name(name).map(Some);
+            }
+        }
+        Ok(None)
     }
 
-    pub(super) fn from_name(name: &str) -> Result<Profile, String> {
+    pub(super) fn from_name(name: &str) -> Result<Profile, UnknownProfileError> {
         let all = [Profile::Friends, Profile::Programs, Profile::Devnet, Profile::Ledger];
         let found = all.into_iter().find(|profile| profile.name().eq_ignore_ascii_case(name));
-        found.ok_or_else(|| format!("{name:?} is neither friends nor programs nor ledger"))
+        found.ok_or_else(|| UnknownProfileError(name.to_owned()))
     }
 
     /// The `beat_rounds` setting of this profile. Deciding on it turns rules 2 on.
@@ -74,4 +82,9 @@ impl Profile {
         };
         values.iter().map(|&(parameter, value)| Setting { parameter, value }).collect()
     }
+}
+
+/// The line in small letters and without white space.
+fn normalize(line: &str) -> String {
+    line.to_ascii_lowercase().replace(char::is_whitespace, "")
 }

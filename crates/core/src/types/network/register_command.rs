@@ -61,8 +61,11 @@ impl Network {
     /// Takes the command from the text of a network file. A line that cannot be one stays an
     /// ordinary comment, since older files may have such words.
     pub(super) fn read_register_command(&mut self, text: &str) {
-        let found = labelled_comments(text, LABEL).map(|(_, it)| it.trim()).find(|it| is_plain(it));
-        self.register_command = self.register_command.take().or(found.map(str::to_owned));
+        if self.register_command.is_some() {
+            return;
+        }
+        let mut commands = labelled_comments(text, LABEL).map(|(_, command)| command.trim());
+        self.register_command = commands.find(|command| is_plain(command)).map(str::to_owned);
     }
 
     /// The line that `read_register_command` reads.

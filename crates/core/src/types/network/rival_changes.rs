@@ -74,17 +74,15 @@ impl RivalChanges {
     /// the latest first. All of them count, since the two sides may have parted some lists ago.
     pub(crate) fn note(&mut self, rival: &SignedList, present: &Network, earlier: &[Rc<Network>]) {
         let theirs = &rival.list;
-        let was_reader = |key: &PublicKey| earlier.iter().any(|network| network.is_reader(key));
-        let was_key = |key: &PublicKey| earlier.iter().any(|old| old.restart_keys.contains(key));
 
         let mut removed = BTreeSet::new();
         for LedgerReader { key, .. } in &present.readers {
-            if was_reader(key) && theirs.readers.iter().all(|reader| reader.key != *key) {
+            if was_reader(earlier, key) && theirs.readers.iter().all(|reader| reader.key != *key) {
                 removed.insert(*key);
             }
         }
         for key in &present.restart_keys {
-            if was_key(key) && !theirs.restart_keys.contains(key) {
+            if was_restart_key(earlier, key) && !theirs.restart_keys.contains(key) {
                 removed.insert(*key);
             }
         }
@@ -96,7 +94,8 @@ impl RivalChanges {
 
         for reader in &theirs.readers {
             let is_old = earlier.iter().any(|network| network.readers.contains(reader));
-            let is_removed_here = was_reader(&reader.key) && !present.is_reader(&reader.key);
+            let is_removed_here =
+                was_reader(earlier, &reader.key) && !present.is_reader(&reader.key);
             let is_known = present.readers.contains(reader) || self.added_readers.contains(reader);
             if !is_old && !is_removed_here && !is_known && self.added_readers.len() < READERS_MAX {
                 self.added_readers.push(reader.clone());
@@ -104,7 +103,10 @@ impl RivalChanges {
         }
         for key in &theirs.restart_keys {
             let is_known = present.restart_keys.contains(key) || self.added_keys.contains(key);
-            if !was_key(key) && !is_known && self.added_keys.len() < RESTART_KEYS_MAX {
+            if !was_restart_key(earlier, key)
+                && !is_known
+                && self.added_keys.len() < RESTART_KEYS_MAX
+            {
                 self.added_keys.push(*key);
             }
         }
@@ -113,4 +115,12 @@ impl RivalChanges {
     fn removes(&self, key: &PublicKey, may_leave_rival: bool) -> bool {
         self.removed.contains(key) || !may_leave_rival && self.removed_by_other_keys.contains(key)
     }
+}
+
+fn was_reader(earlier: &[Rc<Network>], key: &PublicKey) -> bool {
+    earlier.iter().any(|network| network.is_reader(key))
+}
+
+fn was_restart_key(earlier: &[Rc<Network>], key: &PublicKey) -> bool {
+    earlier.iter().any(|network| network.restart_keys.contains(key))
 }

@@ -26,8 +26,10 @@ impl RuleSet {
 
     /// The rules that hold once the members have decided on these settings.
     pub(crate) fn from_settings(settings: &[Setting]) -> RuleSet {
-        let has = |parameter| settings.iter().any(|it| it.parameter == parameter);
-        RuleSet { rules_2: has(BEAT_ROUNDS), switch: has(SWITCH_PARAMETER_ID) }
+        RuleSet {
+            rules_2: settings.iter().any(|setting| setting.parameter == BEAT_ROUNDS),
+            switch: settings.iter().any(|setting| setting.parameter == SWITCH_PARAMETER_ID),
+        }
     }
 
     /// Whether the members have decided on rules 2.

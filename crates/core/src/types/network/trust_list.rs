@@ -89,12 +89,12 @@ impl TrustList {
     /// The next list of a network, without any change. It names each restart that the network lists.
     pub fn after(network: &Network) -> TrustList {
         let mark = ListMark::of(network);
-        let followed = network.checkpoints.iter().filter(|it| it.voters.is_some());
-        let mut restarts = mark.map(|it| it.restarts.clone()).unwrap_or_default();
-        restarts.extend(followed.map(|it| it.checkpoint.id()));
+        let followed = network.checkpoints.iter().filter(|listed| listed.voters.is_some());
+        let mut restarts = mark.map(|mark| mark.restarts.clone()).unwrap_or_default();
+        restarts.extend(followed.map(|listed| listed.checkpoint.id()));
         TrustList {
             number: network.list_number().saturating_add(1),
-            previous: mark.map(|it| it.digest),
+            previous: mark.map(|mark| mark.digest),
             readers: network.readers.clone(),
             restart_keys: network.restart_keys.clone(),
             hosts: network.peers.clone(),
@@ -122,12 +122,14 @@ impl SignedList {
 
     /// Whether each signature is valid on this network.
     pub fn is_intact(&self, network: &Network) -> bool {
+        if self.signatures.len() > SIGNATURES_MAX {
+            return false;
+        }
+
         let id = self.list.id();
-        self.signatures.len() <= SIGNATURES_MAX
-            && self
-                .signatures
-                .iter()
-                .all(|(key, it)| key.verify(Purpose::TrustList, &network.id(), &[&id.0], it))
+        self.signatures.iter().all(|(key, signature)| {
+            key.verify(Purpose::TrustList, &network.id(), &[&id.0], signature)
+        })
     }
 
     /// How many more of these keys have to sign for a majority. It verifies no signature.
@@ -161,7 +163,8 @@ impl SignedList {
         if self.list.previous != next.previous {
             return Err(ListRefusal::OtherPrevious);
         }
-        self.apply_to(network).map(drop).map_err(ListRefusal::Invalid)
+        self.apply_to(network).map_err(ListRefusal::Invalid)?;
+        Ok(())
     }
 
     /// The network with this list in force. Fails if no network file could hold that.
@@ -212,7 +215,8 @@ impl ListMark {
     pub(super) fn from_comments(text: &str) -> Option<ListMark> {
         labelled_comments(text, MARK_LABEL).find_map(|(_, value)| {
             let mut words = value.split_whitespace();
-            let (number, digest) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+            let number = words.next()?.parse().ok()?;
+            let digest = words.next()?.parse().ok()?;
             let mut restarts = BTreeSet::new();
             for word in words {
                 restarts.insert(word.parse().ok()?);
