@@ -11,11 +11,15 @@ use super::key::PublicKey;
 
 #[inline]
 fn compare<const N: usize>(left: &[u8; N], right: &[u8; N]) -> Ordering {
-    let head = |bytes: &[u8; N]| bytes.first_chunk().copied().map(u64::from_be_bytes);
-    match head(left).cmp(&head(right)) {
+    match leading_u64(left).cmp(&leading_u64(right)) {
         Ordering::Equal if left != right => left.cmp(right),
         order => order,
     }
+}
+
+#[inline]
+fn leading_u64<const N: usize>(bytes: &[u8; N]) -> Option<u64> {
+    bytes.first_chunk().copied().map(u64::from_be_bytes)
 }
 
 impl Ord for Hash {

@@ -89,10 +89,15 @@ impl PeerRecord {
     }
 
     fn is_within_limits(&self) -> bool {
+        // A name has no family, so names are a kind of their own.
         let mut kinds = BTreeSet::new();
-        let is_first_of_its_kind =
-            |host: &HostPort| kinds.insert(host.endpoint().map(|it| it.family()));
-        !self.hosts.is_empty() && self.hosts.iter().all(is_first_of_its_kind)
+        for host in &self.hosts {
+            let kind = host.endpoint().map(|endpoint| endpoint.family());
+            if !kinds.insert(kind) {
+                return false;
+            }
+        }
+        !self.hosts.is_empty()
     }
 }
 

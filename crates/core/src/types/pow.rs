@@ -37,7 +37,8 @@ const NUMBER_CHARS_MAX: usize = 400;
 /// For each character its value as a lower-case hex digit. The first read of a ledger looks at a
 /// hundred million digits, and a table is the quickest way.
 const HEX_DIGIT_VALUES: [u8; 256] = {
-    let (mut values, mut value) = ([NOT_A_HEX_DIGIT; 256], 0);
+    let mut values = [NOT_A_HEX_DIGIT; 256];
+    let mut value = 0;
     while value < 16 {
         values[b"0123456789abcdef"[value as usize] as usize] = value;
         value += 1;
@@ -123,14 +124,16 @@ impl PowAddress {
     /// Reads an address. None unless the text has exactly 56 lower-case hex digits.
     pub fn parse(text: &str) -> Option<PowAddress> {
         let digits: &[u8; 56] = text.as_bytes().try_into().ok()?;
-        let (mut bytes, mut all) = ([0; 28], 0);
+        let mut bytes = [0; 28];
+        let mut bits_seen = 0;
         for (byte, &[high, low]) in bytes.iter_mut().zip(digits.as_chunks::<2>().0) {
             let high = HEX_DIGIT_VALUES[usize::from(high)];
             let low = HEX_DIGIT_VALUES[usize::from(low)];
-            all |= high | low;
+            bits_seen |= high | low;
             *byte = high << 4 | low;
         }
-        (all < 16).then_some(PowAddress(bytes))
+        // Only `NOT_A_HEX_DIGIT` sets a bit above the lowest four.
+        (bits_seen < 16).then_some(PowAddress(bytes))
     }
 
     /// The first eight bytes as a number. It is different for nearly all addresses.
@@ -227,7 +230,10 @@ pub fn units_of_decimal(text: &str) -> Option<i128> {
     if rounds_up {
         units += 1;
     }
-    (units <= AMOUNT_MAX).then_some(if negative { -units } else { units })
+    if units > AMOUNT_MAX {
+        return None;
+    }
+    Some(if negative { -units } else { units })
 }
 
 fn parse_exponent(text: &str) -> Option<i64> {
@@ -241,7 +247,8 @@ fn parse_exponent(text: &str) -> Option<i64> {
 /// An amount in coins for people, such as `12.5`.
 pub fn coins(units: i128) -> String {
     let sign = if units < 0 { "-" } else { "" };
-    let (whole, fraction) = (units.abs() / COIN, units.abs() % COIN);
+    let whole = units.abs() / COIN;
+    let fraction = units.abs() % COIN;
     let text = format!("{sign}{whole}.{fraction:08}");
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
@@ -266,8 +273,8 @@ impl<'de> Deserialize<'de> for PowAddress {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PowAddress, D::Error> {
         if deserializer.is_human_readable() {
             let text = String::deserialize(deserializer)?;
-            let error = || serde::de::Error::custom("expected 56 lower-case hex digits");
-            PowAddress::from_shown(&text).ok_or_else(error)
+            PowAddress::from_shown(&text)
+                .ok_or_else(|| serde::de::Error::custom("expected 56 lower-case hex digits"))
         } else {
             <[u8; 28]>::deserialize(deserializer).map(PowAddress)
         }

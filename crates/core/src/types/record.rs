@@ -36,19 +36,20 @@ impl Record {
 
     /// Whether the record is valid. Rules 2 allow a longer content, and a colon in the topic.
     pub(crate) fn is_valid_under(&self, rules: RuleSet) -> bool {
-        let is_long_one = || {
-            self.number > 0
-                && is_topic_of_rules_2(&self.topic)
-                && self.content.len() <= LONG_CONTENT_MAX
-        };
-        self.is_valid() || rules.has_program_records() && is_long_one()
+        if self.is_valid() {
+            return true;
+        }
+        rules.has_program_records()
+            && self.number > 0
+            && is_topic_of_rules_2(&self.topic)
+            && self.content.len() <= LONG_CONTENT_MAX
     }
 }
 
 /// Whether a text can be a topic: letters, digits and `.`, `-`, `_`, `/`.
 pub fn is_topic(text: &str) -> bool {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/".contains(&byte);
-    text.len() <= TOPIC_MAX && text.bytes().all(is_plain)
+    text.len() <= TOPIC_MAX
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-/".contains(&byte))
 }
 
 /// Whether a text can be a topic under rules 2, which allow `:` beside what [`is_topic`] does.

@@ -145,7 +145,8 @@ impl Quorum {
         step: Step,
         voter_at: impl Fn(u16) -> Option<PublicKey> + 'a,
     ) -> impl Iterator<Item = Vote> + 'a {
-        let (index, view) = (self.checkpoint.index, self.view);
+        let index = self.checkpoint.index;
+        let view = self.view;
         let value = Some(self.checkpoint.id());
         self.positions().zip(&self.signatures).filter_map(move |(position, signature)| {
             let voter = voter_at(position)?;

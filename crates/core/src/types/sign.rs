@@ -139,14 +139,19 @@ pub enum Comparison {
 }
 
 /// Why a signature is refused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[allow(clippy::large_enum_variant, reason = "always boxed")]
 pub enum SignError {
     /// The key has signed something else at this or a later position, or the vote drops a lock.
+    #[error("a signature for {asked} is refused: {held} is signed already")]
     Conflict { held: SignRecord, asked: SignRecord },
     /// No block is held, but the key may have signed for this slot before its sign state began.
+    #[error(
+        "a signature for {asked} is refused: this key may have signed there before its sign state began"
+    )]
     Unknown { asked: SignRecord },
     /// The sign state is not known to be complete.
+    #[error("a signature for {asked} is refused: {protection}")]
     Unproven { protection: ProtectionState, asked: SignRecord },
 }
 
@@ -173,11 +178,12 @@ impl SignState {
         }
 
         // Within an instance a lock is never given up, only replaced by one of a later view.
-        if let (SignRecord::Vote(vote), Some(held)) = (asked, self.vote) {
-            let view = |lock: Option<Lock>| lock.map(|lock| lock.view);
-            if vote.index == held.index && view(vote.lock) < view(held.lock) {
-                return Err(Box::new(SignError::Conflict { held: SignRecord::Vote(held), asked }));
-            }
+        if let SignRecord::Vote(vote) = asked
+            && let Some(held) = self.vote
+            && vote.index == held.index
+            && vote.lock_view() < held.lock_view()
+        {
+            return Err(Box::new(SignError::Conflict { held: SignRecord::Vote(held), asked }));
         }
 
         match asked {
@@ -185,8 +191,10 @@ impl SignState {
                 // The block may be in a gap before the held one, if the clock was ahead when that
                 // was signed. Then the gap shrinks, and the held block stays the latest.
                 let gaps = self.gaps.signed(self.last_signed_slot(), block.position());
-                let latest =
-                    self.block.filter(|held| held.position() > block.position()).unwrap_or(block);
+                let latest = match self.block {
+                    Some(held) if held.position() > block.position() => held,
+                    _ => block,
+                };
                 Ok(SignState { block: Some(latest), gaps, ..*self })
             }
             SignRecord::Vote(vote) => Ok(SignState { vote: Some(vote), ..*self }),
@@ -241,40 +249,45 @@ impl SignState {
     pub fn past_conflict(&self) -> SignState {
         let closed = self.block.map_or(*self, |block| self.closed(block.round, block.slot));
         // This vote for nil was never cast. It stands for all positions before it.
-        let next_view = |vote: VoteRecord| {
-            let view = vote.view.saturating_add(1);
-            VoteRecord { view, step: Step::Prepare, value: None, ..vote }
-        };
-        SignState { vote: self.vote.map(next_view), ..closed }
+        let vote = self.vote.map(|vote| VoteRecord {
+            view: vote.view.saturating_add(1),
+            step: Step::Prepare,
+            value: None,
+            ..vote
+        });
+        SignState { vote, ..closed }
     }
 
     /// Compares a signature with this state. Two votes that differ only in their lock are the same:
     /// the lock is not signed. Of a closed slot it does not matter what was signed for it.
     pub fn compare(&self, record: &SignRecord) -> Comparison {
-        let (order, same) = match (record, &self.block, &self.vote) {
-            (SignRecord::Block(block), Some(held), _)
-                if held.position() == block.position()
-                    && self.gaps.since() < Some(held.position()) =>
-            {
-                (Ordering::Equal, block.hash == held.hash)
-            }
-            (SignRecord::Block(block), ..) => match self.is_free(block.round, block.slot) {
-                true => (Ordering::Greater, false),
-                false => (Ordering::Less, false),
-            },
-            (SignRecord::Vote(vote), _, Some(held)) => {
-                (vote.position().cmp(&held.position()), vote.value == held.value)
-            }
-            (SignRecord::Vote(_) | SignRecord::Heartbeat(_) | SignRecord::Correction(_), ..) => {
-                (Ordering::Greater, false)
-            }
-        };
+        match record {
+            SignRecord::Block(block) => self.compare_block(block),
+            SignRecord::Vote(vote) => self.compare_vote(vote),
+            SignRecord::Heartbeat(_) | SignRecord::Correction(_) => Comparison::New,
+        }
+    }
 
-        match (order, same) {
-            (Ordering::Less, _) => Comparison::AlreadySigned,
-            (Ordering::Equal, true) => Comparison::Identical,
-            (Ordering::Equal, false) => Comparison::Conflicting,
-            (Ordering::Greater, _) => Comparison::New,
+    fn compare_block(&self, block: &BlockRecord) -> Comparison {
+        if let Some(held) = &self.block
+            && held.position() == block.position()
+            && self.gaps.since() < Some(held.position())
+        {
+            if block.hash == held.hash { Comparison::Identical } else { Comparison::Conflicting }
+        } else if self.is_free(block.round, block.slot) {
+            Comparison::New
+        } else {
+            Comparison::AlreadySigned
+        }
+    }
+
+    fn compare_vote(&self, vote: &VoteRecord) -> Comparison {
+        let Some(held) = &self.vote else { return Comparison::New };
+        match vote.position().cmp(&held.position()) {
+            Ordering::Less => Comparison::AlreadySigned,
+            Ordering::Equal if vote.value == held.value => Comparison::Identical,
+            Ordering::Equal => Comparison::Conflicting,
+            Ordering::Greater => Comparison::New,
         }
     }
 
@@ -308,8 +321,8 @@ impl SignState {
     pub fn try_merged(&self, other: &SignState) -> Result<SignState, Box<SignError>> {
         let records = [other.block.map(SignRecord::Block), other.vote.map(SignRecord::Vote)];
         for asked in records.into_iter().flatten() {
-            if let (Comparison::Conflicting, Some(held)) =
-                (self.compare(&asked), self.record_of_same_kind(&asked))
+            if self.compare(&asked) == Comparison::Conflicting
+                && let Some(held) = self.record_of_same_kind(&asked)
             {
                 return Err(Box::new(SignError::Conflict { held, asked }));
             }
@@ -340,6 +353,10 @@ impl BlockRecord {
 impl VoteRecord {
     fn position(&self) -> (u64, u32, Step) {
         (self.index, self.view, self.step)
+    }
+
+    fn lock_view(&self) -> Option<u32> {
+        self.lock.map(|lock| lock.view)
     }
 }
 
@@ -398,22 +415,3 @@ impl fmt::Display for SignRecord {
         }
     }
 }
-
-impl fmt::Display for SignError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SignError::Conflict { held, asked } => {
-                write!(f, "a signature for {asked} is refused: {held} is signed already")
-            }
-            SignError::Unknown { asked } => write!(
-                f,
-                "a signature for {asked} is refused: this key may have signed there before its sign state began"
-            ),
-            SignError::Unproven { protection, asked } => {
-                write!(f, "a signature for {asked} is refused: {protection}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for SignError {}

@@ -40,7 +40,8 @@ impl LedgerReader {
         let words = text.split([',', ';']).flat_map(str::split_whitespace);
         let readers: Vec<LedgerReader> = words.map(str::parse).collect::<Result<_, _>>()?;
         let keys: Vec<PublicKey> = readers.iter().map(|reader| reader.key).collect();
-        check_list(&keys, READERS_MAX).map(|()| readers).map_err(|(_, why)| why)
+        check_list(&keys, READERS_MAX).map_err(|error| error.to_string())?;
+        Ok(readers)
     }
 }
 
@@ -133,23 +134,48 @@ impl Network {
         keys: &[PublicKey],
         max: usize,
     ) -> Result<(), NetworkError> {
-        let error = |(item, why)| NetworkError::Value { key: label, item, why };
         if !keys.is_empty() && self.source != Source::Ledger {
-            return Err(error((None, "only for source = \"ledger\"".to_owned())));
+            let why = "only for source = \"ledger\"".to_owned();
+            return Err(NetworkError::Value { key: label, item: None, why });
         }
-        check_list(keys, max).map_err(error)
+        check_list(keys, max).map_err(|error| NetworkError::Value {
+            key: label,
+            item: error.position(),
+            why: error.to_string(),
+        })
     }
 }
 
-/// Refuses too many keys, and a key that would count twice. The error has that key's position.
-fn check_list(keys: &[PublicKey], max: usize) -> Result<(), (Option<usize>, String)> {
+/// What is wrong with a list of readers or restart keys.
+#[derive(Debug, thiserror::Error)]
+enum KeyListError {
+    #[error("{given} are given, and {max} are possible")]
+    TooMany { given: usize, max: usize },
+    #[error("{key} is there twice")]
+    Duplicate { key: PublicKey, at: usize },
+}
+
+impl KeyListError {
+    /// The position in the list of the key that is wrong.
+    fn position(&self) -> Option<usize> {
+        match self {
+            KeyListError::TooMany { .. } => None,
+            KeyListError::Duplicate { at, .. } => Some(*at),
+        }
+    }
+}
+
+/// Refuses too many keys, and a key that would count twice.
+fn check_list(keys: &[PublicKey], max: usize) -> Result<(), KeyListError> {
     if keys.len() > max {
-        return Err((None, format!("{} are given, and {max} are possible", keys.len())));
+        return Err(KeyListError::TooMany { given: keys.len(), max });
     }
-    match (0..keys.len()).find(|at| keys[..*at].contains(&keys[*at])) {
-        Some(at) => Err((Some(at), format!("{} is there twice", keys[at]))),
-        None => Ok(()),
+    for (at, key) in keys.iter().enumerate() {
+        if keys[..at].contains(key) {
+            return Err(KeyListError::Duplicate { key: *key, at });
+        }
     }
+    Ok(())
 }
 
 /// The numbers of the lines that begin like a reader or a restart key, each with whether it has one.
@@ -166,34 +192,52 @@ pub(super) fn labelled_comments<'a>(
     text: &'a str,
     label: &str,
 ) -> impl Iterator<Item = (usize, &'a str)> + use<'a> {
-    let plain = |words: &str| words.to_ascii_lowercase().replace([' ', '\t', '-', '_'], "");
-    let wanted = format!("#{}", plain(label));
+    let wanted = format!("#{}", normalize_label(label));
     (1..).zip(text.trim_start_matches('\u{feff}').lines()).filter_map(move |(number, line)| {
-        let (_, rest) = line.split_once(':').filter(|(start, _)| plain(start) == wanted)?;
+        let (start, rest) = line.split_once(':')?;
+        if normalize_label(start) != wanted {
+            return None;
+        }
         let value = rest.split_once('#').map_or(rest, |(value, _)| value);
         Some((number, value.trim().trim_matches('"')))
     })
 }
 
+fn normalize_label(label: &str) -> String {
+    label.to_ascii_lowercase().replace([' ', '\t', '-', '_'], "")
+}
+
 /// Whether a text has a key that may be mistyped, cut short, written in groups, or an address. That
 /// must be an error, or two restart keys could silently become one.
 fn resembles_key(text: &str) -> bool {
-    let words = || text.split(|it: char| !it.is_ascii_alphanumeric());
-    let hex_words = || words().filter(|word| word.bytes().all(|it| it.is_ascii_hexdigit()));
-    // Eight digits alone may be a date.
-    let is_short_key = |word: &str| word.len() >= 8 && word.bytes().any(|it| !it.is_ascii_digit());
-    words().any(|word| word.len() >= 24 && word.bytes().any(|it| it.is_ascii_digit()))
-        || hex_words().any(is_short_key)
-        || hex_words().map(str::len).sum::<usize>() >= 32
+    let mut hex_digits = 0;
+    for word in text.split(|character: char| !character.is_ascii_alphanumeric()) {
+        if word.len() >= 24 && word.bytes().any(|byte| byte.is_ascii_digit()) {
+            return true;
+        }
+        if word.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            // Eight digits alone may be a date.
+            if word.len() >= 8 && word.bytes().any(|byte| !byte.is_ascii_digit()) {
+                return true;
+            }
+            hex_digits += word.len();
+        }
+    }
+    hex_digits >= 32
 }
 
 type Parser<T> = fn(&str) -> Result<T, String>;
 
 fn parse_comments<T>(text: &str, label: &str, parse: Parser<T>) -> Result<Vec<T>, NetworkError> {
-    let error =
-        |line, why| NetworkError::Syntax { line: Some(line), why: format!("{label}: {why}") };
-    let values = labelled_comments(text, label).filter(|(_, value)| resembles_key(value));
-    values.map(|(line, value)| parse(value).map_err(|why| error(line, why))).collect()
+    labelled_comments(text, label)
+        .filter(|(_, value)| resembles_key(value))
+        .map(|(line, value)| {
+            parse(value).map_err(|why| NetworkError::Syntax {
+                line: Some(line),
+                why: format!("{label}: {why}"),
+            })
+        })
+        .collect()
 }
 
 fn parse_items<T>(
@@ -201,11 +245,12 @@ fn parse_items<T>(
     texts: &[String],
     parse: Parser<T>,
 ) -> Result<Vec<T>, NetworkError> {
-    let error = |item, why| NetworkError::Value { key, item: Some(item), why };
     texts
         .iter()
         .enumerate()
-        .map(|(item, text)| parse(text).map_err(|why| error(item, why)))
+        .map(|(item, text)| {
+            parse(text).map_err(|why| NetworkError::Value { key, item: Some(item), why })
+        })
         .collect()
 }
 

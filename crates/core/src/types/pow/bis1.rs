@@ -33,9 +33,10 @@ impl AddressForms {
             AddressForms::Hex => PowAddress::parse(text),
             // Coins that are sent to the hex digits of a digest are lost. They must not count for
             // its owner.
-            AddressForms::All => PowAddress::parse(text)
-                .filter(|it| !it.is_digest())
-                .or_else(|| digest_bis1_address(text)),
+            AddressForms::All => match PowAddress::parse(text) {
+                Some(address) if !address.is_digest() => Some(address),
+                _ => digest_bis1_address(text),
+            },
         }
     }
 }
@@ -64,14 +65,22 @@ impl PowAddress {
 /// The digest of a text that Bismuth takes for a `Bis1` address (`address_is_valid` of its library
 /// polysign). Bismuth does not test the checksum, and all must agree with the ledger.
 fn digest_bis1_address(text: &str) -> Option<PowAddress> {
-    let is_base58 = |byte: u8| byte.is_ascii_alphanumeric() && !b"0OIl".contains(&byte);
-    let is_address = matches!(text.len(), 32..=49 | 51..=56)
-        && text.strip_prefix("Bis1").is_some_and(|rest| rest.bytes().all(is_base58));
-    is_address.then(|| {
-        let digest = hash("pow-address", &[text.as_bytes()]);
-        let mut bytes = DIGEST_PREFIX.into_iter().chain(digest.0);
-        PowAddress(std::array::from_fn(|_| bytes.next().expect("40 bytes are enough for 28")))
-    })
+    if !matches!(text.len(), 32..=49 | 51..=56) {
+        return None;
+    }
+    let rest = text.strip_prefix("Bis1")?;
+    let is_base58 =
+        rest.bytes().all(|byte| byte.is_ascii_alphanumeric() && !b"0OIl".contains(&byte));
+    if !is_base58 {
+        return None;
+    }
+
+    let digest = hash("pow-address", &[text.as_bytes()]);
+    let mut bytes = [0; 28];
+    let (prefix, rest) = bytes.split_at_mut(DIGEST_PREFIX.len());
+    prefix.copy_from_slice(&DIGEST_PREFIX);
+    rest.copy_from_slice(&digest.0[..rest.len()]);
+    Some(PowAddress(bytes))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use bech32::{Hrp, segwit};
+use bech32::{Fe32, Hrp, segwit};
 use sha2::{Digest, Sha224, Sha256};
 
 use super::PowAddress;
@@ -45,8 +45,10 @@ impl Coin {
         }
 
         if let Ok((prefix, version, program)) = segwit::decode(address) {
+            if self.bech32_prefix.as_deref() != Some(&prefix) {
+                return Err(OTHER_COIN);
+            }
             let opcodes = match (version.to_u8(), program.len()) {
-                _ if self.bech32_prefix.as_deref() != Some(&prefix) => return Err(OTHER_COIN),
                 (0, 20) => [0x00, 20],
                 (0, 32) => [0x00, 32],
                 (1, 32) => [0x51, 32],
@@ -56,42 +58,50 @@ impl Coin {
         }
 
         let bytes = bs58::decode(address).into_vec().unwrap_or_default();
-        let checked = bytes.split_last_chunk().filter(|(content, sum)| checksum(content) == **sum);
-        let (content, _) = checked.ok_or(MISTYPED)?;
-        match content.split_first().filter(|(_, hash)| hash.len() == 20).ok_or(UNPAYABLE)? {
-            (version, hash) if *version == self.p2pkh_version => {
-                Ok([&[0x76, 0xa9, 20], hash, &[0x88, 0xac]].concat())
-            }
-            (version, hash) if *version == self.p2sh_version => {
-                Ok([&[0xa9, 20], hash, &[0x87]].concat())
-            }
-            _ => Err(OTHER_COIN),
+        let (content, sum) = bytes.split_last_chunk().ok_or(MISTYPED)?;
+        if checksum(content) != *sum {
+            return Err(MISTYPED);
+        }
+        let (&version, hash) = content.split_first().ok_or(UNPAYABLE)?;
+        if hash.len() != 20 {
+            return Err(UNPAYABLE);
+        }
+
+        if version == self.p2pkh_version {
+            Ok([&[0x76, 0xa9, 20], hash, &[0x88, 0xac]].concat())
+        } else if version == self.p2sh_version {
+            Ok([&[0xa9, 20], hash, &[0x87]].concat())
+        } else {
+            Err(OTHER_COIN)
         }
     }
 
     /// The address of a P2PKH, P2SH, P2WPKH, P2WSH or P2TR script.
     pub fn address_of(&self, script: &[u8]) -> Option<String> {
-        let base58 = |version: u8, hash: &[u8]| {
-            let content = [&[version], hash].concat();
-            bs58::encode([&content[..], &checksum(&content)].concat()).into_string()
-        };
-        let bech32 = |version, program| {
-            segwit::encode(*self.bech32_prefix.as_deref()?, version, program).ok()
-        };
         let address = match script {
-            [0x76, 0xa9, 20, hash @ .., 0x88, 0xac] => base58(self.p2pkh_version, hash),
-            [0xa9, 20, hash @ .., 0x87] => base58(self.p2sh_version, hash),
-            [0x00, _, program @ ..] => bech32(segwit::VERSION_0, program)?,
-            [0x51, _, program @ ..] => bech32(segwit::VERSION_1, program)?,
+            [0x76, 0xa9, 20, hash @ .., 0x88, 0xac] => encode_base58(self.p2pkh_version, hash),
+            [0xa9, 20, hash @ .., 0x87] => encode_base58(self.p2sh_version, hash),
+            [0x00, _, program @ ..] => self.encode_segwit(segwit::VERSION_0, program)?,
+            [0x51, _, program @ ..] => self.encode_segwit(segwit::VERSION_1, program)?,
             _ => return None,
         };
         // Reading it back checks all lengths.
-        self.script_of(&address).is_ok_and(|it| it == script).then_some(address)
+        let read_back = self.script_of(&address).ok()?;
+        (read_back == script).then_some(address)
+    }
+
+    fn encode_segwit(&self, version: Fe32, program: &[u8]) -> Option<String> {
+        let prefix = self.bech32_prefix.as_deref()?;
+        segwit::encode(*prefix, version, program).ok()
     }
 
     /// What an entry holds for an address or an outpoint, as a wallet writes them.
     pub fn read(&self, text: &str) -> Option<PowAddress> {
-        hash_outpoint(text).or_else(|| Some(sha224(&self.script_of(text).ok()?)))
+        if let Some(outpoint) = hash_outpoint(text) {
+            return Some(outpoint);
+        }
+        let script = self.script_of(text).ok()?;
+        Some(sha224(&script))
     }
 
     /// A preimage as a wallet writes it.
@@ -105,18 +115,20 @@ impl Coin {
 
     fn from_numbers(text: &str) -> Option<Coin> {
         let mut parts = text.splitn(3, ',').map(str::trim);
-        let (p2pkh_version, p2sh_version) =
-            (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let p2pkh_version = parts.next()?.parse().ok()?;
+        let p2sh_version = parts.next()?.parse().ok()?;
+        if p2pkh_version == p2sh_version {
+            return None;
+        }
+
         let bech32_prefix = match parts.next() {
-            Some(it) if !it.bytes().all(|byte| byte.is_ascii_alphanumeric()) => return None,
-            Some(it) => Some(Box::new(Hrp::parse(it).ok()?)),
+            Some(prefix) if !prefix.bytes().all(|byte| byte.is_ascii_alphanumeric()) => {
+                return None;
+            }
+            Some(prefix) => Some(Box::new(Hrp::parse(prefix).ok()?)),
             None => None,
         };
-        (p2pkh_version != p2sh_version).then_some(Coin {
-            p2pkh_version,
-            p2sh_version,
-            bech32_prefix,
-        })
+        Some(Coin { p2pkh_version, p2sh_version, bech32_prefix })
     }
 }
 
@@ -136,7 +148,9 @@ impl FromStr for Coin {
 impl fmt::Display for Coin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = format!("{},{}", self.p2pkh_version, self.p2sh_version);
-        text.extend(self.bech32_prefix.iter().map(|prefix| format!(",{prefix}")));
+        if let Some(prefix) = &self.bech32_prefix {
+            text += &format!(",{prefix}");
+        }
         let named = NAMED.iter().find(|(_, numbers)| *numbers == text);
         f.write_str(named.map_or(&text, |(name, _)| name))
     }
@@ -155,12 +169,20 @@ pub(crate) fn hash_preimage(preimage: &str) -> Option<PowAddress> {
 
 fn hash_outpoint(text: &str) -> Option<PowAddress> {
     let (txid, index) = text.split_once(':')?;
-    let is_index = index.parse::<u32>().is_ok_and(|it| it.to_string() == index);
-    (is_index && txid.len() == 64 && hex::decode(txid).is_ok()).then(|| sha224(text.as_bytes()))
+    let is_index = index.parse::<u32>().is_ok_and(|number| number.to_string() == index);
+    if !is_index || txid.len() != 64 || hex::decode(txid).is_err() {
+        return None;
+    }
+    Some(sha224(text.as_bytes()))
 }
 
 fn sha224(bytes: &[u8]) -> PowAddress {
     PowAddress(Sha224::digest(bytes).into())
+}
+
+fn encode_base58(version: u8, hash: &[u8]) -> String {
+    let content = [&[version], hash].concat();
+    bs58::encode([&content[..], &checksum(&content)].concat()).into_string()
 }
 
 fn checksum(content: &[u8]) -> [u8; 4] {

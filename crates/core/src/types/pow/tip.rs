@@ -34,11 +34,11 @@ impl LedgerTip {
     /// Takes the tip's height and the times of blocks, the newest first. `None` without any time.
     pub fn new(height: u64, times: impl Iterator<Item = Timestamp>) -> Option<LedgerTip> {
         let times: Vec<Timestamp> = times.take(LedgerTip::SAMPLE_BLOCKS).collect();
-        let mut pauses: Vec<u64> = times.windows(2).map(|it| it[0].since(it[1])).collect();
+        let mut pauses: Vec<u64> = times.windows(2).map(|pair| pair[0].since(pair[1])).collect();
         pauses.sort();
         let median = pauses.get(pauses.len().saturating_sub(1) / 2).copied().unwrap_or(0);
         let longest = PAUSE_MEDIANS_MAX * median.clamp(1_000, DAY_MS);
-        let sum: u64 = pauses.iter().map(|it| longest.min(*it)).sum();
+        let sum: u64 = pauses.iter().map(|pause| longest.min(*pause)).sum();
         let block_ms = sum / pauses.len().max(1) as u64;
         Some(LedgerTip { height, mined_at: *times.first()?, block_ms })
     }

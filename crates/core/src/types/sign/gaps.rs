@@ -104,7 +104,9 @@ impl Gaps {
                 continue;
             }
             let below = Gap { before: slot, ..gap };
-            left.extend(Some(below).filter(Gap::spans_a_round));
+            if below.spans_a_round() {
+                left.push(below);
+            }
             left.push(Gap { after: Some(slot), ..gap });
         }
         Gaps::from_sorted(self.since, &left)
@@ -120,8 +122,10 @@ impl Gaps {
         let mut left = Vec::new();
         for one in self.unsigned_slot_ranges(newest) {
             for two in other.unsigned_slot_ranges(newest_of_other) {
-                let (after, before) = (one.after.max(two.after), one.before.min(two.before));
-                left.push(Gap { after, before });
+                left.push(Gap {
+                    after: one.after.max(two.after),
+                    before: one.before.min(two.before),
+                });
             }
         }
         Gaps::from_sorted(self.since.max(other.since), &left)
@@ -130,8 +134,8 @@ impl Gaps {
     /// The gaps that remain when all slots up to this one count as signed.
     pub fn closed(&self, until: RoundSlot) -> Gaps {
         let since = self.since.max(Some(until));
-        let later = |gap: &Gap| Gap { after: gap.after.max(since), ..*gap };
-        Gaps::from_sorted(since, &self.list.iter().map(later).collect::<Vec<Gap>>())
+        let left = self.list.map(|gap| Gap { after: gap.after.max(since), ..gap });
+        Gaps::from_sorted(since, &left)
     }
 
     /// All free slots: the gaps, and what comes after the newest signature.
@@ -143,8 +147,11 @@ impl Gaps {
     /// Keeps the newest of these gaps, which are in order. The one without an end is left out: it
     /// follows from the newest signature.
     fn from_sorted(since: Option<RoundSlot>, gaps: &[Gap]) -> Gaps {
-        let real = |gap: &&Gap| !gap.is_empty() && gap.before != END_OF_TIME;
-        let gaps: Vec<Gap> = gaps.iter().filter(real).copied().collect();
+        let gaps: Vec<Gap> = gaps
+            .iter()
+            .filter(|gap| !gap.is_empty() && gap.before != END_OF_TIME)
+            .copied()
+            .collect();
         let newest = &gaps[gaps.len().saturating_sub(GAPS_MAX)..];
         let mut list = [Gap::default(); GAPS_MAX];
         list[..newest.len()].copy_from_slice(newest);
