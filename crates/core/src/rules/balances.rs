@@ -13,6 +13,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::iter::Peekable;
 
 use serde::de::{SeqAccess, Visitor};
 use serde::ser::SerializeSeq;
@@ -71,21 +72,33 @@ impl Balances {
 impl EarlierBalances<'_> {
     /// All balances that were not zero, sorted by address.
     fn iter(&self) -> impl Iterator<Item = (PowAddress, i128)> + '_ {
-        let (mut now, mut grown) = (self.now.iter().peekable(), self.grown.iter().peekable());
+        let mut now = self.now.iter().peekable();
+        let mut grown = self.grown.iter().peekable();
         let merged = std::iter::from_fn(move || {
-            let address = [now.peek(), grown.peek()].into_iter().flatten().map(|it| it.0).min()?;
-            let [now, grown] = [&mut now, &mut grown]
-                .map(|list| list.next_if(|it| it.0 == address).map_or(0, |it| it.1));
+            let heads = [now.peek(), grown.peek()].into_iter().flatten();
+            let address = heads.map(|(address, _)| *address).min()?;
+            let now = take_units(&mut now, address);
+            let grown = take_units(&mut grown, address);
             Some((address, now - grown))
         });
         merged.filter(|(_, units)| *units != 0)
     }
 }
 
+/// Takes the next balance from a list if it is that of `address`. Otherwise returns 0.
+fn take_units(
+    balances: &mut Peekable<impl Iterator<Item = (PowAddress, i128)>>,
+    address: PowAddress,
+) -> i128 {
+    balances.next_if(|(next, _)| *next == address).map_or(0, |(_, units)| units)
+}
+
 impl Serialize for EarlierBalances<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut list = serializer.serialize_seq(Some(self.iter().count()))?;
-        self.iter().try_for_each(|balance| list.serialize_element(&balance))?;
+        for balance in self.iter() {
+            list.serialize_element(&balance)?;
+        }
         list.end()
     }
 }
@@ -125,7 +138,9 @@ impl<'de> Visitor<'de> for Balances {
 impl FromIterator<(PowAddress, i128)> for Balances {
     fn from_iter<I: IntoIterator<Item = (PowAddress, i128)>>(all: I) -> Balances {
         let mut balances = Balances::default();
-        all.into_iter().for_each(|(address, units)| balances.add(&address, units));
+        for (address, units) in all {
+            balances.add(&address, units);
+        }
         balances
     }
 }

@@ -73,7 +73,11 @@ impl Beats {
     /// The round in which the secret is due that a heartbeat of this round commits to. Outside
     /// beats it commits to nothing.
     pub fn due_of(self, heartbeat: Round) -> Option<Round> {
-        self.has(heartbeat).then(|| self.from(Round(heartbeat.0.saturating_add(COMMITMENT_ROUNDS))))
+        if !self.has(heartbeat) {
+            return None;
+        }
+        let earliest = Round(heartbeat.0.saturating_add(COMMITMENT_ROUNDS));
+        Some(self.from(earliest))
     }
 }
 

@@ -84,13 +84,15 @@ pub struct Tally {
 /// its age.
 pub fn cast(ballots: &mut Ballots, member: PublicKey, round: Round, decisions: &[Decision]) {
     let last = ballots.remove(&member).unwrap_or_default();
-    let choice = |decision: &Decision| {
+    if decisions.is_empty() {
+        return;
+    }
+
+    let choices = decisions.iter().map(|decision| {
         let old = last.iter().find(|choice| choice.decision == *decision);
         Choice { decision: *decision, since: old.map_or(round, |choice| choice.since) }
-    };
-    if !decisions.is_empty() {
-        ballots.insert(member, decisions.iter().map(choice).collect());
-    }
+    });
+    ballots.insert(member, choices.collect());
 }
 
 /// All decisions that some voter is for, the one that has been open for the longest time first.
@@ -106,9 +108,13 @@ pub fn tally(
     if ballots.is_empty() {
         return Vec::new();
     }
-    let may_decide = |voter: &&Voter| decided.may_vote_on_decisions(&voter.public_key, network);
-    let voters: Vec<&Voter> = voters.iter().filter(may_decide).collect();
+
+    let voters: Vec<&Voter> = voters
+        .iter()
+        .filter(|voter| decided.may_vote_on_decisions(&voter.public_key, network))
+        .collect();
     let total = voters.iter().map(|voter| u64::from(voter.weight)).sum();
+
     let mut open: BTreeMap<Decision, Tally> = BTreeMap::new();
     for voter in voters {
         for Choice { decision, since } in ballots.get(&voter.public_key).into_iter().flatten() {
@@ -118,6 +124,7 @@ pub fn tally(
             tally.since = tally.since.min(*since);
         }
     }
+
     let mut open: Vec<Tally> = open.into_values().collect();
     open.sort_by_key(|tally| tally.since);
     open
@@ -133,28 +140,34 @@ pub fn decide(
     round: Round,
     network: &Network,
 ) -> (Decided, Ballots) {
-    let is_fresh = |choice: &Choice| is_fresh(choice.since, round, network);
-    ballots.values_mut().for_each(|choices| choices.retain(is_fresh));
+    for choices in ballots.values_mut() {
+        choices.retain(|choice| is_fresh(choice.since, round, network));
+    }
 
     let tallies = tally(&ballots, voters, &before, network).into_iter();
-    let enough = tallies.filter(|it| is_two_thirds(it.weight, it.total)).map(|it| it.decision);
+    let passed = tallies
+        .filter(|tally| is_two_thirds(tally.weight, tally.total))
+        .map(|tally| tally.decision);
     let rules = RuleSet::from_settings(&before.later_parameters);
-    let is_setting =
-        |it: &Decision| rules.decides_settings_together() && matches!(it, Decision::Set(_));
-    let (mut settings, others): (Vec<Decision>, Vec<Decision>) = enough.partition(is_setting);
+    let (mut settings, others): (Vec<Decision>, Vec<Decision>) = passed.partition(|decision| {
+        rules.decides_settings_together() && matches!(decision, Decision::Set(_))
+    });
     settings.sort();
 
     // Of each group, the first decision that can be carried out is made. The first group has all
     // but the settings, oldest first, so a seal makes at most one of those. Each setting is a group
     // of its own.
-    let (mut decided, mut made) = (before, Vec::new());
-    for choice in std::iter::once(&others[..]).chain(settings.chunks(1)) {
-        let mut open = choice.iter().filter(|it| !decided.is_in_effect(it));
-        if let Some((decision, after)) =
-            open.find_map(|it| Some((*it, decided.with_decision(it, voters, network)?)))
-        {
-            made.push(decision);
-            decided = after;
+    let mut decided = before;
+    let mut made = Vec::new();
+    for group in std::iter::once(&others[..]).chain(settings.chunks(1)) {
+        for decision in group {
+            if !decided.is_in_effect(decision)
+                && let Some(after) = decided.with_decision(decision, voters, network)
+            {
+                made.push(*decision);
+                decided = after;
+                break;
+            }
         }
     }
 
@@ -185,8 +198,13 @@ pub(crate) fn vote_expiry(since: Round, network: &Network) -> Round {
 impl Decided {
     /// Whether a masternode counts as registered.
     pub fn is_registered(&self, address: &Address) -> bool {
-        let is_in = self.registry.binary_search_by(|entry| entry.address.cmp(address)).is_ok();
-        is_in && self.voids.binary_search(address).is_err()
+        self.entry(address).is_some() && self.voids.binary_search(address).is_err()
+    }
+
+    /// The registry's entry for an address, even if the members have voided it.
+    fn entry(&self, address: &Address) -> Option<&Registered> {
+        let at = self.registry.binary_search_by(|entry| entry.address.cmp(address)).ok()?;
+        Some(&self.registry[at])
     }
 
     /// Whether a voter on seals can vote on decisions, too. One that the members have dropped or
@@ -203,14 +221,11 @@ impl Decided {
 
     /// Whether a decision is in effect already, so that carrying it out would change nothing.
     pub(super) fn is_in_effect(&self, decision: &Decision) -> bool {
-        let find = |member: &Address| {
-            let at = self.registry.binary_search_by(|entry| entry.address.cmp(member)).ok()?;
-            Some(&self.registry[at])
-        };
         match decision {
-            Decision::Admit { member, name, weight } => find(member)
-                .is_some_and(|entry| (entry.name, entry.weight) == (Some(*name), *weight)),
-            Decision::Drop { member } => find(member).is_none(),
+            Decision::Admit { member, name, weight } => self
+                .entry(member)
+                .is_some_and(|entry| entry.name == Some(*name) && entry.weight == *weight),
+            Decision::Drop { member } => self.entry(member).is_none(),
             Decision::Set(setting) => match Parameter::of(setting.parameter) {
                 Some(known) => u64::from(self.parameters.value(known)) == setting.value,
                 None => self.later_parameters.contains(setting),
@@ -235,7 +250,10 @@ impl Decided {
             Decision::Admit { member, name, weight } => {
                 registry.retain(|entry| entry.address == *member || entry.name != Some(*name));
                 match registry.binary_search_by(|entry| entry.address.cmp(member)) {
-                    Ok(at) => (registry[at].name, registry[at].weight) = (Some(*name), *weight),
+                    Ok(at) => {
+                        registry[at].name = Some(*name);
+                        registry[at].weight = *weight;
+                    }
                     Err(at) => {
                         registry.insert(at, Registered::member(*member, Some(*name), *weight));
                     }
@@ -251,18 +269,21 @@ impl Decided {
             Decision::Unvoid { member } => after.voids.retain(|void| void != member),
         }
 
-        let stays = |it: &Voter| after.may_vote_on_decisions(&it.public_key, network);
-        let has_room = after.registry.len().max(after.voids.len()) <= REGISTRY_MAX;
-        let can_go_on = has_room && voters.iter().any(stays);
+        if after.registry.len() > REGISTRY_MAX || after.voids.len() > REGISTRY_MAX {
+            return None;
+        }
+        let can_go_on =
+            voters.iter().any(|voter| after.may_vote_on_decisions(&voter.public_key, network));
         can_go_on.then_some(after)
     }
 
     /// The values that a parameter of rules 1 can be given at present.
     pub fn range(&self, parameter: Parameter, network: &Network) -> RangeInclusive<u64> {
         let rules = RuleSet::from_settings(&self.later_parameters);
-        match parameter == Parameter::RecordBytes && rules.has_program_records() {
-            true => 0..=u64::from(RULES_2_RECORD_BYTES_MAX),
-            false => parameter.range(&self.parameters, &network.constants, self.registry.len()),
+        if parameter == Parameter::RecordBytes && rules.has_program_records() {
+            0..=u64::from(RULES_2_RECORD_BYTES_MAX)
+        } else {
+            parameter.range(&self.parameters, &network.constants, self.registry.len())
         }
     }
 
@@ -274,15 +295,17 @@ impl Decided {
     fn set_parameter(&mut self, setting: Setting, network: &Network) -> Option<()> {
         let Some(known) = Parameter::of(setting.parameter) else {
             let later = &mut self.later_parameters;
-            match later.binary_search_by_key(&setting.parameter, |it| it.parameter) {
+            match later.binary_search_by_key(&setting.parameter, |other| other.parameter) {
                 Ok(at) => later[at] = setting,
                 Err(_) if later.len() == LATER_PARAMETERS_MAX => return None,
                 Err(at) => later.insert(at, setting),
             }
             return Some(());
         };
-        let range = self.range(known, network);
-        let value = u32::try_from(setting.value).ok().filter(|_| range.contains(&setting.value))?;
+        if !self.range(known, network).contains(&setting.value) {
+            return None;
+        }
+        let value = u32::try_from(setting.value).ok()?;
         self.parameters.set(known, value);
         Some(())
     }

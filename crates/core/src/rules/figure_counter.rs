@@ -70,8 +70,11 @@ impl MemberStatsCounter {
 
     /// Counts a juror's first block in a slot of the current round. Only forging slots earn credit.
     pub(crate) fn count_block(&mut self, header: &Header, network: &Network) {
-        self.member(network.address_of(&header.forger)).blocks +=
-            u64::from(network.clock.is_forging(header.slot));
+        // The forger gets its counters even if this block earns no credit.
+        let forger = self.member(network.address_of(&header.forger));
+        if network.clock.is_forging(header.slot) {
+            forger.blocks += 1;
+        }
         self.active_this_round.insert(header.forger);
     }
 
@@ -82,10 +85,9 @@ impl MemberStatsCounter {
 
     /// Counts the test reports among the messages of any block of the current round.
     pub(crate) fn count_test_reports(&mut self, messages: &[Tx], network: &Network) {
+        let Some(reports) = &mut self.test_reports else { return };
         for message in messages {
-            if let (Body::TestReports(list), Some(reports)) =
-                (&message.body, &mut self.test_reports)
-            {
+            if let Body::TestReports(list) = &message.body {
                 reports.add(&message.sender_address(network), list);
             }
         }
@@ -103,7 +105,7 @@ impl MemberStatsCounter {
 
         let mut addresses: Vec<Address> = members.collect();
         addresses.sort_unstable();
-        let members = addresses.into_iter().map(|it| all.counted(it)).collect();
+        let members = addresses.into_iter().map(|address| all.counted(address)).collect();
         Figures { rounds: all.rounds_counted, members }
     }
 
@@ -136,14 +138,14 @@ impl MemberStatsCounter {
     }
 
     fn counted(&self, address: Address) -> MemberFigures {
-        match self.members.binary_search_by(|it| it.address.cmp(&address)) {
+        match self.members.binary_search_by(|member| member.address.cmp(&address)) {
             Ok(at) => self.members[at],
             Err(_) => MemberFigures::new(address, self.round),
         }
     }
 
     fn member(&mut self, address: Address) -> &mut MemberFigures {
-        let at = match self.members.binary_search_by(|it| it.address.cmp(&address)) {
+        let at = match self.members.binary_search_by(|member| member.address.cmp(&address)) {
             Ok(at) => at,
             Err(at) => {
                 self.members.insert(at, MemberFigures::new(address, self.round));

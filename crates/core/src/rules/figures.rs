@@ -57,18 +57,19 @@ impl MemberFigures {
 impl Figures {
     /// The counters of the member with this address, or `None` if it is not a member.
     pub fn of(&self, address: &Address) -> Option<&MemberFigures> {
-        let at = self.members.binary_search_by(|it| it.address.cmp(address)).ok()?;
+        let at = self.members.binary_search_by(|member| member.address.cmp(address)).ok()?;
         self.members.get(at)
     }
 
     /// The difference between these counters and those of an earlier seal.
     pub fn since(&self, earlier: &Figures) -> Figures {
         let members = self.members.iter().map(|now| {
-            let before = earlier.of(&now.address);
-            // The counters of a member that has left and joined again have restarted at zero.
-            let before = before.filter(|before| before.since == now.since);
             let zero = MemberFigures::new(now.address, now.since);
-            let before = before.copied().unwrap_or(zero);
+            // The counters of a member that has left and joined again have restarted at zero.
+            let before = match earlier.of(&now.address) {
+                Some(before) if before.since == now.since => *before,
+                _ => zero,
+            };
             MemberFigures {
                 rounds: now.rounds.saturating_sub(before.rounds),
                 slots: now.slots.saturating_sub(before.slots),
@@ -105,11 +106,18 @@ impl TestFigures {
     /// `None` without a ping.
     pub fn median_latency_ms(&self) -> Option<u16> {
         let all: u64 = self.pings.iter().sum();
+        if all == 0 {
+            return None;
+        }
+
         let mut within = 0;
-        LATENCY_BOUNDS_MS.into_iter().zip(self.pings).find_map(|(bound, count)| {
+        for (bound, count) in LATENCY_BOUNDS_MS.into_iter().zip(self.pings) {
             within += count;
-            (all > 0 && 2 * within >= all).then_some(bound)
-        })
+            if 2 * within >= all {
+                return Some(bound);
+            }
+        }
+        None
     }
 
     /// The difference between these totals and earlier ones.

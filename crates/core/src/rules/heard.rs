@@ -42,7 +42,7 @@ impl EarlierSeals {
         }
         let Body::Heartbeat { seal_tag, .. } = message.body else { return false };
         // Genesis is known in advance, so it must not count once the first holders can send.
-        let older = Some(self.anchor).filter(|it| it.index > 0);
+        let older = (self.anchor.index > 0).then_some(self.anchor);
         let mut seals = [self.named, block_seal].into_iter().chain(older);
         seals.any(|seal| heartbeat_tag(&seal, &message.sender) == seal_tag)
     }

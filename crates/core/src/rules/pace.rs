@@ -16,13 +16,19 @@ impl SealedState {
 
     /// The shortest time between two blocks of one slot, if records are sealed at once.
     pub(crate) fn min_block_interval_ms(&self) -> Option<u64> {
-        self.extension_parameter(PACE_MS)
-            .filter(|pace| *pace > 0 && self.rule_set().has_quick_seals())
+        let pace_ms = self.extension_parameter(PACE_MS)?;
+        if pace_ms == 0 || !self.rule_set().has_quick_seals() {
+            return None;
+        }
+        Some(pace_ms)
     }
 
     /// The value of a parameter that was added after rules 1, if the members have decided on one.
     pub(crate) fn extension_parameter(&self, number: u16) -> Option<u64> {
-        self.later_parameters.iter().find(|it| it.parameter == number).map(|it| it.value)
+        self.later_parameters
+            .iter()
+            .find(|setting| setting.parameter == number)
+            .map(|setting| setting.value)
     }
 
     /// Sets beats and pace to the values with which a network runs as under rules 1.

@@ -21,9 +21,10 @@ pub fn plain(text: &str) -> Cow<'_, str> {
     }
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
-        match is_active(character) {
-            true => shown.extend(character.escape_default()),
-            false => shown.push(character),
+        if is_active(character) {
+            shown.extend(character.escape_default());
+        } else {
+            shown.push(character);
         }
     }
     Cow::Owned(shown)
@@ -32,8 +33,11 @@ pub fn plain(text: &str) -> Cow<'_, str> {
 /// The words of a text that went through a mail or a chat. Quote marks (`>`), the `=` with which a
 /// mail breaks long lines, and invisible characters all count as white space.
 pub fn mailed_words(text: &str) -> impl Iterator<Item = &str> {
-    let is_gap = |it: char| it.is_whitespace() || matches!(it, '>' | '=') || is_invisible(it);
-    text.split(is_gap).filter(|word| !word.is_empty())
+    text.split(is_word_gap).filter(|word| !word.is_empty())
+}
+
+fn is_word_gap(character: char) -> bool {
+    character.is_whitespace() || matches!(character, '>' | '=') || is_invisible(character)
 }
 
 /// Whether a character has zero width. Chats and web pages insert these into long words.

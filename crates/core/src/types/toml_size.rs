@@ -4,8 +4,6 @@
 //! at any key, and needs about 50 bytes for each token and a kilobyte for each table. So two bytes
 //! such as `a.` can cost five hundred times their size.
 
-use std::fmt;
-
 use toml_parser::Source;
 use toml_parser::lexer::TokenKind;
 
@@ -15,16 +13,9 @@ const TOKENS_MAX: usize = 500_000;
 const TABLES_MAX: usize = 40_000;
 
 /// A text has far more values than any file that the program reads.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("it has far more values, tables or lines than such a file can have")]
 pub struct TooManyValues;
-
-impl fmt::Display for TooManyValues {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("it has far more values, tables or lines than such a file can have")
-    }
-}
-
-impl std::error::Error for TooManyValues {}
 
 /// Call this before parsing a text that may be longer than 64 KiB. It allocates nothing, and stops
 /// at the first token that is too many.

@@ -154,16 +154,17 @@ impl Tx {
 
     /// What the message is about. There may be only one message with this key.
     pub fn key(&self) -> TxKey {
-        let said = |subject| {
-            TxKey::Statement(Statement { round: self.round, sender: self.sender, subject })
-        };
         match &self.body {
-            Body::Heartbeat { .. } => said(Subject::Heartbeat),
-            Body::TestReports(_) => said(Subject::TestReports),
+            Body::Heartbeat { .. } => self.statement_key(Subject::Heartbeat),
+            Body::TestReports(_) => self.statement_key(Subject::TestReports),
             Body::Equivocation(evidence) => TxKey::Offence(evidence.offence()),
-            Body::Ballot(_) => said(Subject::Ballot),
+            Body::Ballot(_) => self.statement_key(Subject::Ballot),
             Body::Record(record) => TxKey::Record { sender: self.sender, number: record.number },
         }
+    }
+
+    fn statement_key(&self, subject: Subject) -> TxKey {
+        TxKey::Statement(Statement { round: self.round, sender: self.sender, subject })
     }
 
     /// The first round whose blocks may hold this message. Reports have to wait until their round

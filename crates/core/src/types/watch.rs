@@ -156,7 +156,8 @@ impl LifeSign {
         is_leaving: bool,
         can_tell: bool,
     ) -> LifeSign {
-        let (time, flags) = (at.0.to_be_bytes(), [u8::from(is_leaving), u8::from(can_tell)]);
+        let time = at.0.to_be_bytes();
+        let flags = [u8::from(is_leaving), u8::from(can_tell)];
         let signature = verifier.sign(key, Purpose::Life, &network.id(), &[&time, &flags]);
         LifeSign { member: key.public(), at, is_leaving, can_tell, signature }
     }
