@@ -97,7 +97,8 @@ impl Plan {
 
 /// The jurors of a round's plan, without the cost of drawing its tests.
 pub(crate) fn jurors_of(network: &Network, state: &SealedState, round: Round) -> Vec<Address> {
-    let seal_slots = state.min_block_interval_ms().map_or(0, |_| network.clock.seal_slots);
+    let has_pace = state.min_block_interval_ms().is_some();
+    let seal_slots = if has_pace { network.clock.seal_slots } else { 0 };
     draw_jurors(state, round, (network.clock.slots + seal_slots) as usize)
 }
 
@@ -138,14 +139,17 @@ fn draw_jurors(state: &SealedState, round: Round, slots: usize) -> Vec<Address> 
 /// Who takes part in the draw, and with how many tickets: the active members that have no penalty
 /// and are not voided. If there are none, all active ones take part, because somebody must forge.
 fn ticket_holders(state: &SealedState, round: Round) -> Vec<(Address, u64)> {
-    let weight_of =
-        |address: &Address| state.member(address).map_or(0, |entry| u64::from(entry.weight));
-    let all: Vec<(Address, u64)> =
-        state.active().map(|entry| (entry.address, weight_of(&entry.address))).collect();
-    let free = |(address, _): &&(Address, u64)| {
-        !state.is_penalised(address, round) && !state.is_void(address)
-    };
-    let eligible: Vec<(Address, u64)> = all.iter().filter(free).copied().collect();
+    let mut all: Vec<(Address, u64)> = Vec::new();
+    for active in state.active() {
+        let weight = state.member(&active.address).map_or(0, |entry| u64::from(entry.weight));
+        all.push((active.address, weight));
+    }
+
+    let eligible: Vec<(Address, u64)> = all
+        .iter()
+        .filter(|(address, _)| !state.is_penalised(address, round) && !state.is_void(address))
+        .copied()
+        .collect();
     if eligible.is_empty() { all } else { eligible }
 }
 
@@ -175,7 +179,7 @@ fn draw_tests(
 
     // A draw that hits an unusable pair is wasted, so there are up to ten draws for each test. A
     // small network has fewer pairs than tests, and we stop as soon as all of them are taken.
-    let free = registry.iter().filter(|it| Some(&it.address) != forger).count();
+    let free = registry.iter().filter(|entry| Some(&entry.address) != forger).count();
     let possible = most.min(free * free.saturating_sub(1));
     for draw in 0..10 * most as u64 {
         if tests.len() == possible {
@@ -185,20 +189,26 @@ fn draw_tests(
         let mut score = prefix.clone();
         score.update(&draw.to_be_bytes());
         let score = score.finish();
-        // One hash yields three numbers: for the tester, the tested and the kind of test.
-        let pick = |word: usize, choices: usize| {
-            usize::try_from(score.u64_at(word) % choices as u64).expect("below a length")
-        };
 
-        let tester = registry[pick(0, registry.len())].address;
-        let tested = registry[pick(1, registry.len())].address;
-        let busy = forger.is_some_and(|forger| *forger == tester || *forger == tested);
-        if tester == tested || busy || !taken.insert((tester, tested)) {
+        // One hash yields three numbers: for the tester, the tested and the kind of test.
+        let tester = pick(&registry, score.u64_at(0)).address;
+        let tested = pick(&registry, score.u64_at(1)).address;
+        let is_busy = forger.is_some_and(|forger| *forger == tester || *forger == tested);
+        if tester == tested || is_busy {
             continue;
         }
-        tests.push(Test { tester, tested, kind: kinds[pick(2, kinds.len())] });
+        let is_new_pair = taken.insert((tester, tested));
+        if is_new_pair {
+            tests.push(Test { tester, tested, kind: *pick(&kinds, score.u64_at(2)) });
+        }
     }
     tests
+}
+
+/// The one of `choices` that a random number selects. There must be at least one.
+fn pick<T>(choices: &[T], random: u64) -> &T {
+    let at = usize::try_from(random % choices.len() as u64).expect("below a length");
+    &choices[at]
 }
 
 /// The members that the node with the address `own` dials in a round, sorted: the `dial_count`
@@ -241,12 +251,16 @@ pub fn is_on_dial_list(
     if plan.jurors.contains(dialler) && plan.jurors.contains(listed) {
         return true;
     }
+    if state.active_at(listed).is_none() {
+        return false;
+    }
+
     let rank = dial_ranking(state, plan, dialler);
-    let of_listed = rank(listed);
+    let rank_of_listed = rank(listed);
     let others = state.active().filter(|entry| entry.address != *dialler);
-    let before = others.filter(|entry| rank(&entry.address) < of_listed);
+    let before = others.filter(|entry| rank(&entry.address) < rank_of_listed);
     let count = state.parameters.dial_count as usize;
-    state.active_at(listed).is_some() && before.take(count).count() < count
+    before.take(count).count() < count
 }
 
 /// The function that ranks members for the dial list of `dialler`: those with the lowest values are
@@ -298,8 +312,12 @@ struct PlanCache {
 impl Plans {
     /// Creates an empty cache of plans that knows the state of one seal.
     pub fn new(network: Rc<Network>, anchor: Rc<Anchor>) -> Plans {
-        let (anchors, cache, addresses) = Default::default();
-        let plans = Plans { network, anchors, cache, addresses };
+        let plans = Plans {
+            network,
+            anchors: RefCell::default(),
+            cache: RefCell::default(),
+            addresses: RefCell::default(),
+        };
         plans.add(anchor);
         plans
     }
@@ -347,7 +365,9 @@ impl Plans {
     pub fn closes(&self, block: &BlockHash, round: Round) -> bool {
         let anchors = self.anchors.borrow();
         let checkpoints = anchors.values().map(|anchor| &anchor.checkpoint);
-        checkpoints.rev().any(|it| it.block == *block && it.round == round && it.index > 0)
+        checkpoints.rev().any(|checkpoint| {
+            checkpoint.block == *block && checkpoint.round == round && checkpoint.index > 0
+        })
     }
 
     /// The plan of a round whose anchor is this seal, if the state of the seal is known here.
@@ -365,12 +385,15 @@ impl Plans {
             *last = lookups;
             return plan.clone();
         }
+
         let plan = Rc::new(Plan::new(&self.network, &anchor.state, round));
         if cache.plans.len() >= CACHED_PLANS_MAX {
             // The plan of the present round is used at every event, so it stays while old rounds
             // are being fetched.
-            let oldest = cache.plans.iter().min_by_key(|(_, (last, _))| *last).map(|(it, _)| *it);
-            oldest.map(|key| cache.plans.remove(&key));
+            let oldest = cache.plans.iter().min_by_key(|(_, (last, _))| *last);
+            if let Some((&oldest_key, _)) = oldest {
+                cache.plans.remove(&oldest_key);
+            }
         }
         cache.plans.insert(key, (lookups, plan.clone()));
         debug_assert!(cache.plans.len() <= CACHED_PLANS_MAX);

@@ -31,7 +31,6 @@
 //! headers, and a renewed one two paths.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -120,31 +119,45 @@ pub struct Proven {
 }
 
 /// Why a proof is not valid.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProofError {
     /// The text is malformed at this line, counted from 1.
+    #[error("line {0} of the proof is damaged")]
     Text(usize),
     /// The text lacks the title line with which a proof begins.
+    #[error("no line says {PROOF_HEADER_LINE}")]
     Missing,
     /// The proof is of another network, or the network file was changed.
+    #[error("the proof is of another network")]
     OtherNetwork,
     /// A listed checkpoint has replaced the voters, and the proof or the network file predates it.
+    #[error(
+        "the network has got new voters by a listed checkpoint, and the proof or the network file is older than that"
+    )]
     OtherRoot,
     /// The network file lists another seal of this index.
+    #[error("the network file lists another seal {0}")]
     Listed(u64),
     /// The message in the proof is not a record.
+    #[error("the proof shows no record")]
     NoRecord,
     /// The writer has not signed the record.
+    #[error("the writer has not signed the record")]
     Signature,
     /// The record is not among the messages of the block.
+    #[error("the record is not in the block")]
     NotInBlock,
     /// The name is not that of the writer.
+    #[error("the name is not that of the writer")]
     Name,
     /// This seal does not follow from the one before.
+    #[error("seal {0} does not follow from the one before")]
     Unconnected(u64),
     /// This seal is not signed by its voters.
+    #[error("seal {0} does not hold: {1}")]
     Seal(u64, QuorumError),
     /// The last seal does not cover the block.
+    #[error("the block is not below the seal")]
     NotSealed,
 }
 
@@ -159,8 +172,11 @@ pub struct Trusted {
 impl Root {
     /// The root of trust that a network file defines.
     pub fn of(network: &Network) -> Root {
-        let mut listed = network.checkpoints.iter().rev();
-        let listed = listed.find_map(|it| Some((it.checkpoint, it.voters.clone()?)));
+        let mut newest_first = network.checkpoints.iter().rev();
+        let listed = newest_first.find_map(|listed| {
+            let voters = listed.voters.clone()?;
+            Some((listed.checkpoint, voters))
+        });
         Root { network: network.definition(), listed }
     }
 }
@@ -168,11 +184,11 @@ impl Root {
 impl Trusted {
     /// Starts at genesis, or at the newest listed checkpoint that replaces the voters.
     pub fn start(network: &Network) -> Trusted {
-        let (checkpoint, voters) = Root::of(network).listed.unwrap_or_else(|| {
-            let genesis = Anchor::genesis(network);
-            (genesis.checkpoint, genesis.state.voters)
-        });
-        Trusted::from_checkpoint(checkpoint, &voters)
+        if let Some((checkpoint, voters)) = Root::of(network).listed {
+            return Trusted::from_checkpoint(checkpoint, &voters);
+        }
+        let genesis = Anchor::genesis(network);
+        Trusted::from_checkpoint(genesis.checkpoint, &genesis.state.voters)
     }
 
     /// Begins with a seal that is known to be true, and its voters.
@@ -184,12 +200,19 @@ impl Trusted {
     pub fn leads_to(&self, seal: &SignedSeal) -> bool {
         let next = &seal.certificate.checkpoint;
         let is_later = next.index > self.checkpoint.index && next.height > self.checkpoint.height;
-        let signers = seal.certificate.positions();
-        let keys = signers.filter_map(|at| Some(seal.voters.get(usize::from(at))?.public_key));
-        let known = keys.filter_map(|key| self.voters.position(&key));
-        let weight = known.map(|at| self.voters.weight(at)).sum();
-        is_later
-            && (next.signers == self.checkpoint.voters || self.voters.exceeds_one_third(weight))
+        if !is_later {
+            return false;
+        }
+        next.signers == self.checkpoint.voters
+            || self.voters.exceeds_one_third(self.trusted_weight_in(seal))
+    }
+
+    /// The weight that the signers of `seal` have among the trusted voters.
+    fn trusted_weight_in(&self, seal: &SignedSeal) -> u64 {
+        let signers =
+            seal.certificate.positions().filter_map(|at| seal.voters.get(usize::from(at)));
+        let known = signers.filter_map(|signer| self.voters.position(&signer.public_key));
+        known.map(|at| self.voters.weight(at)).sum()
     }
 
     /// Makes `seal` the trusted one. The caller must have checked it.
@@ -235,7 +258,8 @@ impl Proof {
             return Err(ProofError::NotSealed);
         }
 
-        let signed = self.seals.last().map(|it| (it.certificate.signatures.len(), it.voters.len()));
+        let signed =
+            self.seals.last().map(|last| (last.certificate.signatures.len(), last.voters.len()));
         Ok(Proven {
             record: record.clone(),
             at: header.timestamp,
@@ -257,22 +281,19 @@ impl Proof {
     /// The text of the proof: a line for each part, with its name and its canonical bytes in hex.
     pub fn to_text(&self) -> String {
         let mut text = format!("{PROOF_HEADER_LINE}\n");
-        let mut put = |name: &str, bytes: Vec<u8>| {
-            text.extend([name, " ", &hex::encode(&bytes), "\n"]);
-        };
-        put("network", self.root.network.clone());
+        push_field(&mut text, "network", &self.root.network);
         if let Some(listed) = &self.root.listed {
-            put("listed", codec::encode(listed));
+            push_field(&mut text, "listed", &codec::encode(listed));
         }
-        put("message", codec::encode(&self.message));
-        put("in-block", codec::encode(&self.in_block));
-        put("block", codec::encode(&self.header));
+        push_field(&mut text, "message", &codec::encode(&self.message));
+        push_field(&mut text, "in-block", &codec::encode(&self.in_block));
+        push_field(&mut text, "block", &codec::encode(&self.header));
         if let Some(Membership { seal, entry, in_registry }) = &self.writer {
-            put("writer", codec::encode(&(seal, entry, in_registry)));
+            push_field(&mut text, "writer", &codec::encode(&(seal, entry, in_registry)));
         }
-        put("in-history", codec::encode(&self.in_history));
+        push_field(&mut text, "in-history", &codec::encode(&self.in_history));
         for seal in &self.seals {
-            put("seal", codec::encode(&(&seal.certificate, &seal.voters)));
+            push_field(&mut text, "seal", &codec::encode(&(&seal.certificate, &seal.voters)));
         }
         text
     }
@@ -286,34 +307,21 @@ impl Proof {
             return Err(ProofError::Text(1));
         }
 
-        let proof = Proof {
-            root: Root {
-                network: lines.read_hex_field("network")?,
-                listed: match lines.is_next_field("listed") {
-                    true => Some(lines.decode_field("listed")?),
-                    false => None,
-                },
-            },
-            message: lines.decode_field("message")?,
-            in_block: lines.decode_field("in-block")?,
-            header: lines.decode_field("block")?,
-            writer: match lines.is_next_field("writer") {
-                true => {
-                    let (seal, entry, in_registry) = lines.decode_field("writer")?;
-                    Some(Membership { seal, entry, in_registry })
-                }
-                false => None,
-            },
-            in_history: lines.decode_field("in-history")?,
-            seals: {
-                let mut seals = Vec::new();
-                while lines.is_next_field("seal") {
-                    let (certificate, voters) = lines.decode_field("seal")?;
-                    seals.push(SignedSeal { certificate, voters });
-                }
-                seals
-            },
-        };
+        let network = lines.read_hex_field("network")?;
+        let listed = lines.decode_optional_field("listed")?;
+        let message = lines.decode_field("message")?;
+        let in_block = lines.decode_field("in-block")?;
+        let header = lines.decode_field("block")?;
+        let writer = lines
+            .decode_optional_field("writer")?
+            .map(|(seal, entry, in_registry)| Membership { seal, entry, in_registry });
+        let in_history = lines.decode_field("in-history")?;
+        let mut seals = Vec::new();
+        while let Some((certificate, voters)) = lines.decode_optional_field("seal")? {
+            seals.push(SignedSeal { certificate, voters });
+        }
+        let root = Root { network, listed };
+        let proof = Proof { root, message, in_block, header, writer, in_history, seals };
 
         // Comparing with the canonical text also rejects upper case, extra spaces and extra lines.
         if proof.to_text() == text {
@@ -336,13 +344,10 @@ impl SignedSeal {
         network: &Network,
         verifier: &Verifier,
     ) -> Result<(), ProofError> {
-        let checked = self.checked_electorate(before, network)?.check(
-            &self.certificate,
-            Step::Commit,
-            network,
-            verifier,
-        );
-        checked.map_err(|why| ProofError::Seal(self.index(), why))
+        let electorate = self.checked_electorate(before, network)?;
+        electorate
+            .check(&self.certificate, Step::Commit, network, verifier)
+            .map_err(|why| ProofError::Seal(self.index(), why))
     }
 
     /// Checks everything about this seal except its signatures, and returns its voters.
@@ -351,8 +356,8 @@ impl SignedSeal {
         before: &Trusted,
         network: &Network,
     ) -> Result<Electorate, ProofError> {
-        let (checkpoint, electorate) =
-            (&self.certificate.checkpoint, Electorate::new(&self.voters));
+        let checkpoint = &self.certificate.checkpoint;
+        let electorate = Electorate::new(&self.voters);
         // Reject duplicate keys, with which one voter could count as many.
         let distinct: BTreeSet<_> = self.voters.iter().map(|voter| voter.public_key).collect();
         if distinct.len() != self.voters.len() || self.voters.len() > REGISTRY_MAX {
@@ -367,6 +372,11 @@ impl SignedSeal {
         }
         Ok(electorate)
     }
+}
+
+/// Appends a line to the text of a proof.
+fn push_field(text: &mut String, name: &str, bytes: &[u8]) {
+    text.extend([name, " ", &hex::encode(bytes), "\n"]);
 }
 
 /// The lines of a proof, each a name and a value.
@@ -388,14 +398,14 @@ impl<'a> ProofLineReader<'a> {
         line
     }
 
-    fn is_next_field(&mut self, name: &str) -> bool {
-        self.peek().is_some_and(|(found, _)| found == name)
-    }
-
     fn read_hex_field(&mut self, name: &str) -> Result<Vec<u8>, ProofError> {
-        let line = self.next().filter(|(found, _)| *found == name);
-        let bytes = line.and_then(|(_, value)| hex::decode(value).ok());
-        bytes.ok_or(ProofError::Text(self.lines_read))
+        if let Some((found, value)) = self.next()
+            && found == name
+            && let Ok(bytes) = hex::decode(value)
+        {
+            return Ok(bytes);
+        }
+        Err(ProofError::Text(self.lines_read))
     }
 
     fn decode_field<T: Serialize + DeserializeOwned>(
@@ -405,31 +415,15 @@ impl<'a> ProofLineReader<'a> {
         let bytes = self.read_hex_field(name)?;
         codec::decode(&bytes, PROOF_BYTES_MAX).map_err(|_| ProofError::Text(self.lines_read))
     }
-}
 
-impl fmt::Display for ProofError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ProofError::Text(line) => write!(f, "line {line} of the proof is damaged"),
-            ProofError::Missing => write!(f, "no line says {PROOF_HEADER_LINE}"),
-            ProofError::OtherNetwork => f.write_str("the proof is of another network"),
-            ProofError::OtherRoot => f.write_str(
-                "the network has got new voters by a listed checkpoint, and the proof or the network file is older than that",
-            ),
-            ProofError::Listed(index) => {
-                write!(f, "the network file lists another seal {index}")
-            }
-            ProofError::NoRecord => f.write_str("the proof shows no record"),
-            ProofError::Signature => f.write_str("the writer has not signed the record"),
-            ProofError::NotInBlock => f.write_str("the record is not in the block"),
-            ProofError::Name => f.write_str("the name is not that of the writer"),
-            ProofError::Unconnected(index) => {
-                write!(f, "seal {index} does not follow from the one before")
-            }
-            ProofError::Seal(index, why) => write!(f, "seal {index} does not hold: {why}"),
-            ProofError::NotSealed => f.write_str("the block is not below the seal"),
+    /// Decodes the next line if it has this name. Otherwise the line stays unread.
+    fn decode_optional_field<T: Serialize + DeserializeOwned>(
+        &mut self,
+        name: &str,
+    ) -> Result<Option<T>, ProofError> {
+        match self.peek() {
+            Some((found, _)) if found == name => self.decode_field(name).map(Some),
+            _ => Ok(None),
         }
     }
 }
-
-impl std::error::Error for ProofError {}

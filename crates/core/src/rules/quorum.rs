@@ -8,9 +8,7 @@
 //! With one order per seal and an even number of voters, each would get only even or only odd
 //! views.
 
-use std::fmt;
-
-use crate::types::checkpoint::{Voter, voters_digest};
+use crate::types::checkpoint::{REGISTRY_MAX, Voter, voters_digest};
 use crate::types::hash::{Hash, hash};
 use crate::types::key::{Claim, PublicKey, Verifier};
 use crate::types::network::Network;
@@ -27,21 +25,23 @@ pub struct Electorate {
 }
 
 /// Why a quorum is not valid.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum QuorumError {
     /// The quorum's bitmap is malformed, names an unknown voter, or does not match its signatures.
+    #[error("voters and signatures do not belong together")]
     Shape,
     /// The signers have only two thirds of the weight, or less.
+    #[error("its voters have two thirds of the weight or less")]
     Weight,
     /// A signature is wrong.
+    #[error("a signature does not hold")]
     Signature,
 }
 
 impl Electorate {
     /// The electorate of a sealed list of voters. Only the first 4,096 count.
     pub fn new(voters: &[Voter]) -> Electorate {
-        let voters: Vec<Voter> =
-            voters.iter().take(crate::types::checkpoint::REGISTRY_MAX).copied().collect();
+        let voters: Vec<Voter> = voters.iter().take(REGISTRY_MAX).copied().collect();
         let mut by_key = Vec::from_iter((0..).take(voters.len()));
         by_key.sort_by_key(|at| &voters[usize::from(*at)].public_key);
         let total_weight = voters.iter().map(|voter| u64::from(voter.weight)).sum();
@@ -60,9 +60,13 @@ impl Electorate {
 
     /// The position of a voter.
     pub fn position(&self, key: &PublicKey) -> Option<u16> {
-        let key_at = |at: &u16| &self.voters[usize::from(*at)].public_key;
-        let up_to_key = &self.by_key[..self.by_key.partition_point(|at| key_at(at) <= key)];
-        up_to_key.last().filter(|at| key_at(at) == key).copied()
+        let end = self.by_key.partition_point(|at| self.key_at(*at) <= key);
+        let position = *self.by_key[..end].last()?;
+        (self.key_at(position) == key).then_some(position)
+    }
+
+    fn key_at(&self, position: u16) -> &PublicKey {
+        &self.voters[usize::from(position)].public_key
     }
 
     /// The voter at a position.
@@ -93,15 +97,17 @@ impl Electorate {
     /// their turn, the next *cycle* begins. In each cycle they come in the order of H("proposer",
     /// beacon ‖ index ‖ cycle ‖ address), lowest first (`docs/protocol/10-seals.md`).
     pub fn proposer(&self, network: &Network, beacon: &Hash, index: u64, view: u32) -> Option<u16> {
-        let (view, count) = (view as usize, self.voters.len());
+        let view = view as usize;
+        let count = self.voters.len();
         let cycle = (view.checked_div(count)? as u64).to_be_bytes();
-        let score = |voter: &Voter| {
+
+        let mut scores = Vec::with_capacity(count);
+        for (voter, position) in self.voters.iter().zip(0..) {
             let address = network.address_of(&voter.public_key);
             let parts: [&[u8]; 4] = [&beacon.0, &index.to_be_bytes(), &cycle, &address.0];
-            (hash("proposer", &parts), address)
-        };
-        let mut scores: Vec<_> = self.voters.iter().map(score).zip(0..).collect();
-        let (_, (_, position), _) = scores.select_nth_unstable(view % count);
+            scores.push((hash("proposer", &parts), address, position));
+        }
+        let (_, (_, _, position), _) = scores.select_nth_unstable(view % count);
         Some(*position)
     }
 
@@ -115,8 +121,11 @@ impl Electorate {
         verifier: &Verifier,
     ) -> Result<(), QuorumError> {
         self.check_weight(quorum)?;
-        let all = verifier.verify_all(self.votes(quorum, step).map(|vote| vote.claim(network)));
-        if all { Ok(()) } else { Err(QuorumError::Signature) }
+        let claims = self.votes(quorum, step).map(|vote| vote.claim(network));
+        if !verifier.verify_all(claims) {
+            return Err(QuorumError::Signature);
+        }
+        Ok(())
     }
 
     /// Goes on verifying the signatures of a quorum, of which `done` are known to be valid, as long
@@ -131,13 +140,14 @@ impl Electorate {
         verifier: &Verifier,
     ) -> Result<bool, QuorumError> {
         let mut votes = self.votes(quorum, step).skip(*done);
-        let batch: Vec<Claim> = votes.by_ref().take(*left).map(|it| it.claim(network)).collect();
+        let batch: Vec<Claim> =
+            votes.by_ref().take(*left).map(|vote| vote.claim(network)).collect();
         *left -= batch.len();
         *done += batch.len();
-        match verifier.verify_all(batch) {
-            true => Ok(votes.next().is_none()),
-            false => Err(QuorumError::Signature),
+        if !verifier.verify_all(batch) {
+            return Err(QuorumError::Signature);
         }
+        Ok(votes.next().is_none())
     }
 
     /// The votes of a quorum one by one, with the keys of the voters at its positions.
@@ -171,15 +181,3 @@ impl Electorate {
 pub fn is_two_thirds(weight: u64, of: u64) -> bool {
     3 * weight > 2 * of
 }
-
-impl fmt::Display for QuorumError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            QuorumError::Shape => "voters and signatures do not belong together",
-            QuorumError::Weight => "its voters have two thirds of the weight or less",
-            QuorumError::Signature => "a signature does not hold",
-        })
-    }
-}
-
-impl std::error::Error for QuorumError {}

@@ -172,7 +172,7 @@ impl fmt::Display for Refusal {
             Refusal::TooEarly => "the message's round has not come",
             Refusal::Unregistered => "the sender, or the accused, is not registered",
             Refusal::NotInPlan => "the plan has no such test for this sender",
-Refusal::Reports => "the list of reports is empty, too long or out of order",
+            Refusal::Reports => "the list of reports is empty, too long or out of order",
             Refusal::Evidence => "it proves nothing",
             Refusal::Ballot => "the ballot is not one that a member of this network can cast",
             Refusal::Record => "the topic or the content of the record is too long, or the topic has forbidden characters",

@@ -171,11 +171,11 @@ impl Registration {
 
     /// The data field that `read` turns into this registration.
     pub fn data(&self) -> String {
-        let reward = match self.reward == self.owner {
-            true => String::new(),
-            false => format!(",reward={}", self.reward),
-        };
-        format!("{}:{}{reward}", self.endpoint, self.address)
+        let mut data = format!("{}:{}", self.endpoint, self.address);
+        if self.reward != self.owner {
+            data += &format!(",reward={}", self.reward);
+        }
+        data
     }
 }
 
@@ -228,19 +228,22 @@ impl RawRegistrationFields<'_> {
         };
         let mut options = BTreeMap::new();
         for field in fields {
-            let (key, value) = field.split_once('=').filter(|(_, value)| !value.contains('='))?;
-            if options.insert(key, value).is_some() {
+            let (key, value) = field.split_once('=')?;
+            if value.contains('=') || options.contains_key(key) {
                 return None;
             }
+            options.insert(key, value);
         }
         Some(RawRegistrationFields { ip, port, address, options })
     }
 
     fn parse_endpoint(&self, terms: &Terms, rule: IpRule) -> Result<SocketAddrV4, Verdict> {
         let is_missing = rule == IpRule::Hint && matches!(self.ip, "" | "0.0.0.0");
-        let ip = match is_missing || rule == IpRule::Hint && is_ipv6(self.ip) {
-            true => Ipv4Addr::UNSPECIFIED,
-            false => parse_ip(self.ip, terms).ok_or(Verdict::BadIp)?,
+        let is_ipv6_hint = rule == IpRule::Hint && is_ipv6(self.ip);
+        let ip = if is_missing || is_ipv6_hint {
+            Ipv4Addr::UNSPECIFIED
+        } else {
+            parse_ip(self.ip, terms).ok_or(Verdict::BadIp)?
         };
         let port = match self.port {
             "" | "0" if is_missing => 0,
@@ -260,12 +263,15 @@ impl RawRegistrationFields<'_> {
 /// An IPv4 address in its one accepted form: dotted, without leading zeros.
 fn parse_ip(text: &str, terms: &Terms) -> Option<Ipv4Addr> {
     let ip: Ipv4Addr = text.parse().ok()?;
-    (ip.to_string() == text && !(terms.public_only && is_reserved(ip))).then_some(ip)
+    if terms.public_only && is_reserved(ip) {
+        return None;
+    }
+    (ip.to_string() == text).then_some(ip)
 }
 
 /// Whether a text is an IPv6 address, with or without square brackets.
 fn is_ipv6(text: &str) -> bool {
-    let inner = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    let inner = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     inner.unwrap_or(text).parse::<Ipv6Addr>().is_ok()
 }
 

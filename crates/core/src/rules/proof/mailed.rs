@@ -31,9 +31,8 @@ impl Proof {
         let mut clean = PROOF_HEADER_LINE.to_owned();
         // Where each of the last few words ends in `clean`, the last word first.
         let mut word_ends = [0; TRAILING_WORDS_MAX + 1];
-        let is_hex = |word: &str| word.bytes().all(|byte| byte.is_ascii_hexdigit());
         while let Some((line, word)) =
-            words.next_if(|(_, it)| PROOF_FIELD_NAMES.contains(it) || is_hex(it))
+            words.next_if(|(_, word)| PROOF_FIELD_NAMES.contains(word) || is_hex(word))
         {
             if PROOF_FIELD_NAMES.contains(&word) {
                 clean.extend(["\n", word, " "]);
@@ -74,4 +73,8 @@ impl Proof {
         }
         text
     }
+}
+
+fn is_hex(word: &str) -> bool {
+    word.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
