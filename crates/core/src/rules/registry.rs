@@ -26,7 +26,7 @@ use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
 use crate::types::network::{DEFAULT_COLLATERAL, Network};
 use crate::types::pow::coin::{Coin, hash_preimage};
-use crate::types::pow::{AddressForms, COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
+use crate::types::pow::{AddressForms, COIN, Order, OrderKind, PowAddress, PowBlock};
 
 /// The default of [`Network::collateral`]: the coins to hold for each unit of weight.
 pub const COLLATERAL: i128 = DEFAULT_COLLATERAL as i128;
@@ -184,7 +184,9 @@ impl Registry {
 
     /// Adds the texts of `Bis1` addresses, and preimages.
     pub(crate) fn with_address_texts(mut self, texts: &[String]) -> Registry {
-        texts.iter().for_each(|text| self.remember_address_text(text));
+        for text in texts {
+            self.remember_address_text(text);
+        }
         self
     }
 
@@ -239,7 +241,7 @@ impl Registry {
         &self,
         newest: impl Iterator<Item = &'a Undo>,
     ) -> EarlierBalances<'_> {
-        let grown = newest.flat_map(|it| &it.balance_deltas).copied().collect();
+        let grown = newest.flat_map(|undo| &undo.balance_deltas).copied().collect();
         EarlierBalances { now: &self.balances, grown }
     }
 
@@ -290,7 +292,8 @@ impl Registry {
     /// Takes in the next block: first all amounts, then drops, then registrations and removals.
     /// Returns how to take it back, and what it did.
     pub fn apply(&mut self, block: &PowBlock) -> (Undo, Applied) {
-        let (mut undo, mut applied) = (Undo::default(), Applied::default());
+        let mut undo = Undo::default();
+        let mut applied = Applied::default();
         let touched = balance_changes(block);
         for (address, grown) in &touched {
             self.balances.add(address, *grown);
@@ -309,13 +312,19 @@ impl Registry {
         undo.balance_deltas = touched;
 
         for order in block.rows.iter().filter_map(|row| row.order.as_deref()) {
-            if self.scope.includes(order) {
-                let verdict = match order.kind {
-                    OrderKind::Register => self.register(order, block.height),
-                    OrderKind::Unregister => self.unregister(order),
-                };
-                undo.changes.extend(verdict.as_ref().ok());
-                applied.verdicts.push(verdict.err().unwrap_or(Verdict::Ok));
+            if !self.scope.includes(order) {
+                continue;
+            }
+            let result = match order.kind {
+                OrderKind::Register => self.register(order, block.height),
+                OrderKind::Unregister => self.unregister(order),
+            };
+            match result {
+                Ok(change) => {
+                    undo.changes.push(change);
+                    applied.verdicts.push(Verdict::Ok);
+                }
+                Err(verdict) => applied.verdicts.push(verdict),
             }
         }
         (undo, applied)
@@ -348,16 +357,32 @@ impl Registry {
     fn register(&mut self, order: &Order, height: u64) -> Result<Change, Verdict> {
         let registration = self.read_registration(order)?;
         let weight = self.judge(&registration)?;
-        Registration::address_texts(order).for_each(|text| self.remember_address_text(text));
         let Registration { owner, endpoint, address, reward } = registration;
+
+        for text in Registration::address_texts(order) {
+            self.remember_address_text(text);
+        }
         // On the older form, our answers must equal those of readers that know no preimages.
         if self.ip_rule == IpRule::Hint {
-            let fits = |it: &&str| hash_preimage(it).is_some_and(|it| it == owner || it == reward);
-            order.data.split(',').filter(fits).for_each(|text| self.remember_address_text(text));
+            for option in order.data.split(',') {
+                if let Some(hashed) = hash_preimage(option)
+                    && (hashed == owner || hashed == reward)
+                {
+                    self.remember_address_text(option);
+                }
+            }
         }
-        let (ip, port) = (*endpoint.ip(), endpoint.port());
-        let entry =
-            Registered { address, name: None, ip, port, weight, owner, reward, since: height };
+
+        let entry = Registered {
+            address,
+            name: None,
+            ip: *endpoint.ip(),
+            port: endpoint.port(),
+            weight,
+            owner,
+            reward,
+            since: height,
+        };
         self.add(entry);
         Ok(Change::Added(entry))
     }
@@ -389,7 +414,9 @@ impl Registry {
     }
 
     fn remember_address_text(&mut self, text: &str) {
-        if let Some(address) = self.address_forms.read(text).filter(PowAddress::is_digest) {
+        if let Some(address) = self.address_forms.read(text)
+            && address.is_digest()
+        {
             self.address_texts.insert(address, text.to_owned());
         } else if let Some(address) = hash_preimage(text) {
             self.preimages.insert(address, text.to_owned());
@@ -414,15 +441,22 @@ impl Registry {
 /// By how many units a block changes each balance, sorted by address. Balances that stay the same
 /// are left out.
 fn balance_changes(block: &PowBlock) -> Vec<(PowAddress, i128)> {
-    let sent = |row: &PowRow| row.sender.map(|sender| (sender, -row.sent));
-    let received = |row: &PowRow| row.recipient.map(|recipient| (recipient, row.received));
-    let parts = block.rows.iter().flat_map(|row| [sent(row), received(row)]);
-    let mut parts: Vec<(PowAddress, i128)> = parts.flatten().collect();
+    let mut parts: Vec<(PowAddress, i128)> = Vec::new();
+    for row in &block.rows {
+        if let Some(sender) = row.sender {
+            parts.push((sender, -row.sent));
+        }
+        if let Some(recipient) = row.recipient {
+            parts.push((recipient, row.received));
+        }
+    }
+
+    // Add up the parts of each address in the first of them.
     parts.sort_unstable_by_key(|(address, _)| *address);
-    parts.dedup_by(|next, sum| {
-        let is_same = next.0 == sum.0;
+    parts.dedup_by(|(address, units), (first_address, sum)| {
+        let is_same = address == first_address;
         if is_same {
-            sum.1 += next.1;
+            *sum += *units;
         }
         is_same
     });

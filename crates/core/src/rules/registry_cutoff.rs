@@ -43,9 +43,10 @@ impl RegistryCutoff {
     /// is skipped.
     pub fn observe(&mut self, height: u64, mined_at: Option<Timestamp>) {
         let (Some(start), Some(mined_at)) = (self.cutoff_time, mined_at) else { return };
-        match mined_at <= start {
-            true => self.last_height_before_cutoff = height,
-            false => self.is_settled = true,
+        if mined_at <= start {
+            self.last_height_before_cutoff = height;
+        } else {
+            self.is_settled = true;
         }
     }
 

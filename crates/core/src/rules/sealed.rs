@@ -15,8 +15,6 @@
 //! tickets, to be dialled) until others have taken over its vote. That is why other code asks
 //! [`SealedState::member`] and not [`SealedState::registered`].
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 use crate::rules::beacon;
@@ -145,10 +143,12 @@ pub struct Anchor {
 }
 
 /// Why bytes are not a valid state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum StateError {
+    #[error("{0}")]
     Codec(CodecError),
     /// A list is out of order or too long.
+    #[error("a list is out of order or too long")]
     Lists,
 }
 
@@ -169,7 +169,10 @@ impl SealedState {
     /// The registry's entry for an address, unless the masternode is voided.
     pub fn registered(&self, address: &Address) -> Option<&Registered> {
         let at = self.registry.binary_search_by(|entry| entry.address.cmp(address)).ok()?;
-        self.registry.get(at).filter(|_| !self.is_void(address))
+        if self.is_void(address) {
+            return None;
+        }
+        self.registry.get(at)
     }
 
     /// All masternodes that count as registered, sorted by address.
@@ -189,10 +192,11 @@ impl SealedState {
 
     /// The member of an address: registered, or a voter that has left the registry.
     pub fn member(&self, address: &Address) -> Option<&Registered> {
-        self.registered(address).or_else(|| {
-            let at = self.leaving.binary_search_by(|entry| entry.address.cmp(address)).ok()?;
-            self.leaving.get(at)
-        })
+        if let Some(entry) = self.registered(address) {
+            return Some(entry);
+        }
+        let at = self.leaving.binary_search_by(|entry| entry.address.cmp(address)).ok()?;
+        self.leaving.get(at)
     }
 
     /// The name of the member with this address, if it has one.
@@ -242,19 +246,18 @@ impl SealedState {
     /// voters' weight votes for such ones. Fewer may all be hostile, and must not be able to tell
     /// every owner to update.
     pub fn unknown_parameter_wanted(&self, network: &Network) -> Option<u16> {
-        let unknown = |ballot: &Ballot| {
-            let numbers = ballot.choices.iter().filter_map(|choice| {
-                let Decision::Set(setting) = choice.decision else { return None };
-                Some(setting.parameter).filter(|number| *number >= network.parameters_known)
-            });
-            numbers.max()
-        };
-        let wanted = || self.ballots.iter().filter_map(|it| Some((it.member, unknown(it)?)));
-        let parameter = wanted().map(|(_, number)| number).max()?;
+        let mut wanted: Vec<(PublicKey, u16)> = Vec::new();
+        for ballot in &self.ballots {
+            if let Some(number) = highest_unknown_parameter(ballot, network) {
+                wanted.push((ballot.member, number));
+            }
+        }
+        let parameter = wanted.iter().map(|(_, number)| *number).max()?;
+
         let voters = Electorate::new(&self.voters);
-        let weights =
-            wanted().filter_map(|(member, _)| Some(voters.weight(voters.position(&member)?)));
-        voters.exceeds_one_third(weights.sum()).then_some(parameter)
+        let positions = wanted.iter().filter_map(|(member, _)| voters.position(member));
+        let weight = positions.map(|position| voters.weight(position)).sum();
+        voters.exceeds_one_third(weight).then_some(parameter)
     }
 
     /// Whether a masternode may have messages in blocks. All members may, but for those whom the
@@ -317,13 +320,17 @@ impl SealedState {
         // Voters that are not in the registry are kept as leaving members. The file may even name
         // some that were never registered. Their IP is unknown, so nobody can dial them; they dial
         // others.
-        let brought = self.heard.iter().zip(voters);
-        let leaving = brought.filter(|(entry, _)| self.registered(&entry.address).is_none());
-        let to_leaving = |(entry, voter): (&Heard, &Voter)| {
-            let unknown = || Registered::member(entry.address, None, voter.weight);
-            self.member(&entry.address).copied().unwrap_or_else(unknown)
-        };
-        self.leaving = leaving.map(to_leaving).collect();
+        let mut leaving = Vec::new();
+        for (heard, voter) in self.heard.iter().zip(voters) {
+            if self.registered(&heard.address).is_some() {
+                continue;
+            }
+            leaving.push(match self.member(&heard.address) {
+                Some(entry) => *entry,
+                None => Registered::member(heard.address, None, voter.weight),
+            });
+        }
+        self.leaving = leaving;
     }
 
     /// The hash of the encoded state, as a checkpoint contains it.
@@ -359,7 +366,7 @@ impl SealedState {
             && is_ascending(self.later_parameters.iter().map(|setting| setting.parameter))
             && is_ascending(self.heard.iter().map(|entry| entry.address))
             && is_ascending(self.full_seals.iter())
-            && is_ascending(self.commitments.iter().map(|it| (it.round, it.public_key)))
+            && is_ascending(self.commitments.iter().map(|due| (due.round, due.public_key)))
             && is_ascending(self.statements.iter())
             && is_ascending(self.offences.iter())
             && is_ascending(self.penalties.iter().map(|penalty| penalty.address))
@@ -391,13 +398,18 @@ impl From<&SealedState> for Decided {
     }
 }
 
-fn is_ascending<T: Ord>(mut items: impl Iterator<Item = T>) -> bool {
-    let Some(mut last) = items.next() else { return true };
-    items.all(|item| {
-        let later = last < item;
-        last = item;
-        later
-    })
+/// The highest number of a parameter that a ballot votes for and this version does not know.
+fn highest_unknown_parameter(ballot: &Ballot, network: &Network) -> Option<u16> {
+    let numbers = ballot.choices.iter().filter_map(|choice| {
+        let Decision::Set(setting) = choice.decision else { return None };
+        Some(setting.parameter)
+    });
+    numbers.filter(|number| *number >= network.parameters_known).max()
+}
+
+/// Whether each item is greater than the one before.
+fn is_ascending<T: Ord>(items: impl Iterator<Item = T>) -> bool {
+    items.is_sorted_by(|earlier, later| earlier < later)
 }
 
 impl Anchor {
@@ -467,14 +479,3 @@ pub(crate) fn genesis_state(network: &Network) -> SealedState {
         figures: Figures::default(),
     }
 }
-
-impl fmt::Display for StateError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            StateError::Codec(error) => error.fmt(f),
-            StateError::Lists => f.write_str("a list is out of order or too long"),
-        }
-    }
-}
-
-impl std::error::Error for StateError {}

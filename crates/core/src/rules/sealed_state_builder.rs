@@ -125,12 +125,22 @@ impl SealedStateBuilder {
             first_round: None,
             last_seen_rounds: BTreeMap::new(),
             beacon: Beacon::new(&state.beacon),
-            commitments: commitments.map(|it| ((it.round, it.public_key), it.commitment)).collect(),
+            commitments: commitments
+                .map(|due| ((due.round, due.public_key), due.commitment))
+                .collect(),
             included_message_keys: state.statements.iter().copied().collect(),
             offences: state.offences.iter().copied().collect(),
             offenders: BTreeSet::new(),
-            ballots: state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect(),
-            last_record_numbers: state.writers.iter().map(|it| (it.public_key, it.last)).collect(),
+            ballots: state
+                .ballots
+                .iter()
+                .map(|ballot| (ballot.member, ballot.choices.clone()))
+                .collect(),
+            last_record_numbers: state
+                .writers
+                .iter()
+                .map(|writer| (writer.public_key, writer.last))
+                .collect(),
             figures: MemberStatsCounter::new(&state.figures, state.round),
             previous_seal: before,
         }
@@ -163,21 +173,16 @@ impl SealedStateBuilder {
         plan: &Plan,
         plan_before: Rc<Plan>,
     ) {
-        (self.last_block_round, self.beats, self.earlier_seals) =
-            (plan.round, beats, earlier_seals);
+        self.last_block_round = plan.round;
+        self.beats = beats;
+        self.earlier_seals = earlier_seals;
         self.forget_before(plan.round);
-        match beats.is_beat() {
-            true => self.figures.begin_round(
-                plan,
-                plan_before,
-                network,
-                weight_lookup(&self.previous_seal, network),
-            ),
-            false => self.figures.skip_round(
-                plan.round,
-                network,
-                weight_lookup(&self.previous_seal, network),
-            ),
+
+        let weight_of = weight_lookup(&self.previous_seal, network);
+        if beats.is_beat() {
+            self.figures.begin_round(plan, plan_before, network, weight_of);
+        } else {
+            self.figures.skip_round(plan.round, network, weight_of);
         }
     }
 
@@ -194,13 +199,19 @@ impl SealedStateBuilder {
         let at = (header.round, header.slot);
         let is_marked =
             header.is_further() && self.previous_seal.state.rule_set().has_proposers_blocks();
-        let is_jurors_first = !is_marked && self.last_juror_slot.replace(at) != Some(at);
+        let is_jurors_first = !is_marked && self.last_juror_slot != Some(at);
+        if is_jurors_first {
+            self.last_juror_slot = Some(at);
+        }
+
         if self.beats.is_beat() {
             self.has_block_in_beat_round = true;
             self.figures.count_test_reports(messages, network);
             if is_jurors_first {
                 self.figures.count_block(header, network);
-                header.reveal.iter().for_each(|secret| self.beacon.add_revealed_secret(secret));
+                if let Some(secret) = &header.reveal {
+                    self.beacon.add_revealed_secret(secret);
+                }
             }
         }
 
@@ -238,7 +249,7 @@ impl SealedStateBuilder {
     /// next round already, or when the ballot's own round is sealed. That seal may have decided
     /// what it is about.
     fn record_ballot(&mut self, message: &Tx, decisions: &[Decision]) {
-        let (round, sender) = (message.round, message.sender);
+        let Tx { round, sender, .. } = *message;
         if self.previous_seal.checkpoint.closes(round) {
             return;
         }
@@ -273,30 +284,30 @@ impl SealedStateBuilder {
 
         let values = &before.parameters;
         let full_seals = self.recent_full_seal_rounds(values.voting_rounds as usize);
-        // The first round that counts as "within the last `count` full seals": every round, if
-        // there are fewer than `count` full seals.
-        let since = |count: u32| {
-            let at = full_seals.len().checked_sub(count as usize);
-            at.map_or(Round(0), |at| full_seals[at])
-        };
+        let heard_since = start_of_last_full_seals(&full_seals, values.voting_rounds);
+        let active_since = start_of_last_full_seals(&full_seals, values.activity_rounds);
         let mut heard = self.last_heard_by_member(network);
-        heard.retain(|_, entry| entry.last_round >= since(values.voting_rounds));
+        heard.retain(|_, entry| entry.last_round >= heard_since);
 
-        let key_of = |address: &Address| heard.get(address).map(|it| it.public_key);
-        let is_present = |key: &PublicKey| self.last_seen_rounds.contains_key(key);
-        let voters =
-            Election::new(network, &registered, key_of, &is_present).next_voters(&before.voters);
+        let voters = Election::new(
+            network,
+            &registered,
+            |address| heard.get(address).map(|entry| entry.public_key),
+            &|key| self.last_seen_rounds.contains_key(key),
+        )
+        .next_voters(&before.voters);
         let leaving = self.leaving_voters(network, &registered, &voters);
-
-        let active_since = since(values.activity_rounds);
 
         // Keep only the commitments, statements and offences that later blocks are checked against.
         let next = self.last_block_round.next();
         let commitments = self.commitments.iter().filter(|((due, _), _)| *due >= next);
-        let statements =
-            self.included_message_keys.iter().filter(|it| it.round >= self.last_block_round);
-        let provable =
-            |it: &&Offence| is_within_evidence_age(&it.kind, next, &self.last_referenced_seal);
+        let statements = self
+            .included_message_keys
+            .iter()
+            .filter(|statement| statement.round >= self.last_block_round);
+        let offences = self.offences.iter().filter(|offence| {
+            is_within_evidence_age(&offence.kind, next, &self.last_referenced_seal)
+        });
         let ballots = ballots.into_iter().map(|(member, choices)| Ballot { member, choices });
 
         let mut state = SealedState {
@@ -314,7 +325,7 @@ impl SealedStateBuilder {
             beacon: self.next_beacon(),
             commitments: commitments.map(|(key, value)| Commitment::from((*key, *value))).collect(),
             statements: statements.copied().collect(),
-            offences: self.offences.iter().filter(provable).copied().collect(),
+            offences: offences.copied().collect(),
             penalties: self.penalties(network),
             voters,
             ballots: ballots.collect(),
@@ -353,9 +364,9 @@ impl SealedStateBuilder {
             .last_record_numbers
             .iter()
             .map(|(key, last)| Writer { public_key: *key, last: *last });
-        let is_member = |it: &Writer| state.member(&network.address_of(&it.public_key)).is_some();
-        let (mut writers, mut former): (Vec<Writer>, Vec<Writer>) = writers.partition(is_member);
-        former.sort_by_key(|it| (Reverse(it.last), it.public_key));
+        let (mut writers, mut former): (Vec<Writer>, Vec<Writer>) = writers
+            .partition(|writer| state.member(&network.address_of(&writer.public_key)).is_some());
+        former.sort_by_key(|writer| (Reverse(writer.last), writer.public_key));
         former.truncate(REGISTRY_MAX);
         writers.append(&mut former);
         writers.sort();
@@ -365,10 +376,11 @@ impl SealedStateBuilder {
     /// Forgets messages, commitments and offences that concern no block from this round on.
     /// Otherwise a long time without seals would fill the memory.
     fn forget_before(&mut self, round: Round) {
-        self.included_message_keys.retain(|it| it.round.next() >= round);
+        self.included_message_keys.retain(|statement| statement.round.next() >= round);
         self.commitments.retain(|(due, _), _| *due >= round);
-        self.offences
-            .retain(|it| is_within_evidence_age(&it.kind, round, &self.last_referenced_seal));
+        self.offences.retain(|offence| {
+            is_within_evidence_age(&offence.kind, round, &self.last_referenced_seal)
+        });
     }
 
     /// The last `window` full seals, each as the round of its first block. By these the absence of
@@ -379,7 +391,9 @@ impl SealedStateBuilder {
                 self.last_seen_rounds.contains_key(key)
             });
         let mut rounds = self.previous_seal.state.full_seals.clone();
-        rounds.extend(self.first_round.filter(|_| is_full));
+        if is_full && let Some(first_round) = self.first_round {
+            rounds.push(first_round);
+        }
         rounds.split_off(rounds.len().saturating_sub(window))
     }
 
@@ -419,18 +433,25 @@ impl SealedStateBuilder {
     /// Who has a penalty draws no tickets, but keeps its vote. A new one ends `EVIDENCE_AGE_MAX`
     /// beats after the round of the sealed block.
     fn penalties(&self, network: &Network) -> Vec<Penalty> {
-        let old = self
-            .previous_seal
-            .state
-            .penalties
-            .iter()
-            .filter(|it| it.last_round > self.last_block_round);
+        let before = &self.previous_seal.state;
+        let old =
+            before.penalties.iter().filter(|penalty| penalty.last_round > self.last_block_round);
         let mut last: BTreeMap<Address, Round> =
-            old.map(|it| (it.address, it.last_round)).collect();
-        let span = EVIDENCE_AGE_MAX * Beats::of(&self.previous_seal.state, network).rounds();
+            old.map(|penalty| (penalty.address, penalty.last_round)).collect();
+
+        let span = EVIDENCE_AGE_MAX * Beats::of(before, network).rounds();
         let until = Round(self.last_block_round.0.saturating_add(span));
         last.extend(self.offenders.iter().map(|key| (network.address_of(key), until)));
         last.into_iter().map(|(address, last_round)| Penalty { address, last_round }).collect()
+    }
+}
+
+/// The first round that counts as "within the last `count` full seals": every round, if there are
+/// fewer than `count` full seals.
+fn start_of_last_full_seals(full_seals: &[Round], count: u32) -> Round {
+    match full_seals.len().checked_sub(count as usize) {
+        Some(at) => full_seals[at],
+        None => Round(0),
     }
 }
 
@@ -438,11 +459,12 @@ impl SealedStateBuilder {
 fn weight_lookup(anchor: &Anchor, network: &Network) -> impl Fn(&Address) -> u64 {
     |address| {
         // The collateral of a voter that has left the registry may already earn for another node.
-        let entry = match network.has_strict_shares() {
-            true => anchor.state.registered(address),
-            false => anchor.state.member(address),
+        let entry = if network.has_strict_shares() {
+            anchor.state.registered(address)
+        } else {
+            anchor.state.member(address)
         };
-        entry.map_or(0, |it| u64::from(it.weight))
+        entry.map_or(0, |entry| u64::from(entry.weight))
     }
 }
 
