@@ -122,8 +122,12 @@ impl ChainState {
             anchors: Anchors { named, present, before: present },
             included_message_keys: state.statements.iter().copied().collect(),
             offences: state.offences.iter().copied().collect(),
-            commitments: commitments.map(|it| ((it.round, it.public_key), it.commitment)).collect(),
-            record_usage: Written::after(state.writers.iter().map(|it| (it.public_key, it.last))),
+            commitments: commitments
+                .map(|due| ((due.round, due.public_key), due.commitment))
+                .collect(),
+            record_usage: Written::after(
+                state.writers.iter().map(|writer| (writer.public_key, writer.last)),
+            ),
             ..ChainState::new(state.round, named)
         }
     }
@@ -182,8 +186,11 @@ impl ChainState {
     /// The commitment whose secret a block of this forger in this round must reveal. Nothing is due
     /// from a forger that has committed to nothing, nor in any but its first block of the round.
     pub fn due_reveal(&self, round: Round, forger: &PublicKey) -> Option<&Hash> {
-        let again = round == self.round && self.forgers_this_round.contains(forger);
-        self.commitments.get(&(round, *forger)).filter(|_| !again)
+        let has_forged = round == self.round && self.forgers_this_round.contains(forger);
+        if has_forged {
+            return None;
+        }
+        self.commitments.get(&(round, *forger))
     }
 
     /// Adds a valid block to the chain, and drops what no later block can need. The result takes
@@ -211,7 +218,9 @@ impl ChainState {
             self.begin_round(header.round, &mut undo);
         }
         self.anchors.named = header.seal;
-        undo.first = !is_marked && self.forgers_this_round.insert(header.forger);
+        if !is_marked {
+            undo.first = self.forgers_this_round.insert(header.forger);
+        }
 
         for message in messages {
             match message.key() {
@@ -228,19 +237,18 @@ impl ChainState {
         // When `beat_rounds` has changed, two heartbeats of a member can commit for the same round.
         // The later one counts.
         let made: BTreeMap<_, _> =
-            messages.iter().filter_map(|it| commitment_of(it, &beats)).collect();
+            messages.iter().filter_map(|message| commitment_of(message, &beats)).collect();
         for (key, commitment) in made {
-            let replaced = self.commitments.insert(key, commitment);
-            undo.commitments.extend(replaced.map(|old| Commitment::from((key, old))));
+            if let Some(replaced) = self.commitments.insert(key, commitment) {
+                undo.commitments.push(Commitment::from((key, replaced)));
+            }
         }
 
         // An offence that is too old to be proven again need not be remembered.
-        let is_too_old =
-            |offence: &Offence| !is_within_evidence_age(&offence.kind, header.round, &header.seal);
-        undo.offences = self.offences.iter().copied().filter(is_too_old).collect();
-        for offence in &undo.offences {
-            self.offences.remove(offence);
-        }
+        let too_old = self.offences.extract_if(.., |offence| {
+            !is_within_evidence_age(&offence.kind, header.round, &header.seal)
+        });
+        undo.offences = too_old.collect();
         undo
     }
 
@@ -276,7 +284,8 @@ impl ChainState {
 
         self.included_message_keys.extend(undo.statements);
         let commitments = undo.commitments.into_iter();
-        self.commitments.extend(commitments.map(|it| ((it.round, it.public_key), it.commitment)));
+        self.commitments
+            .extend(commitments.map(|due| ((due.round, due.public_key), due.commitment)));
 
         if undo.first {
             self.forgers_this_round.remove(&header.forger);
@@ -308,16 +317,22 @@ impl ChainState {
     fn begin_round(&mut self, round: Round, undo: &mut Undo) {
         let before = self.anchor_of(Round(round.0 - 1));
         self.anchors = Anchors { named: self.anchors.named, present: self.anchors.named, before };
+
         // Messages are valid in blocks of their round and the next. So no block can repeat those of
         // rounds before `round` − 1.
-        let kept = self.included_message_keys.iter().find(|it| it.round.next() >= round).copied();
-        let keep =
-            kept.map_or_else(BTreeSet::new, |first| self.included_message_keys.split_off(&first));
-        undo.statements =
-            std::mem::replace(&mut self.included_message_keys, keep).into_iter().collect();
-        let keep = self.commitments.split_off(&(round, PublicKey([0; 32])));
-        let over = std::mem::replace(&mut self.commitments, keep).into_iter();
-        undo.commitments = over.map(Commitment::from).collect();
+        let first_kept =
+            self.included_message_keys.iter().find(|statement| statement.round.next() >= round);
+        let kept = match first_kept.copied() {
+            Some(first) => self.included_message_keys.split_off(&first),
+            None => BTreeSet::new(),
+        };
+        let expired = std::mem::replace(&mut self.included_message_keys, kept);
+        undo.statements = expired.into_iter().collect();
+
+        let kept = self.commitments.split_off(&(round, PublicKey([0; 32])));
+        let expired = std::mem::replace(&mut self.commitments, kept);
+        undo.commitments = expired.into_iter().map(Commitment::from).collect();
+
         undo.forgers = Some(std::mem::take(&mut self.forgers_this_round).into_iter().collect());
         undo.written = Some(self.record_usage.begin_round());
         self.round = round;

@@ -15,9 +15,8 @@ impl SealedState {
     /// The height of the block whose seal has decided the switch. `None` before that seal.
     pub fn rule_switch_height(&self) -> Option<Height> {
         self.extension_parameter(SWITCH_PARAMETER_ID)?;
-        Some(Height(
-            self.extension_parameter(SWITCH_HEIGHT_PARAMETER_ID).unwrap_or(self.history.size()),
-        ))
+        let stored = self.extension_parameter(SWITCH_HEIGHT_PARAMETER_ID);
+        Some(Height(stored.unwrap_or(self.history.size())))
     }
 
     /// Whether proposers forge the blocks for records in a round with this anchor (§24).
@@ -29,8 +28,11 @@ impl SealedState {
     /// the switch.
     pub(super) fn inherited_parameters(&self) -> Vec<Setting> {
         let mut settings = self.later_parameters.clone();
-        let place = settings.binary_search_by_key(&SWITCH_HEIGHT_PARAMETER_ID, |it| it.parameter);
-        if let (Some(height), Err(at)) = (self.rule_switch_height(), place) {
+        let place =
+            settings.binary_search_by_key(&SWITCH_HEIGHT_PARAMETER_ID, |setting| setting.parameter);
+        if let Some(height) = self.rule_switch_height()
+            && let Err(at) = place
+        {
             settings.insert(at, Setting { parameter: SWITCH_HEIGHT_PARAMETER_ID, value: height.0 });
         }
         settings

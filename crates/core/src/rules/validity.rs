@@ -115,16 +115,11 @@ impl Rules<'_> {
         }
 
         let at = (header.round, header.slot);
-        // A block may have the slot of its parent if it is marked, or if proposers forge. For a
-        // juror's block that depends on the parent, too, which `blocks/chain/proposed.rs` checks.
-        // An unknown anchor passes here, so that the header is refused for that reason below.
-        let may_share_slot = || {
-            let anchor = self.plans.anchor(&parent.anchor);
-            header.is_further() || anchor.is_none_or(|it| it.state.proposers_forge())
+        let is_in_order = match parent.at {
+            None => true,
+            Some(parent_at) if at == parent_at => self.may_share_slot(header, parent),
+            Some(parent_at) => at > parent_at,
         };
-        let is_in_order = parent
-            .at
-            .is_none_or(|parent_at| at > parent_at || (at == parent_at && may_share_slot()));
         let slot_exists = header.slot.0 < clock.slots + clock.seal_slots;
         if !is_in_order || header.round < self.network.first_round || !slot_exists {
             return Err(Refusal::Slot);
@@ -149,6 +144,14 @@ impl Rules<'_> {
             return Err(Refusal::Signature);
         }
         Ok(())
+    }
+
+    /// A block may have the slot of its parent if it is marked, or if proposers forge. For a
+    /// juror's block that depends on the parent, too, which `blocks/chain/proposed.rs` checks. An
+    /// unknown anchor passes here, so that `check_header` refuses the header for that reason.
+    fn may_share_slot(&self, header: &Header, parent: &Parent) -> bool {
+        let anchor = self.plans.anchor(&parent.anchor);
+        header.is_further() || anchor.is_none_or(|anchor| anchor.state.proposers_forge())
     }
 
     /// Whether the forger of a header is the juror of its slot, and may forge there.
@@ -179,9 +182,10 @@ impl Rules<'_> {
     /// is not here yet. The same goes for an anchor with a parameter that this version does not
     /// know: it cannot tell what is valid then, and blames nobody.
     fn anchor(&self, seal: &SealRef) -> Result<Rc<Anchor>, Refusal> {
-        let anchor = self.plans.anchor(seal);
-        let readable = |it: &Rc<Anchor>| it.state.unknown_parameter(self.network).is_none();
-        anchor.filter(readable).ok_or(Refusal::UnknownSeal)
+        match self.plans.anchor(seal) {
+            Some(anchor) if anchor.state.unknown_parameter(self.network).is_none() => Ok(anchor),
+            _ => Err(Refusal::UnknownSeal),
+        }
     }
 
     /// Whether the seal that the header names is known, is on the header's chain, and is not older
@@ -230,7 +234,9 @@ impl Rules<'_> {
         state: &ChainState,
     ) -> Result<(), Refusal> {
         self.check_body_content(header, body, state)?;
-        body.messages.iter().try_for_each(|message| self.check_evidence_signatures(message))?;
+        for message in &body.messages {
+            self.check_evidence_signatures(message)?;
+        }
         let claims = body.messages.iter().map(|message| message.claim(self.network));
         if self.verifier.verify_all(claims) { Ok(()) } else { Err(Refusal::Signature) }
     }
@@ -250,9 +256,11 @@ impl Rules<'_> {
 
         // Where the rules allow marked blocks, these carry the mark in place of a revealed secret.
         let anchor = self.anchor(&state.anchor_of(header.round));
-        if !(header.is_further()
-            && anchor.as_ref().is_ok_and(|it| it.state.rule_set().allows_many_blocks_per_slot()))
-        {
+        let allows_marks = anchor
+            .as_ref()
+            .is_ok_and(|anchor| anchor.state.rule_set().allows_many_blocks_per_slot());
+        let is_marked = header.is_further() && allows_marks;
+        if !is_marked {
             self.check_reveal(header, state)?;
         }
         let anchor = anchor?;
@@ -262,16 +270,17 @@ impl Rules<'_> {
         let mut keys = BTreeSet::new();
         for message in &body.messages {
             let key = message.key();
-            if !keys.insert(key) || state.holds(&key) {
+            if keys.contains(&key) || state.holds(&key) {
                 return Err(Refusal::DuplicateKey);
             }
+            keys.insert(key);
             self.check_message_content(message, &block, state)?;
         }
 
         // A sender's records must be numbered without a gap, but the block has them ordered by id.
         let mut written = state.record_usage_in(header.round);
         let mut records: Vec<&Tx> =
-            body.messages.iter().filter(|it| record_number(it).is_some()).collect();
+            body.messages.iter().filter(|message| record_number(message).is_some()).collect();
         records.sort_by_key(|record| record_number(record));
         for record in records {
             written.check(record, self.record_quota_bytes(record, state)?)?;
@@ -369,11 +378,11 @@ impl Rules<'_> {
                         return Err(Refusal::Expired);
                     }
                 }
-                if evidence.is_of_proposer() {
-                    let named_seal = self.plans.anchor(&block.seal);
-                    if named_seal.is_some_and(|it| it.state.rule_set().allows_double_proposals()) {
-                        return Err(Refusal::Expired);
-                    }
+                if evidence.is_of_proposer()
+                    && let Some(named_seal) = self.plans.anchor(&block.seal)
+                    && named_seal.state.rule_set().allows_double_proposals()
+                {
+                    return Err(Refusal::Expired);
                 }
             }
             Body::Ballot(decisions) => {

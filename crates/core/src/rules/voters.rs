@@ -48,10 +48,11 @@ impl<'a> Election<'a> {
         key_of: impl Fn(&Address) -> Option<PublicKey>,
         is_present: &'a dyn Fn(&PublicKey) -> bool,
     ) -> Election<'a> {
-        let candidate =
-            |it: &Registered| Some(Voter { public_key: key_of(&it.address)?, weight: it.weight });
-        let candidates = registered.iter().filter_map(candidate).collect();
-        Election { network, registered, candidates, is_present }
+        let candidates = registered.iter().filter_map(|entry| {
+            let public_key = key_of(&entry.address)?;
+            Some(Voter { public_key, weight: entry.weight })
+        });
+        Election { network, registered, candidates: candidates.collect(), is_present }
     }
 
     /// The voters on the next seal. `old` are those on this one.
@@ -80,34 +81,48 @@ impl<'a> Election<'a> {
     }
 
     fn present_weights(&self) -> impl Iterator<Item = u64> {
-        self.candidates.iter().filter(|it| (self.is_present)(&it.public_key)).map(weight)
+        self.candidates.iter().filter(|voter| (self.is_present)(&voter.public_key)).map(weight)
     }
 
     /// The old voters without those whom the members have dropped, if they can go on alone.
     fn without_dropped(&self, old: &[Voter]) -> Option<Vec<Voter>> {
-        let is_registered = |voter: &&Voter| {
-            let address = self.network.address_of(&voter.public_key);
-            self.registered.binary_search_by(|entry| entry.address.cmp(&address)).is_ok()
-        };
-        let staying: Vec<Voter> = old.iter().filter(is_registered).copied().collect();
+        let staying: Vec<Voter> =
+            old.iter().filter(|voter| self.is_registered(voter)).copied().collect();
         has_quorum(&staying, self.is_present).then_some(staying)
+    }
+
+    fn is_registered(&self, voter: &Voter) -> bool {
+        let address = self.network.address_of(&voter.public_key);
+        self.registered.binary_search_by(|entry| entry.address.cmp(&address)).is_ok()
     }
 
     /// Voters among whom nobody has sold or has long been away, if some of the old ones have. Those
     /// who stay go on alone if they can, since a heavy newcomer could stop the seals by itself.
     fn without_gone(&self, old: &[Voter]) -> Option<Vec<Voter>> {
         let staying = self.staying(old);
-        let has_gone = staying.len() < old.len();
-        let can_seal = |voters: &Vec<Voter>| {
-            voters.len() >= VOTERS_AFTER_RELEASE_MIN && has_quorum(voters, self.is_present)
-        };
-        [staying, self.candidates.clone()].into_iter().find(can_seal).filter(|_| has_gone)
+        if staying.len() == old.len() {
+            return None;
+        }
+
+        if self.can_go_on_alone(&staying) {
+            Some(staying)
+        } else if self.can_go_on_alone(&self.candidates) {
+            Some(self.candidates.clone())
+        } else {
+            None
+        }
+    }
+
+    /// Whether these voters are enough for a coin's network, and can seal.
+    fn can_go_on_alone(&self, voters: &[Voter]) -> bool {
+        voters.len() >= VOTERS_AFTER_RELEASE_MIN && has_quorum(voters, self.is_present)
     }
 
     /// The old voters that are still candidates.
     fn staying(&self, old: &[Voter]) -> Vec<Voter> {
-        let keys: BTreeSet<PublicKey> = self.candidates.iter().map(|it| it.public_key).collect();
-        old.iter().filter(|it| keys.contains(&it.public_key)).copied().collect()
+        let keys: BTreeSet<PublicKey> =
+            self.candidates.iter().map(|voter| voter.public_key).collect();
+        old.iter().filter(|voter| keys.contains(&voter.public_key)).copied().collect()
     }
 }
 
@@ -120,14 +135,11 @@ pub(crate) fn missing_weight(
 ) -> Option<u64> {
     let mut registered = state.registry.clone();
     if !state.voids.is_empty() {
-        registered.retain(|it| !state.is_void(&it.address));
+        registered.retain(|entry| !state.is_void(&entry.address));
     }
 
-    let key_of = |address: &Address| {
-        let at = state.heard.binary_search_by(|it| it.address.cmp(address)).ok()?;
-        Some(state.heard[at].public_key)
-    };
-    let election = Election::new(network, &registered, key_of, is_present);
+    let election =
+        Election::new(network, &registered, |address| heard_key(state, address), is_present);
     if election.candidates == state.voters {
         return None;
     }
@@ -138,12 +150,18 @@ pub(crate) fn missing_weight(
         let members = VOTERS_AFTER_RELEASE_MIN.saturating_sub(election.candidates.len()) as u64;
         missing = missing.min(members.max(election.weight_missing_without(0)));
     }
-    Some(missing).filter(|it| *it > 0)
+    (missing > 0).then_some(missing)
+}
+
+/// The key of a member that the state lists as heard.
+fn heard_key(state: &SealedState, address: &Address) -> Option<PublicKey> {
+    let at = state.heard.binary_search_by(|entry| entry.address.cmp(address)).ok()?;
+    Some(state.heard[at].public_key)
 }
 
 /// Whether the voters that pass `counts` have more than two thirds of the weight.
 pub(crate) fn has_quorum(voters: &[Voter], counts: impl Fn(&PublicKey) -> bool) -> bool {
-    let counted = voters.iter().filter(|it| counts(&it.public_key));
+    let counted = voters.iter().filter(|voter| counts(&voter.public_key));
     is_two_thirds(counted.map(weight).sum(), voters.iter().map(weight).sum())
 }
 
