@@ -289,13 +289,14 @@ impl SealedStateBuilder {
         let mut heard = self.last_heard_by_member(network);
         heard.retain(|_, entry| entry.last_round >= heard_since);
 
-        let voters = Election::new(
+        let is_present = |key: &PublicKey| self.last_seen_rounds.contains_key(key);
+        let election = Election::new(
             network,
             &registered,
             |address| heard.get(address).map(|entry| entry.public_key),
-            &|key| self.last_seen_rounds.contains_key(key),
-        )
-        .next_voters(&before.voters);
+            &is_present,
+        );
+        let voters = election.next_voters(&before.voters);
         let leaving = self.leaving_voters(network, &registered, &voters);
 
         // Keep only the commitments, statements and offences that later blocks are checked against.

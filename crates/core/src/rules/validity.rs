@@ -256,10 +256,12 @@ impl Rules<'_> {
 
         // Where the rules allow marked blocks, these carry the mark in place of a revealed secret.
         let anchor = self.anchor(&state.anchor_of(header.round));
-        let allows_marks = anchor
-            .as_ref()
-            .is_ok_and(|anchor| anchor.state.rule_set().allows_many_blocks_per_slot());
-        let is_marked = header.is_further() && allows_marks;
+        let is_marked = match &anchor {
+            Ok(anchor) => {
+                header.is_further() && anchor.state.rule_set().allows_many_blocks_per_slot()
+            }
+            Err(_) => false,
+        };
         if !is_marked {
             self.check_reveal(header, state)?;
         }
@@ -270,10 +272,10 @@ impl Rules<'_> {
         let mut keys = BTreeSet::new();
         for message in &body.messages {
             let key = message.key();
-            if keys.contains(&key) || state.holds(&key) {
+            let is_repeated = !keys.insert(key);
+            if is_repeated || state.holds(&key) {
                 return Err(Refusal::DuplicateKey);
             }
-            keys.insert(key);
             self.check_message_content(message, &block, state)?;
         }
 
