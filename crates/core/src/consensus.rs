@@ -200,13 +200,16 @@ impl Consensus {
     /// A peer has sent a vote. It waits until its signature is verified, or is dropped if it could
     /// change nothing.
     pub(crate) fn handle_vote(&mut self, now: Monotonic, from: PeerId, vote: &Vote) {
-        if let Some(open) = self.open.as_ref().filter(|open| open.is_vote_useful(now, vote)) {
+        if let Some(open) = &self.open
+            && open.is_vote_useful(now, vote)
+        {
             self.verification_queue.push(from, ConsensusItem::Vote(*vote));
             let may_wait = open.electorate.voters().len() >= self.voters_for_batches_min
                 && self.verification_queue.len() < SIGNATURES_PER_EVENT_MAX;
-            match may_wait {
-                true => self.due = self.due.min(now.plus(BATCH_WAIT_MS)),
-                false => self.wake(),
+            if may_wait {
+                self.due = self.due.min(now.plus(BATCH_WAIT_MS));
+            } else {
+                self.wake();
             }
         } else if self.next_instance_indices.contains(&vote.index) {
             self.next_instance_queue.push(from, ConsensusItem::Vote(*vote));
@@ -215,8 +218,9 @@ impl Consensus {
 
     /// A peer has sent a proposal, its own or that of another voter.
     pub(crate) fn handle_proposal(&mut self, now: Monotonic, from: PeerId, proposal: &Proposal) {
-        let is_useful = |open: &OpenInstance| open.is_proposal_useful(now, proposal, &self.network);
-        if self.open.as_ref().is_some_and(is_useful) {
+        if let Some(open) = &self.open
+            && open.is_proposal_useful(now, proposal, &self.network)
+        {
             self.verification_queue.push(from, ConsensusItem::Proposal(Box::new(proposal.clone())));
             self.wake();
         } else if self.next_instance_indices.contains(&proposal.vote.index)
@@ -252,21 +256,27 @@ impl Consensus {
         chain: &Chain,
     ) -> Option<(Point, Option<PublicKey>)> {
         let open = self.open.as_ref()?;
-        let step = open.proposal().filter(|it| {
-            let is_late = it.vote.view >= FIRST_SINGLE_BLOCK_VIEW
+        if let Some(proposal) = open.proposal() {
+            let is_late = proposal.vote.view >= FIRST_SINGLE_BLOCK_VIEW
                 && chain.rule_set().late_views_seal_one_block();
-            it.checkpoint.height == chain.seals().adopted().height.next()
-                && (is_late || chain.proposers_forge_at(now.wall))
-        });
-        let step = step.map(|it| (it.checkpoint.point(), Some(it.vote.voter)));
-        step.or(open.highest_prepare_quorum().map(|quorum| (quorum.checkpoint.point(), None)))
+            let is_step = proposal.checkpoint.height == chain.seals().adopted().height.next()
+                && (is_late || chain.proposers_forge_at(now.wall));
+            if is_step {
+                return Some((proposal.checkpoint.point(), Some(proposal.vote.voter)));
+            }
+        }
+
+        let quorum = open.highest_prepare_quorum()?;
+        Some((quorum.checkpoint.point(), None))
     }
 
     /// Drops the unverified votes and proposals of a peer that has disconnected.
     pub(crate) fn on_disconnected(&mut self, peer: PeerId) {
         self.verification_queue.remove_peer(peer);
         self.next_instance_queue.remove_peer(peer);
-        self.open.iter_mut().for_each(|open| open.on_disconnected(peer));
+        if let Some(open) = &mut self.open {
+            open.on_disconnected(peer);
+        }
     }
 
     /// Does everything that has become possible in the open instance. Called after each event.
@@ -327,8 +337,12 @@ impl Consensus {
         let allowed = ctx.budget.left_for(SignatureConsumer::Votes);
 
         if queue.len() > 1 {
-            let is_useful = |vote: &Vote| open.is_vote_useful(now, vote);
-            queue.check_votes_ahead(allowed, is_useful, &self.network, &self.verifier);
+            queue.check_votes_ahead(
+                allowed,
+                |vote| open.is_vote_useful(now, vote),
+                &self.network,
+                &self.verifier,
+            );
         }
 
         let mut left = allowed;
@@ -360,13 +374,16 @@ impl Consensus {
     /// Records how long after the last forging slot of its round a seal was decided.
     pub(crate) fn record_decision(&mut self, index: u64, delay_ms: u64) {
         self.last_decision_delay_ms = Some((index, delay_ms));
-        self.open.iter_mut().for_each(OpenInstance::forget_states);
+        if let Some(open) = &mut self.open {
+            open.forget_states();
+        }
         self.wake();
     }
 
     /// How long after its round a seal was decided, if it is the last one that was decided here.
     pub(crate) fn decision_delay_ms(&self, index: u64) -> Option<u64> {
-        self.last_decision_delay_ms.filter(|(of, _)| *of == index).map(|(_, ms)| ms)
+        let (decided_index, delay_ms) = self.last_decision_delay_ms?;
+        (decided_index == index).then_some(delay_ms)
     }
 
     /// Reports the newest seal and the progress of the voting on the next one. `runs` says whether a
@@ -380,6 +397,17 @@ impl Consensus {
         let certified = chain.seals().certified_round_seal();
         let names = Names { network: &self.network, state: Some(&chain.sealed().state) };
         let round = self.network.clock.at(now.wall).map(|(round, _)| round);
+        let open = self
+            .open
+            .as_ref()
+            .and_then(|open| open.status(now.mono, names, chain.rule_set(), runs));
+        let adopted = chain.seals().adopted();
+        let quick = (adopted.index > certified.index).then(|| QuickSealStatus {
+            index: adopted.index,
+            height: adopted.height,
+            time: adopted.vouched_time(),
+        });
+
         SealStatus {
             index: certified.index,
             height: certified.height,
@@ -387,17 +415,8 @@ impl Consensus {
             adopted: chain.sealed().seal.index,
             age_rounds: round.map(|round| round.0.saturating_sub(certified.round.0)),
             delay_ms: self.decision_delay_ms(certified.index),
-            open: self
-                .open
-                .as_ref()
-                .and_then(|open| open.status(now.mono, names, chain.rule_set(), runs)),
-            quick: Some(chain.seals().adopted()).filter(|it| it.index > certified.index).map(
-                |it| QuickSealStatus {
-                    index: it.index,
-                    height: it.height,
-                    time: it.vouched_time(),
-                },
-            ),
+            open,
+            quick,
         }
     }
 
@@ -417,10 +436,10 @@ impl Consensus {
         // that an old copy of the sign state lacked: then we must go on from the last of these, and
         // from the lock that belongs to it.
         let may_vote = signed.protection == ProtectionState::Proven;
-        let is_current = |open: &OpenInstance| {
+        let is_current = self.open.as_ref().is_some_and(|open| {
             open.index == index && open.may_vote == may_vote && open.signed == signed.vote
-        };
-        if is_ready && self.open.as_ref().is_some_and(is_current) {
+        });
+        if is_ready && is_current {
             return;
         }
 
@@ -497,8 +516,10 @@ impl Consensus {
         // A search from the table's start would step over each deleted row that the journal holds.
         let first = tables::index_key(self.quorums_deleted_below.min(up_to));
         let last = tables::index_key(up_to);
-        while let Some((over, _)) = db.next(Table::Prepared, &first).filter(|it| it.0 <= last) {
-            db.delete(Table::Prepared, over);
+        while let Some((key, _)) = db.next(Table::Prepared, &first)
+            && key <= last
+        {
+            db.delete(Table::Prepared, key);
         }
         self.quorums_deleted_below = up_to.saturating_add(1);
     }

@@ -58,12 +58,11 @@ pub(crate) enum RuleCondition {
     ProposeValid(Rc<Agreement>),
     /// We are the proposer, there is no valid value, and this is our own (line 17).
     ProposeOwn(Hash),
-    /// There is a proposal in this view, made for the first time, and we accept its value or do not
-    /// (line 22).
-    NewProposal(Hash, bool),
+    /// There is a proposal in this view, and its value is proposed for the first time (line 22).
+    NewProposal { value: Hash, is_accepted: bool },
     /// There is a proposal in this view that repeats a value of an earlier view, with the prepares
-    /// of more than two thirds in that view. We accept the value or do not (line 28).
-    Reproposal(Hash, u32, bool),
+    /// of more than two thirds in that view (line 28).
+    Reproposal { value: Hash, prepared_view: u32, is_accepted: bool },
     /// More than two thirds have prepared this value in the present view, and we do not object to
     /// it (line 36). Or they have prepared nil (line 44).
     Prepares(Option<Hash>),
@@ -178,13 +177,11 @@ impl Default for TendermintState {
 impl TendermintState {
     /// The algorithm: what to do upon a condition. `None` when no rule applies to it in the present
     /// step.
-    #[allow(clippy::too_many_lines, reason = "one table with a row for each rule of the paper")]
     pub(crate) fn match_rule(&self, condition: &RuleCondition) -> Option<(Line, RuleAction)> {
-        let now = |view: &u32| self.view == Some(*view);
         let locked = self.lock.map(|lock| lock.value);
         let locked_view = self.lock.map(|lock| lock.view);
         let valid_view = self.valid_value.as_ref().map(|valid| valid.view);
-        Some(match (self.step, condition) {
+        let rule = match (self.step, condition) {
             // Lines 10 and 11. Line 21 is part of entering a view.
             (_, RuleCondition::Start) if self.view.is_none() => {
                 (Line::Start11, RuleAction::Enter(0))
@@ -198,39 +195,46 @@ impl TendermintState {
                 (Line::ProposeOwn18, RuleAction::Propose(*value, None))
             }
             // Lines 22 to 24: we have locked nothing, or this very value.
-            (Step::Propose, RuleCondition::NewProposal(value, true)) if locked.is_none() => {
+            (Step::Propose, RuleCondition::NewProposal { value, is_accepted: true })
+                if locked.is_none() =>
+            {
                 (Line::Prepare24, RuleAction::Prepare(Some(*value)))
             }
-            (Step::Propose, RuleCondition::NewProposal(value, true)) if locked == Some(*value) => {
+            (Step::Propose, RuleCondition::NewProposal { value, is_accepted: true })
+                if locked == Some(*value) =>
+            {
                 (Line::Prepare24Locked, RuleAction::Prepare(Some(*value)))
             }
             // Lines 25 and 26.
-            (Step::Propose, RuleCondition::NewProposal(_, true)) => {
+            (Step::Propose, RuleCondition::NewProposal { is_accepted: true, .. }) => {
                 (Line::Nil26Locked, RuleAction::Prepare(None))
             }
-            (Step::Propose, RuleCondition::NewProposal(_, false)) => {
+            (Step::Propose, RuleCondition::NewProposal { is_accepted: false, .. }) => {
                 (Line::Nil26Judged, RuleAction::Prepare(None))
             }
             // Lines 28 to 30: we have locked nothing, or something no later than the view of the
             // prepares, or this very value.
-            (Step::Propose, RuleCondition::Reproposal(value, _, true)) if locked.is_none() => {
+            (Step::Propose, RuleCondition::Reproposal { value, is_accepted: true, .. })
+                if locked.is_none() =>
+            {
                 (Line::Prepare30, RuleAction::Prepare(Some(*value)))
             }
-            (Step::Propose, RuleCondition::Reproposal(value, view, true))
-                if locked_view <= Some(*view) =>
-            {
+            (
+                Step::Propose,
+                RuleCondition::Reproposal { value, prepared_view, is_accepted: true },
+            ) if locked_view <= Some(*prepared_view) => {
                 (Line::Prepare30Older, RuleAction::Prepare(Some(*value)))
             }
-            (Step::Propose, RuleCondition::Reproposal(value, _, true))
+            (Step::Propose, RuleCondition::Reproposal { value, is_accepted: true, .. })
                 if locked == Some(*value) =>
             {
                 (Line::Prepare30Locked, RuleAction::Prepare(Some(*value)))
             }
             // Lines 31 and 32.
-            (Step::Propose, RuleCondition::Reproposal(_, _, true)) => {
+            (Step::Propose, RuleCondition::Reproposal { is_accepted: true, .. }) => {
                 (Line::Nil32Locked, RuleAction::Prepare(None))
             }
-            (Step::Propose, RuleCondition::Reproposal(_, _, false)) => {
+            (Step::Propose, RuleCondition::Reproposal { is_accepted: false, .. }) => {
                 (Line::Nil32Judged, RuleAction::Prepare(None))
             }
             // Lines 34 and 35.
@@ -258,18 +262,23 @@ impl TendermintState {
             // Lines 55 and 56.
             (_, RuleCondition::Ahead(view)) => (Line::Skip56, RuleAction::Enter(*view)),
             // Lines 57 to 60.
-            (Step::Propose, RuleCondition::TimeOut(view, Step::Propose)) if now(view) => {
+            (Step::Propose, RuleCondition::TimeOut(view, Step::Propose)) if self.is_in(*view) => {
                 (Line::Nil59, RuleAction::Prepare(None))
             }
             // Lines 61 to 64.
-            (Step::Prepare, RuleCondition::TimeOut(view, Step::Prepare)) if now(view) => {
+            (Step::Prepare, RuleCondition::TimeOut(view, Step::Prepare)) if self.is_in(*view) => {
                 (Line::Nil63, RuleAction::CommitNil)
             }
             // Lines 65 to 67.
-            (_, RuleCondition::TimeOut(view, Step::Commit)) if now(view) => {
+            (_, RuleCondition::TimeOut(view, Step::Commit)) if self.is_in(*view) => {
                 (Line::Next67, RuleAction::Enter(view.checked_add(1)?))
             }
             _ => return None,
-        })
+        };
+        Some(rule)
+    }
+
+    fn is_in(&self, view: u32) -> bool {
+        self.view == Some(view)
     }
 }

@@ -23,38 +23,51 @@ impl RuleCondition {
             return all;
         }
 
-        let mut committed =
-            votes.committed().filter(|(_, value)| has_checkpoint(state, proposals, *value));
-        all.extend(committed.next().map(|(view, value)| RuleCondition::Commits(view, value)));
-        all.extend(votes.ahead().map(RuleCondition::Ahead));
+        let committed =
+            votes.committed().find(|(_, value)| has_checkpoint(state, proposals, *value));
+        if let Some((view, value)) = committed {
+            all.push(RuleCondition::Commits(view, value));
+        }
+        if let Some(view) = votes.ahead() {
+            all.push(RuleCondition::Ahead(view));
+        }
 
         let Some(view) = state.view else { return all };
-        all.extend(prepared_value(state, votes, proposals, view).map(RuleCondition::Prepares));
+        if let Some(value) = prepared_value(state, votes, proposals, view) {
+            all.push(RuleCondition::Prepares(value));
+        }
 
-        let judged = proposals.of_view(view).filter_map(|Proposed { value, prepared, verdict }| {
-            match (prepared, verdict) {
-                (_, Verdict::Unknown) => None,
-                // A new value must be exactly what we would seal. If more than two thirds have
-                // prepared it before, it is enough that nothing is wrong with it.
-                (None, _) => {
-                    Some(RuleCondition::NewProposal(value, verdict == Verdict::Acceptable))
-                }
-                (Some(view), _) => {
-                    Some(RuleCondition::Reproposal(value, view, verdict != Verdict::Wrong))
-                }
+        for Proposed { value, prepared, verdict } in proposals.of_view(view) {
+            if verdict == Verdict::Unknown {
+                continue;
             }
-        });
-        all.extend(judged);
+            // A new value must be exactly what we would seal. If more than two thirds have
+            // prepared it before, it is enough that nothing is wrong with it.
+            all.push(match prepared {
+                None => RuleCondition::NewProposal {
+                    value,
+                    is_accepted: verdict == Verdict::Acceptable,
+                },
+                Some(prepared_view) => RuleCondition::Reproposal {
+                    value,
+                    prepared_view,
+                    is_accepted: verdict != Verdict::Wrong,
+                },
+            });
+        }
 
-        // `candidate` is `Some` if it is our turn to propose, and holds our own value once we know
-        // it. A value that a quorum has prepared in an earlier view goes before our own.
-        let candidate = state.value_to_propose.filter(|_| !state.has_proposed);
-        match (candidate, &state.valid_value) {
-            (Some(_), Some(valid)) if valid.view < view => {
-                all.push(RuleCondition::ProposeValid(Rc::clone(valid)))
+        // It is our turn to propose. A value that a quorum has prepared in an earlier view goes
+        // before our own, which we may not know yet.
+        if !state.has_proposed
+            && let Some(own_value) = state.value_to_propose
+        {
+            match (&state.valid_value, own_value) {
+                (Some(valid), _) if valid.view < view => {
+                    all.push(RuleCondition::ProposeValid(Rc::clone(valid)))
+                }
+                (None, Some(value)) => all.push(RuleCondition::ProposeOwn(value)),
+                _ => {}
             }
-            (Some(Some(value)), None) => all.push(RuleCondition::ProposeOwn(value)),
-            _ => {}
         }
 
         if votes.is_past(Step::Prepare) {
@@ -75,18 +88,20 @@ fn prepared_value(
     proposals: &Proposals,
     view: u32,
 ) -> Option<Option<Hash>> {
-    // A peer may have sent us these prepares as a whole. They count even if we hold other prepares
-    // of some of these voters, who have signed twice.
-    let whole = state.valid_value.as_ref().filter(|valid| valid.view == view);
-    let quorum = votes.quorum(Step::Prepare).or(whole.map(|valid| Some(valid.value)))?;
-    let is_sound = |value| {
-        let mut of_view = proposals.of_view(view);
-        of_view.any(|proposed| match proposed.verdict {
-            Verdict::Sound | Verdict::Acceptable => proposed.value == value,
-            Verdict::Unknown | Verdict::Wrong => false,
-        })
+    let quorum = match (votes.quorum(Step::Prepare), &state.valid_value) {
+        (Some(quorum), _) => quorum,
+        // A peer may have sent us these prepares as a whole. They count even if we hold other
+        // prepares of some of these voters, who have signed twice.
+        (None, Some(valid)) if valid.view == view => Some(valid.value),
+        (None, _) => return None,
     };
-    quorum.is_none_or(is_sound).then_some(quorum)
+    let Some(value) = quorum else { return Some(None) };
+
+    let is_sound = proposals.of_view(view).any(|proposed| match proposed.verdict {
+        Verdict::Sound | Verdict::Acceptable => proposed.value == value,
+        Verdict::Unknown | Verdict::Wrong => false,
+    });
+    is_sound.then_some(Some(value))
 }
 
 /// Whether we have seen the checkpoint of a value. Votes name only its hash, and without the

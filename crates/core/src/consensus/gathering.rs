@@ -31,7 +31,7 @@ impl Gathering {
         };
     }
 
-    /// Notes of how many members records are waiting now.
+    /// Notes how many members have records waiting now.
     pub(crate) fn note_writers(&mut self, count: usize) {
         self.writers = self.writers.max(count);
     }

@@ -21,7 +21,7 @@ const FIRST_REQUEST_DELAY_DIVISOR: u64 = 32;
 /// The state of forwarding and requesting votes in one instance.
 pub(crate) struct VoteGossip {
     rng: Rng,
-    /// Where the turns of all members stand, and those of the relays (`next_peer_to_ask`).
+    /// The member and the relay that we have asked last (`next_peer_to_ask`).
     last_member: Option<PeerId>,
     last_relay: Option<PeerId>,
     was_relays_turn: bool,
@@ -92,15 +92,16 @@ impl VoteGossip {
         relays: &[PeerId],
         base_timeout_ms: u64,
     ) -> Option<PeerId> {
-        self.vote_request_timer = self
-            .vote_request_timer
-            .map(|(voted, ms)| (voted, 2 * ms))
-            .filter(|(_, ms)| *ms < base_timeout_ms);
+        if let Some((voted, delay_ms)) = self.vote_request_timer {
+            let doubled_ms = 2 * delay_ms;
+            self.vote_request_timer = (doubled_ms < base_timeout_ms).then_some((voted, doubled_ms));
+        }
 
         self.was_relays_turn = !self.was_relays_turn && !relays.is_empty();
-        let (peers, last) = match self.was_relays_turn {
-            true => (relays, &mut self.last_relay),
-            false => (members, &mut self.last_member),
+        let (peers, last) = if self.was_relays_turn {
+            (relays, &mut self.last_relay)
+        } else {
+            (members, &mut self.last_member)
         };
         *last = peers.iter().find(|peer| Some(**peer) > *last).or(peers.first()).copied();
         *last

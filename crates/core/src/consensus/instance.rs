@@ -136,11 +136,13 @@ impl Instance {
         let mut instance = Instance::new(index, electorate, Some(own));
         instance.enter_view(view);
         instance.state = TendermintState { step, lock, has_proposed: true, ..instance.state };
+
         let justification = prepared.clone().filter(|held| match step {
             Step::Propose => Some(held.value) == value && held.view < view,
             Step::Prepare => false,
             Step::Commit => Some(held.value) == value && held.view == view,
         });
+
         let mut outputs = vec![Output::Entered { view }];
         if step == Step::Propose {
             outputs.push(Output::Schedule { view, step });
@@ -291,11 +293,18 @@ impl Instance {
         outputs: &mut Vec<Output>,
     ) {
         let Some(value) = vote.value else { return };
-        let is_earlier = |of: &Rc<Agreement>| of.view < vote.view && of.value == value;
-        if vote.step != Step::Propose || !prepared.as_ref().is_none_or(is_earlier) {
+        if vote.step != Step::Propose {
             return;
         }
-        let proposed = Proposed { value, prepared: prepared.as_ref().map(|of| of.view), verdict };
+        // The prepares that a proposal carries must be for its value, and of an earlier view.
+        if let Some(quorum) = &prepared
+            && (quorum.view >= vote.view || quorum.value != value)
+        {
+            return;
+        }
+
+        let prepared_view = prepared.as_ref().map(|quorum| quorum.view);
+        let proposed = Proposed { value, prepared: prepared_view, verdict };
         if let Added::Equivocation(first) = self.proposals.add(vote, proposed, self.state.view) {
             outputs.push(Output::Equivocation { first, second: *vote });
         }
@@ -320,11 +329,17 @@ impl Instance {
     }
 
     fn apply_all_rules(&mut self, outputs: &mut Vec<Output>) {
-        while self.conditions().iter().any(|condition| self.apply_rule(condition, outputs)) {}
+        while self.apply_first_rule(outputs) {}
     }
 
-    fn conditions(&self) -> Vec<RuleCondition> {
-        RuleCondition::all_satisfied(&self.state, &self.votes, &self.proposals)
+    /// Follows the first rule that applies now. Returns false if there is none.
+    fn apply_first_rule(&mut self, outputs: &mut Vec<Output>) -> bool {
+        for condition in RuleCondition::all_satisfied(&self.state, &self.votes, &self.proposals) {
+            if self.apply_rule(&condition, outputs) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Executes the algorithm's rule for a condition. Returns false if no rule applies.
@@ -353,7 +368,9 @@ impl Instance {
                 self.state.step = Step::Commit;
                 self.ask_to_sign(Step::Commit, Some(value), Some(prepared), outputs);
             }
-            RuleAction::SetValid(value) => drop(self.set_valid_value(value)),
+            RuleAction::SetValid(value) => {
+                self.set_valid_value(value);
+            }
             RuleAction::CommitNil => {
                 self.state.step = Step::Commit;
                 self.ask_to_sign(Step::Commit, None, None, outputs);
@@ -364,7 +381,9 @@ impl Instance {
                     Step::Prepare => self.state.has_set_prepare_timeout = true,
                     Step::Propose | Step::Commit => self.state.has_set_commit_timeout = true,
                 }
-                outputs.extend(self.state.view.map(|view| Output::Schedule { view, step }));
+                if let Some(view) = self.state.view {
+                    outputs.push(Output::Schedule { view, step });
+                }
             }
             RuleAction::Decide(view, value) => {
                 self.state.decision = Some((view, value));
@@ -391,15 +410,13 @@ impl Instance {
     /// view.
     fn set_valid_value(&mut self, value: Hash) -> Rc<Agreement> {
         let view = self.state.view.unwrap_or(0);
-        let held = self
-            .state
-            .valid_value
-            .take()
-            .filter(|valid| valid.view == view && valid.value == value);
-        let prepared = held.unwrap_or_else(|| {
-            let votes = self.votes.collect(view, Step::Prepare, value);
-            Rc::new(Agreement { view, value, votes })
-        });
+        let prepared = match self.state.valid_value.take() {
+            Some(valid) if valid.view == view && valid.value == value => valid,
+            _ => {
+                let votes = self.votes.collect(view, Step::Prepare, value);
+                Rc::new(Agreement { view, value, votes })
+            }
+        };
         self.state.valid_value = Some(Rc::clone(&prepared));
         prepared
     }
@@ -413,10 +430,14 @@ impl Instance {
         prepared: Option<Rc<Agreement>>,
         outputs: &mut Vec<Output>,
     ) {
-        let (Some(view), Some(_)) = (self.state.view, self.own_voter_index) else { return };
+        if self.own_voter_index.is_none() {
+            return;
+        }
+        let Some(view) = self.state.view else { return };
         if self.last_sign_request >= Some((view, step)) {
             return;
         }
+
         self.last_sign_request = Some((view, step));
         let record = VoteRecord { index: self.index, view, step, value, lock: self.state.lock };
         outputs.push(Output::Sign { record, prepared });

@@ -22,12 +22,12 @@ pub(crate) struct MuteVoters {
 
 impl MuteVoters {
     pub(crate) fn contains(&self, voter: &PublicKey) -> bool {
-        self.seals_since_vote.get(voter).is_some_and(|it| *it >= SEALS_UNTIL_MUTE)
+        self.seals_since_vote.get(voter).is_some_and(|seals| *seals >= SEALS_UNTIL_MUTE)
     }
 
     /// Sorted by key.
     pub(crate) fn list(&self) -> Vec<PublicKey> {
-        self.seals_since_vote.keys().filter(|it| self.contains(it)).copied().collect()
+        self.seals_since_vote.keys().filter(|voter| self.contains(voter)).copied().collect()
     }
 
     pub(super) fn record_vote(&mut self, voter: &PublicKey) {
@@ -40,11 +40,15 @@ impl MuteVoters {
         voters: &[Voter],
         is_connected: impl Fn(&PublicKey) -> bool,
     ) {
-        let count = |Voter { public_key: key, .. }: &Voter| {
+        let mut counts = BTreeMap::new();
+        for Voter { public_key: key, .. } in voters {
             let before = self.seals_since_vote.get(key).copied().unwrap_or(0);
-            (*key, before.saturating_add(is_connected(key).into()))
-        };
-        self.seals_since_vote = voters.iter().map(count).filter(|(_, seals)| *seals > 0).collect();
+            let seals = if is_connected(key) { before.saturating_add(1) } else { before };
+            if seals > 0 {
+                counts.insert(*key, seals);
+            }
+        }
+        self.seals_since_vote = counts;
     }
 }
 
