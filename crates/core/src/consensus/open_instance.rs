@@ -182,8 +182,10 @@ impl OpenInstance {
         let held = stored.as_ref().map(|quorum| Rc::new(Agreement::of(quorum)));
         open.highest_prepare_quorum = stored;
 
-        let record = signed.filter(|record| record.index == index);
-        if let (Some(record), Some(own)) = (record, own_voter_index) {
+        if let Some(record) = signed
+            && record.index == index
+            && let Some(own) = own_voter_index
+        {
             let (instance, outputs) =
                 Instance::restore(&record, held, open.electorate.clone(), own);
             open.instance = instance;
@@ -222,7 +224,10 @@ impl OpenInstance {
     ) {
         match checked.signatures {
             SignatureCheck::Valid => {}
-            SignatureCheck::Forged => return outcomes.push(ConsensusOutcome::Ban(checked.from)),
+            SignatureCheck::Forged => {
+                outcomes.push(ConsensusOutcome::Ban(checked.from));
+                return;
+            }
             SignatureCheck::OtherElectorate => return,
         }
 
@@ -331,17 +336,21 @@ impl OpenInstance {
         ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
     }
 
-    /// The members to which we pass on what others have signed, without the peer that has `sent` it
-    /// and its signer.
+    /// The members to which we pass on what others have signed. If `sent` names the peer that sent
+    /// it and its signer, these two are left out.
     fn members_out_of_reach(
         &self,
         inputs: &VoterInputs,
         sent: Option<(PeerId, PublicKey)>,
     ) -> Vec<PeerId> {
         let members = inputs.peers.members_out_of_reach(self.index, self.electorate.voters().len());
-        let others = members
-            .filter(|it| sent.is_none_or(|(from, signer)| it.id != from && it.key != Some(signer)));
-        others.map(|peer| peer.id).collect()
+        members
+            .filter(|peer| match sent {
+                Some((from, signer)) => peer.id != from && peer.key != Some(signer),
+                None => true,
+            })
+            .map(|peer| peer.id)
+            .collect()
     }
 
     /// Starts the instance when there is something to seal, judges proposals again if our chain has
@@ -368,13 +377,11 @@ impl OpenInstance {
             self.feed_input(ctx.now, Input::Start, outcomes);
         }
 
-        let cache_key = self.current_cache_key(ctx.now, inputs);
         // What we think of a proposal can change with our chain, a finished round or the PoW ledger
         // (`VerdictCacheKey`). It can also change while the state of our own candidate is being
         // computed. That takes several events, and goes on only when we ask.
-        if self.verdict_cache_key.replace(cache_key) != Some(cache_key)
-            || self.proposal_check.is_computing_state()
-        {
+        let has_changed = self.update_cache_key(ctx.now, inputs);
+        if has_changed || self.proposal_check.is_computing_state() {
             if self.started.is_none() && self.candidate(ctx, inputs).is_some() {
                 self.feed_input(ctx.now, Input::Start, outcomes);
             }
@@ -383,10 +390,8 @@ impl OpenInstance {
 
         self.fire_timeouts(ctx.now, inputs, timing, outcomes);
         // A time-out may have moved us into a late view, where other proposals are acceptable.
-        let later = self.current_cache_key(ctx.now, inputs);
-        if self.verdict_cache_key.replace(later) != Some(later)
-            || self.has_stale_prepare(ctx.now, inputs)
-        {
+        let has_changed = self.update_cache_key(ctx.now, inputs);
+        if has_changed || self.has_stale_prepare(ctx.now, inputs) {
             self.recheck_proposals(ctx, inputs, outcomes);
         }
 
@@ -404,14 +409,29 @@ impl OpenInstance {
 
     /// When a record that waits for a proposer's block starts the instance, if one does.
     fn start_for_record_at(&self, inputs: &VoterInputs, timing: &SealTiming) -> Option<Monotonic> {
-        let gathered_at = timing.gathering.deadline().filter(|_| self.proposals.is_empty());
-        let start = self.earliest_start.max(gathered_at.unwrap_or_default());
-        (self.started.is_none() && inputs.has_record_for_proposer).then_some(start)
+        if self.started.is_some() || !inputs.has_record_for_proposer {
+            return None;
+        }
+        // Once somebody has proposed, it is too late to wait for more writers.
+        if self.proposals.is_empty()
+            && let Some(gathered_at) = timing.gathering.deadline()
+        {
+            return Some(self.earliest_start.max(gathered_at));
+        }
+        Some(self.earliest_start)
+    }
+
+    /// Notes what our verdicts depend on now. Returns whether that has changed.
+    fn update_cache_key(&mut self, now: Now, inputs: &VoterInputs) -> bool {
+        let cache_key = self.current_cache_key(now, inputs);
+        let has_changed = self.verdict_cache_key != Some(cache_key);
+        self.verdict_cache_key = Some(cache_key);
+        has_changed
     }
 
     fn current_cache_key(&self, now: Now, inputs: &VoterInputs) -> VerdictCacheKey {
         // An instance that runs must be able to end, whether or not we hold the record for it.
-        let needs_block = inputs.waiting_writers > 0 || self.proposers_forge && self.is_running();
+        let needs_block = inputs.waiting_writers > 0 || (self.proposers_forge && self.is_running());
         VerdictCacheKey::new(now, inputs.chain, inputs.ledger)
             .with_need_for_block(needs_block, inputs.chain)
             .with_view(self.instance.view(), inputs.chain)
@@ -425,14 +445,12 @@ impl OpenInstance {
     /// Tells `timing` how this instance went, now that it is closed.
     pub(crate) fn record_timing(&self, now: Monotonic, timing: &mut SealTiming) {
         let Some(started) = self.started else { return };
-        let checkpoint = self.certificate.as_ref().map(|it| &it.checkpoint);
-        timing.record_registry(self.proposal_check.misses_new_registry(checkpoint));
-        let decided = checkpoint.filter(|it| it.is_quick());
-        timing.record_instance(
-            self.index,
-            started,
-            decided.map(|_| now.since(self.view_entered_at)),
-        );
+        let decided = self.certificate.as_ref().map(|certificate| &certificate.checkpoint);
+        timing.record_registry(self.proposal_check.misses_new_registry(decided));
+
+        let is_quick_seal = decided.is_some_and(|checkpoint| checkpoint.is_quick());
+        let last_view_ms = is_quick_seal.then(|| now.since(self.view_entered_at));
+        timing.record_instance(self.index, started, last_view_ms);
     }
 
     /// The decision, if there is one. To make a seal of it, the node may need the state after its
@@ -463,11 +481,16 @@ impl OpenInstance {
         outcomes: &mut Vec<ConsensusOutcome>,
     ) {
         self.judged_at = ctx.now.wall;
-        let now = self.instance.view();
-        let all = self.instance.proposals().all().filter(|(of, _)| Some(*of) >= now);
-        let known: Vec<(u32, bool, Checkpoint)> = all
-            .filter_map(|(of, it)| Some((of, it.prepared.is_some(), self.checkpoint(&it.value)?)))
-            .collect();
+        let present_view = self.instance.view();
+        let mut known = Vec::new();
+        for (view, proposed) in self.instance.proposals().all() {
+            if Some(view) >= present_view
+                && let Some(checkpoint) = self.checkpoint(&proposed.value)
+            {
+                known.push((view, proposed.prepared.is_some(), checkpoint));
+            }
+        }
+
         for (view, has_quorum, checkpoint) in known {
             let verdict = self.verdict_on(ctx, inputs, &checkpoint, view, has_quorum);
             let outputs = self.instance.judge_in_view(view, checkpoint.id(), verdict);
@@ -480,19 +503,21 @@ impl OpenInstance {
         if self.is_decided() {
             return now.mono.plus(DECISION_RETRY_MS);
         }
-        if self.outgoing.has_unsigned() && inputs.may_sign
-            || self.proposal_check.is_computing_state()
-        {
+        let can_sign_now = self.outgoing.has_unsigned() && inputs.may_sign;
+        if can_sign_now || self.proposal_check.is_computing_state() {
             return now.mono;
         }
-        let timers = self.deadlines(inputs, timing).map(|(_, at)| at);
-        let polling = self.polling.as_ref().and_then(VotePolling::due);
-        let timers = timers
+
+        let poll_at = self.polling.as_ref().and_then(VotePolling::due);
+        let resend_at = if self.started.is_some() { self.outgoing.resend_at() } else { None };
+        self.deadlines(inputs, timing)
+            .map(|(_, at)| at)
             .chain(self.gossip.due())
-            .chain(polling)
-            .chain(self.start_for_record_at(inputs, timing));
-        let due = timers.chain(self.outgoing.resend_at().filter(|_| self.started.is_some())).min();
-        due.unwrap_or(Monotonic(u64::MAX))
+            .chain(poll_at)
+            .chain(self.start_for_record_at(inputs, timing))
+            .chain(resend_at)
+            .min()
+            .unwrap_or(Monotonic(u64::MAX))
     }
 
     pub(crate) fn registry_mismatch(&self) -> Option<RegistryMismatch> {
@@ -514,12 +539,11 @@ impl OpenInstance {
         self.perform_outputs(now, outputs, outcomes);
         // We keep the highest prepare quorum that the algorithm knows. Our lock rests on it, and we
         // repeat it to our peers.
-        let newer = |it: &Agreement| {
-            self.highest_prepare_quorum.as_ref().is_none_or(|held| held.view < it.view)
-        };
-        if let Some(agreement) = self.instance.prepared().filter(|it| newer(it)).cloned() {
-            self.highest_prepare_quorum =
-                self.quorum_of(&agreement).or(self.highest_prepare_quorum.take());
+        if let Some(agreement) = self.instance.prepared()
+            && self.highest_prepare_quorum.as_ref().is_none_or(|held| held.view < agreement.view)
+            && let Some(quorum) = self.quorum_of(agreement)
+        {
+            self.highest_prepare_quorum = Some(quorum);
         }
     }
 
@@ -550,17 +574,15 @@ impl OpenInstance {
                 }
                 Output::Equivocation { first, second } => {
                     self.equivocators.insert(first.voter);
-                    let votes = (
-                        first.to_vote(self.index, &self.electorate),
-                        second.to_vote(self.index, &self.electorate),
-                    );
-                    if let (Some(first), Some(second)) = votes {
+                    if let Some(first) = first.to_vote(self.index, &self.electorate)
+                        && let Some(second) = second.to_vote(self.index, &self.electorate)
+                    {
                         outcomes.push(ConsensusOutcome::Equivocation(first, second));
                     }
                 }
                 Output::Decided { .. } => {
-                    let certificate = self.instance.certificate();
-                    self.certificate = certificate.and_then(|of| self.quorum_of(&of));
+                    let commits = self.instance.certificate();
+                    self.certificate = commits.and_then(|commits| self.quorum_of(&commits));
                 }
             }
         }
@@ -573,28 +595,38 @@ impl OpenInstance {
         inputs: &VoterInputs,
         outcomes: &mut Vec<ConsensusOutcome>,
     ) {
-        let Some(at) = self.own_turn(inputs) else { return };
-        let candidate = self
-            .candidate(ctx, inputs)
-            .map(|candidate| candidate.checkpoint_for_view(at))
-            .or_else(|| self.own_block_checkpoint(ctx, inputs, at));
-        candidate.iter().for_each(|checkpoint| self.remember_checkpoint(*checkpoint));
-        let value = candidate.map(|checkpoint| checkpoint.id());
-        self.feed_input(ctx.now, Input::Candidate { view: at, value }, outcomes);
+        let Some(view) = self.own_turn(inputs) else { return };
+        let checkpoint = match self.candidate(ctx, inputs) {
+            Some(candidate) => Some(candidate.checkpoint_for_view(view)),
+            None => self.own_block_checkpoint(ctx, inputs, view),
+        };
+        if let Some(checkpoint) = checkpoint {
+            self.remember_checkpoint(checkpoint);
+        }
+
+        let value = checkpoint.map(|checkpoint| checkpoint.id());
+        self.feed_input(ctx.now, Input::Candidate { view, value }, outcomes);
     }
 
     /// The current view, if we are its proposer and have still to propose.
     fn own_turn(&self, inputs: &VoterInputs) -> Option<u32> {
-        let view = self.instance.view().filter(|_| self.instance.may_propose())?;
-        (self.proposer(inputs.chain.network(), view)? == self.own_voter_index?).then_some(view)
+        if !self.instance.may_propose() {
+            return None;
+        }
+        let view = self.instance.view()?;
+        let proposer = self.proposer(inputs.chain.network(), view)?;
+        (self.own_voter_index == Some(proposer)).then_some(view)
     }
 
     fn proposer_key(&self, network: &Network, view: u32) -> Option<PublicKey> {
-        Some(self.electorate.voter(self.proposer(network, view)?)?.public_key)
+        let position = self.proposer(network, view)?;
+        Some(self.electorate.voter(position)?.public_key)
     }
 
     fn proposer(&self, network: &Network, view: u32) -> Option<u16> {
-        if let Some((_, proposer)) = self.cached_proposer.get().filter(|(of, _)| *of == view) {
+        if let Some((cached_view, proposer)) = self.cached_proposer.get()
+            && cached_view == view
+        {
             return proposer;
         }
         let proposer = self.electorate.proposer(network, &self.beacon, self.index, view);
@@ -620,6 +652,7 @@ impl OpenInstance {
         let proposer = self.proposer_key(inputs.chain.network(), view);
         let check_inputs = proposal_check_inputs(ctx, inputs);
         let verdict = self.proposal_check.verdict(checkpoint, proposer, &cache_key, check_inputs);
+
         // `Sound` means that nothing is wrong with the block, but that it is not what we would
         // seal. Then the algorithm votes for the proposal only if it has a prepare quorum, and
         // otherwise against it. But in every view after the first, a peer may have removed the
@@ -627,8 +660,8 @@ impl OpenInstance {
         // time-out. After our prepare there is nothing to wait for, and we must be able to commit.
         let has_prepared =
             self.instance.view() == Some(view) && self.instance.stage() != Step::Propose;
-        let may_lack = !has_quorum && view > 0 && !has_prepared;
-        if may_lack && verdict == Verdict::Sound { Verdict::Unknown } else { verdict }
+        let may_lack_quorum = !has_quorum && view > 0 && !has_prepared;
+        if may_lack_quorum && verdict == Verdict::Sound { Verdict::Unknown } else { verdict }
     }
 
     fn is_decided(&self) -> bool {
@@ -647,10 +680,13 @@ impl OpenInstance {
     }
 
     fn checkpoint(&self, value: &Hash) -> Option<Checkpoint> {
-        let held = self.highest_prepare_quorum.as_ref().map(|quorum| quorum.checkpoint);
-        let held = held.filter(|checkpoint| checkpoint.id() == *value);
-        let known = self.checkpoints.iter().find(|(known, _)| known == value);
-        held.or(known.map(|(_, checkpoint)| *checkpoint))
+        if let Some(quorum) = &self.highest_prepare_quorum
+            && quorum.checkpoint.id() == *value
+        {
+            return Some(quorum.checkpoint);
+        }
+        let (_, checkpoint) = self.checkpoints.iter().find(|(id, _)| id == value)?;
+        Some(*checkpoint)
     }
 
     fn quorum_of(&self, agreement: &Agreement) -> Option<Quorum> {

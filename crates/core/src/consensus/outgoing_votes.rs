@@ -50,7 +50,7 @@ impl OutgoingVotes {
 
     /// This can hold in the commit step too, since the others' votes move the algorithm on.
     pub(crate) fn has_unsigned_prepare(&self) -> bool {
-        self.unsigned.iter().any(|it| it.record.step == Step::Prepare)
+        self.unsigned.iter().any(|vote| vote.record.step == Step::Prepare)
     }
 
     pub(crate) fn pop_unsigned(&mut self) -> Option<UnsignedVote> {
@@ -73,7 +73,7 @@ impl OutgoingVotes {
         self.forget_before(vote.view);
         self.votes.retain(|other| other.step != vote.step);
         self.votes.push(vote);
-        debug_assert!(self.votes.iter().all(|it| it.view == vote.view), "we sign in order");
+        debug_assert!(self.votes.iter().all(|sent| sent.view == vote.view), "we sign in order");
     }
 
     /// Our last proposal, and our votes of the last view in which we voted.
@@ -82,7 +82,8 @@ impl OutgoingVotes {
     }
 
     pub(crate) fn schedule_resend(&mut self, now: Monotonic, wait_ms: u64) {
-        (self.resend_at, self.resend_wait_ms) = (Some(now.plus(wait_ms)), wait_ms);
+        self.resend_at = Some(now.plus(wait_ms));
+        self.resend_wait_ms = wait_ms;
     }
 
     /// The length of the wait that ends at `resend_at`.

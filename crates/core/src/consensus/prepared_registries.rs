@@ -34,8 +34,11 @@ pub(super) fn store(
     }
 
     if keys.len() >= REGISTRIES_MAX {
-        let is_spare = |key: &&Vec<u8>| quorum.is_none_or(|it| !is_of(key, &it.registry));
-        keys.iter().find(is_spare).into_iter().for_each(|key| delete(db, key));
+        let oldest_spare =
+            keys.iter().find(|key| quorum.is_none_or(|prepared| !is_of(key, &prepared.registry)));
+        if let Some(key) = oldest_spare {
+            delete(db, key);
+        }
     }
 
     let key = [&checkpoint.index.to_be_bytes()[..], &view.to_be_bytes(), &checkpoint.registry.0];
@@ -52,7 +55,9 @@ pub(super) fn find(db: &dyn Reader, checkpoint: &Checkpoint) -> Option<Vec<Regis
 
 /// Deletes the registries of the instances up to this index.
 pub(super) fn delete_up_to(db: &mut Overlay, index: u64) {
-    keys_up_to(db, index).iter().for_each(|key| delete(db, key));
+    for key in keys_up_to(db, index) {
+        delete(db, &key);
+    }
 }
 
 /// The keys of the rows of the instances up to this index, the oldest first.

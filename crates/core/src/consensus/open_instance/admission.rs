@@ -9,7 +9,6 @@
 //! `voter_votes.rs` keeps, and the first vote that shows that a voter is present.
 
 use super::OpenInstance;
-use crate::consensus::proposals::Proposed;
 use crate::consensus::voter_votes::IndexedVote;
 use crate::types::clock::Monotonic;
 use crate::types::network::Network;
@@ -34,8 +33,10 @@ impl OpenInstance {
             Some(value) => value != indexed.value && !self.equivocators.contains(&indexed.voter),
             // A prepare beyond the quorum adds nothing, and would cost each write a signature check.
             None if self.instance.view() == Some(indexed.view) => {
-                let has_quorum = || votes.quorum(Step::Prepare).is_some();
-                !(self.proposers_forge && vote.step == Step::Prepare && has_quorum())
+                let is_beyond_quorum = self.proposers_forge
+                    && vote.step == Step::Prepare
+                    && votes.quorum(Step::Prepare).is_some();
+                !is_beyond_quorum
             }
             None => {
                 let is_past = Some(indexed.view) < self.instance.view();
@@ -87,17 +88,21 @@ impl OpenInstance {
     /// earlier one. A peer that passes a proposal on can remove the quorum, because the proposer
     /// does not sign it.
     pub(super) fn is_new_proposal(&self, proposal: &Proposal) -> bool {
-        let of_view = self.instance.proposals().of_view(proposal.vote.view);
-        let same = |held: &Proposed| Some(held.value) == proposal.vote.value;
         let prepared_view = proposal.prepared.as_ref().map(|quorum| quorum.view);
-        of_view.filter(same).all(|held| prepared_view > held.prepared)
+        self.instance
+            .proposals()
+            .of_view(proposal.vote.view)
+            .filter(|held| Some(held.value) == proposal.vote.value)
+            .all(|held| prepared_view > held.prepared)
     }
 
     /// Whether to accept a verified vote. One of a future view counts against a rate limit.
     pub(super) fn admit(&mut self, now: Monotonic, vote: &IndexedVote) -> bool {
+        if Some(vote.view) <= self.instance.view() {
+            return true;
+        }
         let pause_ms = self.base_timeout_ms() / FUTURE_VIEWS_PER_TIMEOUT;
-        Some(vote.view) <= self.instance.view()
-            || self.rate_limit.admit(vote.voter, vote.view, now, pause_ms)
+        self.rate_limit.admit(vote.voter, vote.view, now, pause_ms)
     }
 
     /// Whether the rate limit would admit this unverified vote of a future view.

@@ -37,7 +37,7 @@ impl OpenInstance {
             return;
         };
         // The view has moved on while this vote waited to be signed, so it is useless now.
-        if self.instance.view().is_some_and(|now| record.view < now) {
+        if self.instance.view().is_some_and(|present| record.view < present) {
             return;
         }
 
@@ -179,9 +179,13 @@ impl OpenInstance {
         record: &VoteRecord,
         quorum: Option<&Quorum>,
     ) -> bool {
-        let needed = quorum.map(|it| it.view).max(record.lock.map(|lock| lock.view));
-        let held = self.highest_prepare_quorum.as_ref().filter(|it| Some(it.view) >= needed);
-        if let Some(held) = held.filter(|_| needed > self.stored_quorum_view(ctx)) {
+        let quorum_view = quorum.map(|quorum| quorum.view);
+        let locked_view = record.lock.map(|lock| lock.view);
+        let needed_view = quorum_view.max(locked_view);
+        if let Some(held) = &self.highest_prepare_quorum
+            && Some(held.view) >= needed_view
+            && needed_view > self.stored_quorum_view(ctx)
+        {
             ctx.db.put(Table::Prepared, tables::index_key(self.index), held);
             return true;
         }
@@ -191,24 +195,22 @@ impl OpenInstance {
             || ctx.db.has_written(Table::Seals)
     }
 
-    /// Stores the new registry of a checkpoint that we prepare. Returns whether there was one to store.
+    /// Stores the new registry of a checkpoint that we prepare. Returns whether there was one to
+    /// store.
     fn store_new_registry(&self, ctx: &mut EventContext, record: &VoteRecord) -> bool {
-        let prepared = record.value.filter(|_| record.step == Step::Prepare);
-        let Some(checkpoint) = prepared.and_then(|it| self.checkpoint(&it)) else { return false };
+        let (Step::Prepare, Some(value)) = (record.step, record.value) else { return false };
+        let Some(checkpoint) = self.checkpoint(&value) else { return false };
         let Some(registry) = self.proposal_check.new_registry_of(&checkpoint) else { return false };
 
-        let quorum = self.highest_prepare_quorum.as_ref().map(|it| &it.checkpoint);
+        let quorum = self.highest_prepare_quorum.as_ref().map(|quorum| &quorum.checkpoint);
         prepared_registries::store(&mut ctx.db, &checkpoint, record.view, registry, quorum)
     }
 
     /// Whether we would still cast this vote. Only for a prepare of a value can this have changed
     /// (lines 22 and 28 of the algorithm).
     fn would_still_cast(&self, record: &VoteRecord) -> bool {
-        let Some(value) = record.value.filter(|_| record.step == Step::Prepare) else {
-            return true;
-        };
-        let mut of_view = self.instance.proposals().of_view(record.view);
-        of_view.any(|held| match held.verdict {
+        let (Step::Prepare, Some(value)) = (record.step, record.value) else { return true };
+        self.instance.proposals().of_view(record.view).any(|held| match held.verdict {
             Verdict::Acceptable => held.value == value,
             Verdict::Sound => held.value == value && held.prepared.is_some(),
             Verdict::Unknown | Verdict::Wrong => false,
@@ -217,8 +219,8 @@ impl OpenInstance {
 
     /// The view of the prepare quorum on disk.
     fn stored_quorum_view(&self, ctx: &EventContext) -> Option<u32> {
-        let kept = ctx.db.get(Table::Prepared, &tables::index_key(self.index))?;
-        tables::parse::<Quorum>(&kept).map(|kept| kept.view)
+        let bytes = ctx.db.get(Table::Prepared, &tables::index_key(self.index))?;
+        tables::parse::<Quorum>(&bytes).map(|quorum| quorum.view)
     }
 
     /// Passes a new vote on to a few members. Among many voters, those who will ask for it get it
@@ -230,8 +232,9 @@ impl OpenInstance {
         from: PeerId,
         vote: Vote,
     ) {
-        let peers = inputs.peers;
-        self.polling.iter_mut().for_each(|it| it.on_news(ctx.now.mono, Some(from)));
+        if let Some(polling) = &mut self.polling {
+            polling.on_news(ctx.now.mono, Some(from));
+        }
 
         // Whenever a view fails, some of its votes come late. The few who need them will ask.
         let may_decide = vote.step == Step::Commit && vote.value.is_some();
@@ -239,7 +242,7 @@ impl OpenInstance {
             return;
         }
 
-        let is_polled = self.polling.is_some() && peers.member(&vote.voter) != Some(from);
+        let is_polled = self.polling.is_some() && inputs.peers.member(&vote.voter) != Some(from);
         if is_polled {
             return;
         }

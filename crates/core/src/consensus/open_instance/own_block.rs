@@ -20,9 +20,13 @@ use crate::types::point::Point;
 impl OpenInstance {
     /// Whether it is our turn to propose, and we have nothing to propose but a new block.
     pub(crate) fn needs_own_block(&self, inputs: &VoterInputs) -> bool {
-        self.proposers_forge
-            && inputs.may_sign
-            && self.own_turn(inputs).is_some_and(|view| self.own_block.is_none_or(|it| it.0 < view))
+        if !self.proposers_forge || !inputs.may_sign {
+            return false;
+        }
+        let Some(view) = self.own_turn(inputs) else { return false };
+
+        let has_tried = self.own_block.is_some_and(|(tried_view, _)| tried_view >= view);
+        !has_tried
             && self.instance.prepared().is_none()
             && !self.proposal_check.is_computing_state()
             && inputs.chain.is_tip_final()
@@ -40,16 +44,20 @@ impl OpenInstance {
         inputs: &VoterInputs,
         view: u32,
     ) -> Option<Checkpoint> {
-        let point = self.own_block.filter(|(of, _)| *of == view)?.1?;
-        proposers_block_checkpoint(&point, view, ctx.now, inputs.chain, &ctx.db)
+        let (forged_view, block) = self.own_block?;
+        if forged_view != view {
+            return None;
+        }
+        proposers_block_checkpoint(&block?, view, ctx.now, inputs.chain, &ctx.db)
     }
 
     /// Passes the block of the current proposal on, as soon as we have all of it, to the members
     /// that may not hear its proposer.
     pub(super) fn pass_on_proposed_block(&mut self, ctx: &mut EventContext, inputs: &VoterInputs) {
-        let Some(point) = self.proposal().map(|it| it.checkpoint.point()) else { return };
+        let Some(proposal) = self.proposal() else { return };
+        let point = proposal.checkpoint.point();
         let is_new = self.proposers_forge && self.last_sent_block != Some(point);
-        if is_new && inputs.chain.entry(&point.hash).is_some_and(|it| it.full) {
+        if is_new && inputs.chain.entry(&point.hash).is_some_and(|entry| entry.full) {
             let peers = self.members_out_of_reach(inputs, None);
             self.send_proposers_block(ctx, inputs, point, peers);
         }
@@ -65,15 +73,16 @@ impl OpenInstance {
         mut peers: Vec<PeerId>,
     ) {
         self.last_sent_block = Some(point);
-        peers.retain(|id| inputs.peers.get(*id).is_some_and(|it| !it.has_block(&point.hash)));
+        peers.retain(|id| inputs.peers.get(*id).is_some_and(|peer| !peer.has_block(&point.hash)));
         if peers.is_empty() || !inputs.chain.is_proposers_block(&point, &ctx.db) {
             return;
         }
-        if let Some((header, body)) =
-            inputs.chain.store().header_at(&point, &ctx.db).zip(ctx.db.body(&point))
-        {
-            let (header, ids) = ((*header).clone(), body.ids().to_vec());
-            ctx.out.broadcast(peers, Message::NewBlock { header, ids });
+
+        let header = inputs.chain.store().header_at(&point, &ctx.db);
+        let body = ctx.db.body(&point);
+        if let (Some(header), Some(body)) = (header, body) {
+            let message = Message::NewBlock { header: (*header).clone(), ids: body.ids().to_vec() };
+            ctx.out.broadcast(peers, message);
         }
     }
 }

@@ -16,7 +16,9 @@ impl OpenInstance {
     /// We have entered a view or cast a vote, so the voting is not stalled.
     pub(super) fn on_own_step(&mut self, now: Monotonic) {
         self.outgoing.schedule_resend(now, self.base_timeout_ms());
-        self.polling.iter_mut().for_each(|it| it.on_news(now, None));
+        if let Some(polling) = &mut self.polling {
+            polling.on_news(now, None);
+        }
     }
 
     /// Sends our last proposal and votes to these peers, and the highest prepare quorum that we
@@ -43,17 +45,20 @@ impl OpenInstance {
     /// Resends our votes when the voting has stalled, since messages may have been lost. Unless we
     /// poll anyway, this also asks for the votes that we lack, then or earlier (`gossip.rs`).
     pub(crate) fn resend_if_stalled(&mut self, ctx: &mut EventContext, inputs: &VoterInputs) {
-        let is_due = |at: Option<Monotonic>| at.is_some_and(|at| ctx.now.mono >= at);
-        let (repeats, asks) = (is_due(self.outgoing.resend_at()), is_due(self.gossip.due()));
-        if self.is_decided() || self.started.is_none() || !repeats && !asks {
+        if self.is_decided() || self.started.is_none() {
+            return;
+        }
+        let is_resend_due = self.outgoing.resend_at().is_some_and(|at| ctx.now.mono >= at);
+        let is_request_due = self.gossip.due().is_some_and(|at| ctx.now.mono >= at);
+        if !is_resend_due && !is_request_due {
             return;
         }
 
         let peers = connected_members(inputs, None);
-        if repeats && self.has_few_voters() {
+        if is_resend_due && self.has_few_voters() {
             self.outgoing.schedule_resend(ctx.now.mono, self.base_timeout_ms());
             self.resend(ctx, peers);
-        } else if repeats {
+        } else if is_resend_due {
             let wait_ms = (2 * self.outgoing.resend_wait_ms()).min(self.slot_ms);
             self.outgoing.schedule_resend(ctx.now.mono, wait_ms);
 

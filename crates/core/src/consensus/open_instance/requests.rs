@@ -42,30 +42,37 @@ impl OpenInstance {
     /// if we hold the proposal.
     pub(crate) fn await_commits(&mut self, now: Monotonic) {
         let until = now.plus(self.base_timeout_ms() / 2);
-        let has_proposal = self.proposal().is_some();
-        if let Some(polling) = self.polling.as_mut().filter(|_| has_proposal) {
+        if self.proposal().is_some()
+            && let Some(polling) = &mut self.polling
+        {
             polling.await_commits(now, until);
         }
     }
 
     pub(crate) fn awaits_commits_until(&self) -> Option<Monotonic> {
-        self.polling.as_ref()?.awaits_commits_until().filter(|_| !self.is_decided())
+        if self.is_decided() {
+            return None;
+        }
+        self.polling.as_ref()?.awaits_commits_until()
     }
 
     /// Asks the next peer for votes if that is due (`vote_polling.rs`). Call it only while no votes
     /// wait to be verified, or they would come again.
     pub(crate) fn poll_votes(&mut self, ctx: &mut EventContext, inputs: &VoterInputs) {
-        let (now, base_ms) = (ctx.now.mono, self.base_timeout_ms());
+        let now = ctx.now.mono;
         let due = self.polling.as_ref().and_then(VotePolling::due);
         if self.is_decided() || due.is_none_or(|at| now < at) {
             return;
         }
 
         let peer = self.ask_next_peer(ctx, inputs);
-        let round_trip_ms = peer.and_then(|it| inputs.peers.get(it)?.round_trip_ms()).unwrap_or(0);
+        let round_trip_ms = peer.and_then(|id| inputs.peers.get(id)?.round_trip_ms()).unwrap_or(0);
         // The peer chooses its round trip, so a long one counts only if others are slow, too.
-        let answer_ms = (2 * round_trip_ms).min(base_ms / 8 * inputs.peers.patience(now).pow(3));
-        self.polling.iter_mut().for_each(|it| it.on_asked(now, peer, answer_ms));
+        let answer_ms_max = self.base_timeout_ms() / 8 * inputs.peers.patience(now).pow(3);
+        let answer_ms = (2 * round_trip_ms).min(answer_ms_max);
+        if let Some(polling) = &mut self.polling {
+            polling.on_asked(now, peer, answer_ms);
+        }
     }
 
     /// Asks the peer whose turn it is for the votes of our view, and returns that peer.
@@ -79,17 +86,27 @@ impl OpenInstance {
 
         // An open port may have a hundred boards as peers, which know little more than it does. What
         // it lacks in a stall is rather at the few other open ports.
-        let open_ports = inputs.peers.masternodes().filter(|it| it.has_open_port() == Some(true));
-        let relays = Vec::from_iter(open_ports.filter(|_| is_stalled).map(|it| it.id));
-        let (members, last) = (connected_members(inputs, None), self.gossip.last_asked());
+        let mut relays = Vec::new();
+        if is_stalled {
+            let open_ports =
+                inputs.peers.masternodes().filter(|peer| peer.has_open_port() == Some(true));
+            relays.extend(open_ports.map(|peer| peer.id));
+        }
+
+        let members = connected_members(inputs, None);
+        let last = self.gossip.last_asked();
         let peer = self.gossip.next_peer_to_ask(&members, &relays, self.base_timeout_ms())?;
         self.ask_about_view(ctx, peer, self.view().unwrap_or(0));
 
         // Voters may be stuck in the view before, and hear each other only through us. A peer keeps
         // only one request waiting, so this one goes to the peer of the last turn.
-        if let Some(last) = last.filter(|it| is_stalled && *it != peer && members.contains(it)) {
-            let previous = self.instance.votes().previous_view_to_relay();
-            previous.into_iter().for_each(|view| self.ask_about_view(ctx, last, view));
+        if is_stalled
+            && let Some(last) = last
+            && last != peer
+            && members.contains(&last)
+            && let Some(view) = self.instance.votes().previous_view_to_relay()
+        {
+            self.ask_about_view(ctx, last, view);
         }
         Some(peer)
     }
@@ -99,9 +116,10 @@ impl OpenInstance {
         let has_quorum = self.view() == Some(view) && votes.quorum(Step::Prepare).is_some();
 
         // Further prepares would add nothing, and they are a sixth of all signatures.
-        let prepares = match self.polling.is_some() && has_quorum {
-            true => vec![u8::MAX; self.electorate.voters().len().div_ceil(8)],
-            false => votes.bitmap(view, Step::Prepare),
+        let prepares = if self.polling.is_some() && has_quorum {
+            vec![u8::MAX; self.electorate.voters().len().div_ceil(8)]
+        } else {
+            votes.bitmap(view, Step::Prepare)
         };
         let commits = votes.bitmap(view, Step::Commit);
         ctx.out.send(peer, Message::WantVotes { index: self.index, view, prepares, commits });
@@ -123,24 +141,28 @@ impl OpenInstance {
         ctx: &mut EventContext,
         request: &VoteRequest,
     ) {
-        let (to, view) = (request.from, request.held.view);
+        let to = request.from;
+        let view = request.held.view;
         let mut served = self.served.get(&to).copied().unwrap_or_default();
 
-        if let Some(proposal) = self.proposal().filter(|it| it.vote.view == view) {
+        if let Some(proposal) = self.proposal()
+            && proposal.vote.view == view
+        {
             // Its prepare alone would not show that the peer has the proposal, since it may have
             // restarted. But then this would be another connection.
-            let has_prepared = |key| self.has_prepared(key, &proposal.vote);
-            let has_it =
-                served.passed_on_view == Some(view) && request.key.is_some_and(has_prepared);
-            if !has_it && served.proposal_view.replace(view) != Some(view) {
+            let peer_has_proposal = served.passed_on_view == Some(view)
+                && request.key.is_some_and(|key| self.has_prepared(key, &proposal.vote));
+            if !peer_has_proposal && served.proposal_view != Some(view) {
+                served.proposal_view = Some(view);
                 ctx.out.send(to, Message::Proposal(Box::new(proposal.clone())));
             }
         }
 
-        let quorum = self.highest_prepare_quorum.as_ref().filter(|it| it.view != view);
-        if let Some(quorum) =
-            quorum.filter(|it| served.quorum_view.replace(it.view) != Some(it.view))
+        if let Some(quorum) = &self.highest_prepare_quorum
+            && quorum.view != view
+            && served.quorum_view != Some(quorum.view)
         {
+            served.quorum_view = Some(quorum.view);
             ctx.out.send(to, Message::Prepared(Box::new(quorum.clone())));
         }
 
@@ -152,15 +174,17 @@ impl OpenInstance {
     /// Whether we hold a voter's prepare for what this vote proposes.
     fn has_prepared(&self, voter: PublicKey, proposed: &Vote) -> bool {
         let prepare = Vote { step: Step::Prepare, voter, ..*proposed };
-        IndexedVote::of(&prepare, &self.electorate).is_some_and(|it| self.instance.holds(&it))
+        IndexedVote::of(&prepare, &self.electorate)
+            .is_some_and(|indexed| self.instance.holds(&indexed))
     }
 
     /// Notes that the proposal of a view has gone over the connections to these peers.
     pub(super) fn note_proposal_passed_on(&mut self, view: u32, peers: &[PeerId]) {
-        if !self.has_few_voters() {
-            peers
-                .iter()
-                .for_each(|it| self.served.entry(*it).or_default().passed_on_view = Some(view));
+        if self.has_few_voters() {
+            return;
+        }
+        for peer in peers {
+            self.served.entry(*peer).or_default().passed_on_view = Some(view);
         }
     }
 

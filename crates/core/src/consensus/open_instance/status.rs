@@ -17,15 +17,32 @@ const STANDSTILL_SLOTS: u64 = 2;
 impl OpenInstance {
     /// The voters that take no part in this instance. `None` until all have had time to.
     pub(crate) fn absent_voters(&self, now: Monotonic) -> Option<Vec<PublicKey>> {
-        let has_waited = |since| now.since(since) >= STANDSTILL_SLOTS * self.slot_ms;
-        self.started.filter(|it| has_waited(*it))?;
+        if !self.is_standstill_time_over(now, self.started?) {
+            return None;
+        }
+
         // Voters may have fallen mute after their first votes. The present step shows that, if more
         // than a third have done it, since all who run follow so many into their view.
         let votes = self.instance.votes();
-        let of_step = Some(votes.turnout_of_step());
-        let of_step = of_step.filter(|it| it.percent > 33 && has_waited(self.last_progress_at));
-        let missing = of_step.unwrap_or_else(|| votes.turnout()).missing.into_iter();
-        Some(missing.filter_map(|at| Some(self.electorate.voter(at)?.public_key)).collect())
+        let of_step = votes.turnout_of_step();
+        let stands_still = self.is_standstill_time_over(now, self.last_progress_at);
+        let turnout = if of_step.percent > 33 && stands_still { of_step } else { votes.turnout() };
+        Some(
+            turnout
+                .missing
+                .iter()
+                .filter_map(|position| self.voter_key(*position))
+                .copied()
+                .collect(),
+        )
+    }
+
+    fn is_standstill_time_over(&self, now: Monotonic, since: Monotonic) -> bool {
+        now.since(since) >= STANDSTILL_SLOTS * self.slot_ms
+    }
+
+    fn voter_key(&self, position: u16) -> Option<&PublicKey> {
+        Some(&self.electorate.voter(position)?.public_key)
     }
 
     /// Reports how far the voting is, and who has not voted. `runs` says of such a voter whether it
@@ -44,14 +61,25 @@ impl OpenInstance {
         // have been silent for a whole view. But when too many have left in the middle of a view,
         // that view never ends. Then we name those whose vote it lacks.
         let votes = self.instance.votes();
-        let stands_still = now.since(self.last_progress_at) >= STANDSTILL_SLOTS * self.slot_ms;
+        let stands_still = self.is_standstill_time_over(now, self.last_progress_at);
         let turnout = if stands_still { votes.turnout_of_step() } else { votes.turnout() };
 
-        let key_at = |position: &u16| Some(&self.electorate.voter(*position)?.public_key);
-        let (running, away): (Vec<u16>, Vec<u16>) =
-            turnout.missing.iter().partition(|it| key_at(it).is_some_and(runs));
-        let shown = away.iter().chain(&running).filter_map(key_at).take(MISSING_VOTERS_SHOWN_MAX);
-        let (missing, missing_names) = shown.map(|key| names.of(key)).unzip();
+        let (running, away): (Vec<u16>, Vec<u16>) = turnout
+            .missing
+            .iter()
+            .partition(|position| self.voter_key(**position).is_some_and(runs));
+        let (missing, missing_names) = away
+            .iter()
+            .chain(&running)
+            .filter_map(|position| self.voter_key(*position))
+            .take(MISSING_VOTERS_SHOWN_MAX)
+            .map(|key| names.of(key))
+            .unzip();
+
+        let prepared_round = match &self.highest_prepare_quorum {
+            Some(quorum) if !quorum.checkpoint.is_quick() => Some(quorum.checkpoint.round),
+            _ => None,
+        };
 
         // Under rules 2 the first views end at once if their proposer is away, which delays nobody.
         let late_view = if rules.late_views_seal_one_block() { FIRST_SINGLE_BLOCK_VIEW } else { 1 };
@@ -68,12 +96,7 @@ impl OpenInstance {
             present_percent: votes.percent_without(&away),
             missing,
             missing_names,
-            prepared_round: self
-                .highest_prepare_quorum
-                .as_ref()
-                .map(|quorum| quorum.checkpoint)
-                .filter(|it| !it.is_quick())
-                .map(|it| it.round),
+            prepared_round,
         })
     }
 }

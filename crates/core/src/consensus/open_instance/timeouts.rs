@@ -29,10 +29,12 @@ impl OpenInstance {
             let expired = self.deadlines(inputs, timing).find(|(_, at)| *at <= now.mono);
             let Some(((view, step), _)) = expired else { return };
             self.timers.remove(&(view, step));
+
             let is_missed = self.proposers_forge
-                && (step, self.instance.stage()) == (Step::Propose, Step::Propose)
+                && step == Step::Propose
+                && self.instance.stage() == Step::Propose
                 && self.proposal().is_none();
-            if let Some(proposer) = self.other_proposer(inputs, view).filter(|_| is_missed) {
+            if is_missed && let Some(proposer) = self.other_proposer(inputs, view) {
                 timing.record_missed_turn(proposer);
             }
             self.feed_input(now, Input::TimeOut { view, step }, outcomes);
@@ -55,11 +57,16 @@ impl OpenInstance {
         if view >= FIRST_SINGLE_BLOCK_VIEW || !inputs.chain.rule_set().late_views_seal_one_block() {
             return full_ms;
         }
-        let is_absent = |proposer| timing.is_absent(&proposer, inputs);
+
         match step {
             // The proposal is here, so its block may be on the way.
             Step::Propose if self.proposal().is_some() => full_ms,
-            Step::Propose if self.other_proposer(inputs, view).is_some_and(is_absent) => 0,
+            Step::Propose
+                if let Some(proposer) = self.other_proposer(inputs, view)
+                    && timing.is_absent(&proposer, inputs) =>
+            {
+                0
+            }
             Step::Commit if self.instance.votes().quorum(Step::Commit) == Some(None) => 0,
             _ if self.proposers_forge => timing.short_timeout_ms(view, full_ms),
             _ => full_ms,
@@ -82,7 +89,9 @@ impl OpenInstance {
     /// The proposer of a view, unless that is us.
     fn other_proposer(&self, inputs: &VoterInputs, view: u32) -> Option<PublicKey> {
         let network = inputs.chain.network();
+        if self.proposer(network, view) == self.own_voter_index {
+            return None;
+        }
         self.proposer_key(network, view)
-            .filter(|_| self.proposer(network, view) != self.own_voter_index)
     }
 }
