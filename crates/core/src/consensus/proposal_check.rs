@@ -151,7 +151,10 @@ impl SealCandidate {
     /// with the present registry, so that no ledger can hold up the sealing. The renewed registry
     /// is proposed again for the next seal.
     pub(crate) fn checkpoint_for_view(&self, view: u32) -> Checkpoint {
-        self.with_new_registry.filter(|_| view.is_multiple_of(2)).unwrap_or(self.present)
+        match self.with_new_registry {
+            Some(renewed) if view.is_multiple_of(2) => renewed,
+            _ => self.present,
+        }
     }
 }
 
@@ -193,11 +196,13 @@ impl ProposalCheck {
         inputs: ProposalCheckInputs,
     ) -> Option<SealCandidate> {
         let ProposalCheckInputs { chain, ledger, db, .. } = inputs;
-        let reached = chain.state_progress();
+        let progress_before = chain.state_progress();
         let present = self.checkpoint_of(&point, None, chain, db);
-        // If the chain got no further, it lacks a block or a state. Asking again would be a busy loop.
-        self.is_computing_state = present.is_none() && chain.state_progress() != reached;
+        // If the chain got no further, it lacks a block or a state. Asking again would be a busy
+        // loop.
+        self.is_computing_state = present.is_none() && chain.state_progress() != progress_before;
         let present = present?;
+
         // The state with another registry comes from the same builder. As a rule it has just
         // reached this block, and there is nothing to wait for. If not, we do without the renewed
         // registry until the cache key changes.
@@ -220,17 +225,20 @@ impl ProposalCheck {
         db: &dyn Reader,
     ) -> Option<Checkpoint> {
         let index = chain.seals().adopted().index + 1;
-        let is_same = |known: &&CachedCheckpoint| {
-            let of = &known.checkpoint;
-            of.index == index && of.point() == *point && known.new_registry.as_ref() == renewed
-        };
-        if let Some(known) = self.computed.iter().find(is_same) {
+        let known = self.computed.iter().find(|known| {
+            known.checkpoint.index == index
+                && known.checkpoint.point() == *point
+                && known.new_registry.as_ref() == renewed
+        });
+        if let Some(known) = known {
             return Some(known.checkpoint);
         }
 
-        let mut state = chain.state_with(point, renewed.map(|it| it.as_slice()), db)?;
+        let mut state = chain.state_with(point, renewed.map(|registry| registry.as_slice()), db)?;
         // Those who have read the registry keep it anyway, so the state needs no copy of its own.
-        if let Some(shared) = renewed.filter(|it| state.registry == ***it) {
+        if let Some(shared) = renewed
+            && state.registry == **shared
+        {
             state.registry = Rc::clone(shared).into();
         }
         let checkpoint = state.checkpoint(index, point.height, point.hash);
@@ -259,12 +267,16 @@ impl ProposalCheck {
 
     /// Whether we knew a new registry, and the checkpoint that was decided does not have it.
     pub(crate) fn misses_new_registry(&self, decided: Option<&Checkpoint>) -> bool {
-        let mut renewing = self.computed.iter().filter(|known| known.new_registry.is_some());
-        self.has_new_registry() && !renewing.any(|known| Some(&known.checkpoint) == decided)
+        let is_decided_with_it = self
+            .computed
+            .iter()
+            .any(|known| known.new_registry.is_some() && Some(&known.checkpoint) == decided);
+        self.has_new_registry() && !is_decided_with_it
     }
 
-    /// The state of a decided checkpoint, if that was our candidate lately, or brings a new registry
-    /// that we can find. For any other state the chain needs only its blocks (`node/blocks/seals.rs`).
+    /// The state of a decided checkpoint, if that was our candidate lately, or brings a new
+    /// registry that we can find. For any other state the chain needs only its blocks
+    /// (`node/blocks/seals.rs`).
     pub(crate) fn decided_state(
         &mut self,
         checkpoint: &Checkpoint,
@@ -279,7 +291,7 @@ impl ProposalCheck {
 
     /// The new registry that one of our recent candidates takes from the PoW ledger.
     pub(crate) fn new_registry_of(&self, checkpoint: &Checkpoint) -> Option<&[Registered]> {
-        self.cached(checkpoint)?.new_registry.as_ref().map(|it| it.as_slice())
+        self.cached(checkpoint)?.new_registry.as_ref().map(|registry| registry.as_slice())
     }
 
     fn cached(&self, checkpoint: &Checkpoint) -> Option<&CachedCheckpoint> {
@@ -288,7 +300,9 @@ impl ProposalCheck {
 
     /// Frees the computed states, so that they do not add to the memory that storing a seal takes.
     pub(crate) fn forget_states(&mut self) {
-        self.computed.iter_mut().for_each(|known| known.state = None);
+        for known in &mut self.computed {
+            known.state = None;
+        }
     }
 
     /// Why we did not accept the registry that was proposed last, or `None` if we did, or if it was
@@ -305,25 +319,27 @@ impl ProposalCheck {
         cache_key: &VerdictCacheKey,
         inputs: ProposalCheckInputs,
     ) -> Verdict {
-        let ProposalCheckInputs { now, chain, ledger, db } = inputs;
+        let ProposalCheckInputs { now, chain, db, .. } = inputs;
+        if !chain.seals().adopted().may_precede(checkpoint) {
+            return Verdict::Wrong;
+        }
         let is_quick = checkpoint.is_quick();
-        if !chain.seals().adopted().may_precede(checkpoint)
-            || is_quick && !chain.rule_set().has_quick_seals()
-        {
+        if is_quick && !chain.rule_set().has_quick_seals() {
             return Verdict::Wrong;
         }
 
-        if !is_quick
-            && cache_key.last_finished_round.is_none_or(|finished| checkpoint.round > finished)
-        {
+        let is_round_over =
+            cache_key.last_finished_round.is_some_and(|finished| checkpoint.round <= finished);
+        if !is_quick && !is_round_over {
             // The proposer's clock may be a little ahead of ours, so that the round is over there
             // and not here. Then we wait until it is over here, too, and do not vote against an
             // honest proposer. No honest clock is more than 2 s ahead.
             let end = chain.seals().sealable_at(checkpoint.round);
-            let soon = end <= now.wall.plus(CLOCK_SKEW_MS_MAX);
-            return if soon { Verdict::Unknown } else { Verdict::Wrong };
+            let ends_soon = end <= now.wall.plus(CLOCK_SKEW_MS_MAX);
+            return if ends_soon { Verdict::Unknown } else { Verdict::Wrong };
         }
 
+        // We must have the whole block, and it must have the height and round of the checkpoint.
         let point = checkpoint.point();
         if chain.entry(&point.hash).is_some_and(|entry| entry.point != point) {
             return Verdict::Wrong;
@@ -350,20 +366,22 @@ impl ProposalCheck {
         };
 
         let is_ours = ours.present == *checkpoint || ours.with_new_registry == Some(*checkpoint);
-        let of_our_block = ours.present.point() == point;
-        if of_our_block {
-            let is_known = ledger.knows(checkpoint.round.next());
-            let mismatch =
-                if is_known { RegistryMismatch::Differs } else { RegistryMismatch::NotYetKnown };
-            let is_other = !is_ours && ours.present.registry != checkpoint.registry;
-            self.mismatch = is_other.then_some(mismatch);
+        if ours.present.point() == point {
+            // The block is the one that we would seal, so the owner is told if the registry is not.
+            self.mismatch = if is_ours || ours.present.registry == checkpoint.registry {
+                None
+            } else if inputs.ledger.knows(checkpoint.round.next()) {
+                Some(RegistryMismatch::Differs)
+            } else {
+                Some(RegistryMismatch::NotYetKnown)
+            };
         }
         if is_ours { Verdict::Acceptable } else { Verdict::Sound }
     }
 }
 
-/// The registry that a checkpoint takes from the PoW ledger, if it takes a new one, and we have voted
-/// for that or can still look it up.
+/// The registry that a checkpoint takes from the PoW ledger, if it takes a new one, and we have
+/// voted for that or can still look it up.
 fn find_new_registry(
     checkpoint: &Checkpoint,
     inputs: ProposalCheckInputs,
@@ -372,15 +390,15 @@ fn find_new_registry(
         return None;
     }
 
-    let look_up = || match inputs.ledger.registry_of(checkpoint.round.next()) {
-        RegistryLookup::Found(registry) => Some(registry),
-        RegistryLookup::NotYet => None,
-    };
-    let is_right =
-        |registry: &Rc<Vec<Registered>>| registry_digest(registry) == checkpoint.registry;
-    prepared_registries::find(inputs.db, checkpoint)
-        .map(Rc::new)
-        .or_else(|| look_up().filter(is_right))
+    if let Some(registry) = prepared_registries::find(inputs.db, checkpoint) {
+        return Some(Rc::new(registry));
+    }
+    match inputs.ledger.registry_of(checkpoint.round.next()) {
+        RegistryLookup::Found(registry) if registry_digest(&registry) == checkpoint.registry => {
+            Some(registry)
+        }
+        RegistryLookup::Found(_) | RegistryLookup::NotYet => None,
+    }
 }
 
 /// The last block of our best chain in the finished rounds, with its round. `None` if that round is

@@ -52,9 +52,9 @@ pub struct Proposals {
 }
 
 impl Proposals {
-    /// Takes in a proposal by the proposer of its view; the present view is `now`. If we hold it
+    /// Takes in a proposal by the proposer of its view. If we hold it
     /// already, it gets the new verdict, and the prepare quorum if that is later.
-    pub fn add(&mut self, vote: &IndexedVote, proposed: Proposed, now: Option<u32>) -> Added {
+    pub fn add(&mut self, vote: &IndexedVote, proposed: Proposed, present: Option<u32>) -> Added {
         if let Some(held) = self.views.get_mut(&vote.view) {
             if let Some((_, old)) = held.iter_mut().find(|(_, old)| old.value == proposed.value) {
                 *old = Proposed { prepared: old.prepared.max(proposed.prepared), ..proposed };
@@ -67,17 +67,20 @@ impl Proposals {
             return Added::Equivocation(first);
         }
 
-        if Some(vote.view) > now {
+        if Some(vote.view) > present {
             // Keep only one future proposal for each proposer: that of the highest view.
-            let of_voter = |(view, held): (&u32, &Vec<(IndexedVote, _)>)| {
-                (Some(*view) > now && held[0].0.voter == vote.voter).then_some(*view)
-            };
-            match self.views.iter().find_map(of_voter) {
+            let future_view = self.views.iter().find_map(|(view, held)| {
+                let (first, _) = &held[0];
+                (Some(*view) > present && first.voter == vote.voter).then_some(*view)
+            });
+            match future_view {
                 Some(later) if later > vote.view => return Added::Ignored,
-                Some(left) => drop(self.views.remove(&left)),
+                Some(earlier) => {
+                    self.views.remove(&earlier);
+                }
                 None => {}
             }
-        } else if now.is_some_and(|now| now - vote.view >= PAST_VIEWS_KEPT) {
+        } else if present.is_some_and(|present| present - vote.view >= PAST_VIEWS_KEPT) {
             return Added::Ignored;
         }
 
@@ -87,23 +90,26 @@ impl Proposals {
 
     /// Gives all proposals of a value another verdict.
     pub fn judge(&mut self, value: Hash, verdict: Verdict) {
-        let all = self.views.values_mut().flatten();
-        for (_, proposed) in all.filter(|(_, proposed)| proposed.value == value) {
-            proposed.verdict = verdict;
+        for (_, proposed) in self.views.values_mut().flatten() {
+            if proposed.value == value {
+                proposed.verdict = verdict;
+            }
         }
     }
 
     /// Gives the proposal of a value in one view another verdict.
     pub(crate) fn judge_in_view(&mut self, view: u32, value: Hash, verdict: Verdict) {
-        let held = self.views.get_mut(&view).into_iter().flatten();
-        for (_, proposed) in held.filter(|(_, proposed)| proposed.value == value) {
-            proposed.verdict = verdict;
+        let Some(held) = self.views.get_mut(&view) else { return };
+        for (_, proposed) in held {
+            if proposed.value == value {
+                proposed.verdict = verdict;
+            }
         }
     }
 
     /// The present view is `view` now: drops proposals that are too old.
     pub(crate) fn enter_view(&mut self, view: u32) {
-        self.views.retain(|of, _| view.saturating_sub(*of) < PAST_VIEWS_KEPT);
+        self.views.retain(|held_view, _| view.saturating_sub(*held_view) < PAST_VIEWS_KEPT);
     }
 
     /// The proposals of a view, in order of arrival.
@@ -113,7 +119,8 @@ impl Proposals {
 
     /// All proposals kept, with their views.
     pub fn all(&self) -> impl Iterator<Item = (u32, Proposed)> + '_ {
-        let all = self.views.iter();
-        all.flat_map(|(view, held)| held.iter().map(move |(_, proposed)| (*view, *proposed)))
+        self.views
+            .iter()
+            .flat_map(|(view, held)| held.iter().map(move |(_, proposed)| (*view, *proposed)))
     }
 }

@@ -48,10 +48,12 @@ impl FutureVoteLimiter {
             }
             Some(budget) if now < budget.next_view_allowed_at => false,
             _ => {
-                let (votes_left, next_view_allowed_at) =
-                    (VOTES_PER_FUTURE_VIEW_MAX - 1, now.plus(pause_ms));
-                self.budgets
-                    .insert(voter, FutureViewBudget { view, votes_left, next_view_allowed_at });
+                let budget = FutureViewBudget {
+                    view,
+                    votes_left: VOTES_PER_FUTURE_VIEW_MAX - 1,
+                    next_view_allowed_at: now.plus(pause_ms),
+                };
+                self.budgets.insert(voter, budget);
                 true
             }
         }

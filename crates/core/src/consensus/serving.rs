@@ -50,7 +50,9 @@ impl Consensus {
 
     /// A peer that answers from its certificate shows the seal with this index.
     pub(crate) fn on_peer_decided(&mut self, now: Monotonic, index: u64) {
-        if let Some(open) = self.open.as_mut().filter(|open| open.index == index) {
+        if let Some(open) = &mut self.open
+            && open.index == index
+        {
             open.await_commits(now);
             self.wake();
         }
@@ -62,7 +64,8 @@ impl Consensus {
     }
 
     /// The peer also gets the proposal of its view, and our highest prepare quorum if that is of
-    /// another view, because the votes do not show it. With a tag of the voters, the votes are packed.
+    /// another view, because the votes do not show it. With a tag of the voters, the votes are
+    /// packed.
     fn serve_open_instance(
         &mut self,
         ctx: &mut EventContext,
@@ -83,13 +86,17 @@ impl Consensus {
     }
 
     fn serve_certificate(&mut self, ctx: &mut EventContext, request: &VoteRequest) {
-        self.served_certificate.take_if(|it| it.checkpoint.index != request.index);
-        if self.served_certificate.is_none() {
+        let is_cached = self
+            .served_certificate
+            .as_ref()
+            .is_some_and(|cached| cached.checkpoint.index == request.index);
+        if !is_cached {
             self.served_certificate = tables::certificate(&ctx.db, request.index);
         }
 
-        let of_view = self.served_certificate.as_ref().filter(|it| it.view == request.held.view);
-        if let Some(certificate) = of_view {
+        if let Some(certificate) = &self.served_certificate
+            && certificate.view == request.held.view
+        {
             let voters = VotersTag::of(&certificate.checkpoint.signers);
             send_packed(ctx, request, voters, lacking_commits(certificate, request.held.commits));
         }
@@ -99,11 +106,12 @@ impl Consensus {
 /// The first commits of a certificate that a bitmap lacks, as many as fit into one message.
 fn lacking_commits(certificate: &Quorum, held: &[u8]) -> Vec<IndexedVote> {
     let value = Some(certificate.checkpoint.id());
-
-    let signed = certificate.positions().zip(certificate.signatures.iter().copied());
-    let lacking = signed.filter(|(voter, _)| !has_position(held, *voter)).take(VOTES_MAX);
     let view = certificate.view;
-    lacking
+    certificate
+        .positions()
+        .zip(certificate.signatures.iter().copied())
+        .filter(|(voter, _)| !has_position(held, *voter))
+        .take(VOTES_MAX)
         .map(|(voter, signature)| IndexedVote { view, step: Step::Commit, value, voter, signature })
         .collect()
 }

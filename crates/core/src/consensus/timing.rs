@@ -76,10 +76,9 @@ impl SealTiming {
 
     /// The short time-out of a view. It is never longer than `full_ms`.
     pub(crate) fn short_timeout_ms(&self, view: u32, full_ms: u64) -> u64 {
-        self.average_seal_ms.map_or(full_ms, |average| {
-            let first = (SHORT_TIMEOUT_FACTOR * average).max(SHORT_TIMEOUT_MS_MIN);
-            first.saturating_mul(2_u64.saturating_pow(view)).min(full_ms)
-        })
+        let Some(average_ms) = self.average_seal_ms else { return full_ms };
+        let first_view_ms = (SHORT_TIMEOUT_FACTOR * average_ms).max(SHORT_TIMEOUT_MS_MIN);
+        first_view_ms.saturating_mul(2_u64.saturating_pow(view)).min(full_ms)
     }
 
     /// From when on a waiting record may start the instance that opens now: when the pace allows
@@ -92,20 +91,24 @@ impl SealTiming {
         db: &dyn Reader,
     ) -> Monotonic {
         self.gathering.begin_instance(now, self.average_seal_ms.unwrap_or(0));
+
         let chain = inputs.chain;
         let seal = chain.seals().adopted();
-        let ended = self.last_instance.take().filter(|(index, _)| *index == seal.index);
-        if let Some((_, started)) = ended
+        if let Some((index, started)) = self.last_instance.take()
+            && index == seal.index
             && seal.is_quick()
             && chain.is_proposers_block(&seal.point(), db)
         {
             self.last_block_started_at = Some(started);
         }
+
         let pace_ms = chain.sealed().state.min_block_interval_ms().unwrap_or(0);
-        let paced = self.last_block_started_at.map(|it| it.plus(pace_ms));
-        let juror = chain.awaited_juror(db).filter(|(juror, _)| !self.is_absent(juror, inputs));
-        let for_juror = juror.map(|_| now.plus(self.short_timeout_ms(0, base_timeout_ms)));
-        paced.max(for_juror).unwrap_or(now)
+        let paced_until = self.last_block_started_at.map(|started| started.plus(pace_ms));
+        let awaits_juror =
+            chain.awaited_juror(db).is_some_and(|(juror, _)| !self.is_absent(&juror, inputs));
+        let juror_awaited_until =
+            awaits_juror.then(|| now.plus(self.short_timeout_ms(0, base_timeout_ms)));
+        paced_until.max(juror_awaited_until).unwrap_or(now)
     }
 }
 

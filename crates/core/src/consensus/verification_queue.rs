@@ -100,17 +100,24 @@ impl CheckedItem {
 impl VerificationQueue {
     /// Queues an item, or drops it if the queue or the peer's share of it is full.
     pub(crate) fn push(&mut self, from: PeerId, item: ConsensusItem) {
-        let of_peer = || self.waiting.iter().filter(|waiting| waiting.from == from);
-        let quorums = || self.waiting.iter().filter(|waiting| waiting.item.has_quorum());
-        let room = self.len() < QUEUED_ITEMS_PER_PEER_MAX
-            || self.len() < QUEUED_ITEMS_MAX && of_peer().count() < QUEUED_ITEMS_PER_PEER_MAX;
-        let fits = || {
-            quorums().count() < QUEUED_QUORUMS_MAX
-                && quorums().filter(|it| it.from == from).count() < QUEUED_QUORUMS_PER_PEER_MAX
-        };
-        if room && (!item.has_quorum() || fits()) {
+        if self.has_room(from) && (!item.has_quorum() || self.has_room_for_quorum(from)) {
             self.waiting.push_back(QueuedItem { from, item, verified_signatures: 0 });
         }
+    }
+
+    fn has_room(&self, from: PeerId) -> bool {
+        // While the queue is this short, there is no need to count the peer's items.
+        if self.len() < QUEUED_ITEMS_PER_PEER_MAX {
+            return true;
+        }
+        let of_peer = self.waiting.iter().filter(|waiting| waiting.from == from);
+        self.len() < QUEUED_ITEMS_MAX && of_peer.count() < QUEUED_ITEMS_PER_PEER_MAX
+    }
+
+    fn has_room_for_quorum(&self, from: PeerId) -> bool {
+        let quorums = self.waiting.iter().filter(|waiting| waiting.item.has_quorum());
+        let of_peer = quorums.clone().filter(|waiting| waiting.from == from);
+        quorums.count() < QUEUED_QUORUMS_MAX && of_peer.count() < QUEUED_QUORUMS_PER_PEER_MAX
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -147,8 +154,9 @@ impl VerificationQueue {
         });
         // A voter's first vote may make its others useless.
         let mut seen: BTreeSet<PublicKey> = BTreeSet::new();
-        let new = votes.filter(|vote| is_vote_useful(vote) && seen.insert(vote.voter));
-        verifier.check_ahead(new.take(most).map(|vote| vote.claim(network)));
+        let useful = votes.filter(|vote| is_vote_useful(vote));
+        let first_of_each_voter = useful.filter(|vote| seen.insert(vote.voter));
+        verifier.check_ahead(first_of_each_voter.take(most).map(|vote| vote.claim(network)));
     }
 
     /// Verifies what waits until one item is finished, and returns that. `None` when the queue is

@@ -60,8 +60,13 @@ impl VotePolling {
 
     /// A new vote has come from a peer, or from ourselves if that is `None`.
     pub(super) fn on_news(&mut self, now: Monotonic, from: Option<PeerId>) {
-        let was_resting = std::mem::take(&mut self.requests_without_news) > PATIENT_REQUESTS;
-        if let Some((_, asked_at)) = self.asked.take_if(|(peer, _)| Some(*peer) == from) {
+        let was_resting = self.requests_without_news > PATIENT_REQUESTS;
+        self.requests_without_news = 0;
+
+        if let Some((peer, asked_at)) = self.asked
+            && from == Some(peer)
+        {
+            self.asked = None;
             self.due = Some(asked_at.plus(self.pause_min_ms));
         } else if was_resting || self.due.is_none() {
             self.due = Some(now.plus(self.pause_min_ms));

@@ -108,70 +108,81 @@ impl IndexedVote {
 }
 
 impl VoterVotes {
-    /// The stored vote of this voter for a view and step. `now` is the current view.
+    /// The stored vote of this voter for a view and step.
     pub(crate) fn stored_vote(
         &self,
-        now: Option<u32>,
+        present: Option<u32>,
         view: u32,
         step: Step,
     ) -> Option<SignedValue> {
-        match (&self.future, self.last_commit) {
-            _ if now == Some(view) => self.current.get(step),
-            (Some((later, votes)), _) if *later == view => votes.get(step),
-            (_, Some((last, value, signature))) if last == view && step == Step::Commit => {
-                Some((Some(value), signature))
-            }
-            _ if is_previous(now, view) => {
-                self.previous.as_deref().filter(|(of, _)| *of == step).map(|(_, signed)| *signed)
-            }
-            _ => None,
+        if present == Some(view) {
+            return self.current.get(step);
         }
+        if let Some((later, votes)) = &self.future
+            && *later == view
+        {
+            return votes.get(step);
+        }
+        if step == Step::Commit
+            && let Some((last, value, signature)) = self.last_commit
+            && last == view
+        {
+            return Some((Some(value), signature));
+        }
+        if is_previous(present, view)
+            && let Some(&(kept_step, signed)) = self.previous.as_deref()
+            && kept_step == step
+        {
+            return Some(signed);
+        }
+        None
     }
 
     /// The view and step of the newest vote that we keep, not counting `last_commit`.
-    pub(crate) fn newest(&self, now: Option<u32>) -> Option<(u32, Step)> {
-        match (&self.future, &self.previous) {
-            (Some((view, votes)), _) => Some((*view, votes.last_step()?)),
-            (None, Some(previous)) => Some((now?.checked_sub(1)?, previous.0)),
-            (None, None) => Some((now?, self.current.last_step()?)),
+    pub(crate) fn newest(&self, present: Option<u32>) -> Option<(u32, Step)> {
+        if let Some((view, votes)) = &self.future {
+            return Some((*view, votes.last_step()?));
         }
+        if let Some((step, _)) = self.previous.as_deref() {
+            return Some((previous_view(present)?, *step));
+        }
+        Some((present?, self.current.last_step()?))
     }
 
     /// Calls `visit` with each vote that we keep. `voter` is the position of this voter.
     pub(crate) fn for_each(
         &self,
-        now: Option<u32>,
+        present: Option<u32>,
         voter: u16,
         mut visit: impl FnMut(IndexedVote),
     ) {
-        let mut visit = |view, step, &(value, signature): &SignedValue| {
-            visit(IndexedVote { view, step, value, voter, signature })
-        };
-        let mut visit_view = |view, votes: &ViewVotes| {
-            votes.prepare.iter().for_each(|it| visit(view, Step::Prepare, it));
-            votes.commit.iter().for_each(|it| visit(view, Step::Commit, it));
-        };
-        now.into_iter().for_each(|view| visit_view(view, &self.current));
-        self.future.iter().for_each(|(view, votes)| visit_view(*view, votes));
+        if let Some(view) = present {
+            self.current.for_each(view, voter, &mut visit);
+        }
+        if let Some((view, votes)) = &self.future {
+            votes.for_each(*view, voter, &mut visit);
+        }
 
         let mut previous = None;
-        if let Some((kept, view)) = self.previous.as_ref().zip(now.and_then(|it| it.checked_sub(1)))
+        if let Some(&(step, (value, signature))) = self.previous.as_deref()
+            && let Some(view) = previous_view(present)
         {
-            visit(view, kept.0, &kept.1);
-            previous = Some((view, kept.0));
+            visit(IndexedVote { view, step, value, voter, signature });
+            previous = Some((view, step));
         }
+        // The last commit may be the very vote that we have just visited.
         if let Some((view, value, signature)) = self.last_commit
             && previous != Some((view, Step::Commit))
         {
-            visit(view, Step::Commit, &(Some(value), signature));
+            visit(IndexedVote { view, step: Step::Commit, value: Some(value), voter, signature });
         }
     }
 
     /// Whether the voter has prepared in the present view, and whether it has committed. Whoever
     /// has committed has prepared before, and whoever is in a later view has done both, even if we
     /// lack those votes.
-    pub(crate) fn prepare_and_commit_done(&self, now: Option<u32>) -> [bool; 2] {
-        let has_committed = self.highest_view > now || self.current.commit.is_some();
+    pub(crate) fn prepare_and_commit_done(&self, present: Option<u32>) -> [bool; 2] {
+        let has_committed = self.highest_view > present || self.current.commit.is_some();
         [has_committed || self.current.prepare.is_some(), has_committed]
     }
 
@@ -181,44 +192,54 @@ impl VoterVotes {
         self.previous = None;
     }
 
-    /// Keeps a vote of another view than the present one, which is `now`; false when it is too old
+    /// Keeps a vote of another view than the `present` one; false when it is too old
     /// to matter. The caller has made sure that we hold no other vote of this view and step.
     pub(crate) fn store_other_view(
         &mut self,
-        now: Option<u32>,
+        present: Option<u32>,
         view: u32,
         step: Step,
         signed: SignedValue,
     ) -> bool {
-        match &mut self.future {
-            Some((later, votes)) if *later == view => *votes.entry(step) = Some(signed),
-            later if Some(view) > now && later.as_ref().is_none_or(|(later, _)| *later < view) => {
-                let mut votes = Box::<ViewVotes>::default();
-                *votes.entry(step) = Some(signed);
-                self.previous = None;
-                if let Some((left, votes)) = later.replace((view, votes)) {
-                    self.update_last_commit(left, votes.commit);
-                }
-            }
-            _ => {
-                let is_newest = is_previous(now, view) && self.newest(now) < Some((view, step));
-                if is_newest {
-                    self.previous = Some(Box::new((step, signed)));
-                }
-                let is_last = step == Step::Commit && self.update_last_commit(view, Some(signed));
-                return is_newest || is_last;
-            }
+        if let Some((later, votes)) = &mut self.future
+            && *later == view
+        {
+            *votes.entry(step) = Some(signed);
+            return true;
         }
-        true
+
+        let is_highest_future =
+            Some(view) > present && self.future.as_ref().is_none_or(|(later, _)| *later < view);
+        if is_highest_future {
+            let mut votes = Box::<ViewVotes>::default();
+            *votes.entry(step) = Some(signed);
+            self.previous = None;
+            if let Some((replaced_view, replaced)) = self.future.replace((view, votes)) {
+                self.update_last_commit(replaced_view, replaced.commit);
+            }
+            return true;
+        }
+
+        let mut is_kept = false;
+        if is_previous(present, view) && self.newest(present) < Some((view, step)) {
+            self.previous = Some(Box::new((step, signed)));
+            is_kept = true;
+        }
+        if step == Step::Commit {
+            is_kept |= self.update_last_commit(view, Some(signed));
+        }
+        is_kept
     }
 
-    /// Whether a vote of another view than the present one, which we do not hold, tells us anything.
-    /// It does if we would keep it, or if it is the first sign that its voter has come so far.
-    pub(crate) fn is_other_view_useful(&self, now: Option<u32>, vote: &IndexedVote) -> bool {
+    /// Whether a vote of another view than the present one, which we do not hold, tells us
+    /// anything. It does if we would keep it, or if it is the first sign that its voter has come so
+    /// far.
+    pub(crate) fn is_other_view_useful(&self, present: Option<u32>, vote: &IndexedVote) -> bool {
         let IndexedVote { view, step, value, .. } = *vote;
-        let is_kept = match Some(view) > now {
-            true => self.future.as_ref().is_none_or(|(later, _)| *later <= view),
-            false => is_previous(now, view) && self.newest(now) < Some((view, step)),
+        let is_kept = if Some(view) > present {
+            self.future.as_ref().is_none_or(|(later, _)| *later <= view)
+        } else {
+            is_previous(present, view) && self.newest(present) < Some((view, step))
         };
         let is_last_commit = step == Step::Commit
             && value.is_some()
@@ -228,10 +249,14 @@ impl VoterVotes {
 
     /// The present view was `before` and is `view` now: puts the votes where they belong.
     pub(crate) fn enter_view(&mut self, before: Option<u32>, view: u32) {
-        let newest = self.newest(before).filter(|(of, _)| is_previous(Some(view), *of));
-        let previous =
-            newest.and_then(|(of, step)| Some((step, self.stored_vote(before, of, step)?)));
-        self.previous = previous.map(Box::new);
+        if let Some((newest_view, step)) = self.newest(before)
+            && is_previous(Some(view), newest_view)
+            && let Some(signed) = self.stored_vote(before, newest_view, step)
+        {
+            self.previous = Some(Box::new((step, signed)));
+        } else {
+            self.previous = None;
+        }
 
         let left = std::mem::take(&mut self.current);
         if let Some((_, value, signature)) = self.last_commit.take_if(|(last, ..)| *last == view) {
@@ -252,21 +277,22 @@ impl VoterVotes {
     /// Keeps a commit of a view that is neither the present one nor the latest, if it is for a
     /// block and later than the one kept so far.
     fn update_last_commit(&mut self, view: u32, commit: Option<SignedValue>) -> bool {
-        match commit {
-            Some((Some(value), signature))
-                if self.last_commit.is_none_or(|(last, ..)| last < view) =>
-            {
-                self.last_commit = Some((view, value, signature));
-                true
-            }
-            _ => false,
+        let Some((Some(value), signature)) = commit else { return false };
+        if self.last_commit.is_some_and(|(last, ..)| last >= view) {
+            return false;
         }
+        self.last_commit = Some((view, value, signature));
+        true
     }
 }
 
-/// Whether a view is the one before the present one, which is `now`.
-fn is_previous(now: Option<u32>, view: u32) -> bool {
-    now.and_then(|now| now.checked_sub(1)) == Some(view)
+/// The view before the present one, if there is one.
+fn previous_view(present: Option<u32>) -> Option<u32> {
+    present?.checked_sub(1)
+}
+
+fn is_previous(present: Option<u32>, view: u32) -> bool {
+    previous_view(present) == Some(view)
 }
 
 impl ViewVotes {
@@ -279,6 +305,14 @@ impl ViewVotes {
         }
     }
 
+    /// Calls `visit` with the prepare and then the commit, as votes of this view and voter.
+    fn for_each(&self, view: u32, voter: u16, visit: &mut impl FnMut(IndexedVote)) {
+        for step in [Step::Prepare, Step::Commit] {
+            if let Some((value, signature)) = self.get(step) {
+                visit(IndexedVote { view, step, value, voter, signature });
+            }
+        }
+    }
     /// Where the vote of a step is kept.
     fn entry(&mut self, step: Step) -> &mut Option<SignedValue> {
         match step {

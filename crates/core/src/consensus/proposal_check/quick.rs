@@ -30,11 +30,12 @@ impl ProposalCheck {
         inputs: ProposalCheckInputs,
     ) -> Option<SealCandidate> {
         let ProposalCheckInputs { chain, db, .. } = inputs;
-        let quick = chain
-            .first_unsealed(db)
-            .and_then(|next| chain.quick_seal_checkpoint(&next.point, None, db));
-        let quick = quick.map(|present| SealCandidate { present, with_new_registry: None });
-        quick.or_else(|| self.round_end_candidate(cache_key, inputs))
+        if let Some(next) = chain.first_unsealed(db)
+            && let Some(present) = chain.quick_seal_checkpoint(&next.point, None, db)
+        {
+            return Some(SealCandidate { present, with_new_registry: None });
+        }
+        self.round_end_candidate(cache_key, inputs)
     }
 
     /// The round seal of the final block, if it has only a quick seal and its round is finished.
@@ -43,8 +44,11 @@ impl ProposalCheck {
         cache_key: &VerdictCacheKey,
         inputs: ProposalCheckInputs,
     ) -> Option<SealCandidate> {
-        let last = Some(inputs.chain.seals().adopted())
-            .filter(|it| it.is_quick() && Some(it.round) <= cache_key.last_finished_round)?;
+        let last = inputs.chain.seals().adopted();
+        let is_round_over = Some(last.round) <= cache_key.last_finished_round;
+        if !last.is_quick() || !is_round_over {
+            return None;
+        }
         self.round_seal_candidate(last.round, last.point(), inputs)
     }
 
@@ -104,10 +108,15 @@ impl ProposalCheck {
         if child.height != chain.seals().adopted().height.next() || chain.is_declined(&child) {
             return false;
         }
-        let known = self.last_validated.filter(|(of, _)| *of == child);
-        self.last_validated =
-            known.or_else(|| Some((child, chain.is_valid_child_of_final(&child, db)?)));
-        self.last_validated.is_some_and(|(_, is_valid)| is_valid)
+        if let Some((validated, is_valid)) = self.last_validated
+            && validated == child
+        {
+            return is_valid;
+        }
+
+        let validity = chain.is_valid_child_of_final(&child, db);
+        self.last_validated = validity.map(|is_valid| (child, is_valid));
+        validity == Some(true)
     }
 }
 
@@ -136,10 +145,10 @@ pub(super) fn early_view_candidate(
     inputs: ProposalCheckInputs,
 ) -> Option<SealCandidate> {
     let ProposalCheckInputs { now, chain, db, .. } = inputs;
-    let point = chain
-        .seals()
-        .uses_quick_seals()
-        .then(|| quick_seal_candidate(chain, cache_key.is_tip_in_the_way, db))??;
+    if !chain.seals().uses_quick_seals() {
+        return None;
+    }
+    let point = quick_seal_candidate(chain, cache_key.is_tip_in_the_way, db)?;
     let present = chain.quick_seal_checkpoint(&point, fresh_time(&point, now, chain, db), db)?;
     Some(SealCandidate { present, with_new_registry: None })
 }
@@ -152,17 +161,16 @@ pub(in crate::consensus) fn proposers_block_checkpoint(
     chain: &Chain,
     db: &dyn Reader,
 ) -> Option<Checkpoint> {
-    let time = fresh_time(point, now, chain, db).filter(|_| view < FIRST_SINGLE_BLOCK_VIEW);
+    let fresh = fresh_time(point, now, chain, db);
+    let time = if view < FIRST_SINGLE_BLOCK_VIEW { fresh } else { None };
     chain.quick_seal_checkpoint(point, time, db)
 }
 
 /// The time of a block, unless that is more than half a slot from now: the voters might refuse to
 /// vouch for it then.
 fn fresh_time(point: &Point, now: Now, chain: &Chain, db: &dyn Reader) -> Option<Timestamp> {
-    chain
-        .store()
-        .timestamp_of(point, db)
-        .filter(|it| is_within(chain.network().clock.slot_ms / 2, *it, now))
+    let forged = chain.store().timestamp_of(point, db)?;
+    is_within(chain.network().clock.slot_ms / 2, forged, now).then_some(forged)
 }
 
 fn is_within(ms: u64, time: Timestamp, now: Now) -> bool {
@@ -172,11 +180,20 @@ fn is_within(ms: u64, time: Timestamp, now: Now) -> bool {
 /// The highest block that a quick seal can cover, if a record in the covered blocks or a
 /// waiting record needs the seal. A juror forges again in its slot only on a final block.
 fn quick_seal_candidate(chain: &Chain, record_waits: bool, db: &dyn Reader) -> Option<Point> {
-    let last = chain.last_before(chain.first_unsealed(db)?.at?.0.next(), db)?.point;
-    let has_record = |height: u64| {
-        let body = chain.main_at(Height(height), db).and_then(|it| tables::body(db, &it));
-        body.iter().flatten().any(|message| record_number(message).is_some())
-    };
-    (record_waits || (chain.seals().adopted().height.0 + 1..=last.height.0).rev().any(has_record))
-        .then_some(last)
+    let (round, _) = chain.first_unsealed(db)?.at?;
+    let last = chain.last_before(round.next(), db)?.point;
+    if record_waits {
+        return Some(last);
+    }
+
+    let covered = chain.seals().adopted().height.0 + 1..=last.height.0;
+    let covers_record = covered.rev().any(|height| has_record(Height(height), chain, db));
+    covers_record.then_some(last)
+}
+
+/// Whether the block of our best chain at this height has a record.
+fn has_record(height: Height, chain: &Chain, db: &dyn Reader) -> bool {
+    let Some(point) = chain.main_at(height, db) else { return false };
+    let Some(body) = tables::body(db, &point) else { return false };
+    body.iter().any(|message| record_number(message).is_some())
 }
