@@ -226,29 +226,33 @@ impl Chain {
 
     /// Whether `advance` has something to do.
     pub fn has_work(&self) -> bool {
-        let has_breach = self.finality.breach.is_some();
-        self.is_rolling_back()
-            || !has_breach && (self.reorg_target.is_some() || self.is_adoption_due())
+        if self.is_rolling_back() {
+            return true;
+        }
+        self.finality.breach.is_none() && (self.reorg_target.is_some() || self.is_adoption_due())
     }
 
     /// The tip of the heaviest chain that outweighs ours and still lacks bodies.
     pub fn best_incomplete(&self) -> Option<&Entry> {
-        let tips = self.store.incomplete_tips();
-        tips.filter(|entry| entry.chain_weight() > self.tip().chain_weight())
+        self.store
+            .incomplete_tips()
+            .filter(|entry| entry.chain_weight() > self.tip().chain_weight())
             .max_by_key(|entry| (entry.chain_weight(), std::cmp::Reverse(entry.point.hash)))
     }
 
     /// How many blocks up to this one are still to be fetched or applied. Full blocks count only
     /// while we are going over to a better chain: those of a lighter one may never be applied.
     pub fn ahead(&self, point: &Point) -> usize {
-        let is_to_apply = |entry: &Entry| {
-            self.reorg_target.is_some() && entry.point.height > self.tip().point.height
-        };
         let mut count = 0;
-        let mut at = self.entry(&point.hash);
-        while let Some(entry) = at.filter(|entry| !entry.full || is_to_apply(entry)) {
+        let mut hash = point.hash;
+        while let Some(entry) = self.entry(&hash) {
+            let is_to_apply =
+                self.reorg_target.is_some() && entry.point.height > self.tip().point.height;
+            if entry.full && !is_to_apply {
+                break;
+            }
             count += 1;
-            at = self.entry(&entry.header.header.previous);
+            hash = entry.header.header.previous;
         }
         count
     }
@@ -300,8 +304,8 @@ impl Chain {
         }
 
         let fields = &header.header;
-        if self.network.clock.start_of(fields.round, fields.slot) > now.wall.plus(CLOCK_SKEW_MS_MAX)
-        {
+        let slot_start = self.network.clock.start_of(fields.round, fields.slot);
+        if slot_start > now.wall.plus(CLOCK_SKEW_MS_MAX) {
             return HeaderVerdict::Future;
         }
         let Some(parent) = self.store.parent_of(fields, db) else {
@@ -360,13 +364,22 @@ impl Chain {
         let anchor = parent.as_parent().anchor_of(fields.round);
         let is_duty = self.seals.beats_at(&anchor).has(fields.round)
             && self.network.clock.is_forging(fields.slot);
-        let counts = is_duty
+        let adds_weight = is_duty
             && !self.seals.is_marked(fields, &anchor)
             && !self.store.forger_has_block_in_round(parent, fields, &self.seals, db);
-        let weight = parent.weight + u64::from(counts);
-        let (stored, full) = (false, false);
+        let weight = parent.weight + u64::from(adds_weight);
+
         self.revision += 1;
-        self.store.tree.insert(Entry { point, header, weight, anchor, proven, stored, full, seen });
+        self.store.tree.insert(Entry {
+            point,
+            header,
+            weight,
+            anchor,
+            proven,
+            stored: false,
+            full: false,
+            seen,
+        });
         self.store.trim(self.best.tip(), &self.seals);
     }
 
@@ -378,7 +391,9 @@ impl Chain {
         messages: &[Tx],
         db: &mut Overlay,
     ) -> Result<(), Refusal> {
-        if let Some(entry) = self.entry(hash).filter(|entry| !entry.stored) {
+        if let Some(entry) = self.entry(hash)
+            && !entry.stored
+        {
             // Other faults show only when the block joins the best chain, and until then it takes
             // room on the disk.
             check_size(messages)?;
@@ -391,8 +406,13 @@ impl Chain {
 
     /// Like `add_body`, but unchecked: the caller assembled the body from the ids in the header.
     pub fn store_body(&mut self, hash: &BlockHash, body: BlockBody, db: &mut Overlay) {
-        let Some(entry) = self.entry(hash).filter(|entry| !entry.stored) else { return };
-        let (point, sealed) = (entry.point, self.seals.newest_required().height);
+        let Some(entry) = self.entry(hash) else { return };
+        if entry.stored {
+            return;
+        }
+
+        let point = entry.point;
+        let sealed = self.seals.newest_required().height;
         self.declined.decline_if_writer_refused(point, &body.messages, sealed);
         self.revision += 1;
         for entry in self.store.put_body(&point, body, db) {
@@ -419,17 +439,15 @@ impl Chain {
 
     /// The round of a block, if the block is here with all blocks below it down to the newest seal.
     pub fn round_of_full(&self, point: &Point, db: &dyn Reader) -> Option<Round> {
-        match self.entry(&point.hash) {
-            Some(entry) => {
-                (entry.full && entry.point == *point).then_some(entry.header.header.round)
-            }
-            // A header is written only when all blocks below it are there. But they may have been
-            // dropped since, while this one was left over: `path_to` looks.
-            None => {
-                let stored = tables::header(db, point)?;
-                self.path_to(point, db).map(|_| stored.header.header.round)
-            }
+        if let Some(entry) = self.entry(&point.hash) {
+            return (entry.full && entry.point == *point).then_some(entry.header.header.round);
         }
+
+        // A header is written only when all blocks below it are there. But they may have been
+        // dropped since, while this one was left over: `path_to` looks.
+        let stored = tables::header(db, point)?;
+        let is_connected = self.path_to(point, db).is_some();
+        is_connected.then_some(stored.header.header.round)
     }
 
     /// How a block is connected with the best chain. `None` when it or an ancestor is not here, or

@@ -40,6 +40,13 @@ pub(crate) struct ViewVotes {
     pub commit: Option<SignedValue>,
 }
 
+/// The steps of the present view that a voter has done.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StepsDone {
+    pub prepare: bool,
+    pub commit: bool,
+}
+
 /// The votes that are kept of one voter.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct VoterVotes {
@@ -181,9 +188,12 @@ impl VoterVotes {
     /// Whether the voter has prepared in the present view, and whether it has committed. Whoever
     /// has committed has prepared before, and whoever is in a later view has done both, even if we
     /// lack those votes.
-    pub(crate) fn prepare_and_commit_done(&self, present: Option<u32>) -> [bool; 2] {
+    pub(crate) fn steps_done(&self, present: Option<u32>) -> StepsDone {
         let has_committed = self.highest_view > present || self.current.commit.is_some();
-        [has_committed || self.current.prepare.is_some(), has_committed]
+        StepsDone {
+            prepare: has_committed || self.current.prepare.is_some(),
+            commit: has_committed,
+        }
     }
 
     /// Keeps a vote of the present view.

@@ -7,15 +7,15 @@
 //! the same step, that is reported as an equivocation and does not count.
 //!
 //! Of each voter we keep only a few votes (`voter_votes.rs`, to be read first). Only votes that we
-//! keep have weight: when a later commit takes the place of an earlier one, the weight moves with it.
-//! What we ask of peers, and what we answer them, is in `votes/exchange.rs`.
+//! keep have weight: when a later commit takes the place of an earlier one, the weight moves with
+//! it. What we ask of peers, and what we answer them, is in `votes/exchange.rs`.
 
 mod exchange;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use super::voter_votes::{IndexedVote, VoterVotes, VotesByVoter};
+use super::voter_votes::{IndexedVote, StepsDone, VoterVotes, VotesByVoter};
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::hash::Hash;
@@ -111,8 +111,10 @@ impl Votes {
     /// Takes in a prepare or a commit.
     pub fn add(&mut self, vote: &IndexedVote) -> Added {
         self.note_view(vote.voter, vote.view);
-        let of_voter = self.by_voter.entry(usize::from(vote.voter));
-        let Some(of_voter) = of_voter.filter(|_| vote.step != Step::Propose) else {
+        if vote.step == Step::Propose {
+            return Added::Ignored;
+        }
+        let Some(of_voter) = self.by_voter.entry(usize::from(vote.voter)) else {
             return Added::Ignored;
         };
 
@@ -122,12 +124,12 @@ impl Votes {
         }
 
         let signed = (vote.value, vote.signature);
-        let steps_done = of_voter.prepare_and_commit_done(self.view);
+        let done_before = of_voter.steps_done(self.view);
         let weight = self.electorate.weight(vote.voter);
         if self.view == Some(vote.view) {
             of_voter.store_current(vote.step, signed);
             let (past_prepare, past_commit) =
-                added_step_weights(steps_done, of_voter.prepare_and_commit_done(self.view), weight);
+                added_step_weights(done_before, of_voter.steps_done(self.view), weight);
             self.weight_past_prepare += past_prepare;
             self.weight_past_commit += past_commit;
 
@@ -174,7 +176,8 @@ impl Votes {
     /// What the voter of this vote has voted for in the same view and step, as far as we hold it.
     pub fn held(&self, vote: &IndexedVote) -> Option<Option<Hash>> {
         let of_voter = self.by_voter.get(usize::from(vote.voter));
-        let held = of_voter.and_then(|it| it.stored_vote(self.view, vote.view, vote.step));
+        let held =
+            of_voter.and_then(|of_voter| of_voter.stored_vote(self.view, vote.view, vote.step));
         held.map(|(value, _)| value)
     }
 
@@ -182,7 +185,7 @@ impl Votes {
     /// this: its votes are verified.
     pub(crate) fn is_other_view_useful(&self, vote: &IndexedVote) -> bool {
         let of_voter = self.by_voter.get(usize::from(vote.voter));
-        of_voter.is_some_and(|it| it.is_other_view_useful(self.view, vote))
+        of_voter.is_some_and(|of_voter| of_voter.is_other_view_useful(self.view, vote))
     }
 
     /// A voter has signed something in a view, so it has come that far.
@@ -192,12 +195,14 @@ impl Votes {
         if of_voter.highest_view >= Some(view) {
             return;
         }
-        let steps_done = of_voter.prepare_and_commit_done(self.view);
+
+        let done_before = of_voter.steps_done(self.view);
         if let Some(left) = of_voter.highest_view.replace(view) {
             subtract_weight(&mut self.weight_by_view, left, weight);
         }
+
         let (past_prepare, past_commit) =
-            added_step_weights(steps_done, of_voter.prepare_and_commit_done(self.view), weight);
+            added_step_weights(done_before, of_voter.steps_done(self.view), weight);
         self.weight_past_prepare += past_prepare;
         self.weight_past_commit += past_commit;
         *self.weight_by_view.entry(view).or_default() += weight;
@@ -215,8 +220,11 @@ impl Votes {
     /// The value, or nil, of which more than two thirds sent a vote of this step in the present
     /// view.
     pub fn quorum(&self, step: Step) -> Option<Option<Hash>> {
-        let mut counts = self.weights_by_value(step).iter();
-        counts.find(|(_, weight)| self.electorate.is_quorum(**weight)).map(|(value, _)| *value)
+        let (value, _) = self
+            .weights_by_value(step)
+            .iter()
+            .find(|(_, weight)| self.electorate.is_quorum(**weight))?;
+        Some(*value)
     }
 
     /// Whether so many have prepared nil in the present view that no value can get a quorum.
@@ -228,10 +236,11 @@ impl Votes {
     /// Whether more than two thirds have done this step of the present view, whatever they voted
     /// for, or are past it.
     pub fn is_past(&self, step: Step) -> bool {
-        self.electorate.is_quorum(match step {
+        let weight = match step {
             Step::Propose | Step::Prepare => self.weight_past_prepare,
             Step::Commit => self.weight_past_commit,
-        })
+        };
+        self.electorate.is_quorum(weight)
     }
 
     /// The blocks to which more than two thirds have committed in one view, be it the present one
@@ -239,11 +248,10 @@ impl Votes {
     /// there. That is soon: more than one third in a later view are enough for us to follow
     /// (`ahead`).
     pub fn committed(&self) -> impl Iterator<Item = (u32, Hash)> + '_ {
-        let quorums = self
-            .commit_weights_by_view
+        self.commit_weights_by_view
             .iter()
-            .filter(|(_, weight)| self.electorate.is_quorum(**weight));
-        quorums.map(|(at, _)| *at)
+            .filter(|(_, weight)| self.electorate.is_quorum(**weight))
+            .map(|(&(view, value), _)| (view, value))
     }
 
     /// The highest view that more than one third have reached or passed, when it is later than the
@@ -264,12 +272,15 @@ impl Votes {
 
     /// The votes for a value, by position.
     pub fn collect(&self, view: u32, step: Step, value: Hash) -> Vec<(u16, Signature)> {
-        let all = (0_u16..).zip(self.by_voter.iter());
-        let of_value = all.filter_map(|(voter, of_voter)| {
-            let (voted, signature) = of_voter.stored_vote(self.view, view, step)?;
-            (voted == Some(value)).then_some((voter, signature))
-        });
-        of_value.collect()
+        let mut votes = Vec::new();
+        for (voter, of_voter) in (0_u16..).zip(self.by_voter.iter()) {
+            if let Some((voted, signature)) = of_voter.stored_vote(self.view, view, step)
+                && voted == Some(value)
+            {
+                votes.push((voter, signature));
+            }
+        }
+        votes
     }
 
     /// Which voters take part. Those are missing from which nothing has come in the present view,
@@ -284,8 +295,8 @@ impl Votes {
     pub fn turnout_of_step(&self) -> Turnout {
         let waits_for_commits = self.is_past(Step::Prepare);
         self.turnout_without(|of_voter| {
-            let [has_prepared, has_committed] = of_voter.prepare_and_commit_done(self.view);
-            if waits_for_commits { !has_committed } else { !has_prepared }
+            let done = of_voter.steps_done(self.view);
+            if waits_for_commits { !done.commit } else { !done.prepare }
         })
     }
 
@@ -316,13 +327,19 @@ impl Votes {
         self.prepare_weights.clear();
         self.commit_weights.clear();
         self.commit_weights_by_view.clear();
-        (self.weight_past_prepare, self.weight_past_commit) = (0, 0);
+        self.weight_past_prepare = 0;
+        self.weight_past_commit = 0;
+
         for (voter, of_voter) in (0_u16..).zip(self.by_voter.iter()) {
             let weight = self.electorate.weight(voter);
-            let (past_prepare, past_commit) =
-                added_step_weights([false; 2], of_voter.prepare_and_commit_done(self.view), weight);
-            self.weight_past_prepare += past_prepare;
-            self.weight_past_commit += past_commit;
+            let done = of_voter.steps_done(self.view);
+            if done.prepare {
+                self.weight_past_prepare += weight;
+            }
+            if done.commit {
+                self.weight_past_commit += weight;
+            }
+
             if let Some((value, _)) = of_voter.current.prepare {
                 *self.prepare_weights.entry(value).or_default() += weight;
             }
@@ -341,9 +358,10 @@ impl Votes {
 
 /// What a vote adds to `weight_past_prepare` and `weight_past_commit`, given what its voter had
 /// done before it and has done now.
-fn added_step_weights(before: [bool; 2], after: [bool; 2], weight: u64) -> (u64, u64) {
-    let gain = |at: usize| if after[at] && !before[at] { weight } else { 0 };
-    (gain(0), gain(1))
+fn added_step_weights(before: StepsDone, after: StepsDone, weight: u64) -> (u64, u64) {
+    let past_prepare = if after.prepare && !before.prepare { weight } else { 0 };
+    let past_commit = if after.commit && !before.commit { weight } else { 0 };
+    (past_prepare, past_commit)
 }
 
 /// Subtracts weight from an entry, and removes the entry when it reaches zero.

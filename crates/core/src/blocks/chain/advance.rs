@@ -46,14 +46,18 @@ impl Chain {
                 continue;
             }
 
-            let Some(target) = self.reorg_target.filter(|_| self.finality.breach.is_none()) else {
+            if self.finality.breach.is_some() {
                 break;
-            };
+            }
+            let Some(target) = self.reorg_target else { break };
 
             // The reorganisation is kept from step to step. To compute it each time would cost the
             // square of its length.
-            let known = reorg.take().filter(|reorg| reorg.target == target);
-            let Some(next) = known.or_else(|| self.best.reorg_to(&target, &self.store, db)) else {
+            let next = match reorg.take() {
+                Some(kept) if kept.target == target => Some(kept),
+                _ => self.best.reorg_to(&target, &self.store, db),
+            };
+            let Some(next) = next else {
                 // A block on the way cannot be read, so the target cannot be reached. The next best
                 // chain may be.
                 self.reject_branch(target, None, db, &mut change);
@@ -144,7 +148,8 @@ impl Chain {
     /// Whether a block names another seal than we have adopted for that index. A restart on another
     /// chain can prove such a block, and we could compute no state after it.
     fn names_other_seal(&self, header: &Header, db: &dyn Reader) -> bool {
-        let (named, adopted) = (header.seal, self.seals.adopted());
+        let named = header.seal;
+        let adopted = self.seals.adopted();
         if named.index > adopted.index || named == adopted.seal() {
             return false;
         }
@@ -178,9 +183,9 @@ impl Chain {
     ) {
         if let Some(why) = why {
             self.finality.on_refused(&point, why, &self.store, db);
+            change.refused.push((point, why));
         }
         self.store.delete_branch(point, why, db);
-        change.refused.extend(why.map(|why| (point, why)));
         self.reorg_target = None;
         self.choose_reorg_target(db);
     }
@@ -204,9 +209,14 @@ impl Chain {
             Some(target) => self.store.tip_at(target, db).unwrap_or(*self.tip()),
             None => *self.tip(),
         };
-        let fork = std::iter::successors(Some(candidate), |at| self.store.parent_tip(at, db));
-        let fork = fork.map(|at| at.point).take_while(|at| !self.is_main(at, db));
-        if self.store.is_better(&candidate, &other, db) && !self.declined.contains_any(fork) {
+        if !self.store.is_better(&candidate, &other, db) {
+            return;
+        }
+
+        let fork = std::iter::successors(Some(candidate), |block| self.store.parent_tip(block, db))
+            .map(|block| block.point)
+            .take_while(|point| !self.is_main(point, db));
+        if !self.declined.contains_any(fork) {
             self.reorg_target = Some(point);
         }
     }

@@ -149,8 +149,10 @@ impl BestChain {
             return None;
         }
         let record = tables::main_record(db, point.height)?;
-        let (header, body) = (store.header_at(&point, db)?, db.body(&point)?);
+        let header = store.header_at(&point, db)?;
+        let body = db.body(&point)?;
         let parent = store.parent_of(&header.header, db)?;
+
         let beats = seals.block_beats(&self.state, header.header.round);
         self.state.undo_with_beats(beats, &header.header, &body.messages, record.undo);
         db.delete(Table::Main, tables::height_key(point.height));

@@ -34,7 +34,8 @@ impl Chain {
     ) -> Option<Rc<BodyCheck>> {
         let mut last = self.last_body_check.borrow_mut();
         let is_stored = self.entry(&point.hash).is_some_and(|entry| entry.stored);
-        if last.as_ref().is_none_or(|it| it.point != point) || !is_stored {
+        let is_cached = last.as_ref().is_some_and(|check| check.point == point);
+        if !is_cached || !is_stored {
             *last = Some(Rc::new(BodyCheck { point, body: read()?, verified: Cell::new(None) }));
         }
         last.clone()
@@ -45,10 +46,15 @@ impl BodyCheck {
     /// Whether the block is valid on `state`, which is that of its parent.
     pub(super) fn is_valid(&self, rules: Rules<'_>, header: &Header, state: &ChainState) -> bool {
         let all = Some(self.body.messages.len());
-        if self.verified.get() != all && rules.check_body(header, &self.body, state).is_ok() {
+        if self.verified.get() == all {
+            return true;
+        }
+
+        let is_valid = rules.check_body(header, &self.body, state).is_ok();
+        if is_valid {
             self.verified.set(all);
         }
-        self.verified.get() == all
+        is_valid
     }
 
     /// Goes on with the check. Returns false if this event may verify no more signatures, and some
@@ -62,7 +68,10 @@ impl BodyCheck {
     ) -> Result<bool, Refusal> {
         let mut verified = match self.verified.get() {
             Some(count) => count,
-            None => rules.check_body_content(header, &self.body, state).map(|()| 0)?,
+            None => {
+                rules.check_body_content(header, &self.body, state)?;
+                0
+            }
         };
 
         let mut batch: Vec<Claim> = Vec::new();
@@ -76,7 +85,9 @@ impl BodyCheck {
 
             budget.spend(cost);
             rules.check_evidence_signatures(message)?;
-            batch.extend((!is_known).then_some(claim));
+            if !is_known {
+                batch.push(claim);
+            }
             verified += 1;
         }
 

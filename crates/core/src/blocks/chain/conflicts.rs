@@ -32,8 +32,11 @@ impl SealConflicts<'_> {
         let Some(path) = path else {
             // The sealed block is unknown, so the block that we have at its height is another one.
             // Those below may be right.
+            if tip.height < seal.height {
+                return None;
+            }
             let below = Height(seal.height.0.checked_sub(1)?);
-            return (tip.height >= seal.height).then(|| chain.main_at(below, db)).flatten();
+            return chain.main_at(below, db);
         };
         if path.fork != seal.point() {
             return (tip.height > path.fork.height).then_some(path.fork);
@@ -52,15 +55,18 @@ impl SealConflicts<'_> {
         let header = &entry.header.header;
         if height < seal.height {
             let Some(path) = path else { return false };
-            let below = height <= path.fork.height && chain.is_main(&entry.point, db);
-            return !below && !path.contains(&entry.point);
+            let is_shared_ancestor = height <= path.fork.height && chain.is_main(&entry.point, db);
+            return !is_shared_ancestor && !path.contains(&entry.point);
         }
         if header.previous == seal.block {
             return chain.seals.is_forbidden_child(seal, header);
         }
+
         // A parent in memory gets its own check. Otherwise follow the ancestors down to the seal.
-        let below = previous_of(header).filter(|_| chain.entry(&header.previous).is_none());
-        below.is_some_and(|below| !self.descends_from_seal(below))
+        if chain.entry(&header.previous).is_some() {
+            return false;
+        }
+        previous_of(header).is_some_and(|parent| !self.descends_from_seal(parent))
     }
 
     /// Whether a block descends from the sealed block, and is not about to be rolled back.

@@ -29,19 +29,20 @@ impl DeclinedBlocks {
         messages: &[Tx],
         sealed: Height,
     ) {
-        let is_refused = |tx: &Tx| {
-            record_number(tx).is_some()
-                && self.writers.iter().any(|it| it.applies_to_writer(&tx.sender))
-        };
-        if point.height > sealed && messages.iter().any(is_refused) {
+        if point.height > sealed && messages.iter().any(|tx| self.is_refused_record(tx)) {
             self.blocks.insert(point);
         }
+    }
+
+    fn is_refused_record(&self, tx: &Tx) -> bool {
+        record_number(tx).is_some()
+            && self.writers.iter().any(|refused| refused.applies_to_writer(&tx.sender))
     }
 
     /// Stops declining the blocks up to a sealed height. Returns whether there were any.
     pub(crate) fn forget_up_to(&mut self, sealed: Height) -> bool {
         let before = self.blocks.len();
-        self.blocks.retain(|it| it.height > sealed);
+        self.blocks.retain(|block| block.height > sealed);
         self.blocks.len() < before
     }
 
@@ -50,11 +51,15 @@ impl DeclinedBlocks {
         let is_relaxed =
             !writers.is_superset(&self.writers) && !writers.contains(&Refused::Everybody);
         self.writers = writers;
-        is_relaxed && !std::mem::take(&mut self.blocks).is_empty()
+        if !is_relaxed || self.blocks.is_empty() {
+            return false;
+        }
+        self.blocks.clear();
+        true
     }
 
     /// Whether one of these blocks is declined. While none is, the iterator is not run.
     pub(super) fn contains_any(&self, blocks: impl IntoIterator<Item = Point>) -> bool {
-        !self.blocks.is_empty() && blocks.into_iter().any(|it| self.blocks.contains(&it))
+        !self.blocks.is_empty() && blocks.into_iter().any(|block| self.blocks.contains(&block))
     }
 }

@@ -24,22 +24,20 @@ impl Chain {
 
     /// Whether an unsealed block has a message. Blocks go on until it is sealed, so that forks end.
     pub fn has_unsealed_message(&self, db: &dyn Reader) -> bool {
-        let (sealed, empty) = (self.seals.adopted().height, messages_root(&[]));
-        let mut at = *self.tip();
+        let sealed_height = self.seals.adopted().height;
+        let empty_root = messages_root(&[]);
+        let mut block = *self.tip();
         for _ in 0..UNSEALED_ROUNDS_SCAN_MAX * self.network.clock.slots as usize {
-            let Some(header) =
-                self.store.header_at(&at.point, db).filter(|_| at.point.height > sealed)
-            else {
+            let Some(signed) = self.store.header_at(&block.point, db) else { return false };
+            if block.point.height <= sealed_height {
                 return false;
-            };
-            match self
-                .store
-                .parent_of(&header.header, db)
-                .filter(|_| header.header.messages_root == empty)
-            {
-                Some(parent) => at = parent,
-                None => break,
             }
+
+            let Some(parent) = self.store.parent_of(&signed.header, db) else { return true };
+            if signed.header.messages_root != empty_root {
+                return true;
+            }
+            block = parent;
         }
         true
     }
@@ -47,7 +45,8 @@ impl Chain {
     /// Whether the newest seal has changed something that comes into force only when a block names
     /// it.
     pub fn has_unnamed_change(&self) -> bool {
-        let (newest, named) = (self.sealed(), self.seals.plans().anchor(&self.tip().seal));
+        let newest = self.sealed();
+        let named = self.seals.plans().anchor(&self.tip().seal);
         newest.seal != self.tip().seal
             && named.is_none_or(|named| has_relevant_change(&named.state, &newest.state))
     }
@@ -56,7 +55,8 @@ impl Chain {
 fn has_relevant_change(old: &SealedState, new: &SealedState) -> bool {
     old.registry != new.registry
         || old.voids != new.voids
-        || (old.parameters, &old.later_parameters) != (new.parameters, &new.later_parameters)
+        || old.parameters != new.parameters
+        || old.later_parameters != new.later_parameters
         || old.penalties != new.penalties
-        || old.active().map(|it| it.address).ne(new.active().map(|it| it.address))
+        || old.active().map(|member| member.address).ne(new.active().map(|member| member.address))
 }

@@ -27,7 +27,7 @@ pub(crate) struct SealedDraw {
 impl Chain {
     /// The kept draws from a round on, oldest first.
     pub(crate) fn draws_from(&self, round: Round) -> impl Iterator<Item = &SealedDraw> {
-        self.draws.range(self.draws.partition_point(|it| it.round < round)..)
+        self.draws.range(self.draws.partition_point(|draw| draw.round < round)..)
     }
 
     /// The first height from `low` on whose block is of this slot or a later one. It is above the
@@ -38,13 +38,15 @@ impl Chain {
         at: (Round, Slot),
         db: &dyn Reader,
     ) -> Height {
-        let (mut low, mut high) = (low.0.max(1), self.tip().point.height.0 + 1);
+        let mut low = low.0.max(1);
+        let mut high = self.tip().point.height.0 + 1;
         while low < high {
             let middle = low.midpoint(high);
-            let header = pruned::header_at(db, Height(middle)).map(|it| it.header.header);
-            match header.is_none_or(|it| (it.round, it.slot) < at) {
-                true => low = middle + 1,
-                false => high = middle,
+            let header = pruned::header_at(db, Height(middle)).map(|stored| stored.header.header);
+            if header.is_none_or(|header| (header.round, header.slot) < at) {
+                low = middle + 1;
+            } else {
+                high = middle;
             }
         }
         Height(low)
@@ -52,23 +54,31 @@ impl Chain {
 
     /// Copies the jurors of the rounds that a seal closes. Call it before the seal is adopted.
     pub(super) fn keep_draws(&mut self, seal: &Checkpoint, db: &dyn Reader) {
-        let (before, mut round, mut draws) = (self.sealed().checkpoint, seal.round, Vec::new());
+        let before = self.sealed().checkpoint;
+        let mut round = seal.round;
+        let mut draws = Vec::new();
         while !before.closes(round) && draws.len() < ROUNDS_PER_SEAL_MAX {
             let first = self.first_height_from(before.height.next(), (round, Slot(0)), db);
-            let parent = pruned::header_at(db, Height(first.0 - 1)).map(|it| it.header.header);
-            let named = parent.as_ref().map_or(self.sealed().seal, |it| it.seal);
+            let parent =
+                pruned::header_at(db, Height(first.0 - 1)).map(|stored| stored.header.header);
+            let named = parent.as_ref().map_or(self.sealed().seal, |header| header.seal);
             let Some(anchor) = self.seals.plans().anchor(&named) else { break };
+
             let beats = self.seals.beats_at(&named);
-            let jurors = match round == seal.round {
-                true => self.seals.plans().of(&anchor, round).jurors.clone(),
-                false => jurors_of(&self.network, &anchor.state, round),
+            let jurors = if round == seal.round {
+                self.seals.plans().of(&anchor, round).jurors.clone()
+            } else {
+                jurors_of(&self.network, &anchor.state, round)
             };
             draws.push(SealedDraw { round, is_beat: beats.has(round), jurors });
+
             // Nobody has missed the rounds before a network's first block.
             let Some(parent) = parent else { break };
-            round = parent.round.max(Round(round.previous().0 / beats.rounds() * beats.rounds()));
+            let previous_beat = Round(round.previous().0 / beats.rounds() * beats.rounds());
+            round = parent.round.max(previous_beat);
         }
         self.draws.extend(draws.into_iter().rev());
+
         let clock = &self.network.clock;
         let kept = SLOTS_KEPT_MAX / (clock.slots + clock.seal_slots) as usize;
         self.draws.drain(..self.draws.len().saturating_sub(kept));

@@ -32,16 +32,17 @@ impl Chain {
         if self.awaits_seal() {
             return;
         }
-        let has_come = |early: &mut FutureSlotBlocks| {
-            let (round, slot) = early.earliest_slot;
-            has_slot_begun(&self.network, round, slot, now)
-        };
-        if let Some(early) = self.early.take_if(has_come) {
-            self.load_tree(early.lowest_height.max(self.seals.adopted().height.next()), db);
-            self.forget_future_blocks(now);
-            self.store.trim(self.best.tip(), &self.seals);
-            self.choose_reorg_target(db);
+        let Some(early) = self.early else { return };
+        let (round, slot) = early.earliest_slot;
+        if !has_slot_begun(&self.network, round, slot, now) {
+            return;
         }
+
+        self.early = None;
+        self.load_tree(early.lowest_height.max(self.seals.adopted().height.next()), db);
+        self.forget_future_blocks(now);
+        self.store.trim(self.best.tip(), &self.seals);
+        self.choose_reorg_target(db);
     }
 
     /// Has `advance` take back the blocks that are more than a slot ahead of our clock. Only to be
