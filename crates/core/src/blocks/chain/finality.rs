@@ -184,9 +184,9 @@ impl Chain {
             self.finality.record_breach(Breach::Refused { index: seal.index, why });
         }
         self.enforce_seal(seal, db);
-        if self.declined.forget_up_to(self.seals.newest_required().height)
-            && !self.is_rolling_back()
-        {
+
+        let has_released_blocks = self.declined.forget_up_to(self.seals.newest_required().height);
+        if has_released_blocks && !self.is_rolling_back() {
             self.choose_reorg_target(db);
         }
     }
@@ -204,11 +204,12 @@ impl Chain {
 
     /// The newest certified seal whose block is here, and with it all headers below.
     fn newest_seal_with_block(&self, db: &dyn Reader) -> Checkpoint {
-        match self.knows(&self.finality.newest_seal_with_header.point(), db) {
-            true => self.finality.newest_seal_with_header,
-            // The block was dropped, so start again from the adopted seal, whose block stays.
-            false => *self.seals.adopted(),
+        let newest = self.finality.newest_seal_with_header;
+        if self.knows(&newest.point(), db) {
+            return newest;
         }
+        // The block was dropped, so start again from the adopted seal, whose block stays.
+        *self.seals.adopted()
     }
 
     /// The certified seal after an index, if there is one.
@@ -238,7 +239,8 @@ impl Chain {
             }
 
             let Some(parent) = self.store.parent_of(&header.header, db) else { return };
-            self.insert(point, Rc::new(header), &parent, true, now, db);
+            let is_proven = true;
+            self.insert(point, Rc::new(header), &parent, is_proven, now, db);
         }
 
         // Enforce, in their order, the certified seals whose headers are here now.
@@ -257,8 +259,8 @@ impl Chain {
     /// Called for each new header while a certified seal is not adopted: the header may be the
     /// sealed block that we lack.
     pub(super) fn enforce_if_sealed(&mut self, point: &Point, db: &dyn Reader) {
-        if let Some(seal) =
-            self.seals.at_height(point.height, db).filter(|it| it.block == point.hash)
+        if let Some(seal) = self.seals.at_height(point.height, db)
+            && seal.block == point.hash
         {
             self.enforce_seal(&seal, db);
         }
@@ -293,9 +295,10 @@ impl Chain {
 
         if let Some(path) = &path {
             self.finality.mark_header_known(seal);
-            let has_left = self.entry(&seal.block).is_none() && path.fork != seal.point();
+            let was_trimmed = self.store.tree.take_trimmed_flag();
+            let has_left_memory = self.entry(&seal.block).is_none() && !is_followed;
             let is_cut_short = is_followed && self.is_rolling_back();
-            if self.store.tree.take_trimmed_flag() || has_left || is_cut_short {
+            if was_trimmed || has_left_memory || is_cut_short {
                 // The sealed block, or blocks above it, may be in the database only: they left the
                 // memory while other chains were better, or were too old to be read at the last
                 // start. They are candidates for the best chain now.
@@ -333,9 +336,9 @@ impl Chain {
     /// Whether the best chain, which holds a sealed block, goes on from it with a block that may
     /// not follow the seal.
     pub(super) fn has_forbidden_child(&self, seal: &Checkpoint, db: &dyn Reader) -> bool {
-        let child = self.main_at(seal.height.next(), db);
-        let header = child.and_then(|child| self.store.header_at(&child, db));
-        header.is_some_and(|header| self.seals.is_forbidden_child(seal, &header.header))
+        let Some(child) = self.main_at(seal.height.next(), db) else { return false };
+        let Some(signed) = self.store.header_at(&child, db) else { return false };
+        self.seals.is_forbidden_child(seal, &signed.header)
     }
 
     /// Whether we have all headers up to the block of the newest listed checkpoint. Also true
@@ -348,8 +351,11 @@ impl Chain {
 
     /// Whether a seal is below the newest listed checkpoint, not adopted, and not listed itself.
     pub fn is_unconfirmed(&self, index: u64) -> bool {
-        let below = self.seals.unadopted_listed_seal().is_some_and(|listed| index < listed.index);
-        below && index > self.seals.adopted().index && self.network.listed(index).is_none()
+        let is_below_listed =
+            self.seals.unadopted_listed_seal().is_some_and(|listed| index < listed.index);
+        is_below_listed
+            && index > self.seals.adopted().index
+            && self.network.listed(index).is_none()
     }
 
     /// Forgets all certified seals above the adopted one. `is_shown` marks them as proven false.
@@ -398,7 +404,9 @@ impl Chain {
             return self.adopt_quick_seal(&seal, db);
         }
 
-        let state = match self.decided_state.take().filter(|(decided, _)| *decided == seal) {
+        // If the seal was decided here, the voting has computed its state already.
+        let decided = self.decided_state.take().filter(|(checkpoint, _)| *checkpoint == seal);
+        let state = match decided {
             Some((_, state)) => Some(Rc::unwrap_or_clone(state)),
             None => self.compute_matching_state(&seal, &stored, db),
         };
@@ -476,17 +484,19 @@ impl Chain {
             self.finality.record_breach(Breach::State { index: seal.index, ours });
             return false;
         }
-        let from = self.seals.adopted().height;
+
+        let height_before = self.seals.adopted().height;
         self.seals.adopt(*seal, None, db);
         self.finality.mark_header_known(seal);
-        self.delete_conflicting_blocks(from, db);
+        self.delete_conflicting_blocks(height_before, db);
         self.first_headers.forget_up_to(seal);
+
         // A round can have thousands of further blocks, and each seal looks at all blocks in
-        // memory.
-        let old = tables::main_hash(db, Height(seal.height.0.saturating_sub(FURTHER_BLOCKS_KEPT)));
-        let is_further =
-            |hash: &BlockHash| self.entry(hash).is_some_and(|it| it.header.header.is_further());
-        if let Some(hash) = old.filter(is_further) {
+        // memory. So an old one is evicted with each seal.
+        let old_height = Height(seal.height.0.saturating_sub(FURTHER_BLOCKS_KEPT));
+        if let Some(hash) = tables::main_hash(db, old_height)
+            && self.entry(&hash).is_some_and(|entry| entry.header.header.is_further())
+        {
             self.store.tree.evict_one(hash, self.best.tip());
         }
         true
@@ -495,11 +505,13 @@ impl Chain {
     /// Makes a seal and its state the new base: of plans, of the chain's state, and of the next
     /// seal.
     fn set_sealed(&mut self, anchor: Anchor, db: &mut Overlay) {
-        let (seal, anchor) = (anchor.checkpoint, Rc::new(anchor));
+        let seal = anchor.checkpoint;
+        let anchor = Rc::new(anchor);
         db.put(Table::States, tables::index_key(seal.index), &anchor.state);
         db.put(Table::Figures, seal.round.0.to_be_bytes().to_vec(), &anchor.state.figures);
         self.seals.adopt(seal, Some(anchor), db);
         self.first_headers.forget_before(seal.round);
+
         if let Some(block) = self.store.tip_at(&seal.point(), db) {
             // No later block may name an older seal than this one does. The oldest state still
             // needed is that of the seal on which the round of this block stands: its messages are
@@ -525,7 +537,8 @@ impl Chain {
     pub(crate) fn delete_leftover_blocks(&mut self, db: &mut Overlay) {
         // Beside a restart in the place of our seal, our own best chain would count as conflicting.
         let seal = *self.seals.adopted();
-        let is_ours_listed = self.network.listed(seal.index).is_none_or(|it| it.checkpoint == seal);
+        let is_ours_listed =
+            self.network.listed(seal.index).is_none_or(|listed| listed.checkpoint == seal);
         // The restart may have led the best chain onto such blocks. The next seal rolls them back.
         if is_ours_listed && !self.has_forbidden_child(&seal, db) {
             self.delete_conflicting_blocks_between(seal.height, Height(u64::MAX), db);

@@ -29,6 +29,7 @@ use crate::rules::plan::Plans;
 use crate::rules::sealed::Anchor;
 use crate::types::block::BlockBody;
 use crate::types::clock::{Height, Monotonic, Round};
+use crate::types::header::SignedHeader;
 use crate::types::key::Verifier;
 use crate::types::network::Network;
 use crate::types::point::Point;
@@ -80,10 +81,12 @@ impl Chain {
         if !self.is_main(&self.seals.adopted().point(), db) {
             return Err("the newest sealed block is not on the best chain");
         }
+
         let recent = self.load_best_chain(db)?;
         let lowest_recent = recent.last().map_or(Height(1), |(point, _)| point.height);
         self.load_tree(lowest_recent.min(self.lowest_rival_tip_height(self.best.tip(), db)), db);
         self.store.trim(self.best.tip(), &self.seals);
+
         for (point, stored) in tables::headers(db, self.sealed().checkpoint.height.next()) {
             self.first_headers.note(&stored.header.header, point.hash, self.rule_set());
         }
@@ -103,6 +106,7 @@ impl Chain {
         let record: tables::MainRecord =
             tables::parse(&value).ok_or("the last record of table main")?;
         let tip = Point { height: Height(height), hash: record.hash };
+
         let last = self.store.tip_at(&tip, db).ok_or("the header of the last block")?;
         let (round, _) = last.at.ok_or("a block of height 0")?;
         let recent = self.load_recent_bodies(tip, Round(round.0.saturating_sub(1)), db)?;
@@ -125,8 +129,13 @@ impl Chain {
         }
 
         let mut cached = CachedStateBuilder::new(self.sealed().clone());
-        let mut listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
-        let listed = listed.find(|listed| listed.index > checkpoint.index).copied();
+        let next_listed = self
+            .network
+            .checkpoints
+            .iter()
+            .map(|listed| &listed.checkpoint)
+            .find(|listed| listed.index > checkpoint.index)
+            .copied();
 
         let mut height = checkpoint.height;
         while height < end {
@@ -144,7 +153,7 @@ impl Chain {
             // Blocks above a listed checkpoint are left out, too. The rounds after that checkpoint
             // can have it as their anchor (`with_listed_seal`), and its state is known only once it
             // is adopted.
-            if header.round < last && listed.is_none_or(|listed| height <= listed.height) {
+            if header.round < last && next_listed.is_none_or(|listed| height <= listed.height) {
                 cached.apply(self, point, header, &body, db).ok_or("the state of an anchor")?;
             }
         }
@@ -164,16 +173,8 @@ impl Chain {
         let mut point = tip;
         let floor = Floor::of(db);
         while point != self.store.tree.genesis().point && !floor.is_above(point.height) {
-            let (signed, body) = self
-                .store
-                .read_block(&point, db)
-                .map(|(signed, messages)| (signed, BlockBody::from(messages)))
-                .filter(|(signed, body)| {
-                    let root = self.rules().check_root(&signed.header, body);
-                    signed.hash() == point.hash && root.is_ok()
-                })
-                .ok_or("a block of the last two rounds")?;
-
+            let (signed, body) =
+                self.read_intact_block(&point, db).ok_or("a block of the last two rounds")?;
             if signed.header.round < since {
                 break;
             }
@@ -183,6 +184,18 @@ impl Chain {
             point = below;
         }
         Ok(recent)
+    }
+
+    /// Reads a block. `None` if it is missing, or does not match its hash.
+    fn read_intact_block(
+        &self,
+        point: &Point,
+        db: &dyn Reader,
+    ) -> Option<(Rc<SignedHeader>, BlockBody)> {
+        let (signed, messages) = self.store.read_block(point, db)?;
+        let body = BlockBody::from(messages);
+        self.rules().check_root(&signed.header, &body).ok()?;
+        (signed.hash() == point.hash).then_some((signed, body))
     }
 
     /// Reads all stored headers from a height on into memory, those of forks, too. These may be too
@@ -218,9 +231,8 @@ impl Chain {
     pub(super) fn lowest_rival_tip_height(&self, tip: &ChainTip, db: &dyn Reader) -> Height {
         let unsealed = self.sealed().checkpoint.height.next();
         let height = tip.point.height.max(unsealed);
-        let mut lower =
-            tables::headers(db, unsealed).take_while(|(point, _)| point.height < height);
-        lower
+        tables::headers(db, unsealed)
+            .take_while(|(point, _)| point.height < height)
             .find(|(_, stored)| stored.weight > tip.weight)
             .map_or(height, |(point, _)| point.height)
     }

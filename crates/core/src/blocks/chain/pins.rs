@@ -61,7 +61,9 @@ impl Chain {
     /// Sets the block that has the highest prepare quorum: its body is fetched although it may be
     /// on no better chain. Returns whether it is another one than before.
     pub fn want(&mut self, point: Option<Point>) -> bool {
-        std::mem::replace(&mut self.store.pins.prepared_block, point) != point
+        let has_changed = self.store.pins.prepared_block != point;
+        self.store.pins.prepared_block = point;
+        has_changed
     }
 
     /// The block that has the highest prepare quorum, as set by `want`.

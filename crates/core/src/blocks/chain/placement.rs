@@ -4,7 +4,6 @@
 use super::{Chain, ChainTip, HeaderVerdict};
 use crate::contract::tables::Reader;
 use crate::rules::refusal::Refusal;
-use crate::types::checkpoint::Checkpoint;
 use crate::types::header::Header;
 use crate::types::point::Point;
 
@@ -25,9 +24,13 @@ impl Placement<'_> {
         let parent = &self.parent.point;
         let conflicting = Some(HeaderVerdict::Refused(Refusal::ConflictsWithSeal));
 
-        let mut listed = chain.network.checkpoints.iter().map(|listed| &listed.checkpoint);
-        let names_rival = |it: &Checkpoint| it.height == point.height && it.block != point.hash;
-        if point.height <= chain.seals.adopted().height || listed.any(names_rival) {
+        if point.height <= chain.seals.adopted().height {
+            return conflicting;
+        }
+        let is_rival_listed = chain.network.checkpoints.iter().any(|listed| {
+            listed.checkpoint.height == point.height && listed.checkpoint.block != point.hash
+        });
+        if is_rival_listed {
             return conflicting;
         }
 
@@ -100,11 +103,19 @@ impl Placement<'_> {
     /// Checks a further block, one in the same slot as its parent. `None` means no objection.
     fn check_same_slot_block(&self) -> Option<HeaderVerdict> {
         let Placement { chain, header, parent, db, .. } = *self;
-        parent.at.filter(|at| *at == (header.round, header.slot))?;
-        let pace_ms = chain.seals.plans().anchor(&parent.anchor)?.state.min_block_interval_ms()?;
-        if header.timestamp < chain.store.timestamp_of(&parent.point, db)?.plus(pace_ms) {
+        if parent.at != Some((header.round, header.slot)) {
+            return None;
+        }
+
+        let anchor = chain.seals.plans().anchor(&parent.anchor)?;
+        let pace_ms = anchor.state.min_block_interval_ms()?;
+        let parent_time = chain.store.timestamp_of(&parent.point, db)?;
+        if header.timestamp < parent_time.plus(pace_ms) {
             return Some(HeaderVerdict::Refused(Refusal::Timestamp));
         }
-        (parent.point != chain.seals.adopted().point()).then_some(HeaderVerdict::Orphan)
+        if parent.point != chain.seals.adopted().point() {
+            return Some(HeaderVerdict::Orphan);
+        }
+        None
     }
 }

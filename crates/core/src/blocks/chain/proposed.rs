@@ -32,10 +32,11 @@ impl Chain {
     /// Whether a voter may sign two proposals for one view of the next seal without an offence.
     /// Each later block names a seal with the switch then, and cannot hold such evidence.
     pub(crate) fn allows_double_proposals(&self, db: &dyn Reader) -> bool {
-        let block = self.store.tip_at(&self.seals.adopted().point(), db);
-        block
-            .and_then(|it| self.seals.plans().anchor(&it.seal))
-            .is_some_and(|it| it.state.rule_set().allows_double_proposals())
+        let Some(block) = self.store.tip_at(&self.seals.adopted().point(), db) else {
+            return false;
+        };
+        let Some(named) = self.seals.plans().anchor(&block.seal) else { return false };
+        named.state.rule_set().allows_double_proposals()
     }
 
     /// Whether the best chain ends with the final block.
@@ -45,19 +46,26 @@ impl Chain {
 
     /// Whether this block is here, and is a proposer's.
     pub(crate) fn is_proposers_block(&self, point: &Point, db: &dyn Reader) -> bool {
-        let block = self.store.header_at(point, db).filter(|it| it.header.is_further());
-        block
-            .and_then(|_| self.store.tip_at(point, db))
-            .is_some_and(|it| self.seals.is_by_proposers(&it.anchor))
+        let is_further =
+            self.store.header_at(point, db).is_some_and(|signed| signed.header.is_further());
+        is_further
+            && self
+                .store
+                .tip_at(point, db)
+                .is_some_and(|block| self.seals.is_by_proposers(&block.anchor))
     }
 
-    /// The earliest time that a proposer's block on the final one can have, from `now` on. Our clock
-    /// may be behind that of the last forger, or still be in the round that a seal has closed.
+    /// The earliest time that a proposer's block on the final one can have, from `now` on. Our
+    /// clock may be behind that of the last forger, or still be in the round that a seal has
+    /// closed.
     pub(crate) fn next_block_time(&self, now: Timestamp, db: &dyn Reader) -> Timestamp {
         let seal = self.seals.adopted();
         let next_round =
             (!seal.is_quick()).then(|| self.network.clock.start_of(seal.round.next(), Slot(0)));
-        self.store.timestamp_of(&seal.point(), db).max(next_round).map_or(now, |it| it.max(now))
+        self.store
+            .timestamp_of(&seal.point(), db)
+            .max(next_round)
+            .map_or(now, |earliest| earliest.max(now))
     }
 
     /// The juror whose block is expected next, with its slot: our tip is the first block of a
@@ -68,10 +76,13 @@ impl Chain {
             && self.beats(round).has(round)
             && self.is_proposers_block(&self.tip().point, db)
             && self.store.parent_tip(self.best.tip(), db)?.at != self.tip().at;
-        is_awaited.then_some(())?;
-        let juror =
-            self.anchor_of(round).state.active_at(self.plan(round).juror(slot)?)?.public_key;
-        Some((juror, (round, slot)))
+        if !is_awaited {
+            return None;
+        }
+
+        let anchor = self.anchor_of(round);
+        let juror = anchor.state.active_at(self.plan(round).juror(slot)?)?;
+        Some((juror.public_key, (round, slot)))
     }
 
     /// Whether this is a proposer's block that no certificate names yet.
@@ -84,7 +95,10 @@ impl Chain {
 
     /// Lets a proposer's block enter fork choice, now that it has its certificate.
     pub(super) fn admit_certified(&mut self, point: Point, db: &dyn Reader) {
-        if self.is_proposers_block(&point, db) && self.store.tree.mark_proven(&point.hash) {
+        if !self.is_proposers_block(&point, db) {
+            return;
+        }
+        if self.store.tree.mark_proven(&point.hash) {
             self.consider_as_target(point, db);
         }
     }
@@ -97,9 +111,10 @@ impl Chain {
         }
         let header = self.store.header_at(point, db)?;
         let check = self.body_check(*point, || Some(Rc::new(tables::body(db, point)?.into())))?;
-        let state = match self.is_tip_final() {
-            true => self.best.state(),
-            false => &self.best.state_at_final_block(&self.store, &self.seals, db)?,
+        let state = if self.is_tip_final() {
+            self.best.state()
+        } else {
+            &self.best.state_at_final_block(&self.store, &self.seals, db)?
         };
         Some(check.is_valid(self.rules(), &header.header, state))
     }

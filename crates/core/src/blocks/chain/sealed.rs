@@ -13,6 +13,7 @@
 
 use std::rc::Rc;
 
+use super::best::ForkPath;
 use super::{Chain, ChainTip};
 use crate::blocks::history;
 use crate::contract::tables::Reader;
@@ -147,7 +148,7 @@ impl Chain {
     /// The last block before a round on the best chain, or genesis.
     pub fn last_before(&self, round: Round, db: &dyn Reader) -> Option<ChainTip> {
         let mut tip = *self.tip();
-        while tip.at.is_some_and(|(of, _)| of >= round) {
+        while tip.at.is_some_and(|(tip_round, _)| tip_round >= round) {
             tip = self.store.parent_tip(&tip, db)?;
         }
         Some(tip)
@@ -162,8 +163,8 @@ impl Chain {
         self.state_with(point, None, db)
     }
 
-    /// The block up to which the next state is computed. If a call of `state_at` gives no result and
-    /// does not move this, the state cannot be computed.
+    /// The block up to which the next state is computed. If a call of `state_at` gives no result
+    /// and does not move this, the state cannot be computed.
     pub(crate) fn state_progress(&self) -> Point {
         let cached = self.cached_builder.borrow();
         cached.as_ref().map_or(self.sealed().checkpoint.point(), CachedStateBuilder::last_applied)
@@ -211,12 +212,14 @@ impl Chain {
         let calls = blocks.div_ceil(BLOCKS_READ_PER_CALL_MAX as u64);
         let mut state = (0..calls).find_map(|_| self.state_at(&point, db))?;
 
-        let seen = state.heard.iter().filter(|member| stays(member));
-        let voter = |member: &Heard| {
-            let weight = state.member(&member.address)?.weight;
-            Some(Voter { public_key: member.public_key, weight })
-        };
-        let voters: Vec<Voter> = seen.filter_map(voter).collect();
+        let mut voters = Vec::new();
+        for heard in &state.heard {
+            if stays(heard)
+                && let Some(member) = state.member(&heard.address)
+            {
+                voters.push(Voter { public_key: heard.public_key, weight: member.weight });
+            }
+        }
         if voters.is_empty() {
             return None;
         }
@@ -224,7 +227,9 @@ impl Chain {
         let mut parameters = self.sealed().state.parameters;
         // A network file cannot hold the larger share of rules 2.
         parameters.record_bytes = parameters.record_bytes.min(RECORD_QUOTA_CEILING);
-        settings.iter().for_each(|(parameter, value)| parameters.set(*parameter, *value));
+        for (parameter, value) in settings {
+            parameters.set(*parameter, *value);
+        }
         let parameters = (!settings.is_empty()).then_some(parameters);
 
         state.bring((&voters, parameters), &self.sealed().state, &self.network);
@@ -245,17 +250,12 @@ impl Chain {
         }
 
         let path = self.path_to(point, db)?;
-        let on_way = |block: &Point| {
-            path.contains(block) || block.height <= path.fork.height && self.is_main(block, db)
-        };
-
-        let can_continue = |cached: &CachedStateBuilder| {
-            cached.builder.before().seal == self.sealed().seal
-                && cached.last_applied.height <= point.height
-                && on_way(&cached.last_applied)
-        };
         let mut cached = self.cached_builder.borrow_mut();
-        cached.take_if(|it| !can_continue(it));
+        if let Some(kept) = &*cached
+            && !self.can_continue(kept, point, &path, db)
+        {
+            *cached = None;
+        }
         let cached = cached.get_or_insert_with(|| CachedStateBuilder::new(self.sealed().clone()));
 
         for _ in 0..BLOCKS_READ_PER_CALL_MAX {
@@ -275,6 +275,22 @@ impl Chain {
         (cached.last_applied == *point).then(|| cached.builder.build(&self.network, renewed))
     }
 
+    /// Whether a builder has begun at our newest round seal, and has taken in only blocks that lead
+    /// to `point`. `path` connects that block with the best chain.
+    fn can_continue(
+        &self,
+        cached: &CachedStateBuilder,
+        point: &Point,
+        path: &ForkPath,
+        db: &dyn Reader,
+    ) -> bool {
+        let last = &cached.last_applied;
+        if cached.builder.before().seal != self.sealed().seal || last.height > point.height {
+            return false;
+        }
+        path.contains(last) || (last.height <= path.fork.height && self.is_main(last, db))
+    }
+
     /// The checkpoint that a quick seal of this block would have as the next seal, if the rules
     /// allow one. The block must be on the best chain, or a child of the last final block.
     pub(crate) fn quick_seal_checkpoint(
@@ -283,19 +299,23 @@ impl Chain {
         time: Option<Timestamp>,
         db: &dyn Reader,
     ) -> Option<Checkpoint> {
-        let (last, header) = (self.seals.adopted(), self.store.header_at(point, db)?);
+        let last = self.seals.adopted();
+        let header = self.store.header_at(point, db)?;
         let round = header.header.round;
         let is_of_one_round = header.header.previous == last.block
-            || self.is_main(point, db) && self.first_unsealed(db)?.at?.0 == round;
+            || (self.is_main(point, db) && self.first_unsealed(db)?.at?.0 == round);
+
         let history = history::inclusion(db, point.height, point.height.0)?.root(point.hash.0)?;
         let seal = last.next_quick_seal(round, *point, history, time);
-        (self.rule_set().has_quick_seals() && is_of_one_round && last.may_precede(&seal))
-            .then_some(seal)
+        let is_allowed =
+            self.rule_set().has_quick_seals() && is_of_one_round && last.may_precede(&seal);
+        is_allowed.then_some(seal)
     }
 
     /// The first block of the best chain that is not final.
     pub(crate) fn first_unsealed(&self, db: &dyn Reader) -> Option<ChainTip> {
-        self.store.tip_at(&self.main_at(self.seals.adopted().height.next(), db)?, db)
+        let point = self.main_at(self.seals.adopted().height.next(), db)?;
+        self.store.tip_at(&point, db)
     }
 }
 

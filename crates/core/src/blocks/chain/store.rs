@@ -42,6 +42,11 @@ pub fn previous_of(header: &Header) -> Option<Point> {
     Some(Point { height: Height(header.height.0.checked_sub(1)?), hash: header.previous })
 }
 
+fn first_divergent(block: &ChainTip) -> FirstDivergentBlock {
+    let (round, slot) = block.at.expect("only genesis has no slot");
+    FirstDivergentBlock { round, slot, hash: block.point.hash }
+}
+
 impl BlockStore {
     pub(super) fn new(network: Rc<Network>, genesis: ChainTip) -> BlockStore {
         BlockStore {
@@ -59,15 +64,16 @@ impl BlockStore {
             return Some(*self.tree.genesis());
         }
         let tip = match self.tree.get(&point.hash) {
-            Some(entry) if entry.point == *point => Some(entry.as_tip()),
-            Some(_) => None,
-            None => tables::header(db, point).map(|StoredHeader { header, weight, anchor }| {
+            Some(entry) if entry.point == *point => entry.as_tip(),
+            Some(_) => return None,
+            None => {
+                let StoredHeader { header, weight, anchor } = tables::header(db, point)?;
                 let fields = header.header;
                 let at = Some((fields.round, fields.slot));
                 ChainTip { point: *point, at, weight, seal: fields.seal, anchor }
-            }),
+            }
         };
-        tip.map(|tip| self.with_listed_seal(tip))
+        Some(self.with_listed_seal(tip))
     }
 
     pub(crate) fn header_at(&self, point: &Point, db: &dyn Reader) -> Option<Rc<SignedHeader>> {
@@ -107,15 +113,16 @@ impl BlockStore {
         seals: &NewestSeals,
         db: &dyn Reader,
     ) -> bool {
-        let mut point = parent.point;
-        let (mut at, anchor) = (parent.at, parent.anchor);
-        while at.is_some_and(|(round, _)| round == header.round) {
-            let Some(below) = self.header_at(&point, db) else { return false };
-            if below.header.forger == header.forger && !seals.is_marked(&below.header, &anchor) {
+        let mut block = *parent;
+        while block.at.is_some_and(|(round, _)| round == header.round) {
+            let Some(earlier) = self.header_at(&block.point, db) else { return false };
+            if earlier.header.forger == header.forger
+                && !seals.is_marked(&earlier.header, &parent.anchor)
+            {
                 return true;
             }
-            let Some(parent) = self.parent_of(&below.header, db) else { return false };
-            (point, at) = (parent.point, parent.at);
+            let Some(below) = self.parent_of(&earlier.header, db) else { return false };
+            block = below;
         }
         false
     }
@@ -125,18 +132,18 @@ impl BlockStore {
         if a.chain_weight() != b.chain_weight() {
             return a.chain_weight() > b.chain_weight();
         }
-        let (mut a, mut b) = (*a, *b);
+
+        // Both are equally high. Go down both until they meet: the blocks above the fork decide.
+        let mut a = *a;
+        let mut b = *b;
         while a.point != b.point {
             let parents = (self.parent_tip(&a, db), self.parent_tip(&b, db));
             let (Some(below_a), Some(below_b)) = parents else { return false };
             if below_a.point == below_b.point {
-                let fork = |tip: &ChainTip| {
-                    let (round, slot) = tip.at.expect("only genesis has no slot");
-                    FirstDivergentBlock { round, slot, hash: tip.point.hash }
-                };
-                return compare_forks(&fork(&a), &fork(&b)).is_gt();
+                return compare_forks(&first_divergent(&a), &first_divergent(&b)).is_gt();
             }
-            (a, b) = (below_a, below_b);
+            a = below_a;
+            b = below_b;
         }
         false
     }
@@ -163,9 +170,13 @@ impl BlockStore {
     /// forged before anybody listed it, but counts as naming that checkpoint (§2), so that the next
     /// round is planned with the new voters.
     fn with_listed_seal(&self, mut tip: ChainTip) -> ChainTip {
-        let mut listed = self.network.checkpoints.iter().filter(|it| it.voters.is_some());
-        if let Some(found) = listed.find(|it| it.checkpoint.point() == tip.point) {
-            tip.seal = found.checkpoint.seal();
+        let restart = self
+            .network
+            .checkpoints
+            .iter()
+            .find(|listed| listed.voters.is_some() && listed.checkpoint.point() == tip.point);
+        if let Some(restart) = restart {
+            tip.seal = restart.checkpoint.seal();
         }
         tip
     }
@@ -180,10 +191,9 @@ impl BlockStore {
         if parent.height < from {
             // The parent is below what we read, so it is looked up. Otherwise a fork that begins
             // there would be forgotten, and we may have been on the way to it.
-            let is_below_floor = || Floor::of(db).height == header.height;
             return parent == self.tree.genesis().point
                 || tables::header(db, &parent).is_some()
-                || is_below_floor();
+                || Floor::of(db).height == header.height;
         }
         self.tree.get(&parent.hash).is_some_and(|entry| entry.full)
     }
@@ -196,15 +206,16 @@ impl BlockStore {
         db: &mut Overlay,
     ) -> Vec<Entry> {
         let entry = self.tree.get(&point.hash);
-        let parent_is_full = entry.is_some_and(|it| self.parent_is_full(&it.header.header, db));
+        let parent_is_full =
+            entry.is_some_and(|entry| self.parent_is_full(&entry.header.header, db));
         db.put_body(point, body);
         self.orphan_bodies.remove(point);
         let filled = self.tree.mark_body_stored(&point.hash, parent_is_full);
         for Entry { point, header, weight, anchor, .. } in &filled {
             // The header is written only now, because a header in the database promises that all
             // blocks below it are there.
-            let (header, weight, anchor) = ((**header).clone(), *weight, *anchor);
-            let stored = StoredHeader { header, weight, anchor };
+            let stored =
+                StoredHeader { header: (**header).clone(), weight: *weight, anchor: *anchor };
             db.put(Table::Headers, tables::point_key(point), &stored);
         }
         filled
@@ -230,7 +241,9 @@ impl BlockStore {
         for point in gone.iter().map(|entry| entry.point).chain([root]) {
             db.delete(Table::Headers, tables::point_key(&point));
             db.delete(Table::Bodies, tables::point_key(&point));
-            self.invalid_blocks.extend(why.map(|why| (point.hash, why)));
+            if let Some(why) = why {
+                self.invalid_blocks.push_back((point.hash, why));
+            }
         }
         while self.invalid_blocks.len() > INVALID_BLOCKS_MAX {
             self.invalid_blocks.pop_front();
