@@ -43,7 +43,8 @@ pub(crate) fn store_leaf_hash(db: &mut Overlay, block: &Point) {
 /// Deletes the child nodes of each subtree that ends at this height and has no block left.
 pub(crate) fn prune_subtrees_ending_at(db: &mut Overlay, height: Height) {
     for level in 1..=height.0.trailing_zeros().min(u64::BITS - 1) {
-        let (from, half) = (Height(height.0 - (1 << level)).next(), 1 << (level - 1));
+        let from = Height(height.0 - (1 << level)).next();
+        let half = 1 << (level - 1);
         if pruned::block_from(db, from).is_some_and(|block| block.height <= height) {
             return;
         }
@@ -55,11 +56,15 @@ pub(crate) fn prune_subtrees_ending_at(db: &mut Overlay, height: Height) {
 /// Collapses each empty subtree around a deleted block to its root, if it ends below `limit`.
 pub(crate) fn prune_subtrees_around(db: &mut Overlay, height: Height, limit: Height) {
     for level in 1..u64::BITS - 1 {
-        let (last, size) = (height.0.next_multiple_of(1 << level), 1 << level);
-        let is_used =
-            pruned::block_from(db, Height(last - size + 1)).is_some_and(|it| it.height.0 <= last);
-        let root = (last < limit.0 && !is_used).then(|| subtree_root(db, last - size, size));
-        let Some(root) = root.flatten() else { return };
+        let size = 1 << level;
+        let last = height.0.next_multiple_of(size);
+        let is_used = pruned::block_from(db, Height(last - size + 1))
+            .is_some_and(|block| block.height.0 <= last);
+        if is_used || last >= limit.0 {
+            return;
+        }
+
+        let Some(root) = subtree_root(db, last - size, size) else { return };
         db.put(Table::History, subtree_key(last, level), &root);
         db.delete(Table::History, subtree_key(last - size / 2, level - 1));
         db.delete(Table::History, subtree_key(last, level - 1));
@@ -106,14 +111,20 @@ pub(crate) fn stored_subtree_roots(
 
 /// The root over the `size` blocks above the height `from`.
 fn subtree_root(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {
-    if let Some(hash) = (size == 1).then(|| tables::main_hash(db, Height(from + 1))).flatten() {
+    if size == 1
+        && let Some(hash) = tables::main_hash(db, Height(from + 1))
+    {
         return Some(hash.0);
     }
-    let is_full = size.is_power_of_two();
-    let stored =
-        is_full.then(|| db.get(Table::History, &subtree_key(from + size, size.trailing_zeros())));
-    let stored = stored.flatten().and_then(|value| tables::parse(&value));
-    stored.or_else(|| (size > 1).then(|| root_from_children(db, from, size))?)
+    // Only the roots of complete subtrees are stored.
+    if size.is_power_of_two()
+        && let Some(stored) =
+            db.get(Table::History, &subtree_key(from + size, size.trailing_zeros()))
+        && let Some(root) = tables::parse(&stored)
+    {
+        return Some(root);
+    }
+    if size > 1 { root_from_children(db, from, size) } else { None }
 }
 
 fn root_from_children(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {

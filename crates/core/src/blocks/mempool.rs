@@ -94,6 +94,20 @@ impl WaitingTxs {
         self.ids.remove(&(tx.round, tx.key()));
         self.bytes -= bytes;
     }
+
+    /// The ids of the messages for rounds before this one.
+    fn before(&self, round: Round) -> impl Iterator<Item = TxId> {
+        self.ids.iter().take_while(move |((due, _), _)| *due < round).map(|(_, id)| *id)
+    }
+
+    /// The ids of the messages for rounds after this one, the latest first.
+    fn after(&self, round: Round) -> impl Iterator<Item = TxId> {
+        self.ids.iter().rev().take_while(move |((due, _), _)| *due > round).map(|(_, id)| *id)
+    }
+
+    fn oldest_round(&self) -> Option<Round> {
+        self.ids.keys().next().map(|(round, _)| *round)
+    }
 }
 
 impl Mempool {
@@ -105,7 +119,9 @@ impl Mempool {
     /// Creates a mempool that holds the messages of the recent blocks, marked as in the chain.
     pub fn after(recent: &[BlockBody], limits: Limits) -> Mempool {
         let mut mempool = Mempool::new(limits);
-        recent.iter().for_each(|body| mempool.joined(body));
+        for body in recent {
+            mempool.joined(body);
+        }
         mempool
     }
 
@@ -212,21 +228,25 @@ impl Mempool {
         }
 
         let block = BlockContext { round: now.max(tx.first_round()), seal: state.named() };
-        rules.check_message_content(tx, &block, state).map(|()| bytes)
+        rules.check_message_content(tx, &block, state)?;
+        Ok(bytes)
     }
 
     /// Marks the messages of a block that has joined the best chain as in the chain.
     pub fn joined(&mut self, body: &BlockBody) {
         for (at, tx) in body.messages.iter().enumerate() {
-            if tx.round >= self.expired_before && self.mark_in_chain(body.ids()[at]) {
+            let is_current = tx.round >= self.expired_before;
+            if is_current && self.contains(&body.ids()[at]) {
+                self.mark_in_chain(body.ids()[at]);
                 continue;
             }
+
             // We hold this message, or another one with the same key. The chain can hold only one
             // of them, so the other will never get into a block.
             if let Some(id) = self.keys.get(&tx.key()).copied() {
                 self.remove(&id);
             }
-            if tx.round >= self.expired_before {
+            if is_current {
                 self.insert(body.ids()[at], tx.clone(), codec::encode(tx).len(), true);
                 self.make_room();
             }
@@ -248,14 +268,13 @@ impl Mempool {
 
     /// Drops a message that no block will take.
     pub fn remove(&mut self, id: &TxId) {
-        if let Some(held) = self.txs.remove(id) {
-            self.keys.remove(&held.tx.key());
-            self.bytes -= held.bytes;
-            if held.in_chain {
-                self.in_chain.remove(&(held.tx.round, *id));
-            } else {
-                self.remove_from_waiting(&held);
-            }
+        let Some(held) = self.txs.remove(id) else { return };
+        self.keys.remove(&held.tx.key());
+        self.bytes -= held.bytes;
+        if held.in_chain {
+            self.in_chain.remove(&(held.tx.round, *id));
+        } else {
+            self.remove_from_waiting(&held);
         }
     }
 
@@ -267,15 +286,17 @@ impl Mempool {
         }
     }
 
-    /// Notes that the chain has a message. Returns false if we do not hold it.
-    fn mark_in_chain(&mut self, id: TxId) -> bool {
-        let Some(held) = self.txs.get_mut(&id) else { return false };
-        if !std::mem::replace(&mut held.in_chain, true) {
-            let held = held.clone();
-            self.in_chain.insert((held.tx.round, id));
-            self.remove_from_waiting(&held);
+    /// Notes that the chain has a message that we hold.
+    fn mark_in_chain(&mut self, id: TxId) {
+        let Some(held) = self.txs.get_mut(&id) else { return };
+        if held.in_chain {
+            return;
         }
-        true
+
+        held.in_chain = true;
+        let held = held.clone();
+        self.in_chain.insert((held.tx.round, id));
+        self.remove_from_waiting(&held);
     }
 
     fn remove_from_waiting(&mut self, held: &PooledTx) {
@@ -295,25 +316,22 @@ impl Mempool {
         let first = Round(round.0.saturating_sub(1));
         // The round can decrease, when a clock that was ahead is corrected.
         self.expired_before = first;
-        let waiting =
-            [&self.waiting_heartbeats, &self.waiting_others].into_iter().flat_map(|group| {
-                let ids = group.ids.iter().map(|((round, _), id)| (*round, *id));
-                ids.take_while(|(round, _)| *round < first)
-            });
-        let in_chain = self.in_chain.iter().copied().take_while(|(round, _)| *round < first);
-        let over = waiting.chain(in_chain).map(|(_, id)| id);
+
+        let mut expired: Vec<TxId> = self.waiting_heartbeats.before(first).collect();
+        expired.extend(self.waiting_others.before(first));
+        let in_chain = self.in_chain.iter().take_while(|(round, _)| *round < first);
+        expired.extend(in_chain.map(|(_, id)| *id));
 
         // A heartbeat that was signed while our clock was ahead has the tag of an old seal. In its
         // round it would keep the one out that earns shares.
-        let newest_first = self.waiting_heartbeats.ids.iter().rev();
-        let early = newest_first.take_while(|((due, _), _)| *due > round).map(|(_, id)| *id);
-        let over = over.chain(early);
+        expired.extend(self.waiting_heartbeats.after(round));
 
         // Records that were signed for later rounds have to go, too: our clock was ahead then. They
         // would keep the same records from being sent now, because a record has its number whatever
         // the round.
-        let over: Vec<TxId> = over.chain(self.records.expired_or_early(round)).collect();
-        for id in over {
+        expired.extend(self.records.expired_or_early(round));
+
+        for id in expired {
             self.remove(&id);
         }
     }
@@ -335,20 +353,22 @@ impl Mempool {
     /// The earliest round of the messages that [`Mempool::waiting`] lists.
     pub(crate) fn oldest_waiting_round(&self) -> Option<Round> {
         let groups = [&self.waiting_heartbeats, &self.waiting_others];
-        let statements = groups.into_iter().filter_map(|it| Some(it.ids.first_key_value()?.0.0));
+        let statements = groups.into_iter().filter_map(WaitingTxs::oldest_round);
         statements.chain(self.records.rounds()).min()
     }
 
     /// Number and bytes of the waiting messages in this group and all more important ones.
     fn waiting_size(&self, group: Priority) -> (usize, usize) {
-        let (heartbeats, others) = (&self.waiting_heartbeats, &self.waiting_others);
-        let (mut count, mut bytes) = (heartbeats.ids.len(), heartbeats.bytes);
+        let mut count = self.waiting_heartbeats.ids.len();
+        let mut bytes = self.waiting_heartbeats.bytes;
         if group != Priority::Heartbeats {
-            (count, bytes) = (count + others.ids.len(), bytes + others.bytes);
+            count += self.waiting_others.ids.len();
+            bytes += self.waiting_others.bytes;
         }
         if group == Priority::Records {
             let (records, record_bytes) = self.records.count_and_bytes();
-            (count, bytes) = (count + records, bytes + record_bytes);
+            count += records;
+            bytes += record_bytes;
         }
         (count, bytes)
     }
@@ -379,16 +399,18 @@ impl Mempool {
         state: &ChainState,
         rules: &Rules,
     ) -> bool {
-        let mut next = self.records.next_of_each_sender(|sender| state.last_record(sender));
-        next.any(|id| {
-            self.txs.get(&id).is_some_and(|PooledTx { tx, bytes, .. }| {
-                let used = state.record_bytes_used_in(round, &tx.sender);
-                (tx.first_round()..=tx.round.next()).contains(&round)
-                    && rules
-                        .record_quota_bytes(tx, state)
-                        .is_ok_and(|it| used + *bytes as u64 <= it)
-            })
-        })
+        for id in self.records.next_of_each_sender(|sender| state.last_record(sender)) {
+            let Some(PooledTx { tx, bytes, .. }) = self.txs.get(&id) else { continue };
+            let used = state.record_bytes_used_in(round, &tx.sender);
+            let is_in_time = (tx.first_round()..=tx.round.next()).contains(&round);
+            if is_in_time
+                && let Ok(quota) = rules.record_quota_bytes(tx, state)
+                && used + *bytes as u64 <= quota
+            {
+                return true;
+            }
+        }
+        false
     }
 
     /// Number and bytes of the messages that wait for a block.
@@ -399,8 +421,8 @@ impl Mempool {
 
     /// The first `limit` messages that wait for a block.
     pub fn list(&self, names: Names<'_>, limit: usize) -> Vec<PoolEntry> {
-        let waiting = self.candidates().take(limit);
-        waiting
+        self.candidates()
+            .take(limit)
             .map(|IdentifiedTx { id, tx }| {
                 let kind = tx.body.kind().to_owned();
                 let (sender, sender_name) = names.of(&tx.sender);
@@ -433,14 +455,18 @@ impl Mempool {
     fn make_room(&mut self) {
         debug_assert_eq!(self.keys.len(), self.txs.len(), "one message for each key");
         while self.txs.len() > self.limits.messages || self.bytes > self.limits.message_bytes {
-            let in_chain = self.in_chain.first().map(|(_, id)| *id);
-            let mut others =
-                self.waiting_others.ids.values().chain(self.waiting_heartbeats.ids.values());
-            let evicted = in_chain.or_else(|| self.records.next_to_evict());
-            match evicted.or_else(|| others.next().copied()) {
-                Some(id) => self.remove(&id),
-                None => break,
-            }
+            let Some(id) = self.next_to_evict() else { break };
+            self.remove(&id);
         }
+    }
+
+    fn next_to_evict(&self) -> Option<TxId> {
+        if let Some((_, id)) = self.in_chain.first() {
+            return Some(*id);
+        }
+        if let Some(id) = self.records.next_to_evict() {
+            return Some(id);
+        }
+        self.waiting_others.ids.values().chain(self.waiting_heartbeats.ids.values()).next().copied()
     }
 }

@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::mempool::Mempool;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::p2p::peers::{Peer, Peers};
+use crate::p2p::peers::Peers;
 use crate::rules::refusal::Refusal;
 use crate::types::allowance::Allowance;
 use crate::types::block::BODY_BYTES_MAX;
@@ -183,10 +183,15 @@ impl Relay {
             return Vec::new();
         }
 
-        let is_lacking = |position: &u16| {
-            self.numbering.key_at(series, *position).is_some_and(|key| !mempool.contains_key(&key))
-        };
-        positions.iter().filter(is_lacking).map(|it| TxName::Number(*series, it)).collect()
+        let mut lacking = Vec::new();
+        for position in positions.iter() {
+            if let Some(key) = self.numbering.key_at(series, position)
+                && !mempool.contains_key(&key)
+            {
+                lacking.push(TxName::Number(*series, position));
+            }
+        }
+        lacking
     }
 
     /// Asks a peer for messages that it has announced, unless another peer has been asked for them.
@@ -211,8 +216,8 @@ impl Relay {
         keys.filter_map(|key| mempool.id_of(&key)).collect()
     }
 
-    /// Handles a peer's answer to our request for messages, whose ids are given. False if we did not
-    /// ask for them.
+    /// Handles a peer's answer to our request for messages, whose ids are given. False if we did
+    /// not ask for them.
     pub(crate) fn on_delivered(
         &mut self,
         ctx: &EventContext,
@@ -260,7 +265,10 @@ impl Relay {
             return;
         }
         for pending in self.pending.values_mut() {
-            if pending.outside_pool_bytes + bytes <= BODY_BYTES_MAX && pending.missing.remove(&id) {
+            if pending.outside_pool_bytes + bytes > BODY_BYTES_MAX {
+                continue;
+            }
+            if pending.missing.remove(&id) {
                 pending.outside_pool.insert(id, tx.clone());
                 pending.outside_pool_bytes += bytes;
             }
@@ -318,7 +326,8 @@ impl Relay {
         peer: PeerId,
         tip: Point,
     ) {
-        if self.last_asked_block.replace(tip.hash) != Some(tip.hash) {
+        if self.last_asked_block != Some(tip.hash) {
+            self.last_asked_block = Some(tip.hash);
             ctx.out.send(peer, Message::Find { request: ANNOUNCEMENT_REQUEST, locator: vec![tip] });
         }
     }
@@ -334,14 +343,20 @@ impl Relay {
         peers: &mut Peers,
     ) -> Vec<PeerId> {
         let is_long = ids.len() > PUSHED_IDS_MAX && header.header.forger != peers.own_key();
-        let will_ask = |peer: &Peer| is_long && peers.asks_for_announcements(peer);
-        let lacking = peers.ready().filter(|peer| !peer.has_block(&hash) && !will_ask(peer));
-        let to: Vec<PeerId> = lacking.map(|peer| peer.id).collect();
+        let mut to = Vec::new();
+        for peer in peers.ready().filter(|peer| !peer.has_block(&hash)) {
+            let will_ask = is_long && peers.asks_for_announcements(peer);
+            if !will_ask {
+                to.push(peer.id);
+            }
+        }
+
         for id in &to {
             if let Some(peer) = peers.notes_mut(*id) {
                 peer.holds_block(hash);
             }
         }
+
         let announcement = Message::NewBlock { header: header.clone(), ids };
         self.last_announcement = Some((hash, announcement.clone()));
         ctx.out.broadcast(to.clone(), announcement);
@@ -350,7 +365,8 @@ impl Relay {
 
     /// Sends a peer our last announcement, if that is of this block.
     pub(crate) fn serve_announcement(&self, ctx: &mut EventContext, to: PeerId, hash: &BlockHash) {
-        if let Some((_, announcement)) = self.last_announcement.as_ref().filter(|it| it.0 == *hash)
+        if let Some((announced, announcement)) = &self.last_announcement
+            && announced == hash
         {
             ctx.out.send(to, announcement.clone());
         }
@@ -384,9 +400,14 @@ impl Relay {
         if self.pending.len() < PENDING_BLOCKS_MAX {
             let unknown: Vec<TxName> = missing.iter().copied().map(TxName::Id).collect();
             let deadline = ctx.now.mono.plus(2 * self.answer_timeout_ms);
-            let (outside_pool, outside_pool_bytes) = (BTreeMap::new(), 0);
-            let pending =
-                PendingBlock { point, ids, missing, outside_pool, outside_pool_bytes, deadline };
+            let pending = PendingBlock {
+                point,
+                ids,
+                missing,
+                outside_pool: BTreeMap::new(),
+                outside_pool_bytes: 0,
+                deadline,
+            };
             self.pending.insert(point.hash, pending);
             self.tx_fetcher.on_announced(ctx, from, &unknown, peers);
         }
@@ -403,8 +424,9 @@ impl Relay {
             }
             // The mempool may have dropped a message that was here when the block was announced.
             // Then this finds nothing, and the block is left to `sync`.
-            let list = collect_messages(&pending.ids, mempool, &pending.outside_pool);
-            blocks.extend(list.map(|list| (pending.point, list)));
+            if let Some(list) = collect_messages(&pending.ids, mempool, &pending.outside_pool) {
+                blocks.push((pending.point, list));
+            }
             false
         });
         blocks
@@ -422,11 +444,13 @@ impl Relay {
         ids: &[TxId],
         mempool: &Mempool,
     ) {
+        let held = ids.iter().filter_map(|id| mempool.get(id));
         // Only `TX_IDS_PER_REQUEST_MAX` records of the maximum length fit into a frame.
-        let is_long = |tx: &Tx| matches!(&tx.body, Body::Record(it) if !it.is_valid());
-        let held = || ids.iter().filter_map(|id| mempool.get(id));
-        let most = if held().any(|tx| is_long(tx)) { TX_IDS_PER_REQUEST_MAX } else { IDS_MAX };
-        let list: Vec<Tx> = held().take(most).map(|tx| (**tx).clone()).collect();
+        let has_long_record =
+            held.clone().any(|tx| matches!(&tx.body, Body::Record(record) if !record.is_valid()));
+        let most = if has_long_record { TX_IDS_PER_REQUEST_MAX } else { IDS_MAX };
+        let list: Vec<Tx> = held.take(most).map(|tx| (**tx).clone()).collect();
+
         for id in ids {
             self.mark_holder(id, to);
         }
@@ -440,7 +464,10 @@ fn collect_messages(
     mempool: &Mempool,
     outside_pool: &BTreeMap<TxId, Tx>,
 ) -> Option<Vec<Tx>> {
-    let find =
-        |id| mempool.get(id).map(|tx| (**tx).clone()).or_else(|| outside_pool.get(id).cloned());
-    ids.iter().map(find).collect()
+    ids.iter()
+        .map(|id| match mempool.get(id) {
+            Some(tx) => Some((**tx).clone()),
+            None => outside_pool.get(id).cloned(),
+        })
+        .collect()
 }

@@ -167,8 +167,10 @@ impl Chain {
 
         // Slots must rise along a chain. If we checked that only later, one slot would be enough to
         // make us verify thousands of signatures.
-        let slot_of = |it: &SignedHeader| (it.header.round, it.header.slot);
-        if waiting.last().is_some_and(|parent| slot_of(parent) >= slot_of(&header)) {
+        if let Some(parent) = waiting.last()
+            && (parent.header.round, parent.header.slot)
+                >= (header.header.round, header.header.slot)
+        {
             return Some(HeaderVerdict::Refused(Refusal::Slot));
         }
 
@@ -196,7 +198,8 @@ impl Chain {
         headers: impl Iterator<Item = Rc<SignedHeader>>,
         db: &Overlay,
     ) -> HeaderVerdict {
-        let (mut verdict, mut lowest_added) = (HeaderVerdict::Known, None);
+        let mut verdict = HeaderVerdict::Known;
+        let mut lowest_added = None;
         for header in headers {
             let hash = header.hash();
             self.store.pins.pin_fetched(hash);
@@ -217,5 +220,6 @@ impl Chain {
 /// The slot that a header occupies. A juror may sign only one header for each.
 fn forged_slot(header: &Header, rules: RuleSet) -> ForgedSlot {
     let (round, slot, height) = header.signing_position();
-    (round, slot, header.forger, height.filter(|_| rules.allows_many_blocks_per_slot()))
+    let height = if rules.allows_many_blocks_per_slot() { height } else { None };
+    (round, slot, header.forger, height)
 }

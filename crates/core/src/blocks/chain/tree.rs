@@ -147,6 +147,7 @@ impl BlockTree {
         if let Some(entry) = self.entries.get_mut(hash) {
             entry.stored = true;
         }
+
         let mut filled = Vec::new();
         let mut waiting = if parent_is_full { vec![*hash] } else { Vec::new() };
         while let Some(hash) = waiting.pop() {
@@ -207,14 +208,14 @@ impl BlockTree {
         let entry = self.entries.remove(hash)?;
         self.incomplete.remove(hash);
         self.tips.remove(hash);
+
         let header = &entry.header.header;
-        let slot = (header.round, header.slot);
-        remove_from_index(&mut self.children, &header.previous, hash);
         let parent = header.previous;
+        remove_from_index(&mut self.children, &parent, hash);
         if !self.children.contains_key(&parent) && self.entries.contains_key(&parent) {
             self.tips.insert(parent);
         }
-        remove_from_index(&mut self.slots, &slot, hash);
+        remove_from_index(&mut self.slots, &(header.round, header.slot), hash);
         Some(entry)
     }
 
@@ -240,10 +241,8 @@ impl BlockTree {
                 })
                 .map(|entry| entry.point.hash);
 
-            match worst {
-                Some(hash) => gone.extend(self.remove(&hash)),
-                None => break,
-            }
+            let Some(hash) = worst else { break };
+            gone.extend(self.remove(&hash));
         }
 
         self.has_trimmed_full_block |= gone.iter().any(|entry| entry.full);
@@ -260,30 +259,42 @@ impl BlockTree {
     /// stay, and so do blocks that are not full or have a child that is not.
     pub(crate) fn evict_old_blocks(&mut self, tip: &ChainTip) {
         let Some((round, _)) = tip.at else { return };
-        let old = Round(round.0.saturating_sub(1));
-        let first = self.slots.keys().next().copied();
-        if first.is_none_or(|(first, _)| first >= old) {
+        let first_kept = Round(round.0.saturating_sub(1));
+        let oldest = self.slots.keys().next();
+        if oldest.is_none_or(|(oldest_round, _)| *oldest_round >= first_kept) {
             return;
         }
-        let candidates: Vec<BlockHash> =
-            self.slots.range(..(old, Slot(0))).flat_map(|(_, hashes)| hashes).copied().collect();
-        candidates.into_iter().for_each(|hash| self.evict_one(hash, tip));
+
+        let candidates: Vec<BlockHash> = self
+            .slots
+            .range(..(first_kept, Slot(0)))
+            .flat_map(|(_, hashes)| hashes)
+            .copied()
+            .collect();
+        for hash in candidates {
+            self.evict_one(hash, tip);
+        }
     }
 
     /// Drops a block from memory if it is not the tip of a chain, and it and its children are full.
     pub(super) fn evict_one(&mut self, hash: BlockHash, tip: &ChainTip) {
-        let is_full = |hash: &BlockHash| self.entries.get(hash).is_some_and(|it| it.full);
-        let children = self.children.get(&hash);
-        let must_stay = hash == tip.point.hash
-            || !is_full(&hash)
-            || children.is_none_or(|children| !children.iter().all(is_full));
-        if !must_stay {
-            // Its children stay, and name it as their parent: whoever needs it reads it back.
-            let entry = self.entries.remove(&hash).expect("it is full");
-            let header = &entry.header.header;
-            remove_from_index(&mut self.slots, &(header.round, header.slot), &hash);
-            remove_from_index(&mut self.children, &header.previous, &hash);
+        if hash == tip.point.hash || !self.is_full(&hash) {
+            return;
         }
+        let Some(children) = self.children.get(&hash) else { return };
+        if !children.iter().all(|child| self.is_full(child)) {
+            return;
+        }
+
+        // Its children stay, and name it as their parent: whoever needs it reads it back.
+        let entry = self.entries.remove(&hash).expect("it is full");
+        let header = &entry.header.header;
+        remove_from_index(&mut self.slots, &(header.round, header.slot), &hash);
+        remove_from_index(&mut self.children, &header.previous, &hash);
+    }
+
+    fn is_full(&self, hash: &BlockHash) -> bool {
+        self.entries.get(hash).is_some_and(|entry| entry.full)
     }
 }
 

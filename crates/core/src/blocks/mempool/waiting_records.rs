@@ -61,19 +61,25 @@ impl WaitingRecords {
         &self,
         last: impl Fn(&PublicKey) -> u64,
     ) -> impl Iterator<Item = TxId> {
-        self.unrefused_queues()
-            .filter_map(move |(sender, queue)| Some(queue.records.get(&(last(sender) + 1))?.1))
+        self.unrefused_queues().filter_map(move |(sender, queue)| {
+            let (_, id) = queue.records.get(&(last(sender) + 1))?;
+            Some(*id)
+        })
     }
 
     fn unrefused_queues(&self) -> impl Iterator<Item = (&PublicKey, &SenderQueue)> {
-        let is_refused = |sender| self.refused.iter().any(|it| it.applies_to_writer(sender));
-        self.senders.iter().filter(move |(sender, _)| !is_refused(sender))
+        self.senders.iter().filter(|(sender, _)| !self.is_refused(sender))
+    }
+
+    fn is_refused(&self, sender: &PublicKey) -> bool {
+        self.refused.iter().any(|refused| refused.applies_to_writer(sender))
     }
 
     /// Number and bytes of all waiting records.
     pub(crate) fn count_and_bytes(&self) -> (usize, usize) {
-        let queues = self.senders.values();
-        queues.fold((0, 0), |(count, bytes), it| (count + it.records.len(), bytes + it.bytes))
+        let count = self.senders.values().map(|queue| queue.records.len()).sum();
+        let bytes = self.senders.values().map(|queue| queue.bytes).sum();
+        (count, bytes)
     }
 
     pub(crate) fn bytes_of(&self, sender: &PublicKey) -> usize {
@@ -102,13 +108,17 @@ impl WaitingRecords {
 
     /// The rounds of the records that wait, apart from those of refused writers.
     pub(crate) fn rounds(&self) -> impl Iterator<Item = Round> {
-        self.unrefused_queues().flat_map(|(_, queue)| queue.records.values().map(|it| it.0))
+        self.unrefused_queues()
+            .flat_map(|(_, queue)| queue.records.values())
+            .map(|(round, _)| *round)
     }
 
     /// The records that no block of this round or the next can hold.
     pub(crate) fn expired_or_early(&self, now: Round) -> impl Iterator<Item = TxId> + '_ {
-        let all = self.senders.values().flat_map(|queue| queue.records.values());
-        let is_in_time = move |round: Round| round.next() >= now && round <= now.next();
-        all.filter(move |(round, _)| !is_in_time(*round)).map(|(_, id)| *id)
+        self.senders
+            .values()
+            .flat_map(|queue| queue.records.values())
+            .filter(move |(round, _)| round.next() < now || *round > now.next())
+            .map(|(_, id)| *id)
     }
 }
