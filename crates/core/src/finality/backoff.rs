@@ -55,7 +55,8 @@ impl Backoff {
     /// Ends the pauses that are over. `seal_index` says how far the fetcher has come.
     pub(crate) fn expire(&mut self, now: Monotonic, seal_index: u64) {
         self.paused_until.retain(|_, until| *until > now);
-        if std::mem::replace(&mut self.seal_index, seal_index) != seal_index {
+        if self.seal_index != seal_index {
+            self.seal_index = seal_index;
             self.last_pause_ms.clear();
         }
     }

@@ -26,7 +26,6 @@ mod fetch;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
 use std::rc::Rc;
 
 use crate::contract::event_context::EventContext;
@@ -61,13 +60,16 @@ pub(crate) enum AddSealResult {
 }
 
 /// Why a seal is refused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SealError {
     /// Index 0, or a round or height not later than that of the seal before.
+    #[error("it is not later than the seal before it")]
     Order,
     /// The attached registry or voter list is missing, superfluous, or does not match its digest.
+    #[error("registry or voters are not those of its digests")]
     Contents,
     /// The certificate is not a valid quorum of the voters for its index.
+    #[error("{0}")]
     Quorum(QuorumError),
 }
 
@@ -132,7 +134,10 @@ impl Certificates {
     }
 
     fn load(&mut self, db: &dyn Reader) -> Result<(), &'static str> {
-        tables::last_seal(db)?.map_or(Ok(()), |stored| self.load_at(db, &stored))
+        match tables::last_seal(db)? {
+            Some(stored) => self.load_at(db, &stored),
+            None => Ok(()),
+        }
     }
 
     fn load_at(&mut self, db: &dyn Reader, stored: &StoredSeal) -> Result<(), &'static str> {
@@ -175,7 +180,8 @@ impl Certificates {
 
     /// Goes on with a network that lists another checkpoint.
     pub(crate) fn set_network(&mut self, network: Rc<Network>) {
-        (self.network, self.has_checked_network_file) = (network, false);
+        self.network = network;
+        self.has_checked_network_file = false;
         self.fetch.wake();
     }
 
@@ -191,26 +197,26 @@ impl Certificates {
 
     /// The voters who have signed one of our seals. They are usually the present ones.
     pub(crate) fn signers_of(&self, seal: &Checkpoint, db: &dyn Reader) -> Option<Rc<Electorate>> {
-        match seal.signers == self.last.voters {
-            true => Some(self.electorate.clone()),
-            false => self.electorate_of(seal.index, db),
+        if seal.signers == self.last.voters {
+            return Some(self.electorate.clone());
         }
+        self.electorate_of(seal.index, db)
     }
 
     /// The voters on the seal of an index. Empty if we lack the seal before it.
     pub(crate) fn voters(&self, index: u64, db: &dyn Reader) -> Vec<Voter> {
         let electorate = self.electorate_of(index, db);
-        electorate.map(|it| it.voters().to_vec()).unwrap_or_default()
+        electorate.map(|electorate| electorate.voters().to_vec()).unwrap_or_default()
     }
 
     /// Takes a seal and verifies all its signatures at once. For seals that were decided here;
     /// those of peers come through `fetch.rs`, which verifies some in each event.
     pub(crate) fn add(&mut self, ctx: &mut EventContext, seal: Seal) -> AddSealResult {
-        let class = match self.classify(&seal, &ctx.db) {
-            Ok(class) => class,
+        let relation = match self.classify(&seal, &ctx.db) {
+            Ok(relation) => relation,
             Err(why) => return AddSealResult::Refused(why),
         };
-        let electorate = match &class {
+        let electorate = match &relation {
             SealRelation::Next => &self.electorate,
             SealRelation::Conflict(_, electorate) | SealRelation::Uncertified(electorate) => {
                 electorate
@@ -218,9 +224,9 @@ impl Certificates {
             SealRelation::Known => return AddSealResult::Known,
             SealRelation::Gap => return AddSealResult::Gap,
         };
-        let (network, verifier) = (&self.network, &self.verifier);
-        match electorate.check(&seal.certificate, Step::Commit, network, verifier) {
-            Ok(()) => self.accept_verified(&mut ctx.db, class, seal),
+
+        match electorate.check(&seal.certificate, Step::Commit, &self.network, &self.verifier) {
+            Ok(()) => self.accept_verified(&mut ctx.db, relation, seal),
             Err(why) => AddSealResult::Refused(SealError::Quorum(why)),
         }
     }
@@ -233,7 +239,8 @@ impl Certificates {
         if checkpoint.index == 0 {
             return Err(SealError::Order);
         }
-        if checkpoint.index > self.backfill_end_index.map_or(next, |end| next.min(end)) {
+        let highest_index = self.backfill_end_index.map_or(next, |end| next.min(end));
+        if checkpoint.index > highest_index {
             return Ok(SealRelation::Gap);
         }
 
@@ -276,15 +283,22 @@ impl Certificates {
     /// right ones.
     fn check_registry_and_voters(&self, seal: &Seal) -> Result<(), SealError> {
         let checkpoint = &seal.certificate.checkpoint;
-        let registry =
-            seal.registry.as_ref().is_none_or(|it| registry_digest(it) == checkpoint.registry);
-        let voters = seal.voters.as_ref().is_none_or(|it| voters_digest(it) == checkpoint.voters);
-        let its_signers = checkpoint.signers == self.last.voters;
-        let same_registry = checkpoint.registry == self.last.registry;
-        let same_voters = checkpoint.voters == self.last.voters;
-        let fits = registry && voters && its_signers;
-        if fits && same_registry == seal.registry.is_none() && same_voters == seal.voters.is_none()
-        {
+        let is_registry_right = match &seal.registry {
+            Some(registry) => {
+                registry_digest(registry) == checkpoint.registry
+                    && checkpoint.registry != self.last.registry
+            }
+            None => checkpoint.registry == self.last.registry,
+        };
+        let are_voters_right = match &seal.voters {
+            Some(voters) => {
+                voters_digest(voters) == checkpoint.voters && checkpoint.voters != self.last.voters
+            }
+            None => checkpoint.voters == self.last.voters,
+        };
+        let are_signers_right = checkpoint.signers == self.last.voters;
+
+        if is_registry_right && are_voters_right && are_signers_right {
             Ok(())
         } else {
             Err(SealError::Contents)
@@ -295,10 +309,10 @@ impl Certificates {
     fn accept_verified(
         &mut self,
         db: &mut Overlay,
-        class: SealRelation,
+        relation: SealRelation,
         seal: Seal,
     ) -> AddSealResult {
-        match class {
+        match relation {
             SealRelation::Known => AddSealResult::Known,
             SealRelation::Uncertified(_) => {
                 self.add_certificate(db, seal.certificate);
@@ -334,8 +348,11 @@ impl Certificates {
             Some(voters) => Rc::new(Electorate::new(voters)),
             None => self.electorate.clone(),
         };
+
         // Later seals may refer to the lists of a row that exists, so only its certificate is set.
-        let stored = match self.backfill_end_index.and_then(|_| tables::seal(db, index)) {
+        let existing =
+            if self.backfill_end_index.is_some() { tables::seal(db, index) } else { None };
+        let stored = match existing {
             Some(held) if held.is_certified() => held,
             Some(held) => {
                 StoredSeal { seal: Seal { certificate: seal.certificate, ..held.seal }, ..held }
@@ -366,10 +383,12 @@ impl Certificates {
 
     /// The voters on the seal of an index, up to the next one.
     fn electorate_of(&self, index: u64, db: &dyn Reader) -> Option<Rc<Electorate>> {
-        match index.checked_sub(1)? {
-            before if before == self.last.index => Some(self.electorate.clone()),
-            before => Some(Rc::new(Electorate::new(&voters_after(db, &self.network, before)?))),
+        let before = index.checked_sub(1)?;
+        if before == self.last.index {
+            return Some(self.electorate.clone());
         }
+        let voters = voters_after(db, &self.network, before)?;
+        Some(Rc::new(Electorate::new(&voters)))
     }
 
     /// A listed checkpoint, and a seal that we hold and that contradicts it. The node must stop
@@ -378,20 +397,20 @@ impl Certificates {
         &mut self,
         db: &dyn Reader,
     ) -> Option<(Checkpoint, Checkpoint)> {
-        if std::mem::replace(&mut self.has_checked_network_file, true) {
+        if self.has_checked_network_file {
             return None;
         }
-        let last = self.last;
-        self.network.checkpoints.iter().map(|listed| listed.checkpoint).find_map(|listed| {
-            let held = if listed.index <= last.index {
-                self.stored_checkpoint(listed.index, db)?
-            } else {
-                last
-            };
-            let same = held.index == listed.index && held == listed;
-            let below = held.index < listed.index && can_precede(&held, &listed);
-            (!same && !below).then_some((listed, held))
-        })
+        self.has_checked_network_file = true;
+
+        for listed in self.network.checkpoints.iter().map(|listed| listed.checkpoint) {
+            let held_index = listed.index.min(self.last.index);
+            let Some(held) = self.stored_checkpoint(held_index, db) else { continue };
+            let leads_to_listed = held.index < listed.index && can_precede(&held, &listed);
+            if held != listed && !leads_to_listed {
+                return Some((listed, held));
+            }
+        }
+        None
     }
 
     /// A listed checkpoint that forbids this one as our next seal: another one for the same index,
@@ -399,8 +418,7 @@ impl Certificates {
     fn conflicting_listed_seal(&self, next: &Checkpoint) -> Option<&Checkpoint> {
         let listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
         listed.filter(|listed| listed.index >= next.index).find(|listed| {
-            let same = listed.index == next.index && *listed == next;
-            !same && (listed.index == next.index || !can_precede(next, listed))
+            if listed.index == next.index { *listed != next } else { !can_precede(next, listed) }
         })
     }
 
@@ -411,16 +429,16 @@ impl Certificates {
         let listed = self.network.listed(self.last.index + 1)?;
         let Checkpoint { registry, voters, .. } = listed.checkpoint;
         let has_voters = listed.voters.is_some() || voters == self.last.voters;
-        let later = self.last.may_precede(&listed.checkpoint);
-        (later && has_voters && registry == self.last.registry).then_some(listed)
+        let is_later = self.last.may_precede(&listed.checkpoint);
+        (is_later && has_voters && registry == self.last.registry).then_some(listed)
     }
 
     /// Takes the listed checkpoint as the next seal, with an empty certificate.
     fn store_listed_checkpoint(&mut self, db: &mut Overlay) {
         let Some(listed) = self.next_listed_checkpoint() else { return };
         let checkpoint = listed.checkpoint;
-        let changed = checkpoint.voters != self.last.voters;
-        let voters = listed.voters.clone().filter(|_| changed);
+        let changes_voters = checkpoint.voters != self.last.voters;
+        let voters = if changes_voters { listed.voters.clone() } else { None };
         let certificate = Quorum::new(checkpoint, 0, &[]);
         self.store(db, Seal { certificate, registry: None, voters });
     }
@@ -428,10 +446,12 @@ impl Certificates {
     /// The index of the newest listed checkpoint that we hold without a certificate, although there
     /// may be one.
     fn newest_uncertified_index(&self, db: &dyn Reader) -> Option<u64> {
-        let listed = self.network.checkpoints.iter().filter(|listed| listed.voters.is_none());
-        let is_lacking =
-            |index: &u64| tables::seal(db, *index).is_some_and(|it| !it.is_certified());
-        listed.map(|listed| listed.checkpoint.index).rfind(is_lacking)
+        self.network
+            .checkpoints
+            .iter()
+            .filter(|listed| listed.voters.is_none())
+            .map(|listed| listed.checkpoint.index)
+            .rfind(|index| tables::seal(db, *index).is_some_and(|stored| !stored.is_certified()))
     }
 
     /// Stores the verified certificate of a listed checkpoint that we have taken without one.
@@ -440,7 +460,9 @@ impl Certificates {
         let Some(mut stored) = tables::seal(db, index) else { return };
         stored.seal.certificate = certificate;
         db.put(Table::Seals, tables::index_key(index), &stored);
-        self.is_last_certified |= index == self.last.index;
+        if index == self.last.index {
+            self.is_last_certified = true;
+        }
     }
 
     /// A second verifier, with which an archive node fetches the old seals `after + 1..=end`.
@@ -454,24 +476,27 @@ impl Certificates {
         let fetch = SealFetcher::new(network.clock.slot_ms, BACKFILL_REQUEST_NUMBER_BASE);
         let mut older = Certificates::at_genesis(network, verifier, fetch);
         // If the seal `after` cannot be read, fetching starts at genesis.
-        let _ = tables::seal(db, after).map(|stored| older.load_at(db, &stored));
+        if let Some(stored) = tables::seal(db, after) {
+            let _ = older.load_at(db, &stored);
+        }
         older.backfill_end_index = Some(end);
         older
     }
 
     /// Whether a fetched old seal agrees with our stored blocks and seals. True for new seals.
     fn matches_stored_history(&self, seal: &Checkpoint, db: &dyn Reader) -> bool {
-        let is_other = |held: StoredSeal| held.checkpoint() != seal;
-        self.backfill_end_index.is_none()
-            || tables::main_hash(db, seal.height) == Some(seal.block)
-                && !tables::seal(db, seal.index).is_some_and(is_other)
+        if self.backfill_end_index.is_none() {
+            return true;
+        }
+        tables::main_hash(db, seal.height) == Some(seal.block)
+            && tables::seal(db, seal.index).is_none_or(|held| held.checkpoint() == seal)
     }
 }
 
 /// Whether `held` can come before `listed` on one chain, judging by their rounds and heights.
 fn can_precede(held: &Checkpoint, listed: &Checkpoint) -> bool {
-    held.round < listed.round && held.height < listed.height
-        || held.is_quick() && held.may_precede(listed)
+    (held.round < listed.round && held.height < listed.height)
+        || (held.is_quick() && held.may_precede(listed))
 }
 
 /// The voters that the seal of an index names for the next one; those of genesis are the founders.
@@ -484,15 +509,3 @@ pub fn voters_after(db: &dyn Reader, network: &Network, index: u64) -> Option<Ve
         at => tables::seal(db, at)?.seal.voters,
     }
 }
-
-impl fmt::Display for SealError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SealError::Order => f.write_str("it is not later than the seal before it"),
-            SealError::Contents => f.write_str("registry or voters are not those of its digests"),
-            SealError::Quorum(why) => why.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for SealError {}

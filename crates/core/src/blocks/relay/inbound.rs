@@ -87,11 +87,10 @@ struct TxRequest {
 impl TxRequest {
     /// Whether an honest peer could answer with these messages, whose ids are given.
     fn allows(&self, ids: &[TxId], list: &[Tx], numbering: &Numbering) -> bool {
-        let is_asked = |name: TxName| self.names.contains(&name);
         match self.names.first().and_then(TxName::series) {
-            None => ids.iter().all(|id| is_asked(TxName::Id(*id))),
+            None => ids.iter().all(|id| self.names.contains(&TxName::Id(*id))),
             Some(series) if numbering.knows(series.voters) => {
-                list.iter().all(|tx| numbering.names_of(tx).any(is_asked))
+                list.iter().all(|tx| numbering.names_of(tx).any(|name| self.names.contains(&name)))
             }
             // We have caught up since we asked, and no longer know whom the numbers meant.
             Some(_) => list.len() <= self.names.len(),
@@ -159,9 +158,11 @@ impl TxFetcher {
 
         // The peer may be asked another request now. Messages that only waited for this are asked
         // for at the next `tick`.
-        let messages = &self.messages;
-        let waits = |name: &&TxName| messages.get(*name).is_some_and(|it| it.asked.is_none());
-        self.to_retry.extend(source.announced.iter().filter(waits).take(TX_IDS_PER_REQUEST_MAX));
+        let unasked = source
+            .announced
+            .iter()
+            .filter(|name| self.messages.get(*name).is_some_and(|missing| missing.asked.is_none()));
+        self.to_retry.extend(unasked.take(TX_IDS_PER_REQUEST_MAX));
 
         let numbers: Vec<TxName> = list.iter().flat_map(|tx| numbering.names_of(tx)).collect();
         let mut undelivered = request.names;
@@ -210,16 +211,18 @@ impl TxFetcher {
         }
     }
 
-    /// Stops tracking a message that has arrived or is no longer wanted. Returns who has announced it.
+    /// Stops tracking a message that has arrived or is no longer wanted. Returns who has announced
+    /// it.
     pub(crate) fn forget(&mut self, name: &TxName) -> Vec<PeerId> {
         self.awaiting_direct_peer.remove(name);
-        let announcers = self.messages.remove(name).map(|it| it.announcers).unwrap_or_default();
-        for peer in &announcers {
-            if self.announcing_peers.get_mut(peer).is_some_and(|it| it.announced.remove(name)) {
+        let Some(missing) = self.messages.remove(name) else { return Vec::new() };
+        for peer in &missing.announcers {
+            let Some(source) = self.announcing_peers.get_mut(peer) else { continue };
+            if source.announced.remove(name) {
                 self.announcement_count -= 1;
             }
         }
-        announcers
+        missing.announcers
     }
 
     /// A connection has ended. Other peers are asked for the messages that this one still owed us.
@@ -246,8 +249,10 @@ impl TxFetcher {
 
         let mut failed = Vec::new();
         for (peer, source) in &mut self.announcing_peers {
-            let is_due = |it: &&mut TxRequest| !it.is_late && ctx.now.mono >= it.late_at;
-            for request in source.requests.iter_mut().filter(is_due) {
+            for request in &mut source.requests {
+                if request.is_late || ctx.now.mono < request.late_at {
+                    continue;
+                }
                 request.is_late = true;
                 source.delivered_since_failure = 0;
                 failed.extend(request.names.iter().map(|name| (*peer, *name)));
@@ -261,7 +266,7 @@ impl TxFetcher {
         }
 
         let requests = self.announcing_peers.values().flat_map(|source| &source.requests);
-        self.due = requests.filter(|it| !it.is_late).map(|it| it.late_at).min();
+        self.due = requests.filter(|request| !request.is_late).map(|request| request.late_at).min();
         debug_assert!(
             self.awaiting_direct_peer.iter().all(|name| self.messages.contains_key(name))
         );
@@ -276,26 +281,42 @@ impl TxFetcher {
     fn add_announcement(&mut self, from: PeerId, name: TxName) {
         debug_assert!(self.announcement_count <= ANNOUNCEMENTS_MAX);
         let source = self.announcing_peers.entry(from).or_default();
-        let has_failed = self.messages.get(&name).is_some_and(|it| it.failed.contains(&from));
-        if has_failed || source.is_stalled() || !source.announced.insert(name) {
+        let has_failed =
+            self.messages.get(&name).is_some_and(|missing| missing.failed.contains(&from));
+        if has_failed || source.is_stalled() {
             return;
         }
+        let is_new = source.announced.insert(name);
+        if !is_new {
+            return;
+        }
+
         self.announcement_count += 1;
         self.messages.entry(name).or_default().announcers.push(from);
         if self.announcement_count > ANNOUNCEMENTS_MAX {
-            // Of several peers with equally many announcements the newest connection loses one.
-            let most =
-                self.announcing_peers.iter().max_by_key(|(peer, it)| (it.announced.len(), **peer));
-            let surplus = most.and_then(|(peer, it)| Some((*peer, *it.announced.last()?)));
-            if let Some((peer, name)) = surplus {
-                self.drop_announcement(peer, &name);
-            }
+            self.evict_announcement();
+        }
+    }
+
+    /// Drops an announcement of the peer that has the most. Of several peers with equally many, the
+    /// newest connection loses one.
+    fn evict_announcement(&mut self) {
+        let busiest = self
+            .announcing_peers
+            .iter()
+            .max_by_key(|(peer, source)| (source.announced.len(), **peer));
+        if let Some((&peer, source)) = busiest
+            && let Some(&name) = source.announced.last()
+        {
+            self.drop_announcement(peer, &name);
         }
     }
 
     /// Drops a peer's announcement, and retries elsewhere if that peer was asked for the message.
     fn mark_undelivered(&mut self, peer: PeerId, name: TxName) {
-        if let Some(missing) = self.messages.get_mut(&name).filter(|it| it.asked == Some(peer)) {
+        if let Some(missing) = self.messages.get_mut(&name)
+            && missing.asked == Some(peer)
+        {
             missing.asked = None;
             missing.failed.push(peer);
             self.to_retry.push(name);
@@ -304,10 +325,12 @@ impl TxFetcher {
     }
 
     fn drop_announcement(&mut self, peer: PeerId, name: &TxName) {
-        if !self.announcing_peers.get_mut(&peer).is_some_and(|source| source.announced.remove(name))
-        {
+        let Some(source) = self.announcing_peers.get_mut(&peer) else { return };
+        let was_announced = source.announced.remove(name);
+        if !was_announced {
             return;
         }
+
         self.announcement_count -= 1;
         if let Some(missing) = self.messages.get_mut(name) {
             missing.announcers.retain(|announcer| *announcer != peer);
@@ -325,12 +348,14 @@ impl TxFetcher {
         let mut planned = PlannedRequests::default();
         for name in names {
             let Some(peer) = self.choose_peer(name, &planned, peers) else { continue };
-            let is_relayed = peers.get(peer).is_some_and(|it| it.relayed.is_some());
+            let is_relayed = peers.get(peer).is_some_and(|peer| peer.relayed.is_some());
             if is_relayed && self.awaits_direct_peer(now, name) {
                 continue;
             }
 
-            self.messages.entry(*name).and_modify(|missing| missing.asked = Some(peer));
+            if let Some(missing) = self.messages.get_mut(name) {
+                missing.asked = Some(peer);
+            }
             planned.add(peer, *name);
         }
 
@@ -358,16 +383,19 @@ impl TxFetcher {
         planned: &PlannedRequests,
         peers: &Peers,
     ) -> Option<PeerId> {
-        let missing = self.messages.get(name).filter(|it| it.asked.is_none())?;
+        let missing = self.messages.get(name)?;
+        if missing.asked.is_some() {
+            return None;
+        }
 
-        let rank = |peer: &PeerId| {
+        let ranks = missing.announcers.iter().filter_map(|peer| {
             let source = self.announcing_peers.get(peer)?;
             let is_direct = peers.get(*peer)?.relayed.is_none();
             let owed = source.requests.len() + planned.count_with(*peer, name);
             let rank = (is_direct, source.delivered_since_failure, Reverse(*peer));
             (owed <= OPEN_REQUESTS_PER_PEER_MAX).then_some(rank)
-        };
-        let (_, _, Reverse(best)) = missing.announcers.iter().filter_map(rank).max()?;
+        });
+        let (_, _, Reverse(best)) = ranks.max()?;
         Some(best)
     }
 
@@ -408,7 +436,7 @@ struct PlannedRequests(BTreeMap<PeerId, Vec<Vec<TxName>>>);
 impl PlannedRequests {
     /// How many requests a peer would get if it were also asked for this message.
     fn count_with(&self, peer: PeerId, name: &TxName) -> usize {
-        let requests = self.0.get(&peer).map_or(&[][..], Vec::as_slice);
+        let Some(requests) = self.0.get(&peer) else { return 1 };
         let needs_another = !requests.iter().any(|request| has_room_for(request, name));
         requests.len() + usize::from(needs_another)
     }

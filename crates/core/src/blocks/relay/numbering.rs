@@ -2,7 +2,8 @@
 //!
 //! A voter has at most one heartbeat in a round, so "the heartbeat of round 7 by voter 12" names a
 //! message as well as its id does, in one byte instead of 32. But both peers must mean the same
-//! voters. So numbers go only to a peer whose tip shows the same seal as ours, and all others get ids.
+//! voters. So numbers go only to a peer whose tip shows the same seal as ours, and all others get
+//! ids.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -58,9 +59,10 @@ impl TxName {
 impl Numbering {
     /// Takes our newest certified seal, and the voters on the next one.
     pub(crate) fn follow(&mut self, last: &Checkpoint, voters: &Rc<Electorate>) {
-        if self.last.replace(*last) == Some(*last) {
+        if self.last == Some(*last) {
             return;
         }
+        self.last = Some(*last);
         self.seal = Some(last.seal());
 
         let tag = VotersTag::of(&last.voters);
@@ -84,12 +86,13 @@ impl Numbering {
     pub(super) fn number(&self, ids: &[TxId], mempool: &Mempool) -> NumberedTxs {
         let mut numbered = NumberedTxs::default();
         for id in ids {
-            let found = self.present.as_ref().zip(mempool.get(id));
-            match found.and_then(|((tag, voters), tx)| number_of(tx, *tag, voters)) {
-                Some((series, position)) => {
-                    numbered.positions.entry(series).or_default().push(position)
-                }
-                None => numbered.others.push(*id),
+            if let Some((tag, voters)) = &self.present
+                && let Some(tx) = mempool.get(id)
+                && let Some((series, position)) = number_of(tx, *tag, voters)
+            {
+                numbered.positions.entry(series).or_default().push(position);
+            } else {
+                numbered.others.push(*id);
             }
         }
         numbered

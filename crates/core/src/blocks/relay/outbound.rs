@@ -2,7 +2,6 @@
 //! else by id.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 
 use super::numbering::NumberedTxs;
 use super::{HOLDERS_PER_TX_MAX, Relay};
@@ -13,7 +12,7 @@ use crate::p2p::peers::{Peer, Peers};
 use crate::types::hash::TxId;
 use crate::types::message::compact::{CompactMessage, Positions};
 use crate::types::message::{IDS_MAX, Message};
-use crate::types::tx::{Body, Tx};
+use crate::types::tx::Body;
 
 impl Relay {
     /// Tells a peer of all messages in the mempool that are in no block yet.
@@ -43,17 +42,19 @@ impl Relay {
 
         // A record that is in a block already has been announced with that block.
         let mut new = std::mem::take(&mut self.unannounced);
-        let is_record = |tx: &Rc<Tx>| matches!(tx.body, Body::Record(_));
         new.retain(|id| {
-            mempool.get(id).is_some_and(|tx| !is_record(tx) || mempool.waiting_tx(id).is_some())
+            let Some(tx) = mempool.get(id) else { return false };
+            let is_record = matches!(tx.body, Body::Record(_));
+            !is_record || mempool.waiting_tx(id).is_some()
         });
 
         let mut by_number = Vec::new();
         let mut by_id = Vec::new();
         for peer in peers.ready() {
-            match self.numbering.is_shared_with(peer, peers) {
-                true => by_number.push(peer.id),
-                false => by_id.push(peer.id),
+            if self.numbering.is_shared_with(peer, peers) {
+                by_number.push(peer.id);
+            } else {
+                by_id.push(peer.id);
             }
         }
 
@@ -90,7 +91,11 @@ impl Relay {
 
     /// Sends each of these peers the ids of the messages that it may lack.
     fn announce_by_id(&self, ctx: &mut EventContext, ids: &[TxId], to: &[PeerId]) {
-        for batch in ids.chunks(IDS_MAX).filter(|_| !to.is_empty()) {
+        if to.is_empty() {
+            return;
+        }
+
+        for batch in ids.chunks(IDS_MAX) {
             let holders: Vec<_> = batch.iter().map(|id| self.holders.get(id)).collect();
 
             // Most peers lack the same messages, and can be sent the same frame. So peers are

@@ -156,8 +156,9 @@ impl SealFetcher {
     }
 
     fn give_up_late_request(&mut self, peers: &mut Peers, now: Monotonic) {
-        let is_late = |request: &mut SealRequest| now.since(request.sent) >= self.answer_timeout_ms;
-        if let Some(late) = self.request.take_if(is_late) {
+        if let Some(late) =
+            self.request.take_if(|request| now.since(request.sent) >= self.answer_timeout_ms)
+        {
             self.penalize_and_back_off(peers, late.peer, now);
         }
     }
@@ -182,7 +183,8 @@ impl Certificates {
 
     /// Names the index of a voided restart that we follow, so that we look for a seal against it.
     pub(crate) fn set_contested_index(&mut self, index: Option<u64>) {
-        if std::mem::replace(&mut self.fetch.contested_index, index) != index {
+        if self.fetch.contested_index != index {
+            self.fetch.contested_index = index;
             self.fetch.ask_everybody_again(OlderSeal::Contested);
             self.fetch.wake();
         }
@@ -231,16 +233,17 @@ impl Certificates {
         }
     }
 
-    /// Sends the most urgent request. If no peer can supply the next seal and it is listed, takes it
-    /// without a certificate.
+    /// Sends the most urgent request. If no peer can supply the next seal and it is listed, takes
+    /// it without a certificate.
     fn ask_or_take_listed(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
         // A checkpoint that replaces the voters has no certificate that we could ask for.
         let replaces_voters =
             self.next_listed_checkpoint().is_some_and(|listed| listed.voters.is_some());
         if !replaces_voters {
-            let has_asked =
-                self.ask_for_contested_seal(ctx, peers) || self.ask_for_newer_seals(ctx, peers);
-            if has_asked {
+            if self.ask_for_contested_seal(ctx, peers) {
+                return;
+            }
+            if self.ask_for_newer_seals(ctx, peers) {
                 return;
             }
         }
@@ -256,20 +259,25 @@ impl Certificates {
     /// Asks a peer that shows a newer seal, or another one for the index of ours. False when there
     /// is no such peer.
     fn ask_for_newer_seals(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> bool {
-        let (fetch, ours, height) = (&mut self.fetch, self.last.seal(), self.last.height);
-        let useful = peers.ready().filter_map(|peer| {
-            let seal = peer.tip?.seal;
-            let differs = seal.index == ours.index && seal.index > 0 && seal != ours;
-            let is_pruned =
-                peer.has_blocks_from.is_some_and(|floor| pruned::may_lack_block(floor, height));
-            let of_use = seal.index > ours.index && !is_pruned || differs;
-            let willing = of_use && !fetch.backoff.contains(peer.id);
-            willing.then_some(peer.id)
-        });
-        let useful: Vec<PeerId> = useful.collect();
+        let ours = self.last.seal();
+        let fetch = &mut self.fetch;
+        let mut useful = Vec::new();
+        for peer in peers.ready() {
+            let Some(tip) = peer.tip else { continue };
+            let is_newer = tip.seal.index > ours.index;
+            let is_rival = tip.seal.index == ours.index && tip.seal.index > 0 && tip.seal != ours;
+            let is_pruned = peer
+                .has_blocks_from
+                .is_some_and(|floor| pruned::may_lack_block(floor, self.last.height));
+            let is_of_use = (is_newer && !is_pruned) || is_rival;
+            if is_of_use && !fetch.backoff.contains(peer.id) {
+                useful.push(peer.id);
+            }
+        }
         let Some(peer) = fetch.peer_lottery.draw(ctx.now.mono, &useful, peers) else {
             return false;
         };
+
         let promised = peers.get(peer).and_then(|peer| peer.tip).map_or(0, |tip| tip.seal.index);
         let overlap = fetch.seal_overlap_by_peer.get(&peer).copied().unwrap_or(1);
         // If our newest seal is a listed one without a certificate, peers do not have one either,
@@ -283,23 +291,27 @@ impl Certificates {
     /// Asks each member once for the contested seal, as soon as it shows a seal from there on that
     /// we do not hold. False when there is no such member.
     fn ask_for_contested_seal(&mut self, ctx: &mut EventContext, peers: &Peers) -> bool {
-        let Some(index) =
-            self.fetch.contested_index.filter(|it| (1..=self.last.index).contains(it))
-        else {
+        let Some(index) = self.fetch.contested_index else { return false };
+        if !(1..=self.last.index).contains(&index) {
             return false;
-        };
-        let is_other = |seal: SealRef| {
-            seal.index >= index
-                && self.stored_checkpoint(seal.index, &ctx.db).is_none_or(|it| it.seal() != seal)
-        };
-        let is_asked = |peer| self.fetch.already_asked.contains(&(peer, OlderSeal::Contested));
-        let mut unasked = peers.masternodes().filter(|it| !is_asked(it.id));
-        let Some(peer) = unasked.find(|it| it.tip.is_some_and(|tip| is_other(tip.seal))) else {
-            return false;
-        };
-        self.fetch.already_asked.insert((peer.id, OlderSeal::Contested));
-        self.fetch.send_request(ctx, peer.id, index - 1, None);
-        true
+        }
+
+        for peer in peers.masternodes() {
+            if !self.fetch.already_asked.contains(&(peer.id, OlderSeal::Contested))
+                && let Some(tip) = peer.tip
+                && tip.seal.index >= index
+                && !self.holds_seal(tip.seal, &ctx.db)
+            {
+                self.fetch.already_asked.insert((peer.id, OlderSeal::Contested));
+                self.fetch.send_request(ctx, peer.id, index - 1, None);
+                return true;
+            }
+        }
+        false
+    }
+
+    fn holds_seal(&self, seal: SealRef, db: &dyn Reader) -> bool {
+        self.stored_checkpoint(seal.index, db).is_some_and(|held| held.seal() == seal)
     }
 
     /// Asks each member once for the certificate of a listed checkpoint that we have taken without
@@ -307,11 +319,14 @@ impl Certificates {
     fn ask_for_missing_certificate(&mut self, ctx: &mut EventContext, peers: &Peers) {
         for peer in peers.ready().filter(|peer| peer.masternode) {
             let is_up_to_date = peer.tip.is_some_and(|tip| tip.seal.index >= self.last.index);
-            if is_up_to_date
-                && self.fetch.already_asked.insert((peer.id, OlderSeal::Uncertified))
-                && let Some(index) = self.newest_uncertified_index(&ctx.db)
-            {
-                return self.fetch.send_request(ctx, peer.id, index - 1, None);
+            if !is_up_to_date {
+                continue;
+            }
+
+            let is_first_time = self.fetch.already_asked.insert((peer.id, OlderSeal::Uncertified));
+            if is_first_time && let Some(index) = self.newest_uncertified_index(&ctx.db) {
+                self.fetch.send_request(ctx, peer.id, index - 1, None);
+                return;
             }
         }
     }
@@ -326,19 +341,20 @@ impl Certificates {
         number: u32,
         seals: &[Seal],
     ) -> Result<bool, ByeReason> {
-        // An answer may come after we have given up waiting for it: that is no fault.
-        let asked = |it: &mut SealRequest| it.peer == from && it.number == number;
         self.fetch.wake();
-        let Some(request) = self.fetch.request.take_if(asked) else {
+        let asked =
+            self.fetch.request.take_if(|request| request.peer == from && request.number == number);
+        let Some(request) = asked else {
+            // An answer may come after we have given up waiting for it: that is no fault.
             self.fetch.backoff.on_late_answer(from, ctx.now.mono, self.fetch.answer_timeout_ms);
             return Ok(false);
         };
 
-        let indices = || seals.iter().map(|seal| seal.certificate.checkpoint.index);
-        if !indices().is_sorted_by(|one, next| one.checked_add(1) == Some(*next)) {
+        let mut indices = seals.iter().map(|seal| seal.certificate.checkpoint.index);
+        if !indices.clone().is_sorted_by(|one, next| one.checked_add(1) == Some(*next)) {
             return Err(ByeReason::Invalid);
         }
-        if indices().next().is_some_and(|first| first != request.after_index.saturating_add(1)) {
+        if indices.next().is_some_and(|first| first != request.after_index.saturating_add(1)) {
             // Request numbers begin anew after a jump, so this may answer an earlier request.
             self.fetch.penalize_and_back_off(peers, from, ctx.now.mono);
             return Ok(false);
@@ -355,7 +371,7 @@ impl Certificates {
         }
 
         // The peer has held nothing back if it has sent all that it showed, or a full answer.
-        let last_index = seals.last().map(|it| it.certificate.checkpoint.index);
+        let last_index = seals.last().map(|seal| seal.certificate.checkpoint.index);
         let is_complete = last_index >= request.announced_seal_index
             || seals.len() == SEALS_MAX
             || codec::encode(&seals).len() > SEALS_BYTES_MAX / 2;
@@ -381,16 +397,16 @@ impl Certificates {
         peer: Option<&Peer>,
         db: &dyn Reader,
     ) -> &'a [Seal] {
-        let Some(voided) = peer.and_then(|it| it.void_restart.as_deref()) else { return seals };
+        let Some(voided) = peer.and_then(|peer| peer.void_restart.as_deref()) else { return seals };
         let restart = voided.checkpoint;
         let is_ours = self.fetch.contested_index == Some(restart.index)
-            && self.stored_checkpoint(restart.index, db).is_none_or(|it| it == restart);
+            && self.stored_checkpoint(restart.index, db).is_none_or(|held| held == restart);
         if is_ours {
             return seals;
         }
 
         let first_left_out = restart.index.max(self.last.index + 1);
-        &seals[..seals.partition_point(|it| it.certificate.checkpoint.index < first_left_out)]
+        &seals[..seals.partition_point(|seal| seal.certificate.checkpoint.index < first_left_out)]
     }
 
     /// Deletes the seals from an index on, because they lose against a listed checkpoint. Returns
@@ -406,7 +422,8 @@ impl Certificates {
         }
         let source = self.fetch.last_seal_sender.take();
         self.fetch.backoff = Backoff::default();
-        (self.fetch.page, self.fetch.request) = (None, None);
+        self.fetch.page = None;
+        self.fetch.request = None;
         if let Some(peer) = source {
             self.fetch.penalize_and_back_off(peers, peer, ctx.now.mono);
         }
@@ -414,18 +431,19 @@ impl Certificates {
         source
     }
 
-    /// Checks up to `most` signatures of the next seals in one batch, as long as the voters stay the
-    /// same. In a small network one certificate has too few for that to pay.
+    /// Checks up to `most` signatures of the next seals in one batch, as long as the voters stay
+    /// the same. In a small network one certificate has too few for that to pay.
     fn check_signatures_ahead(&self, most: usize) {
         let Some(page) = &self.fetch.page else { return };
         let certificates = page.unverified.iter().map(|seal| &seal.certificate);
-        let next = certificates.zip(self.last.index + 1..).take_while(|(it, index)| {
-            (it.checkpoint.index, it.checkpoint.signers) == (*index, self.last.voters)
-                && it.signatures.len() < most
+        let next = certificates.zip(self.last.index + 1..).take_while(|(certificate, index)| {
+            certificate.checkpoint.index == *index
+                && certificate.checkpoint.signers == self.last.voters
+                && certificate.signatures.len() < most
         });
         let votes = next
             .take(SEALS_PER_EVENT_MAX)
-            .flat_map(|(it, _)| self.electorate.votes(it, Step::Commit));
+            .flat_map(|(certificate, _)| self.electorate.votes(certificate, Step::Commit));
         let batch = votes.skip(page.verified_signatures).take(most);
         self.verifier.check_ahead(batch.map(|vote| vote.claim(&self.network)));
     }
@@ -541,8 +559,8 @@ impl Certificates {
                 self.fetch.penalize_and_back_off(peers, page.from, ctx.now.mono);
                 PageProgress::Ended(Checked { blamed: None, conflict: Some(conflict) })
             }
-            // It was the certificate that we lacked. The rest of the page was not needed, but we may
-            // lack an older one.
+            // It was the certificate that we lacked. The rest of the page was not needed, but we
+            // may lack an older one.
             AddSealResult::Known => {
                 self.fetch.ask_everybody_again(OlderSeal::Uncertified);
                 self.fetch.wake();
