@@ -60,23 +60,28 @@ struct ReadIndexPoll {
 
 /// The highest index in which a key may have committed. `None` if its sign state may lack a vote.
 pub(crate) fn committed_index(signed: &SignState) -> Option<u64> {
-    let index =
-        signed.vote.map_or(0, |vote| vote.index.saturating_sub(u64::from(vote.lock.is_none())));
-    (signed.protection == ProtectionState::Proven).then_some(index)
+    if signed.protection != ProtectionState::Proven {
+        return None;
+    }
+    let Some(vote) = signed.vote else { return Some(0) };
+    // Whoever commits to a value locks it. Without a lock, the key has not done so in this index.
+    Some(if vote.lock.is_some() { vote.index } else { vote.index.saturating_sub(1) })
 }
 
 impl FreshReads {
     /// Queues a client's read, or fails it if too many wait.
     pub(crate) fn add(&mut self, ctx: &mut EventContext, id: RequestId) {
-        match self.waiting.len() < WAITING_READS_MAX {
-            true => self.waiting.push(id),
-            false => ctx.out.reply(id, Answer::Fresh(None)),
+        if self.waiting.len() < WAITING_READS_MAX {
+            self.waiting.push(id);
+        } else {
+            ctx.out.reply(id, Answer::Fresh(None));
         }
     }
 
     /// Records the committed index that a member reports, if it answers the open poll.
     pub(crate) fn on_answer(&mut self, member: PublicKey, request: u32, index: u64) {
-        if let Some(open) = self.open_poll.as_mut().filter(|_| request == self.last_request_number)
+        if request == self.last_request_number
+            && let Some(open) = &mut self.open_poll
         {
             open.committed_indices.entry(member).or_insert(index);
             open.due = Monotonic(0);
@@ -86,8 +91,11 @@ impl FreshReads {
     /// Makes the node poll without a client, until a quorum has confirmed a seal. Call it before
     /// each `tick`.
     pub(crate) fn set_node_wants_confirmation(&mut self, is_wanted: bool) {
-        let is_needed = is_wanted && self.first_confirmed_index.is_none();
-        self.next_own_poll_at = is_needed.then(|| self.next_own_poll_at.unwrap_or_default());
+        if is_wanted && self.first_confirmed_index.is_none() {
+            self.next_own_poll_at.get_or_insert_default();
+        } else {
+            self.next_own_poll_at = None;
+        }
         self.has_news_for_node = false;
     }
 
@@ -101,15 +109,18 @@ impl FreshReads {
         if self.has_news_for_node {
             return Some(Monotonic(0));
         }
-        self.open_poll.as_ref().map(|it| it.due).or(self.next_poll())
+        match &self.open_poll {
+            Some(poll) => Some(poll.due),
+            None => self.next_poll(),
+        }
     }
 
     /// When the next poll may begin, if anybody waits for one.
     fn next_poll(&self) -> Option<Monotonic> {
-        match self.waiting.is_empty() {
-            true => self.next_own_poll_at.map(|at| at.max(self.next_poll_at)),
-            false => Some(self.next_poll_at),
+        if !self.waiting.is_empty() {
+            return Some(self.next_poll_at);
         }
+        self.next_own_poll_at.map(|at| at.max(self.next_poll_at))
     }
 
     /// Answers confirmed reads and starts the next poll. `voters` vote on the seal after `newest`.
@@ -128,10 +139,14 @@ impl FreshReads {
             return;
         }
 
-        self.next_own_poll_at = self.next_own_poll_at.map(|_| now.plus(OWN_POLL_INTERVAL_MS));
-        let members =
-            peers.ready().filter(|it| it.masternode).filter_map(|it| Some((it.key?, it.id)));
-        let asked: BTreeMap<PublicKey, PeerId> = members.collect();
+        if self.next_own_poll_at.is_some() {
+            self.next_own_poll_at = Some(now.plus(OWN_POLL_INTERVAL_MS));
+        }
+        let asked: BTreeMap<PublicKey, PeerId> = peers
+            .ready()
+            .filter(|peer| peer.masternode)
+            .filter_map(|peer| Some((peer.key?, peer.id)))
+            .collect();
         let may_succeed = is_quorum(voters, asked.keys().chain([&own]));
 
         self.last_request_number = self.last_request_number.wrapping_add(1);
@@ -144,8 +159,11 @@ impl FreshReads {
             ctx.out.broadcast(asked.into_values().collect(), Message::Space(question));
         }
 
-        let committed_indices =
-            committed_index(signed).map(|index| (own, index)).into_iter().collect();
+        let mut committed_indices = BTreeMap::new();
+        if let Some(index) = committed_index(signed) {
+            committed_indices.insert(own, index);
+        }
+
         // Without a quorum of connected voters, the reads fail at once.
         let deadline = now.plus(if may_succeed { ANSWER_TIMEOUT_MS } else { 0 });
         let reads = std::mem::take(&mut self.waiting);
@@ -156,14 +174,22 @@ impl FreshReads {
     fn try_reply(&mut self, ctx: &mut EventContext, newest: &Checkpoint, voters: &Electorate) {
         let Some(open) = &mut self.open_poll else { return };
         let behind = open.committed_indices.iter().filter(|(_, index)| **index <= newest.index);
-        let height = is_quorum(voters, behind.map(|(key, _)| key)).then_some(newest.height);
+        let is_confirmed = is_quorum(voters, behind.map(|(key, _)| key));
         open.due = open.deadline;
-        if height.is_some() {
+
+        if is_confirmed {
             self.first_confirmed_index.get_or_insert(newest.index);
-            self.has_news_for_node |= self.next_own_poll_at.take().is_some();
+            if self.next_own_poll_at.is_some() {
+                self.next_own_poll_at = None;
+                self.has_news_for_node = true;
+            }
         }
-        if height.is_some() || ctx.now.mono >= open.deadline {
-            open.reads.iter().for_each(|id| ctx.out.reply(*id, Answer::Fresh(height)));
+
+        if is_confirmed || ctx.now.mono >= open.deadline {
+            let height = is_confirmed.then_some(newest.height);
+            for id in &open.reads {
+                ctx.out.reply(*id, Answer::Fresh(height));
+            }
             self.open_poll = None;
         }
     }
@@ -174,5 +200,6 @@ pub(crate) fn is_quorum<'a>(
     voters: &Electorate,
     keys: impl Iterator<Item = &'a PublicKey>,
 ) -> bool {
-    voters.is_quorum(keys.filter_map(|key| voters.position(key)).map(|at| voters.weight(at)).sum())
+    let positions = keys.filter_map(|key| voters.position(key));
+    voters.is_quorum(positions.map(|position| voters.weight(position)).sum())
 }

@@ -17,8 +17,15 @@ const ANSWER_TIMEOUT_MS: u64 = 8_000;
 /// The unanswered requests for parts of snapshots, by request number.
 #[derive(Default)]
 pub(crate) struct SnapshotPartRequests {
-    open: BTreeMap<u32, (RequestId, PeerId, Monotonic)>,
+    open: BTreeMap<u32, PartRequest>,
     last_request_number: u32,
+}
+
+struct PartRequest {
+    /// The client's request, which gets the answer.
+    client: RequestId,
+    peer: PeerId,
+    deadline: Monotonic,
 }
 
 impl SnapshotPartRequests {
@@ -31,16 +38,19 @@ impl SnapshotPartRequests {
         source: usize,
         peers: &Peers,
     ) {
-        let mut members: Vec<_> = peers.ready().filter(|it| it.masternode).collect();
+        let mut members: Vec<_> = peers.ready().filter(|peer| peer.masternode).collect();
         // A snapshot would use up what a relayed connection may carry, so those come last.
-        members.sort_by_key(|it| it.relayed.is_some());
+        members.sort_by_key(|peer| peer.relayed.is_some());
         if members.is_empty() || self.open.len() >= OPEN_REQUESTS_MAX {
-            return ctx.out.reply(id, Answer::SnapshotPart(None));
+            ctx.out.reply(id, Answer::SnapshotPart(None));
+            return;
         }
-        let (peer, request) =
-            (members[source % members.len()].id, self.last_request_number.wrapping_add(1));
+
+        let peer = members[source % members.len()].id;
+        let request = self.last_request_number.wrapping_add(1);
         ctx.out.send(peer, Message::Space(SpaceMessage::WantPart { request, part }));
-        self.open.insert(request, (id, peer, ctx.now.mono.plus(ANSWER_TIMEOUT_MS)));
+        let deadline = ctx.now.mono.plus(ANSWER_TIMEOUT_MS);
+        self.open.insert(request, PartRequest { client: id, peer, deadline });
         self.last_request_number = request;
     }
 
@@ -52,24 +62,26 @@ impl SnapshotPartRequests {
         request: u32,
         bytes: &Option<Vec<u8>>,
     ) -> bool {
-        let Some(&(id, ..)) = self.open.get(&request).filter(|it| it.1 == from) else {
+        let Some(&PartRequest { client, peer, .. }) = self.open.get(&request) else { return false };
+        if peer != from {
             return false;
-        };
+        }
+
         self.open.remove(&request);
-        ctx.out.reply(id, Answer::SnapshotPart(bytes.clone()));
+        ctx.out.reply(client, Answer::SnapshotPart(bytes.clone()));
         true
     }
 
     /// When the next request times out.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        self.open.values().map(|it| it.2).min()
+        self.open.values().map(|request| request.deadline).min()
     }
 
     /// Fails the requests that have timed out.
     pub(crate) fn tick(&mut self, ctx: &mut EventContext) {
-        self.open.retain(|_, (id, _, deadline)| {
-            let is_over = ctx.now.mono >= *deadline;
-            is_over.then(|| ctx.out.reply(*id, Answer::SnapshotPart(None))).is_none()
-        });
+        let now = ctx.now.mono;
+        for (_, late) in self.open.extract_if(.., |_, request| now >= request.deadline) {
+            ctx.out.reply(late.client, Answer::SnapshotPart(None));
+        }
     }
 }

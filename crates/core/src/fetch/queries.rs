@@ -29,36 +29,48 @@ impl Chain {
         stalled_at: impl Fn(&Point) -> Option<Monotonic>,
         db: &dyn Reader,
     ) -> Option<&Entry> {
-        let stalled_at = |entry: &Entry| self.lacking(entry).first().and_then(&stalled_at);
-        let mut found: Option<(Option<Monotonic>, &Entry)> = None;
+        let chain_stalled_at = |tip: &Entry| self.lacking(tip).first().and_then(&stalled_at);
+
+        // In all comparisons of times, `None`, which is not stalled, comes first.
+        let mut best: Option<(Option<Monotonic>, &Entry)> = None;
         for entry in self.store().incomplete_tips() {
             let chain = entry.as_tip();
             if !self.store().is_better(&chain, self.tip(), db) {
                 continue;
             }
-            // `None`, which is not stalled, sorts before every time.
-            let at = stalled_at(entry);
-            let first = found.is_none_or(|(other_at, other)| {
-                at < other_at
-                    || at == other_at && self.store().is_better(&chain, &other.as_tip(), db)
-            });
-            if first {
-                found = Some((at, entry));
+
+            let at = chain_stalled_at(entry);
+            let goes_first = match best {
+                None => true,
+                Some((best_at, other)) if at == best_at => {
+                    self.store().is_better(&chain, &other.as_tip(), db)
+                }
+                Some((best_at, _)) => at < best_at,
+            };
+            if goes_first {
+                best = Some((at, entry));
             }
         }
 
         // The wanted block may be on none of the better chains.
-        let wanted = self.wanted_entry();
-        let wanted = wanted.filter(|entry| !entry.full).map(|entry| (stalled_at(entry), entry));
-        // Of two equal ones `min_by_key` returns the first.
-        wanted.into_iter().chain(found).min_by_key(|(at, _)| *at).map(|(_, entry)| entry)
+        if let Some(wanted) = self.wanted_entry()
+            && !wanted.full
+        {
+            let at = chain_stalled_at(wanted);
+            if best.is_none_or(|(best_at, _)| at <= best_at) {
+                return Some(wanted);
+            }
+        }
+        best.map(|(_, entry)| entry)
     }
 
     /// The blocks up to this one whose bodies are missing, lowest first.
     pub fn lacking(&self, tip: &Entry) -> Vec<Point> {
         let mut points = Vec::new();
         let mut at = Some(tip);
-        while let Some(entry) = at.filter(|entry| !entry.full) {
+        while let Some(entry) = at
+            && !entry.full
+        {
             if !entry.stored {
                 points.push(entry.point);
             }
@@ -95,7 +107,9 @@ impl Chain {
     fn points_of_incomplete_chain(&self, db: &dyn Reader) -> Vec<Point> {
         let mut points = Vec::new();
         let mut at = self.best_incomplete().map(|entry| entry.point);
-        while let Some(point) = at.filter(|point| !self.is_main(point, db)) {
+        while let Some(point) = at
+            && !self.is_main(&point, db)
+        {
             points.push(point);
             at = self.store().parent_point(&point, db);
         }
@@ -133,10 +147,10 @@ impl Chain {
     pub fn branch(&self, to: &Point, most: usize, db: &dyn Reader) -> Vec<Rc<SignedHeader>> {
         let mut headers = Vec::new();
         let mut at = Some(*to);
-        while let Some(point) = at.filter(|_| headers.len() < most) {
-            if point.height <= self.seals().adopted().height {
-                break;
-            }
+        while let Some(point) = at
+            && headers.len() < most
+            && point.height > self.seals().adopted().height
+        {
             let Some(header) = self.store().header_at(&point, db) else { break };
             at = previous_of(&header.header);
             headers.push(header);

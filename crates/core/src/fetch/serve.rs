@@ -7,7 +7,7 @@ use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned::Floor;
-use crate::contract::tables::{self, Reader, StoredSeal, Table};
+use crate::contract::tables::{self, Reader, Table};
 use crate::types::block::BODY_BYTES_MAX;
 use crate::types::codec;
 use crate::types::message::{ANCESTORS_MAX, Message, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES};
@@ -28,9 +28,12 @@ pub(crate) fn send_seals(ctx: &mut EventContext, peer: PeerId, request: u32, aft
     // Only isolated seals are kept below the floor, so we cannot tell which lists changed there.
     let is_kept = after.saturating_add(1) >= Floor::of(&ctx.db).seal;
     while is_kept && seals.len() < SEALS_MAX {
-        let next = after.checked_add(1 + seals.len() as u64);
-        let stored = next.and_then(|index| tables::seal(&ctx.db, index));
-        let Some(mut stored) = stored.filter(StoredSeal::is_certified) else { break };
+        let Some(index) = after.checked_add(1 + seals.len() as u64) else { break };
+        let Some(mut stored) = tables::seal(&ctx.db, index) else { break };
+        if !stored.is_certified() {
+            break;
+        }
+
         strip_unchanged_member_lists(&ctx.db, &mut stored.seal);
         bytes += codec::encode(&stored.seal).len();
         if bytes > SEALS_BYTES_MAX {
@@ -43,11 +46,17 @@ pub(crate) fn send_seals(ctx: &mut EventContext, peer: PeerId, request: u32, aft
 
 /// Removes an unchanged registry or voter list, which peers would refuse. A jump stores both.
 fn strip_unchanged_member_lists(db: &dyn Reader, seal: &mut Seal) {
+    if seal.registry.is_none() || seal.voters.is_none() {
+        return;
+    }
     let checkpoint = seal.certificate.checkpoint;
-    let has_both = seal.registry.is_some() && seal.voters.is_some();
-    if let Some(before) = has_both.then(|| tables::seal(db, checkpoint.index - 1)).flatten() {
-        seal.registry.take_if(|_| before.checkpoint().registry == checkpoint.registry);
-        seal.voters.take_if(|_| before.checkpoint().voters == checkpoint.voters);
+    let Some(before) = tables::seal(db, checkpoint.index - 1) else { return };
+
+    if before.checkpoint().registry == checkpoint.registry {
+        seal.registry = None;
+    }
+    if before.checkpoint().voters == checkpoint.voters {
+        seal.voters = None;
     }
 }
 
@@ -55,14 +64,15 @@ fn strip_unchanged_member_lists(db: &dyn Reader, seal: &mut Seal) {
 pub(crate) fn state_part(db: &dyn Reader, request: u32, index: u64, part: u32) -> Message {
     let state = db.get(Table::States, &tables::index_key(index));
     let from = usize::try_from(part).unwrap_or(usize::MAX).saturating_mul(STATE_PART_BYTES);
-    match state.as_deref().and_then(|state| Some((state, state.get(from..)?))) {
-        Some((state, rest)) if !rest.is_empty() => {
-            let bytes = rest[..rest.len().min(STATE_PART_BYTES)].to_vec();
-            let bytes_total = u32::try_from(state.len()).expect("values are at most 4 MiB");
-            Message::State { request, bytes_total, bytes }
-        }
-        _ => Message::Gone { request },
+    if let Some(state) = state.as_deref()
+        && from < state.len()
+    {
+        let rest = &state[from..];
+        let bytes = rest[..rest.len().min(STATE_PART_BYTES)].to_vec();
+        let bytes_total = u32::try_from(state.len()).expect("values are at most 4 MiB");
+        return Message::State { request, bytes_total, bytes };
     }
+    Message::Gone { request }
 }
 
 /// Answers with the first point of a peer's locator that is on our best chain.
@@ -90,9 +100,10 @@ pub(crate) fn headers(db: &dyn Reader, request: u32, above: &Point, chain: &Chai
 pub(crate) fn ancestors(db: &dyn Reader, request: u32, of: &Point, chain: &Chain) -> Message {
     let branch = chain.branch(of, ANCESTORS_MAX, db);
     let headers: Vec<_> = branch.iter().map(|header| (**header).clone()).collect();
-    match headers.last().is_some_and(|last| last.point() == *of) {
-        true => Message::Headers { request, headers },
-        false => Message::Gone { request },
+    if headers.last().is_some_and(|last| last.point() == *of) {
+        Message::Headers { request, headers }
+    } else {
+        Message::Gone { request }
     }
 }
 

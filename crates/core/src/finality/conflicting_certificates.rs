@@ -60,7 +60,8 @@ impl ConflictKeeper {
     pub(crate) fn open(db: &dyn Reader) -> ConflictKeeper {
         let all = tables::entries(db, Table::Evidence, tables::conflict_key(0));
         let parsed = all.filter_map(|(_, value)| tables::parse::<ConflictingCertificate>(&value));
-        let status = parsed.map(|it| (it.certificate.checkpoint.index, it.status()));
+        let status =
+            parsed.map(|conflict| (conflict.certificate.checkpoint.index, conflict.status()));
         ConflictKeeper { kept: status.collect() }
     }
 
@@ -73,15 +74,20 @@ impl ConflictKeeper {
         conflict: &ConflictingCertificate,
     ) -> bool {
         let index = conflict.certificate.checkpoint.index;
-        let oldest = self.kept.keys().next().copied();
-        let is_full = self.kept.len() >= STORED_CONFLICTS_MAX;
-        if self.kept.contains_key(&index) || is_full && oldest > Some(index) {
+        if self.kept.contains_key(&index) {
             return false;
         }
-        if let Some(oldest) = oldest.filter(|_| is_full) {
+
+        if self.kept.len() >= STORED_CONFLICTS_MAX
+            && let Some(&oldest) = self.kept.keys().next()
+        {
+            if index < oldest {
+                return false;
+            }
             self.kept.remove(&oldest);
             ctx.db.delete(Table::Evidence, tables::conflict_key(oldest));
         }
+
         ctx.db.put(Table::Evidence, tables::conflict_key(index), conflict);
         self.kept.insert(index, conflict.status());
         true

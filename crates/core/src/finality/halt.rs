@@ -62,7 +62,10 @@ impl Halt {
     pub fn open(db: &dyn Reader) -> Result<Halt, &'static str> {
         let record = read(db);
         let is_there = db.get(Table::Halt, HALT_ROW_KEY).is_some();
-        if is_there && record.is_none() { Err("the record of a halt") } else { Ok(Halt { record }) }
+        if is_there && record.is_none() {
+            return Err("the record of a halt");
+        }
+        Ok(Halt { record })
     }
 
     /// Whether the node has halted: then it forges and votes no more.

@@ -102,8 +102,8 @@ pub(crate) fn first_signed_seal_from(
     let kept = kept.map(|(_, link)| link);
     let end = kept.as_ref().map_or(u64::MAX, SignedSeal::index);
     let stored = tables::round_seals(db, from).take(SKIPPED_SEALS_MAX);
-    let mut stored = stored.take_while(|it| it.checkpoint().index < end);
-    stored.find_map(|it| with_voters(db, network, it)).or(kept)
+    let mut stored = stored.take_while(|stored| stored.checkpoint().index < end);
+    stored.find_map(|stored| with_voters(db, network, stored)).or(kept)
 }
 
 /// The seal of an index with its voters, if it is certified and not pruned.
@@ -112,7 +112,10 @@ pub(crate) fn signed_seal(db: &dyn Reader, network: &Network, index: u64) -> Opt
 }
 
 fn with_voters(db: &dyn Reader, network: &Network, stored: StoredSeal) -> Option<SignedSeal> {
-    let before = stored.checkpoint().index.checked_sub(1).filter(|_| stored.is_certified())?;
+    if !stored.is_certified() {
+        return None;
+    }
+    let before = stored.checkpoint().index.checked_sub(1)?;
     let voters = voters_after(db, network, before)?;
     Some(SignedSeal { certificate: stored.seal.certificate, voters })
 }

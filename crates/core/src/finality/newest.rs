@@ -101,20 +101,24 @@ impl NewestSeals {
 
     /// The newest seal that the chain must contain: certified or listed.
     pub(crate) fn newest_required(&self) -> &Checkpoint {
-        self.unadopted_listed_seal()
-            .filter(|it| it.index > self.certified.index)
-            .unwrap_or(&self.certified)
+        match self.unadopted_listed_seal() {
+            Some(listed) if listed.index > self.certified.index => listed,
+            _ => &self.certified,
+        }
     }
 
     /// The certified seal after an index.
     pub(crate) fn certified_after(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
-        let stored = (index < self.certified.index).then(|| tables::seal(db, index + 1))??;
-        Some(*stored.checkpoint())
+        if index >= self.certified.index {
+            return None;
+        }
+        Some(*tables::seal(db, index + 1)?.checkpoint())
     }
 
     /// The last seal whose block has this height, among those that are certified and not adopted.
     pub(crate) fn at_height(&self, height: Height, db: &dyn Reader) -> Option<Checkpoint> {
-        let (mut low, mut high) = (self.adopted.index, self.certified.index + 1);
+        let mut low = self.adopted.index;
+        let mut high = self.certified.index + 1;
         // Heights ascend with the index.
         while high - low > 1 {
             let middle = low.midpoint(high);
@@ -122,10 +126,11 @@ impl NewestSeals {
             match seal.height.cmp(&height) {
                 Ordering::Less => low = middle,
                 Ordering::Equal if seal.is_quick() => {
-                    return self
-                        .certified_after(middle, db)
-                        .filter(|it| it.height == height)
-                        .or(Some(seal));
+                    // The next seal may be the round seal of the same block.
+                    return match self.certified_after(middle, db) {
+                        Some(next) if next.height == height => Some(next),
+                        _ => Some(seal),
+                    };
                 }
                 Ordering::Equal => return Some(seal),
                 Ordering::Greater => high = middle,
@@ -136,21 +141,23 @@ impl NewestSeals {
 
     /// Adds a certified seal. False, and nothing changes, if it is not the one after the newest.
     pub(crate) fn add_certified(&mut self, seal: &Checkpoint) -> bool {
-        let follows = seal.index == self.certified.index + 1;
-        if follows {
-            self.certified = *seal;
-            self.next_to_adopt.get_or_insert(*seal);
-            if !seal.is_quick() {
-                self.certified_round_seal = *seal;
-            }
+        if seal.index != self.certified.index + 1 {
+            return false;
         }
-        follows
+
+        self.certified = *seal;
+        self.next_to_adopt.get_or_insert(*seal);
+        if !seal.is_quick() {
+            self.certified_round_seal = *seal;
+        }
+        true
     }
 
     /// Marks the next certified seal as adopted. `anchor` is its state, if it is a round seal.
     pub(crate) fn adopt(&mut self, seal: Checkpoint, anchor: Option<Rc<Anchor>>, db: &dyn Reader) {
         debug_assert_eq!(self.next_to_adopt, Some(seal), "seals are adopted in order");
-        (self.adopted, self.next_to_adopt) = (seal, self.certified_after(seal.index, db));
+        self.next_to_adopt = self.certified_after(seal.index, db);
+        self.adopted = seal;
         if let Some(anchor) = anchor {
             self.plans.add(anchor.clone());
             self.anchor = anchor;
@@ -159,7 +166,8 @@ impl NewestSeals {
 
     /// Forgets the certified seals above the adopted one.
     pub(crate) fn forget_unadopted(&mut self) {
-        (self.certified, self.certified_round_seal) = (self.adopted, self.anchor.checkpoint);
+        self.certified = self.adopted;
+        self.certified_round_seal = self.anchor.checkpoint;
         self.next_to_adopt = None;
     }
 
@@ -167,7 +175,9 @@ impl NewestSeals {
     pub(crate) fn forget_states(&mut self, below: u64, db: &mut Overlay) {
         self.plans.retain_anchors_from(below);
         let end = tables::index_key(below);
-        while let Some((key, _)) = db.next(Table::States, &[]).filter(|(key, _)| *key < end) {
+        while let Some((key, _)) = db.next(Table::States, &[])
+            && key < end
+        {
             db.delete(Table::States, key);
         }
     }
@@ -176,8 +186,9 @@ impl NewestSeals {
     /// seal closes, or because a listed checkpoint brings new voters and the child names an older
     /// seal, so that its forger did not know of them.
     pub(crate) fn is_forbidden_child(&self, seal: &Checkpoint, child: &Header) -> bool {
-        let listed = self.network.listed(seal.index).is_some_and(|it| it.voters.is_some());
-        seal.closes(child.round) || listed && child.seal.index < seal.index
+        let brings_voters =
+            self.network.listed(seal.index).is_some_and(|listed| listed.voters.is_some());
+        seal.closes(child.round) || (brings_voters && child.seal.index < seal.index)
     }
 
     /// Whether a seal above the adopted one names this block.
@@ -210,8 +221,8 @@ impl NewestSeals {
 
     /// The schedules of beats for `round` and the round before, on the chain that has `state`.
     pub(crate) fn block_beats(&self, state: &ChainState, round: Round) -> BlockBeats {
-        let [present, before] =
-            [round, round.previous()].map(|it| self.beats_at(&state.anchor_of(it)));
+        let present = self.beats_at(&state.anchor_of(round));
+        let before = self.beats_at(&state.anchor_of(round.previous()));
         BlockBeats { round, present, before }
     }
 
@@ -230,9 +241,10 @@ impl NewestSeals {
 
     /// The earliest time to seal a round. With quick seals, blocks are forged until its very end.
     pub(crate) fn sealable_at(&self, round: Round) -> Timestamp {
-        match self.uses_quick_seals() {
-            true => self.network.clock.start_of(round.next(), Slot(0)),
-            false => self.network.clock.end_of_forging(round),
+        if self.uses_quick_seals() {
+            self.network.clock.start_of(round.next(), Slot(0))
+        } else {
+            self.network.clock.end_of_forging(round)
         }
     }
 

@@ -107,6 +107,11 @@ impl Work {
         if let Work::Request(request) = self { Some(request) } else { None }
     }
 
+    /// Whether this is a request of the same kind as another.
+    fn is_like(&self, other: &Message) -> bool {
+        self.request().is_some_and(|request| request.kind() == other.kind())
+    }
+
     /// The memory that a frame takes, with 64 bytes for its place in the queue and the allocator.
     fn frame_bytes(&self) -> usize {
         if let Work::Frame(frame) = self { frame.len() + 64 } else { 0 }
@@ -115,8 +120,9 @@ impl Work {
 
 impl Default for WorkQueue {
     fn default() -> WorkQueue {
-        let group = |budget_per_second| GroupQueue { budget_per_second, ..GroupQueue::default() };
-        WorkQueue { groups: COST_BUDGETS_PER_SECOND.map(group), added_count: 0 }
+        let groups = COST_BUDGETS_PER_SECOND
+            .map(|budget_per_second| GroupQueue { budget_per_second, ..GroupQueue::default() });
+        WorkQueue { groups, added_count: 0 }
     }
 }
 
@@ -125,9 +131,8 @@ impl WorkQueue {
     pub(crate) fn add_request(&mut self, peer: &Peer, request: Message) {
         let waiting = &mut self.enter_with_work(peer).waiting;
         let most = if matches!(request, Message::Want(_)) { OPEN_REQUESTS_PER_PEER_MAX } else { 1 };
-        let alike = |other: &Work| other.request().is_some_and(|it| it.kind() == request.kind());
-        if waiting.iter().filter(|other| alike(other)).count() >= most
-            && let Some(oldest) = waiting.iter().position(alike)
+        if waiting.iter().filter(|work| work.is_like(&request)).count() >= most
+            && let Some(oldest) = waiting.iter().position(|work| work.is_like(&request))
         {
             waiting.remove(oldest);
         }
@@ -137,11 +142,17 @@ impl WorkQueue {
     /// Queues an encoded frame. Returns the peers whose work was dropped to make room. The caller
     /// must close their connections.
     pub(crate) fn add_frame(&mut self, peer: &Peer, frame: Vec<u8>) -> Vec<PeerId> {
-        let (queue, work) = (self.enter_with_work(peer), Work::Frame(frame.into()));
+        let queue = self.enter_with_work(peer);
+        let work = Work::Frame(frame.into());
         queue.frame_bytes += work.frame_bytes();
         queue.waiting.push_back(work);
+
         let group = &mut self.groups[Group::of(peer) as usize];
-        std::iter::from_fn(|| group.evict_if_full()).collect()
+        let mut evicted = Vec::new();
+        while let Some(peer) = group.evict_if_full() {
+            evicted.push(peer);
+        }
+        evicted
     }
 
     /// Whether a frame of this peer may be handled without waiting. A member's frame waits only
@@ -158,9 +169,10 @@ impl WorkQueue {
     /// Whether a peer waits for messages: later requests for messages wait, too, since they are
     /// answered in their order.
     pub(crate) fn has_tx_requests(&self, peer: PeerId) -> bool {
-        let is_want = |work: &Work| matches!(work.request(), Some(Message::Want(_)));
-        let queue = self.groups.iter().find_map(|group| group.peers.get(&peer));
-        queue.is_some_and(|queue| queue.waiting.iter().any(is_want))
+        let Some(queue) = self.groups.iter().find_map(|group| group.peers.get(&peer)) else {
+            return false;
+        };
+        queue.waiting.iter().any(|work| matches!(work.request(), Some(Message::Want(_))))
     }
 
     /// Takes work whose turn has come, if it is of the wanted sort. `charge` must follow.
@@ -198,7 +210,9 @@ impl WorkQueue {
     }
 
     pub(crate) fn on_disconnected(&mut self, peer: PeerId) {
-        self.groups.iter_mut().for_each(|group| _ = group.remove(peer));
+        for group in &mut self.groups {
+            group.remove(peer);
+        }
     }
 
     /// When the next waiting work may be done.
@@ -219,9 +233,12 @@ impl WorkQueue {
         let own = Group::of(peer) as usize;
         let mut others = self.groups.iter_mut().enumerate().filter(|(at, _)| *at != own);
         let moved = others.find_map(|(_, group)| group.remove(peer.id));
+
         let GroupQueue { peers, busy, starting_cost, .. } = &mut self.groups[own];
-        let new = || PeerQueue { total_cost: *starting_cost, ..moved.unwrap_or_default() };
-        let queue = peers.entry(peer.id).or_insert_with(new);
+        let queue = peers.entry(peer.id).or_insert_with(|| PeerQueue {
+            total_cost: *starting_cost,
+            ..moved.unwrap_or_default()
+        });
         if queue.waiting.is_empty() {
             queue.total_cost = queue.total_cost.max(*starting_cost);
         } else {
@@ -275,13 +292,16 @@ impl GroupQueue {
     /// If the waiting frames take too much memory, removes the peer that has cost most among those
     /// that take more than an equal share.
     fn evict_if_full(&mut self) -> Option<PeerId> {
-        if self.peers.values().map(|it| it.frame_bytes).sum::<usize>() <= GROUP_FRAME_BYTES_MAX {
+        if self.peers.values().map(|queue| queue.frame_bytes).sum::<usize>()
+            <= GROUP_FRAME_BYTES_MAX
+        {
             return None;
         }
         let share = GROUP_FRAME_BYTES_MAX / self.peers.len();
         let large = self.peers.iter().filter(|(_, queue)| queue.frame_bytes > share);
         let (&peer, _) = large.max_by_key(|(_, queue)| (queue.total_cost, queue.frame_bytes))?;
-        self.remove(peer).map(|_| peer)
+        self.remove(peer);
+        Some(peer)
     }
 }
 
