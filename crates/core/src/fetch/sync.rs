@@ -158,12 +158,10 @@ impl Sync {
 
     /// A fresh sync for after a jump. Request numbers continue, so late answers are ignored.
     pub(crate) fn restarted(before: &Sync) -> Sync {
-        let (answer_timeout_ms, last_request_number) =
-            (before.answer_timeout_ms, before.last_request_number);
         Sync {
-            answer_timeout_ms,
-            last_request_number,
-            peer_lottery: Lottery::new(answer_timeout_ms),
+            answer_timeout_ms: before.answer_timeout_ms,
+            last_request_number: before.last_request_number,
+            peer_lottery: Lottery::new(before.answer_timeout_ms),
             ..Sync::new(0, before.parallel_body_requests_max)
         }
     }
@@ -219,7 +217,9 @@ impl Sync {
     /// Shortens the pause of a peer that was too late. Call it for each answer, before handling it.
     pub(crate) fn on_peer_answered(&mut self, now: Monotonic, peer: PeerId) {
         self.backoff.on_late_answer(peer, now, self.answer_timeout_ms);
-        self.due = self.backoff.next_expiry().map_or(self.due, |at| at.min(self.due));
+        if let Some(expiry) = self.backoff.next_expiry() {
+            self.due = self.due.min(expiry);
+        }
     }
 
     /// A peer is gone: what it owed is asked from others. Returns whether it owed an answer.
@@ -229,6 +229,7 @@ impl Sync {
         self.target_lacked_by_peer.remove(&peer);
         self.asked_tips.remove(&peer);
         self.unknown_tip_since.remove(&peer);
+
         let headers = self.headers.take_if(|request| request.peer == peer);
         let mut owes = headers.is_some_and(|request| request.awaits_answer());
         if let Some(request) = self.bodies.remove(&peer) {
@@ -246,7 +247,8 @@ impl Sync {
             return;
         }
 
-        (self.ticked_at, self.due) = (now, now.plus(60_000));
+        self.ticked_at = now;
+        self.due = now.plus(60_000);
         self.backoff.expire(now, inputs.chain.seals().adopted().index);
         self.expire_late_requests(now, peers);
         // Before the headers: once the target is stalled, lighter chains are worth a request again.
@@ -263,8 +265,9 @@ impl Sync {
             self.bodies.values().map(|request| request.sent.plus(self.answer_timeout_ms));
         let headers = self.headers_deadline();
         let retries = self.backoff.next_expiry();
-        let next = deadlines.chain(headers).chain(retries).chain(self.stalls_at()).min();
-        self.due = next.map_or(self.due, |next| self.due.min(next));
+        if let Some(next) = deadlines.chain(headers).chain(retries).chain(self.stalls_at()).min() {
+            self.due = self.due.min(next);
+        }
     }
 
     /// The progress of sync for `status`. `still_ms` is how long there has been no progress.
@@ -273,12 +276,11 @@ impl Sync {
         let target = chain.best_incomplete().map(|entry| entry.point.height.0).max(sealed);
 
         let rate = match (self.height_samples.front(), self.height_samples.back()) {
-            (Some((since, from)), Some((until, to))) if until > since => {
+            (Some((since, from)), Some((until, to))) if self.running && until > since => {
                 Some(to.saturating_sub(*from) * 1000 / until.since(*since))
             }
             _ => None,
         };
-        let rate = rate.filter(|_| self.running);
 
         let left = target.map(|target| target.saturating_sub(chain.tip().point.height.0));
         let seconds_left = match (left, rate) {
@@ -314,12 +316,9 @@ impl Sync {
         // come.
         let theirs = ChainWeight::new(tip.weight, &tip.point);
         let is_lighter = theirs < inputs.chain.tip().chain_weight();
-        // A tip that seems lighter may still be better if our weights are wrong. After a jump they
-        // are unverified, and under rules 2 those of proven headers can be off.
+        // A tip that seems lighter may still be better if our weights are wrong.
         let is_unsealed = tip.point.height > inputs.chain.seals().adopted().height;
-        let may_weights_be_off =
-            || inputs.chain.rule_set().has_idle_rounds() || Floor::of(&ctx.db).is_weight_borrowed;
-        let may_be_better = !is_lighter || (is_unsealed && may_weights_be_off());
+        let may_be_better = !is_lighter || (is_unsealed && may_weights_be_off(inputs.chain, ctx));
         if !may_be_better || inputs.chain.knows(&tip.point, &ctx.db) {
             self.unknown_tip_since.remove(&peer);
             return false;
@@ -336,17 +335,17 @@ impl Sync {
 
         // A peer that is one block ahead is the usual case, and its block will be announced to us.
         // So we wait a little.
-        let far = tip.point.height.0 > inputs.chain.tip().point.height.0 + 1;
-        let ready_at = if far { since } else { since.plus(RELAY_GRACE_MS) };
-        if ready_at > now {
+        let is_far_ahead = tip.point.height.0 > inputs.chain.tip().point.height.0 + 1;
+        let ready_at = if is_far_ahead { since } else { since.plus(RELAY_GRACE_MS) };
+        if now < ready_at {
             self.due = self.due.min(ready_at);
+            return false;
         }
-        ready_at <= now
+        true
     }
 
     fn expire_late_requests(&mut self, now: Monotonic, peers: &mut Peers) {
         let answer_ms = self.answer_timeout_ms;
-        let late = |sent: Monotonic| now.since(sent) >= answer_ms;
         if self.headers_deadline().is_some_and(|at| now >= at)
             && let Some(request) = self.headers.take()
         {
@@ -358,12 +357,12 @@ impl Sync {
         let late: Vec<PeerId> = self
             .bodies
             .iter()
-            .filter(|(_, request)| late(request.sent))
+            .filter(|(_, request)| now.since(request.sent) >= answer_ms)
             .map(|(peer, _)| *peer)
             .collect();
         for peer in late {
             peers.failed(peer);
-            self.backoff.back_off(peer, now, self.answer_timeout_ms);
+            self.backoff.back_off(peer, now, answer_ms);
             if let Some(request) = self.bodies.remove(&peer) {
                 self.requeue(request);
             }
@@ -389,8 +388,9 @@ impl Sync {
 
         // After a seal the chain has work for a moment, although no block is missing. That is not
         // reported as a start.
-        if !behind && std::mem::take(&mut self.has_reported_start) {
+        if !behind && self.has_reported_start {
             ctx.out.note(Note::SyncFinished);
+            self.has_reported_start = false;
         } else if behind
             && !self.has_reported_start
             && let Some(missing) = inputs.chain.best_incomplete()
@@ -400,14 +400,19 @@ impl Sync {
         }
 
         if behind {
-            let since = |at: &Monotonic| now.since(*at);
             let samples = &mut self.height_samples;
-            if samples.back().is_none_or(|(at, _)| since(at) >= HEIGHT_SAMPLE_INTERVAL_MS) {
+            if samples.back().is_none_or(|(at, _)| now.since(*at) >= HEIGHT_SAMPLE_INTERVAL_MS) {
                 samples.push_back((now, height));
             }
-            while samples.front().is_some_and(|(at, _)| since(at) > BLOCK_RATE_WINDOW_MS) {
+            while samples.front().is_some_and(|(at, _)| now.since(*at) > BLOCK_RATE_WINDOW_MS) {
                 samples.pop_front();
             }
         }
     }
+}
+
+/// Whether the weights of our own blocks may be wrong. After a jump they are unverified, and under
+/// rules 2 those of proven headers can be off.
+fn may_weights_be_off(chain: &Chain, ctx: &EventContext) -> bool {
+    chain.rule_set().has_idle_rounds() || Floor::of(&ctx.db).is_weight_borrowed
 }

@@ -29,7 +29,7 @@ use std::rc::Rc;
 use super::bodies::BodyRequestPurpose;
 use super::segments::linked_points;
 use super::{RELAY_GRACE_MS, Sync, WINDOW_MAX};
-use crate::blocks::chain::{Chain, Entry, HeaderVerdict, previous_of};
+use crate::blocks::chain::{Chain, HeaderVerdict, previous_of};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::p2p::peers::Peers;
@@ -56,14 +56,21 @@ pub(crate) struct AncestorSearch {
 impl AncestorSearch {
     /// Lets another member be asked at once if this peer owed the answer.
     pub(crate) fn on_disconnected(&mut self, peer: PeerId) {
-        if self.request.take_if(|(asked, _)| *asked == peer).is_some() {
+        if let Some((asked, _)) = self.request
+            && asked == peer
+        {
+            self.request = None;
             self.ask_at = Monotonic(0);
         }
     }
 
     /// Ends the open request if this answer belongs to it, and returns whether it does.
     pub(crate) fn end_request(&mut self, from: PeerId, number: u32) -> bool {
-        self.request.take_if(|request| *request == (from, number)).is_some()
+        let is_answer = self.request == Some((from, number));
+        if is_answer {
+            self.request = None;
+        }
+        is_answer
     }
 }
 
@@ -97,8 +104,9 @@ impl Sync {
 
         // On the way up, the last points of the list have been fetched by now. We ask for the
         // lowest one that is still missing.
-        let is_missing = |point: &Point| !chain.knows(point, &ctx.db);
-        let Some(lowest) = self.ancestors.missing_blocks.iter().rposition(is_missing) else {
+        let lowest =
+            self.ancestors.missing_blocks.iter().rposition(|point| !chain.knows(point, &ctx.db));
+        let Some(lowest) = lowest else {
             return;
         };
         if now < self.ancestors.ask_at {
@@ -116,9 +124,13 @@ impl Sync {
         }
 
         let proposer = self.ancestors.proposer.take();
-        let proposer =
-            proposer.and_then(|key| peers.ready().find(|it| it.key == Some(key)).map(|it| it.id));
-        let peer = proposer.unwrap_or_else(|| members[peers.draw_evenly(members.len())]);
+        let peer = if let Some(key) = proposer
+            && let Some(peer) = peers.ready().find(|peer| peer.key == Some(key))
+        {
+            peer.id
+        } else {
+            members[peers.draw_evenly(members.len())]
+        };
 
         let number = self.next_request_number();
         let search = &mut self.ancestors;
@@ -143,8 +155,11 @@ impl Sync {
         let search = &mut self.ancestors;
         let parent = headers.first().and_then(|first| previous_of(&first.header));
         let points = parent.and_then(|parent| linked_points(&parent, headers)).unwrap_or_default();
-        let (sent, asked) = (points.last(), search.missing_blocks.last());
-        if headers.len() > ANCESTORS_MAX || sent.map(|it| it.hash) != asked.map(|it| it.hash) {
+        let sent = points.last();
+        let asked = search.missing_blocks.last();
+        if headers.len() > ANCESTORS_MAX
+            || sent.map(|point| point.hash) != asked.map(|point| point.hash)
+        {
             return Err(ByeReason::Invalid);
         }
         if sent != asked {
@@ -154,14 +169,17 @@ impl Sync {
         }
 
         let highest_known = points.iter().rposition(|point| chain.knows(point, &ctx.db));
-        if highest_known.is_none() && !parent.is_some_and(|it| chain.knows(&it, &ctx.db)) {
+        let reaches_known_block =
+            highest_known.is_some() || parent.is_some_and(|parent| chain.knows(&parent, &ctx.db));
+        if !reaches_known_block {
             // The answer reaches no block that we know, so the walk down goes on.
             search.missing_blocks.extend(parent);
         } else {
             for header in &headers[highest_known.map_or(0, |at| at + 1)..] {
                 ctx.budget.spend(1);
                 let header = Rc::new(header.clone());
-                if chain.add_ancestor(ctx.now, header, &ctx.db) != HeaderVerdict::Added {
+                let verdict = chain.add_ancestor(ctx.now, header, &ctx.db);
+                if verdict != HeaderVerdict::Added {
                     // Our clock may be behind, for example. Every peer would send the same headers,
                     // so we wait before we ask again.
                     self.wake();
@@ -174,12 +192,12 @@ impl Sync {
         // A late view seals only the block after the adopted seal, and that block must be here
         // before the view ends. So we ask for its body at once, from the peer that has sent its
         // header.
-        let is_next_to_seal = |it: &&Entry| {
-            chain.rule_set().late_views_seal_one_block()
-                && it.point.height == chain.seals().adopted().height.next()
-        };
-        let urgent = chain.wanted_entry().filter(is_next_to_seal).filter(|it| !it.stored);
-        if let Some(block) = urgent.filter(|_| !self.bodies.contains_key(&from)) {
+        if chain.rule_set().late_views_seal_one_block()
+            && let Some(block) = chain.wanted_entry()
+            && block.point.height == chain.seals().adopted().height.next()
+            && !block.stored
+            && !self.bodies.contains_key(&from)
+        {
             self.request_bodies(ctx, from, vec![block.point], BodyRequestPurpose::OtherChain);
         }
 

@@ -154,7 +154,8 @@ impl Sync {
         let members = idle.iter().filter(|(peer, _)| peer.masternode).count();
         let mut idle: Vec<_> = idle.into_iter().map(|(peer, height)| (peer.id, height)).collect();
 
-        if members > 1 && std::mem::take(&mut self.had_undelivered_bodies) {
+        if members > 1 && self.had_undelivered_bodies {
+            self.had_undelivered_bodies = false;
             idle.swap(0, peers.draw_evenly(members));
         }
         idle
@@ -193,13 +194,13 @@ impl Sync {
             }
         }
 
-        let whole = bodies.len() >= request.points.len()
+        let is_complete = bodies.len() >= request.points.len()
             || codec::encode(&bodies).len() >= ANSWER_BYTES_MAX / 2;
-        if !whole {
+        if !is_complete {
             // There was room for more in the answer, so the peer does not have the rest.
             self.note_missing_bodies(ctx.now.mono, from, request.purpose);
         }
-        peers.rate(from, whole, took_ms, self.answer_timeout_ms);
+        peers.rate(from, is_complete, took_ms, self.answer_timeout_ms);
 
         request.points.drain(..bodies.len().min(request.points.len()));
         self.requeue(request);
@@ -224,7 +225,9 @@ impl Sync {
     }
 
     fn take_body_request(&mut self, peer: PeerId, number: u32) -> Option<BodyRequest> {
-        self.bodies.get(&peer).filter(|request| request.number == number)?;
+        if self.bodies.get(&peer)?.number != number {
+            return None;
+        }
         self.bodies.remove(&peer)
     }
 
@@ -234,17 +237,19 @@ impl Sync {
         match purpose {
             // Only towards this target: the peer may be on another fork, and have all bodies there.
             BodyRequestPurpose::Target(target) => {
-                _ = self.target_lacked_by_peer.insert(peer, target)
+                self.target_lacked_by_peer.insert(peer, target);
             }
             BodyRequestPurpose::OtherChain => {
-                self.backoff.on_useless_answer(peer, now, self.answer_timeout_ms)
+                self.backoff.on_useless_answer(peer, now, self.answer_timeout_ms);
             }
         }
     }
 
     /// Puts what a peer has not delivered back into the queue.
     pub(super) fn requeue(&mut self, request: BodyRequest) {
-        self.had_undelivered_bodies |= !request.points.is_empty();
+        if !request.points.is_empty() {
+            self.had_undelivered_bodies = true;
+        }
         if request.purpose != BodyRequestPurpose::Target(self.target) {
             // The target has changed. If it needs these bodies too, `plan_body_requests` finds
             // them.
@@ -259,8 +264,9 @@ impl Sync {
     /// Chooses the target, and fills the queue with the bodies that are missing on the way there.
     fn plan_body_requests(&mut self, ctx: &EventContext, inputs: &SyncInputs) {
         let now = ctx.now.mono;
-        let stalled_at = |point: &Point| self.stalled.get(&point.hash).copied();
-        let Some(tip) = inputs.chain.sync_target(stalled_at, &ctx.db) else {
+        let target =
+            inputs.chain.sync_target(|point| self.stalled.get(&point.hash).copied(), &ctx.db);
+        let Some(tip) = target else {
             self.bodies_to_request.clear();
             self.target = None;
             return;
@@ -303,12 +309,13 @@ impl Sync {
 
     /// The lowest block on the way to the target whose body is missing.
     fn lowest_missing_body(&self, chain: &Chain) -> Option<Point> {
-        chain.lacking(chain.entry(&self.target?)?).first().copied()
+        let target = chain.entry(&self.target?)?;
+        chain.lacking(target).first().copied()
     }
 
     /// When the target counts as stalled, unless a body comes before.
     pub(super) fn stalls_at(&self) -> Option<Monotonic> {
-        self.target.map(|_| self.last_progress_at.plus(2 * self.answer_timeout_ms))
+        self.target.is_some().then(|| self.last_progress_at.plus(2 * self.answer_timeout_ms))
     }
 
     /// If no body has come for a while, the lowest one that is missing counts as stalled, and other
@@ -337,7 +344,8 @@ impl Sync {
         peers: &mut Peers,
     ) {
         let chain = inputs.chain;
-        let is_open = self.bodies.values().any(|it| it.purpose == BodyRequestPurpose::OtherChain);
+        let is_open =
+            self.bodies.values().any(|request| request.purpose == BodyRequestPurpose::OtherChain);
         // While a sealed block is missing, no other chain matters.
         if is_open || self.bodies.len() >= self.parallel_body_requests_max || chain.awaits_seal() {
             return;
@@ -372,12 +380,21 @@ impl Sync {
     /// The last header that we have of a peer's chain, if that chain lacks bodies, is worth
     /// fetching, and is not the target.
     fn tip_to_fetch<'a>(&self, peer: &Peer, chain: &'a Chain, db: &Overlay) -> Option<&'a Entry> {
-        let request = self.headers.as_ref().filter(|request| request.peer == peer.id);
         // If its request for headers waits for bodies, those are the ones that we need. We may not
         // have its tip yet.
-        let paused_at = request.and_then(|request| request.paused_at());
-        let end = paused_at.or(peer.tip.map(|tip| tip.point))?;
-        let end = chain.entry(&end.hash).filter(|it| !it.full && Some(end.hash) != self.target)?;
+        let paused_at = match &self.headers {
+            Some(request) if request.peer == peer.id => request.paused_at(),
+            _ => None,
+        };
+        let last = match paused_at {
+            Some(point) => point,
+            None => peer.tip?.point,
+        };
+        let end = chain.entry(&last.hash)?;
+        if end.full || self.target == Some(last.hash) {
+            return None;
+        }
+
         // A long chain comes a window at a time, and its first window may be lighter than ours. We
         // learn whether the whole is better only if we fetch these bodies, and so make room for the
         // next headers.

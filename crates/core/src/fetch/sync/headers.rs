@@ -80,7 +80,6 @@ impl HeaderRequest {
         stage: HeaderRequestStage,
         announced_tip: Tip,
     ) -> Self {
-        let (unproven_batch_ends, unvouched) = (None, Unvouched::default());
         HeaderRequest {
             peer,
             sent,
@@ -88,8 +87,8 @@ impl HeaderRequest {
             number,
             stage,
             announced_tip,
-            unproven_batch_ends,
-            unvouched,
+            unproven_batch_ends: None,
+            unvouched: Unvouched::default(),
         }
     }
 
@@ -121,7 +120,8 @@ impl Sync {
             Some(&HeaderRequestStage::WindowFull(above))
                 if inputs.chain.ahead(&above) <= WINDOW_MAX / 2 =>
             {
-                return self.ask_headers_above(ctx, above);
+                self.ask_headers_above(ctx, above);
+                return;
             }
             Some(HeaderRequestStage::Ended(end)) if !may_be_trimmed(end, inputs.chain) => {
                 self.headers = None
@@ -138,8 +138,9 @@ impl Sync {
         let mut better: Vec<PeerId> = Vec::new();
         for peer in peers.ready() {
             let Some(tip) = peer.tip else { continue };
-            let asked = self.asked_tips.get(&peer.id).filter(|(hash, _)| *hash == tip.point.hash);
-            if let Some((_, asked_at)) = asked {
+            if let Some((asked_tip, asked_at)) = self.asked_tips.get(&peer.id)
+                && *asked_tip == tip.point.hash
+            {
                 let pause_ms = super::ASK_AGAIN_TIMEOUT_FACTOR * self.answer_timeout_ms;
                 let again_at = asked_at.plus(pause_ms);
                 if again_at > ctx.now.mono {
@@ -156,16 +157,15 @@ impl Sync {
             }
         }
 
-        let drawn = self.peer_lottery.draw(ctx.now.mono, &better, peers);
-        if let Some((peer, promised)) = drawn.and_then(|id| Some((id, peers.get(id)?.tip?))) {
-            let locator = inputs.chain.locator(&ctx.db);
-            let number = self.next_request_number();
-            self.asked_tips.insert(peer, (promised.point.hash, ctx.now.mono));
-            ctx.out.send(peer, Message::Find { request: number, locator: locator.clone() });
-            let asked = HeaderRequestStage::Find(locator);
-            let sent = ctx.now.mono;
-            self.headers = Some(HeaderRequest::new(peer, number, sent, asked, promised));
-        }
+        let Some(peer) = self.peer_lottery.draw(ctx.now.mono, &better, peers) else { return };
+        let Some(promised) = peers.get(peer).and_then(|peer| peer.tip) else { return };
+
+        let locator = inputs.chain.locator(&ctx.db);
+        let number = self.next_request_number();
+        self.asked_tips.insert(peer, (promised.point.hash, ctx.now.mono));
+        ctx.out.send(peer, Message::Find { request: number, locator: locator.clone() });
+        let stage = HeaderRequestStage::Find(locator);
+        self.headers = Some(HeaderRequest::new(peer, number, ctx.now.mono, stage, promised));
     }
 
     fn ask_headers_above(&mut self, ctx: &mut EventContext, above: Point) {
@@ -209,9 +209,12 @@ impl Sync {
         number: u32,
         headers: &[SignedHeader],
     ) -> bool {
-        let asked = self.headers.as_mut().filter(|it| it.peer == from && it.number == number);
-        let Some(request) = asked else { return false };
+        let Some(request) = &mut self.headers else { return false };
+        if request.peer != from || request.number != number {
+            return false;
+        }
         let HeaderRequestStage::Above(above) = request.stage else { return false };
+
         let full = headers.len() == HEADERS_MAX;
         request.took_ms = now.since(request.sent);
         request.stage = HeaderRequestStage::Checking { above, left: headers.to_vec().into(), full };
@@ -222,7 +225,7 @@ impl Sync {
     pub(crate) fn has_unchecked_headers(&self) -> bool {
         self.headers
             .as_ref()
-            .is_some_and(|it| matches!(it.stage, HeaderRequestStage::Checking { .. }))
+            .is_some_and(|request| matches!(request.stage, HeaderRequestStage::Checking { .. }))
     }
 
     /// Checks as many of the headers received as one event may. When all are checked, asks for the
@@ -233,8 +236,9 @@ impl Sync {
         peers: &mut Peers,
         chain: &mut Chain,
     ) -> Option<(PeerId, ByeReason)> {
-        let mut request =
-            self.headers.take_if(|it| matches!(it.stage, HeaderRequestStage::Checking { .. }))?;
+        let mut request = self
+            .headers
+            .take_if(|request| matches!(request.stage, HeaderRequestStage::Checking { .. }))?;
         self.wake();
         if request.unproven_batch_ends.is_some() {
             return self.check_segment(ctx, peers, chain, request);
@@ -247,7 +251,7 @@ impl Sync {
             return None;
         };
 
-        let empty = left.is_empty();
+        let was_empty = left.is_empty();
         while ctx.budget.left_for(SignatureConsumer::Headers) > 0 {
             let Some(header) = left.pop_front().map(Rc::new) else { break };
             ctx.budget.spend(1);
@@ -257,11 +261,12 @@ impl Sync {
             }
             *above = next;
 
-            let verdict = chain.add_fetched(ctx.now, header, &mut request.unvouched, &ctx.db);
-            // If the peer's chain ends here, no voucher can come any more.
-            let is_end = left.is_empty() && !*full;
-            let Some(verdict) = verdict.or(is_end.then_some(HeaderVerdict::Surplus)) else {
-                continue;
+            let verdict = match chain.add_fetched(ctx.now, header, &mut request.unvouched, &ctx.db)
+            {
+                Some(verdict) => verdict,
+                // The peer's chain ends here, so no voucher can come any more.
+                None if left.is_empty() && !*full => HeaderVerdict::Surplus,
+                None => continue,
             };
             match verdict {
                 HeaderVerdict::Added | HeaderVerdict::Known => {}
@@ -282,7 +287,8 @@ impl Sync {
         }
 
         let is_out_of_budget = !left.is_empty();
-        let (above, full) = (*above, *full);
+        let above = *above;
+        let full = *full;
         let HeaderRequest { announced_tip: promised, took_ms, .. } = request;
         self.headers = Some(request);
         if is_out_of_budget {
@@ -304,7 +310,7 @@ impl Sync {
             self.headers = None;
         }
 
-        if empty || !delivered {
+        if was_empty || !delivered {
             // Without this pause, a peer that shows a new tip each time, and never a header, would
             // keep us from asking the others.
             self.backoff.on_useless_answer(from, ctx.now.mono, self.answer_timeout_ms);
@@ -333,11 +339,11 @@ impl Sync {
         }
     }
 
-    /// Lets the request wait for bodies from now on. `state` says why.
-    fn pause_header_request(&mut self, now: Monotonic, state: HeaderRequestStage) {
+    /// Lets the request wait for bodies from now on. `stage` says why.
+    fn pause_header_request(&mut self, now: Monotonic, stage: HeaderRequestStage) {
         if let Some(request) = &mut self.headers {
             request.sent = now;
-            request.stage = state;
+            request.stage = stage;
         }
     }
 

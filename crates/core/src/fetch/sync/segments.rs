@@ -23,7 +23,7 @@ use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned;
-use crate::p2p::peers::{Peer, Peers};
+use crate::p2p::peers::Peers;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::header::SignedHeader;
 use crate::types::message::{ByeReason, HEADERS_MAX, Message, Tip};
@@ -60,15 +60,17 @@ impl Sync {
             return;
         }
 
-        let holds = |peer: &&Peer| {
-            let shown =
+        let mut holders = Vec::new();
+        for peer in peers.ready() {
+            let shows_block =
                 peer.tip.is_some_and(|tip| may_have_headers_up_to(&tip, &next, inputs.chain));
             let is_pruned = peer
                 .has_blocks_from
                 .is_some_and(|floor| pruned::may_lack_block(floor, above.height));
-            shown && !is_pruned && !self.backoff.contains(peer.id)
-        };
-        let holders: Vec<PeerId> = peers.ready().filter(holds).map(|peer| peer.id).collect();
+            if shows_block && !is_pruned && !self.backoff.contains(peer.id) {
+                holders.push(peer.id);
+            }
+        }
         let Some(peer) = self.peer_lottery.draw(ctx.now.mono, &holders, peers) else { return };
         let Some(promised) = peers.get(peer).and_then(|peer| peer.tip) else { return };
 
@@ -93,8 +95,10 @@ impl Sync {
         let HeaderRequestStage::Checking { above, left, full } = &mut request.stage else {
             return None;
         };
-        let (above, full) = (*above, *full);
-        let (promised, took_ms) = (request.announced_tip, request.took_ms);
+        let above = *above;
+        let full = *full;
+        let promised = request.announced_tip;
+        let took_ms = request.took_ms;
         let mut headers: Vec<SignedHeader> = std::mem::take(left).into();
 
         let Some(points) = linked_points(&above, &headers) else {
@@ -115,8 +119,8 @@ impl Sync {
             BatchProof::Prefix(count) => {
                 headers.truncate(count);
                 chain.add_proven(ctx.now.mono, headers, &ctx.db);
-                let whole = full || end.height >= promised.point.height;
-                peers.rate(from, whole, took_ms, self.answer_timeout_ms);
+                let is_complete = full || end.height >= promised.point.height;
+                peers.rate(from, is_complete, took_ms, self.answer_timeout_ms);
                 if !chain.knows(&points[count - 1], &ctx.db) {
                     // The chain has refused them, and would do so again.
                     self.backoff.on_useless_answer(from, ctx.now.mono, self.answer_timeout_ms);
@@ -146,29 +150,28 @@ impl Sync {
         chain: &Chain,
         ctx: &EventContext,
     ) -> BatchProof {
-        let index_in_batch = |point: &Point| {
-            let offset = point.height.0.checked_sub(above.height.0 + 1)?;
-            usize::try_from(offset).ok().filter(|at| *at < points.len())
-        };
-
         // A proven point that is in the batch proves all headers up to itself. One below or above
         // the batch says nothing about it.
         let mut proven = 0;
-        let mut fits = |point: &Point| {
-            let Some(at) = index_in_batch(point) else { return true };
-            proven = proven.max(at + 1);
-            points[at] == *point
-        };
-
-        if !self.skeleton.iter().all(&mut fits) {
-            return BatchProof::Conflict;
+        for point in &self.skeleton {
+            if let Some(position) = position_in_batch(point, above, points) {
+                if points[position] != *point {
+                    return BatchProof::Conflict;
+                }
+                proven = proven.max(position + 1);
+            }
         }
 
         let end = points.last().map_or(above.height, |point| point.height);
         let mut seal = chain.unproven(&ctx.db).map(|(_, next)| next);
-        while let Some(next) = seal.filter(|next| next.height <= end) {
-            if !fits(&next.point()) {
-                return BatchProof::Conflict;
+        while let Some(next) = seal
+            && next.height <= end
+        {
+            if let Some(position) = position_in_batch(&next.point(), above, points) {
+                if points[position] != next.point() {
+                    return BatchProof::Conflict;
+                }
+                proven = proven.max(position + 1);
             }
             seal = chain.seal_after(next.index, &ctx.db);
         }
@@ -177,6 +180,11 @@ impl Sync {
     }
 }
 
+/// Where a batch that begins after `above` has the height of this point, if it does.
+fn position_in_batch(point: &Point, above: &Point, batch: &[Point]) -> Option<usize> {
+    let offset = point.height.0.checked_sub(above.height.0 + 1)?;
+    usize::try_from(offset).ok().filter(|position| *position < batch.len())
+}
 /// Whether a peer with this tip may have the headers up to a certified or listed block. For a
 /// listed one the peer need not show the seal, because perhaps nobody has a certificate for it.
 fn may_have_headers_up_to(tip: &Tip, next: &Checkpoint, chain: &Chain) -> bool {
