@@ -367,7 +367,7 @@ impl ProposalCheck {
 
         let is_ours = ours.present == *checkpoint || ours.with_new_registry == Some(*checkpoint);
         if ours.present.point() == point {
-            // The block is the one that we would seal, so the owner is told if the registry is not.
+            // The block is the one that we would seal. If the registry is not, `status` says why.
             self.mismatch = if is_ours || ours.present.registry == checkpoint.registry {
                 None
             } else if inputs.ledger.knows(checkpoint.round.next()) {

@@ -52,8 +52,8 @@ pub struct Proposals {
 }
 
 impl Proposals {
-    /// Takes in a proposal by the proposer of its view. If we hold it
-    /// already, it gets the new verdict, and the prepare quorum if that is later.
+    /// Takes in a proposal by the proposer of its view. `present` is the view that we are in. If we
+    /// hold the proposal already, it gets the new verdict, and the prepare quorum if that is later.
     pub fn add(&mut self, vote: &IndexedVote, proposed: Proposed, present: Option<u32>) -> Added {
         if let Some(held) = self.views.get_mut(&vote.view) {
             if let Some((_, old)) = held.iter_mut().find(|(_, old)| old.value == proposed.value) {

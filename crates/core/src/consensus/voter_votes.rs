@@ -115,7 +115,7 @@ impl IndexedVote {
 }
 
 impl VoterVotes {
-    /// The stored vote of this voter for a view and step.
+    /// The stored vote of this voter for a view and step. `present` is the view that we are in.
     pub(crate) fn stored_vote(
         &self,
         present: Option<u32>,
@@ -202,8 +202,8 @@ impl VoterVotes {
         self.previous = None;
     }
 
-    /// Keeps a vote of another view than the `present` one; false when it is too old
-    /// to matter. The caller has made sure that we hold no other vote of this view and step.
+    /// Keeps a vote of another view than the `present` one. Returns false when it is too old to
+    /// matter. The caller has made sure that we hold no other vote of this view and step.
     pub(crate) fn store_other_view(
         &mut self,
         present: Option<u32>,
@@ -323,6 +323,7 @@ impl ViewVotes {
             }
         }
     }
+
     /// Where the vote of a step is kept.
     fn entry(&mut self, step: Step) -> &mut Option<SignedValue> {
         match step {

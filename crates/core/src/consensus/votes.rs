@@ -175,10 +175,9 @@ impl Votes {
 
     /// What the voter of this vote has voted for in the same view and step, as far as we hold it.
     pub fn held(&self, vote: &IndexedVote) -> Option<Option<Hash>> {
-        let of_voter = self.by_voter.get(usize::from(vote.voter));
-        let held =
-            of_voter.and_then(|of_voter| of_voter.stored_vote(self.view, vote.view, vote.step));
-        held.map(|(value, _)| value)
+        let of_voter = self.by_voter.get(usize::from(vote.voter))?;
+        let (value, _) = of_voter.stored_vote(self.view, vote.view, vote.step)?;
+        Some(value)
     }
 
     /// Whether a vote of another view than the present one is worth verifying. `add` does not ask

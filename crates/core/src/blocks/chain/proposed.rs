@@ -46,13 +46,11 @@ impl Chain {
 
     /// Whether this block is here, and is a proposer's.
     pub(crate) fn is_proposers_block(&self, point: &Point, db: &dyn Reader) -> bool {
-        let is_further =
-            self.store.header_at(point, db).is_some_and(|signed| signed.header.is_further());
-        is_further
-            && self
-                .store
-                .tip_at(point, db)
-                .is_some_and(|block| self.seals.is_by_proposers(&block.anchor))
+        let Some(signed) = self.store.header_at(point, db) else { return false };
+        if !signed.header.is_further() {
+            return false;
+        }
+        self.store.tip_at(point, db).is_some_and(|block| self.seals.is_by_proposers(&block.anchor))
     }
 
     /// The earliest time that a proposer's block on the final one can have, from `now` on. Our
@@ -62,10 +60,8 @@ impl Chain {
         let seal = self.seals.adopted();
         let next_round =
             (!seal.is_quick()).then(|| self.network.clock.start_of(seal.round.next(), Slot(0)));
-        self.store
-            .timestamp_of(&seal.point(), db)
-            .max(next_round)
-            .map_or(now, |earliest| earliest.max(now))
+        let final_block_time = self.store.timestamp_of(&seal.point(), db);
+        [final_block_time, next_round].into_iter().flatten().fold(now, Timestamp::max)
     }
 
     /// The juror whose block is expected next, with its slot: our tip is the first block of a

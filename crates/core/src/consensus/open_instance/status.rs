@@ -27,14 +27,8 @@ impl OpenInstance {
         let of_step = votes.turnout_of_step();
         let stands_still = self.is_standstill_time_over(now, self.last_progress_at);
         let turnout = if of_step.percent > 33 && stands_still { of_step } else { votes.turnout() };
-        Some(
-            turnout
-                .missing
-                .iter()
-                .filter_map(|position| self.voter_key(*position))
-                .copied()
-                .collect(),
-        )
+        let absent = turnout.missing.iter().filter_map(|position| self.voter_key(*position));
+        Some(absent.copied().collect())
     }
 
     fn is_standstill_time_over(&self, now: Monotonic, since: Monotonic) -> bool {

@@ -61,12 +61,7 @@ impl OpenInstance {
         match step {
             // The proposal is here, so its block may be on the way.
             Step::Propose if self.proposal().is_some() => full_ms,
-            Step::Propose
-                if let Some(proposer) = self.other_proposer(inputs, view)
-                    && timing.is_absent(&proposer, inputs) =>
-            {
-                0
-            }
+            Step::Propose if self.is_proposer_absent(view, inputs, timing) => 0,
             Step::Commit if self.instance.votes().quorum(Step::Commit) == Some(None) => 0,
             _ if self.proposers_forge => timing.short_timeout_ms(view, full_ms),
             _ => full_ms,
@@ -84,6 +79,11 @@ impl OpenInstance {
             && self.proposal_check.has_new_registry()
             && !self.instance.votes().is_view_lost();
         if may_change_registry { view.max(timing.registry_doublings()) } else { view }
+    }
+
+    fn is_proposer_absent(&self, view: u32, inputs: &VoterInputs, timing: &SealTiming) -> bool {
+        self.other_proposer(inputs, view)
+            .is_some_and(|proposer| timing.is_absent(&proposer, inputs))
     }
 
     /// The proposer of a view, unless that is us.

@@ -292,9 +292,8 @@ impl GroupQueue {
     /// If the waiting frames take too much memory, removes the peer that has cost most among those
     /// that take more than an equal share.
     fn evict_if_full(&mut self) -> Option<PeerId> {
-        if self.peers.values().map(|queue| queue.frame_bytes).sum::<usize>()
-            <= GROUP_FRAME_BYTES_MAX
-        {
+        let frame_bytes: usize = self.peers.values().map(|queue| queue.frame_bytes).sum();
+        if frame_bytes <= GROUP_FRAME_BYTES_MAX {
             return None;
         }
         let share = GROUP_FRAME_BYTES_MAX / self.peers.len();

@@ -106,9 +106,7 @@ impl Sync {
         // lowest one that is still missing.
         let lowest =
             self.ancestors.missing_blocks.iter().rposition(|point| !chain.knows(point, &ctx.db));
-        let Some(lowest) = lowest else {
-            return;
-        };
+        let Some(lowest) = lowest else { return };
         if now < self.ancestors.ask_at {
             self.due = self.due.min(self.ancestors.ask_at);
             return;
@@ -172,7 +170,7 @@ impl Sync {
         let reaches_known_block =
             highest_known.is_some() || parent.is_some_and(|parent| chain.knows(&parent, &ctx.db));
         if !reaches_known_block {
-            // The answer reaches no block that we know, so the walk down goes on.
+            // The walk down goes on.
             search.missing_blocks.extend(parent);
         } else {
             for header in &headers[highest_known.map_or(0, |at| at + 1)..] {

@@ -185,6 +185,7 @@ fn position_in_batch(point: &Point, above: &Point, batch: &[Point]) -> Option<us
     let offset = point.height.0.checked_sub(above.height.0 + 1)?;
     usize::try_from(offset).ok().filter(|position| *position < batch.len())
 }
+
 /// Whether a peer with this tip may have the headers up to a certified or listed block. For a
 /// listed one the peer need not show the seal, because perhaps nobody has a certificate for it.
 fn may_have_headers_up_to(tip: &Tip, next: &Checkpoint, chain: &Chain) -> bool {
