@@ -247,9 +247,9 @@ impl Consensus {
     }
 
     /// The block that the chain must fetch and keep, even if no better chain leads through it: the
-    /// one that is proposed as a step, or else the one with the highest prepare quorum, since voters
-    /// may be locked on it. Steps are proposed in late views, and in any view where proposers forge.
-    /// A step comes with its proposer, who has the block.
+    /// one that is proposed as a step, or else the one with the highest prepare quorum, since
+    /// voters may be locked on it. Steps are proposed in late views, and in any view where
+    /// proposers forge. A step comes with its proposer, who has the block.
     pub(crate) fn wanted_block(
         &self,
         now: Now,
@@ -323,8 +323,8 @@ impl Consensus {
         outcomes
     }
 
-    /// Verifies as many queued votes, proposals and quorums as this event may, and gives them to the
-    /// open instance.
+    /// Verifies as many queued votes, proposals and quorums as this event may, and gives them to
+    /// the open instance.
     fn verify_queued_items(
         &mut self,
         ctx: &mut EventContext,
@@ -386,8 +386,8 @@ impl Consensus {
         (decided_index == index).then_some(delay_ms)
     }
 
-    /// Reports the newest seal and the progress of the voting on the next one. `runs` says whether a
-    /// voter is known to be running.
+    /// Reports the newest seal and the progress of the voting on the next one. `runs` says whether
+    /// a voter is known to be running.
     pub(crate) fn status(
         &self,
         now: Now,

@@ -85,7 +85,8 @@ impl VoteGossip {
     /// Picks the next peer to ask for votes, and doubles the delay of the next request. Once that
     /// reaches `base_timeout_ms`, requests go out only when our votes are resent.
     ///
-    /// The `members` are asked in turn. If there are `relays`, every second turn goes to one of those.
+    /// The `members` are asked in turn. If there are `relays`, every second turn goes to one of
+    /// those.
     pub(crate) fn next_peer_to_ask(
         &mut self,
         members: &[PeerId],

@@ -7,8 +7,8 @@
 //!
 //! An instance is a value in memory. It checks no signature, reads no clock and knows no block:
 //! `open_instance.rs` does all that. A value to vote for is only a hash here, and the caller says
-//! whether it is acceptable (`Verdict`). That is why `crates/sim/tests/oracle` can compare an instance with
-//! another implementation, step by step.
+//! whether it is acceptable (`Verdict`). That is why `crates/sim/tests/oracle` can compare an
+//! instance with another implementation, step by step.
 //!
 //! The paper assumes that every message arrives in the end, and that all of them are kept. Here,
 //! votes get lost when connections break and boards lose power, and a Byzantine voter may sign

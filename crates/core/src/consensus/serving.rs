@@ -32,8 +32,8 @@ pub(crate) struct VoteRequest<'a> {
 }
 
 impl Consensus {
-    /// Sends a peer as many of the votes that it lacks as fit into one message. `last` is our newest
-    /// certified seal.
+    /// Sends a peer as many of the votes that it lacks as fit into one message. `last` is our
+    /// newest certified seal.
     pub(crate) fn serve_votes(
         &mut self,
         ctx: &mut EventContext,

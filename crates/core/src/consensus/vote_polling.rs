@@ -5,8 +5,8 @@
 //! each only once, and they are verified in batches. Each answer about doubles what we hold, so a
 //! step takes a few round trips more.
 //!
-//! We ask one peer at a time, and the next as soon as its answer is verified. A peer that has nothing
-//! new does not answer, so without news the pauses grow.
+//! We ask one peer at a time, and the next as soon as its answer is verified. A peer that has
+//! nothing new does not answer, so without news the pauses grow.
 
 use crate::contract::event::PeerId;
 use crate::types::clock::Monotonic;

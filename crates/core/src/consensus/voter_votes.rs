@@ -8,10 +8,10 @@
 //! - the last commit for a block in any other view, since commits of any view can decide (line 49
 //!   of `algorithm.rs`).
 //!
-//! Our peers need one more: the voter's newest vote, if that is of the view before ours. A peer that
-//! has restarted may still be in that view, and may hear the other voters only through us. Earlier
-//! views are of no use to anybody. More than two thirds have ended the view before ours, and all
-//! who are further behind follow them there (line 55).
+//! Our peers need one more: the voter's newest vote, if that is of the view before ours. A peer
+//! that has restarted may still be in that view, and may hear the other voters only through us.
+//! Earlier views are of no use to anybody. More than two thirds have ended the view before ours,
+//! and all who are further behind follow them there (line 55).
 
 use crate::rules::quorum::Electorate;
 use crate::types::hash::Hash;
@@ -64,8 +64,8 @@ pub(crate) struct VoterVotes {
     pub highest_view: Option<u32>,
 }
 
-/// The votes of all voters, by their positions. They take no memory until the first one comes, since
-/// an instance is open for a whole round before that.
+/// The votes of all voters, by their positions. They take no memory until the first one comes,
+/// since an instance is open for a whole round before that.
 #[derive(Debug, Clone)]
 pub(crate) struct VotesByVoter {
     count: usize,

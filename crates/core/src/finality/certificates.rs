@@ -244,8 +244,8 @@ impl Certificates {
             return Ok(SealRelation::Gap);
         }
 
-        // `binding` is the checkpoint that we are already bound to, if any: the one that we hold for
-        // this index, or a listed one that forbids this seal.
+        // `binding` is the checkpoint that we are already bound to, if any: the one that we hold
+        // for this index, or a listed one that forbids this seal.
         let (binding, electorate) = if checkpoint.index < next {
             let Some(held) = self.stored_checkpoint(checkpoint.index, db) else {
                 return Ok(SealRelation::Gap);

@@ -31,7 +31,8 @@ impl OpenInstance {
             // Another vote for the same step proves that the voter cheats. One such proof is
             // enough.
             Some(value) => value != indexed.value && !self.equivocators.contains(&indexed.voter),
-            // A prepare beyond the quorum adds nothing, and would cost each write a signature check.
+            // A prepare beyond the quorum adds nothing, and would cost each write a signature
+            // check.
             None if self.instance.view() == Some(indexed.view) => {
                 let is_beyond_quorum = self.proposers_forge
                     && vote.step == Step::Prepare
@@ -111,8 +112,8 @@ impl OpenInstance {
     }
 }
 
-/// Whether the vote of a proposal is for its checkpoint, and so is its prepare quorum, which must be
-/// of an earlier view.
+/// Whether the vote of a proposal is for its checkpoint, and so is its prepare quorum, which must
+/// be of an earlier view.
 fn is_consistent(proposal: &Proposal) -> bool {
     let Proposal { vote, checkpoint, prepared } = proposal;
     let proposes_checkpoint = vote.step == Step::Propose

@@ -123,8 +123,8 @@ impl OpenInstance {
         }
     }
 
-    /// The checkpoint of the value that we propose. After a restart our candidate has to be computed
-    /// again. When it is another one now, the proposal is lost.
+    /// The checkpoint of the value that we propose. After a restart our candidate has to be
+    /// computed again. When it is another one now, the proposal is lost.
     fn checkpoint_to_propose(
         &mut self,
         ctx: &mut EventContext,
@@ -164,15 +164,15 @@ impl OpenInstance {
     }
 
     /// Sees to it that what a vote rests on is on disk before the vote is noted. In one event the
-    /// sign state is written first, so this returns true if the vote has to wait for the next event.
-    /// After a crash between the two:
+    /// sign state is written first, so this returns true if the vote has to wait for the next
+    /// event. After a crash between the two:
     ///
     /// - a lock without its prepare quorum could not be justified to anybody;
     /// - a prepare without its block or new registry could give a quorum to what nobody has;
     /// - a vote without the certificate before it would have replaced our lock on that seal.
     ///
-    /// When we do not have the quorum, since it was lost with an old database, the lock binds us all
-    /// the same, and others may still hold the quorum.
+    /// When we do not have the quorum, since it was lost with an old database, the lock binds us
+    /// all the same, and others may still hold the quorum.
     fn store_grounds(
         &self,
         ctx: &mut EventContext,
@@ -224,7 +224,8 @@ impl OpenInstance {
     }
 
     /// Passes a new vote on to a few members. Among many voters, those who will ask for it get it
-    /// only if it comes straight from its voter. That spreads it, and shows a voter that signs twice.
+    /// only if it comes straight from its voter. That spreads it, and shows a voter that signs
+    /// twice.
     pub(super) fn pass_on_vote(
         &mut self,
         ctx: &mut EventContext,

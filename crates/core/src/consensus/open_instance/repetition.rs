@@ -1,8 +1,8 @@
 //! Repeats our votes while the voting is stalled, and to each new peer.
 //!
 //! A stall is often caused by a lack of CPU time or bandwidth, and a prepare quorum takes up to
-//! 258 KiB. So among many voters each repetition waits longer than the one before, and a quorum goes
-//! to one peer at a time.
+//! 258 KiB. So among many voters each repetition waits longer than the one before, and a quorum
+//! goes to one peer at a time.
 
 use super::broadcast::connected_members;
 use super::{OpenInstance, VoterInputs};

@@ -1,8 +1,8 @@
 //! Asks peers for the votes that we lack, and answers their requests (`docs/protocol.md` §10).
 //!
 //! Votes that are passed on unasked reach most nodes, and only once. It is the requests that make
-//! sure that all get what they need. A node goes on asking until it has decided, and each of its peers
-//! has a turn. Which votes a request is about is in `votes/exchange.rs`.
+//! sure that all get what they need. A node goes on asking until it has decided, and each of its
+//! peers has a turn. Which votes a request is about is in `votes/exchange.rs`.
 
 use super::broadcast::connected_members;
 use super::{OpenInstance, VoterInputs};
@@ -38,8 +38,8 @@ impl OpenInstance {
         self.polling = Some(polling);
     }
 
-    /// A peer has decided, and will send the commits that we lack when we ask. Those are of use only
-    /// if we hold the proposal.
+    /// A peer has decided, and will send the commits that we lack when we ask. Those are of use
+    /// only if we hold the proposal.
     pub(crate) fn await_commits(&mut self, now: Monotonic) {
         let until = now.plus(self.base_timeout_ms() / 2);
         if self.proposal().is_some()
@@ -84,8 +84,8 @@ impl OpenInstance {
         let is_stalled = self.timers.is_empty()
             && ctx.now.mono.since(self.last_progress_at) >= self.base_timeout_ms();
 
-        // An open port may have a hundred boards as peers, which know little more than it does. What
-        // it lacks in a stall is rather at the few other open ports.
+        // An open port may have a hundred boards as peers, which know little more than it does.
+        // What it lacks in a stall is rather at the few other open ports.
         let mut relays = Vec::new();
         if is_stalled {
             let open_ports =

@@ -1,12 +1,13 @@
 //! Which votes a node asks a peer for, and which it sends in answer (`docs/protocol.md` §10).
 //!
-//! The algorithm's proof assumes that whatever one node has seen reaches all. But a node forgets the
-//! others' votes when it restarts, and a voter repeats its own only to its peers. So the nodes in
-//! between must pass votes on, whichever view they are in themselves.
+//! The algorithm's proof assumes that whatever one node has seen reaches all. But a node forgets
+//! the others' votes when it restarts, and a voter repeats its own only to its peers. So the nodes
+//! in between must pass votes on, whichever view they are in themselves.
 //!
-//! A request is about one view. For each voter it says whether the asker needs nothing more for that
-//! view's prepare, and for its commit. The answer has the other votes of that view. A later vote of
-//! the voter stands in for its commit, since it shows as well that the voter has ended the view.
+//! A request is about one view. For each voter it says whether the asker needs nothing more for
+//! that view's prepare, and for its commit. The answer has the other votes of that view. A later
+//! vote of the voter stands in for its commit, since it shows as well that the voter has ended the
+//! view.
 
 use super::Votes;
 use crate::consensus::voter_votes::IndexedVote;

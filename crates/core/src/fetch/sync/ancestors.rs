@@ -87,8 +87,8 @@ impl Sync {
 
     /// Asks a member for the next headers, if the prepared block is missing. Its proposer is asked
     /// first, if we know it. We cannot tell who else has the block, so the other members are drawn
-    /// at random. Failure scores play no part, because a hostile peer can clear its score with cheap
-    /// answers.
+    /// at random. Failure scores play no part, because a hostile peer can clear its score with
+    /// cheap answers.
     pub(super) fn ask_ancestors(
         &mut self,
         ctx: &mut EventContext,
