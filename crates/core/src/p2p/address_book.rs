@@ -75,7 +75,7 @@ pub struct Entry {
 impl Entry {
     fn proven_endpoints(&self) -> impl Iterator<Item = Endpoint> {
         let endpoints = self.record.hosts.iter().filter_map(HostPort::endpoint);
-        endpoints.filter(|it| self.met_at.contains(&it.ip))
+        endpoints.filter(|endpoint| self.met_at.contains(&endpoint.ip))
     }
 }
 
@@ -86,8 +86,11 @@ impl AddressBook {
             .filter_map(|(_, value)| tables::parse::<Entry>(&value))
             .map(|entry| (entry.record.key, entry))
             .collect();
-        let founders = network.founders.iter().filter_map(|it| Some((it.public_key, it.endpoint?)));
-        let founders: BTreeMap<PublicKey, Endpoint> = founders.collect();
+        let founders: BTreeMap<PublicKey, Endpoint> = network
+            .founders
+            .iter()
+            .filter_map(|founder| Some((founder.public_key, founder.endpoint?)))
+            .collect();
         let keys = founders.keys().chain(entries.keys());
         let keys = keys.map(|key| (network.address_of(key), *key)).collect();
         let bucket_digests = compute_bucket_digests(&entries);
@@ -140,7 +143,10 @@ impl AddressBook {
         let key = self.keys.get(&member.address);
         let mut ips: Vec<IpAddr> = match key.and_then(|key| self.entries.get(key)) {
             Some(entry) => entry.record.ips().collect(),
-            None => key.and_then(|key| self.founders.get(key)).iter().map(|it| it.ip).collect(),
+            None => {
+                let founder = key.and_then(|key| self.founders.get(key));
+                founder.iter().map(|endpoint| endpoint.ip).collect()
+            }
         };
         let registered = member.endpoint();
         if registered.is_dialable() && !ips.contains(&registered.ip) {
@@ -163,9 +169,13 @@ impl AddressBook {
         with: PeerId,
         theirs: &[u32; BUCKETS],
     ) {
-        let differs =
-            |bucket: &usize| ![0, self.bucket_digests[*bucket]].contains(&theirs[*bucket]);
-        let buckets: u16 = (0..BUCKETS).filter(differs).map(|bucket| 1 << bucket).sum();
+        let mut buckets: u16 = 0;
+        for (bucket, (ours, theirs)) in self.bucket_digests.iter().zip(theirs).enumerate() {
+            // An empty bucket has the digest 0.
+            if *theirs != 0 && theirs != ours {
+                buckets |= 1 << bucket;
+            }
+        }
         if buckets != 0 {
             ctx.out.send(with, Message::Addresses(AddressMessage::Want { buckets }));
         }
@@ -206,12 +216,12 @@ impl AddressBook {
             // But a member can sign millions with past dates, so those are limited by their arrival
             // time.
             let is_past = record.signed_at.plus(AHEAD_MS) < ctx.now.wall;
-            let is_too_soon = || {
-                self.record_accepted_at
+            let is_too_soon = is_past
+                && self
+                    .record_accepted_at
                     .get(&record.key)
-                    .is_some_and(|at| ctx.now.mono < at.plus(RECORD_INTERVAL_MIN_MS))
-            };
-            if !is_later || is_ahead || is_past && is_too_soon() {
+                    .is_some_and(|at| ctx.now.mono < at.plus(RECORD_INTERVAL_MIN_MS));
+            if !is_later || is_ahead || is_too_soon {
                 continue;
             }
 
@@ -325,8 +335,8 @@ impl AddressBook {
         // With another port, an address has to be proven again: by now it may belong to somebody
         // else.
         let proven = self.entries.get(&key).into_iter().flat_map(Entry::proven_endpoints);
-        let unchanged = proven.filter(|it| record.hosts.contains(&HostPort::Ip(*it)));
-        let entry = Entry { met_at: unchanged.map(|it| it.ip).collect(), record };
+        let unchanged = proven.filter(|endpoint| record.hosts.contains(&HostPort::Ip(*endpoint)));
+        let entry = Entry { met_at: unchanged.map(|endpoint| endpoint.ip).collect(), record };
         ctx.db.put(Table::Endpoints, key.0.to_vec(), &entry);
         self.entries.insert(key, entry);
         let address = network.address_of(&key);
@@ -355,8 +365,8 @@ fn compute_bucket_digests(entries: &BTreeMap<PublicKey, Entry>) -> [u32; BUCKETS
 fn send<'a>(ctx: &mut EventContext, to: PeerId, records: impl Iterator<Item = &'a PeerRecord>) {
     let mut records = records.cloned().peekable();
     while records.peek().is_some() {
-        let some = records.by_ref().take(RECORDS_MAX).collect();
-        ctx.out.send(to, Message::Addresses(AddressMessage::Records(some)));
+        let batch = records.by_ref().take(RECORDS_MAX).collect();
+        ctx.out.send(to, Message::Addresses(AddressMessage::Records(batch)));
     }
 }
 

@@ -200,9 +200,12 @@ impl Peers {
         voter_count: usize,
     ) -> impl Iterator<Item = &Peer> {
         let reaches_all = self.masternodes().count() + 1 >= voter_count;
-        let is_recent = move |asked: u64| index <= asked.saturating_add(VOTE_REQUEST_MEMORY_SEALS);
-        self.masternodes()
-            .filter(move |it| !reaches_all || it.asked_for_votes_on_seal.is_some_and(is_recent))
+        self.masternodes().filter(move |peer| {
+            !reaches_all
+                || peer
+                    .asked_for_votes_on_seal
+                    .is_some_and(|asked| index <= asked.saturating_add(VOTE_REQUEST_MEMORY_SEALS))
+        })
     }
 
     /// Whether we and this peer ask each other for the announcements of long blocks (§11).
@@ -253,12 +256,10 @@ impl Peers {
     /// or we have too much to do, and silence means nothing. Those with open ports are also counted
     /// alone: an idle board answers at once, although all that it passes on is stuck at one of them.
     pub(crate) fn is_overloaded(&self, now: Monotonic) -> bool {
-        let are_late = |only_open: bool| {
-            let counted =
-                || self.masternodes().filter(|it| !only_open || it.has_open_port() == Some(true));
-            3 * counted().filter(|it| it.answers_late(now)).count() > counted().count()
-        };
-        self.is_large_network() && (are_late(false) || are_late(true))
+        let with_open_port = self.masternodes().filter(|peer| peer.has_open_port() == Some(true));
+        self.is_large_network()
+            && (is_over_a_third_late(self.masternodes(), now)
+                || is_over_a_third_late(with_open_port, now))
     }
 
     pub(crate) fn tip_count(&self) -> u64 {
@@ -308,7 +309,11 @@ impl Peers {
         self.next_tick_at = Monotonic(0);
         let Peer { id, is_probe, dialled, .. } = peer;
         self.peers.insert(id, peer);
-        if !is_probe && self.evict_if_over_limit(ctx, id) && !dialled {
+        if is_probe {
+            return;
+        }
+        let is_kept = self.evict_if_over_limit(ctx, id);
+        if is_kept && !dialled {
             self.send_hello(ctx, id);
         }
     }
@@ -384,7 +389,9 @@ impl Peers {
             && self.dialler.is_endpoint_of_other_target(&peer.endpoint, &hello.key);
         peer.on_dial_list = self.dialler.is_on_dial_list(&hello.key);
 
-        self.change_count += u64::from(!peer.is_visitor());
+        if !peer.is_visitor() {
+            self.change_count += 1;
+        }
         self.ids_by_key.insert(hello.key, id);
         if masternode && peer.relayed.is_none() {
             self.on_direct_connection(&hello.key);
@@ -422,9 +429,16 @@ impl Peers {
             Fault::Malformed => (true, "malformed", "sent what no node sends".to_owned()),
         };
 
-        let (endpoint, dialled, key, at) = (peer.endpoint, peer.dialled, peer.key, ctx.now.mono);
-        let end = Disconnect { endpoint, dialled, key, by_us, code, message, at, count: 1 };
-        self.disconnects.add(end);
+        self.disconnects.add(Disconnect {
+            endpoint: peer.endpoint,
+            dialled: peer.dialled,
+            key: peer.key,
+            by_us,
+            code,
+            message,
+            at: ctx.now.mono,
+            count: 1,
+        });
         if fault == Fault::Malformed {
             self.add_ban(ctx, &peer, ByeReason::Invalid);
         }
@@ -470,7 +484,7 @@ impl Peers {
         if matches!(message, Message::Ping { .. }) {
             peer.record_their_ping(ctx.now.mono);
         }
-        if matches!(message, Message::Space(it) if it.is_fresh_read()) {
+        if matches!(message, Message::Space(message) if message.is_fresh_read()) {
             peer.budget.discount_read_frame();
         }
         if !peer.spend(ctx.now.mono, bytes) {
@@ -483,15 +497,14 @@ impl Peers {
     /// Tops up the budgets of masternodes after a quick seal, to pay for the frames of the next
     /// one.
     pub(crate) fn top_up_budgets_after_seal(&mut self) {
-        self.peers
-            .values_mut()
-            .filter(|it| it.masternode)
-            .for_each(|it| it.budget.top_up_after_seal());
+        for peer in self.peers.values_mut().filter(|peer| peer.masternode) {
+            peer.budget.top_up_after_seal();
+        }
     }
 
     /// Refunds the cost of a frame's length if we had `asked` for that frame.
     pub fn answered(&mut self, id: PeerId, asked: bool, bytes: u32) {
-        if let Some(peer) = self.peers.get_mut(&id).filter(|_| asked) {
+        if asked && let Some(peer) = self.peers.get_mut(&id) {
             peer.budget.refund(bytes);
         }
     }
@@ -559,14 +572,18 @@ impl Peers {
 
         let pings =
             (ctx.now.mono >= self.next_pings_at).then(|| PingTime::new(ctx.now, &self.network));
-        self.next_pings_at = pings.as_ref().map_or(self.next_pings_at, PingTime::next);
+        if let Some(pings) = &pings {
+            self.next_pings_at = pings.next();
+        }
 
         let is_large_network = self.is_large_network();
         let patience = self.patience(ctx.now.mono);
         let mut due = self.next_pings_at;
         let mut timed_out = Vec::new();
         for peer in self.peers.values_mut() {
-            if pings.as_ref().is_some_and(|it| it.is_due_for(peer, &self.own_key)) {
+            if let Some(pings) = &pings
+                && pings.is_due_for(peer, &self.own_key)
+            {
                 let nonce = self.rng.next_u64();
                 peer.pinged(ctx.now.mono, nonce);
                 ctx.out.send(peer.id, Message::Ping { nonce });
@@ -603,7 +620,9 @@ impl Peers {
             self.close(ctx, id, ByeReason::Rotation);
         }
 
-        due = self.tick_mesh(ctx).map_or(due, |at| due.min(at));
+        if let Some(mesh_due) = self.tick_mesh(ctx) {
+            due = due.min(mesh_due);
+        }
         self.next_tick_at = due.min(self.dial(ctx));
     }
 
@@ -654,20 +673,25 @@ impl Peers {
         // Whoever holds an address that we dial can pass our bytes on to any node. If that node got
         // our hello, it would replace our direct connection by one that the holder can delay or
         // cut.
-        let old = self.ids_by_key.get(&hello.key).and_then(|id| self.peers.get(id));
-        let is_better = |old: &Peer| {
-            // The new connection may replace a relayed one. It may replace a detour only if it is
-            // neither relayed nor a detour itself.
-            let leads_straight_there = || {
-                peer.relayed.is_none()
-                    && !self.dialler.is_endpoint_of_other_target(&peer.endpoint, &hello.key)
-            };
-            old.relayed.is_some() || (old.is_detour && leads_straight_there())
-        };
-        if peer.dialled && old.is_some_and(|old| !is_better(old)) {
+        if peer.dialled
+            && let Some(old) = self.ids_by_key.get(&hello.key).and_then(|id| self.peers.get(id))
+            && !self.may_replace(peer, old, &hello.key)
+        {
             return Err(ByeReason::Duplicate);
         }
         Ok(())
+    }
+
+    /// Whether a connection that we have dialled may replace the `old` one with the same key. It may
+    /// replace a relayed one. It may replace a detour only if it is neither relayed nor a detour
+    /// itself.
+    fn may_replace(&self, new: &Peer, old: &Peer, key: &PublicKey) -> bool {
+        if old.relayed.is_some() {
+            return true;
+        }
+        old.is_detour
+            && new.relayed.is_none()
+            && !self.dialler.is_endpoint_of_other_target(&new.endpoint, key)
     }
 
     /// Which of two connections to one key is closed. Two nodes may dial each other at the same
@@ -682,15 +706,21 @@ impl Peers {
         key: &PublicKey,
         now: Monotonic,
     ) -> PeerId {
-        let is_relayed = |id: &PeerId| self.peers.get(id).is_some_and(|it| it.relayed.is_some());
-        if is_relayed(&old) || is_relayed(&new) {
-            return if is_relayed(&old) { old } else { new };
+        let old_peer = self.peers.get(&old);
+        let new_peer = self.peers.get(&new);
+        if old_peer.is_some_and(|peer| peer.relayed.is_some()) {
+            return old;
         }
-        let dialled = |id: &PeerId| self.peers.get(id).is_some_and(|peer| peer.dialled);
+        if new_peer.is_some_and(|peer| peer.relayed.is_some()) {
+            return new;
+        }
+
         // A peer that dials much later has lost the old connection, and we have not noticed yet.
-        let old_since = self.peers.get(&old).and_then(Peer::ready_since);
+        let old_since = old_peer.and_then(Peer::ready_since);
         let is_simultaneous = old_since.is_some_and(|at| now.since(at) < HELLO_TIMEOUT_MS);
-        let have_crossed = is_simultaneous && dialled(&old) && !dialled(&new);
+        let dialled_old = old_peer.is_some_and(|peer| peer.dialled);
+        let dialled_new = new_peer.is_some_and(|peer| peer.dialled);
+        let have_crossed = is_simultaneous && dialled_old && !dialled_new;
         if have_crossed && self.own_key < *key { new } else { old }
     }
 
@@ -698,19 +728,29 @@ impl Peers {
         if let Some(key) = peer.key {
             self.bans.add(key, peer, reason, ctx.now.mono);
         }
-        let (key, endpoint) = (peer.key, peer.endpoint);
-        ctx.out.note(Note::PeerBanned { key, endpoint, reason, for_ms: BAN_MS });
+        ctx.out.note(Note::PeerBanned {
+            key: peer.key,
+            endpoint: peer.endpoint,
+            reason,
+            for_ms: BAN_MS,
+        });
     }
 
     fn remove_peer(&mut self, now: Monotonic, id: PeerId) -> Option<Peer> {
         let peer = self.peers.remove(&id)?;
-        self.change_count += u64::from(!peer.is_visitor());
-        if let Some(key) = peer.key.filter(|_| peer.masternode) {
+        if !peer.is_visitor() {
+            self.change_count += 1;
+        }
+        if peer.masternode
+            && let Some(key) = peer.key
+        {
             self.budgets.save(key, peer.budget, now);
             self.dialler.on_member_lost(&key, now);
         }
         self.closed.push(ClosedPeer { peer: peer.clone(), is_rotated: false });
-        if let Some(key) = peer.key.filter(|key| self.ids_by_key.get(key) == Some(&id)) {
+        if let Some(key) = peer.key
+            && self.ids_by_key.get(&key) == Some(&id)
+        {
             self.ids_by_key.remove(&key);
         }
         self.update_majority_clocks();
@@ -729,10 +769,13 @@ impl Peers {
     /// A round began, or its anchor changed: finds out who has us on its dial list.
     pub(crate) fn set_round(&mut self, anchor: Rc<Anchor>, plan: Rc<Plan>) {
         self.round_plan = Some((anchor, plan));
-        let masternodes = self.peers.values().filter(|peer| peer.masternode);
-        let addresses = masternodes.filter_map(|peer| Some((peer.id, peer.address?)));
-        let dialling: BTreeSet<PeerId> =
-            addresses.filter(|(_, address)| self.is_dialled_by(address)).map(|it| it.0).collect();
+        let dialling: BTreeSet<PeerId> = self
+            .peers
+            .values()
+            .filter(|peer| peer.masternode)
+            .filter(|peer| peer.address.is_some_and(|address| self.is_dialled_by(&address)))
+            .map(|peer| peer.id)
+            .collect();
         for peer in self.peers.values_mut() {
             peer.dials_us = dialling.contains(&peer.id);
         }
@@ -740,16 +783,20 @@ impl Peers {
 
     /// Updates which peers count as masternodes. Returns those that have just become one.
     pub(crate) fn update_masternodes(&mut self, state: &SealedState) -> Vec<PeerId> {
-        let is_member = |peer: &Peer| Some(self.is_member(peer.address.as_ref()?, state));
-        let members: Vec<(PeerId, bool)> =
-            self.peers.values().filter_map(|peer| Some((peer.id, is_member(peer)?))).collect();
+        let members: Vec<(PeerId, bool)> = self
+            .peers
+            .values()
+            .filter_map(|peer| Some((peer.id, self.is_member(&peer.address?, state))))
+            .collect();
         let mut new = Vec::new();
         for (id, masternode) in members {
             let Some(peer) = self.peers.get_mut(&id) else { continue };
             if masternode && !peer.masternode {
                 new.push(id);
             }
-            self.change_count += u64::from(masternode != peer.masternode);
+            if masternode != peer.masternode {
+                self.change_count += 1;
+            }
             peer.masternode = masternode;
         }
         new
@@ -759,8 +806,11 @@ impl Peers {
     /// dropped but that is in the state of the round's anchor: it may be a juror of this round, so
     /// its blocks must still be accepted at once.
     pub(crate) fn is_member(&self, address: &Address, newest: &SealedState) -> bool {
-        let is_drawn = |(anchor, _): &(Rc<Anchor>, _)| anchor.state.member(address).is_some();
-        newest.member(address).is_some() || self.round_plan.as_ref().is_some_and(is_drawn)
+        newest.member(address).is_some()
+            || self
+                .round_plan
+                .as_ref()
+                .is_some_and(|(anchor, _)| anchor.state.member(address).is_some())
     }
 
     /// The IP addresses of registered masternodes. The driver needs them to limit connections that
@@ -784,32 +834,35 @@ impl Peers {
     /// keep the active members, since blocks and seals depend on them. Before all of these, a reader
     /// keeps the other readers.
     fn evict_if_over_limit(&mut self, ctx: &mut EventContext, new: PeerId) -> bool {
-        let kind = |peer: &Peer| (peer.dialled, peer.is_ready(), peer.masternode);
-        let Some(kind_of_new) = self.peers.get(&new).map(kind) else { return false };
-        let most = match kind_of_new {
-            (true, _, _) => return true,
-            (false, false, _) => self.limits.greeting,
-            (false, true, false) => self.limits.observers,
-            (false, true, true) => self.limits.accepted,
+        let Some(kind) = self.peers.get(&new).and_then(InboundKind::of) else {
+            // The connections that we have dialled have no limit here.
+            return self.peers.contains_key(&new);
+        };
+        let limit = match kind {
+            InboundKind::Greeting => self.limits.greeting,
+            InboundKind::Observer => self.limits.observers,
+            InboundKind::Masternode => self.limits.accepted,
         };
 
-        let alike: Vec<&Peer> = self.peers.values().filter(|it| kind(it) == kind_of_new).collect();
-        if alike.len() <= most {
+        let alike: Vec<&Peer> =
+            self.peers.values().filter(|peer| InboundKind::of(peer) == Some(kind)).collect();
+        if alike.len() <= limit {
             return true;
         }
 
-        let evicted = match kind_of_new {
-            (_, true, true) => {
-                let is_fellow = |key: PublicKey| self.dialler.is_fellow_reader(&key);
-                let rank =
-                    |it: &Peer| (it.key.is_some_and(is_fellow), it.dials_us, self.is_active(it));
-                let masternodes = alike.iter().map(|it| (it.id, it.endpoint.ip, rank(it)));
-                choose_evicted(&masternodes.collect::<Vec<_>>())
-            }
-            _ => before_identity(
-                alike.iter().map(|it| (it.id, it.endpoint.ip)),
+        let evicted = if kind == InboundKind::Masternode {
+            let ranked = alike.iter().map(|peer| {
+                let is_fellow_reader =
+                    peer.key.is_some_and(|key| self.dialler.is_fellow_reader(&key));
+                let rank = (is_fellow_reader, peer.dials_us, self.is_active(peer));
+                (peer.id, peer.endpoint.ip, rank)
+            });
+            choose_evicted(&ranked.collect::<Vec<_>>())
+        } else {
+            before_identity(
+                alike.iter().map(|peer| (peer.id, peer.endpoint.ip)),
                 &self.member_count_by_ip,
-            ),
+            )
         };
 
         let Some(evicted) = evicted else { return true };
@@ -819,8 +872,8 @@ impl Peers {
 
     /// Whether a peer is among the members from which this round's plan is drawn.
     fn is_active(&self, peer: &Peer) -> bool {
-        let known = self.round_plan.as_ref().zip(peer.address.as_ref());
-        known.is_some_and(|((anchor, _), address)| anchor.state.active_at(address).is_some())
+        let Some((anchor, _)) = &self.round_plan else { return false };
+        peer.address.is_some_and(|address| anchor.state.active_at(&address).is_some())
     }
 
     /// Whether a masternode has us on its dial list in this round.
@@ -830,4 +883,41 @@ impl Peers {
             .as_ref()
             .is_some_and(|(anchor, plan)| is_on_dial_list(&anchor.state, plan, masternode, &own))
     }
+}
+
+/// The kinds of connections that we have accepted. Each has its own limit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum InboundKind {
+    /// The peer has not yet said who it is.
+    Greeting,
+    Observer,
+    Masternode,
+}
+
+impl InboundKind {
+    /// Returns `None` for a connection that we have dialled.
+    fn of(peer: &Peer) -> Option<InboundKind> {
+        if peer.dialled {
+            None
+        } else if !peer.is_ready() {
+            Some(InboundKind::Greeting)
+        } else if peer.masternode {
+            Some(InboundKind::Masternode)
+        } else {
+            Some(InboundKind::Observer)
+        }
+    }
+}
+
+/// Whether more than a third of these peers answer late.
+fn is_over_a_third_late<'a>(peers: impl Iterator<Item = &'a Peer>, now: Monotonic) -> bool {
+    let mut count: usize = 0;
+    let mut late_count: usize = 0;
+    for peer in peers {
+        count += 1;
+        if peer.answers_late(now) {
+            late_count += 1;
+        }
+    }
+    3 * late_count > count
 }

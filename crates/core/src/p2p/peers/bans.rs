@@ -38,12 +38,19 @@ struct Ban {
 impl Bans {
     /// Bans a key from now on, for [`BAN_MS`].
     pub(crate) fn add(&mut self, key: PublicKey, peer: &Peer, reason: ByeReason, now: Monotonic) {
-        let (is_masternode, until, endpoint) = (peer.masternode, now.plus(BAN_MS), peer.endpoint);
-        self.keys.insert(key, Ban { is_masternode, until, endpoint, reason });
+        let ban = Ban {
+            is_masternode: peer.masternode,
+            until: now.plus(BAN_MS),
+            endpoint: peer.endpoint,
+            reason,
+        };
+        self.keys.insert(key, ban);
         if self.keys.len() > BANS_MAX {
-            let next = self.keys.iter().min_by_key(|(_, it)| (it.is_masternode, it.until));
-            let next = next.map(|(key, _)| *key);
-            next.map(|key| self.keys.remove(&key));
+            let least_needed =
+                self.keys.iter().min_by_key(|(_, ban)| (ban.is_masternode, ban.until));
+            if let Some((&key, _)) = least_needed {
+                self.keys.remove(&key);
+            }
         }
     }
 
@@ -56,25 +63,27 @@ impl Bans {
     }
 
     pub(crate) fn expire(&mut self, now: Monotonic) {
-        self.keys.retain(|_, it| it.until > now);
+        self.keys.retain(|_, ban| ban.until > now);
     }
 
     /// The latest bans, the newest first.
     pub(crate) fn status(&self, now: Monotonic, names: Names<'_>) -> Vec<BannedPeer> {
         let mut list: Vec<_> = self.keys.iter().collect();
-        list.sort_by_key(|(_, it)| Reverse(it.until));
-        let status = |(key, it): (&PublicKey, &Ban)| {
-            let (address, name) = names.of(key);
-            BannedPeer {
-                public_key: *key,
-                address,
-                name,
-                endpoint: it.endpoint.to_string(),
-                code: it.reason.code().to_owned(),
-                message: it.reason.to_string(),
-                left_ms: it.until.since(now),
-            }
-        };
-        list.into_iter().take(BANS_IN_STATUS_MAX).map(status).collect()
+        list.sort_by_key(|(_, ban)| Reverse(ban.until));
+        list.into_iter()
+            .take(BANS_IN_STATUS_MAX)
+            .map(|(key, ban)| {
+                let (address, name) = names.of(key);
+                BannedPeer {
+                    public_key: *key,
+                    address,
+                    name,
+                    endpoint: ban.endpoint.to_string(),
+                    code: ban.reason.code().to_owned(),
+                    message: ban.reason.to_string(),
+                    left_ms: ban.until.since(now),
+                }
+            })
+            .collect()
     }
 }

@@ -48,22 +48,28 @@ impl Budget {
 
     /// Deducts the cost of a frame. Returns false if too little is left.
     pub fn spend(&mut self, now: Monotonic, bytes: u32, masternode: bool) -> bool {
-        let part = if masternode { 1 } else { STRANGER_BUDGET_DIVISOR };
-        let earned = now.since(self.refilled_at) * FRAMES_PER_SECOND / part / 1000;
+        let divisor = if masternode { 1 } else { STRANGER_BUDGET_DIVISOR };
+        let earned = now.since(self.refilled_at) * FRAMES_PER_SECOND / divisor / 1000;
         if earned > 0 {
             self.left = (self.left + earned).min(FRAME_BURST_MAX);
             self.refilled_at = now;
         }
-        let left = self.left.checked_sub(1 + u64::from(bytes) / BYTES_PER_BUDGET_UNIT);
-        self.left = left.unwrap_or(self.left);
-        left.is_some()
+
+        let cost = 1 + u64::from(bytes) / BYTES_PER_BUDGET_UNIT;
+        if self.left < cost {
+            return false;
+        }
+        self.left -= cost;
+        true
     }
 
     /// Makes three of every four frames of fresh reads free. Call it before `spend` for such a
     /// frame.
     pub fn discount_read_frame(&mut self) {
         self.read_discount_counter = (self.read_discount_counter + 1) % 4;
-        self.left += u64::from(self.read_discount_counter != 0);
+        if self.read_discount_counter != 0 {
+            self.left += 1;
+        }
     }
 
     pub fn top_up_after_seal(&mut self) {
@@ -79,8 +85,9 @@ impl Budget {
 impl DisconnectedPeerBudgets {
     /// Keeps the budget of a masternode that has disconnected.
     pub(crate) fn save(&mut self, key: PublicKey, budget: Budget, now: Monotonic) {
-        self.0.retain(|_, it| {
-            it.left + now.since(it.refilled_at) * FRAMES_PER_SECOND / 1000 < FRAME_BURST_MAX
+        self.0.retain(|_, saved| {
+            let earned = now.since(saved.refilled_at) * FRAMES_PER_SECOND / 1000;
+            saved.left + earned < FRAME_BURST_MAX
         });
         self.0.insert(key, budget);
     }

@@ -56,8 +56,10 @@ impl Peers {
     /// Sets the substitutes, and the candidates that are dialled once.
     pub(crate) fn set_substitutes(&mut self, substitutes: Vec<Target>, candidates: Vec<Target>) {
         for peer in self.peers.values_mut() {
-            let is_substitute = substitutes.iter().any(|it| peer.key == Some(it.key));
-            self.change_count += u64::from(peer.is_substitute != is_substitute);
+            let is_substitute = substitutes.iter().any(|target| peer.key == Some(target.key));
+            if peer.is_substitute != is_substitute {
+                self.change_count += 1;
+            }
             peer.is_substitute = is_substitute;
         }
         if self.dialler.set_substitutes(substitutes, candidates) {
@@ -94,9 +96,12 @@ impl Peers {
     /// Draws some of these registered endpoints as entry points, in place of the last draw. One
     /// with which we are connected stays.
     pub(crate) fn draw_entry_points(&mut self, mut registered: Vec<Endpoint>) {
-        let is_connected = |to: &Endpoint| self.ready().any(|it| it.dialled && it.endpoint == *to);
-        let mut drawn: Vec<Endpoint> = registered.iter().copied().filter(is_connected).collect();
-        registered.retain(|it| it.is_dialable() && !drawn.contains(it));
+        let mut drawn: Vec<Endpoint> = registered
+            .iter()
+            .copied()
+            .filter(|endpoint| self.ready().any(|peer| peer.dialled && peer.endpoint == *endpoint))
+            .collect();
+        registered.retain(|endpoint| endpoint.is_dialable() && !drawn.contains(endpoint));
         while drawn.len() < REGISTERED_ENTRY_POINTS && !registered.is_empty() {
             drawn.push(registered.swap_remove(self.rng.index(registered.len())));
         }
@@ -139,7 +144,8 @@ impl Peers {
 
     /// Sets whether the network is split. While it is, the dialler tries all addresses urgently.
     pub(crate) fn set_partitioned(&mut self, is_split: bool) {
-        if std::mem::replace(&mut self.is_partitioned, is_split) != is_split {
+        if self.is_partitioned != is_split {
+            self.is_partitioned = is_split;
             self.next_tick_at = Monotonic(0);
         }
     }
@@ -147,13 +153,12 @@ impl Peers {
     /// Whether failed dials are no sign of trouble: the network is large, and a member of the dial
     /// list or a substitute is connected.
     pub(super) fn expects_closed_ports(&self) -> bool {
-        self.is_large_network() && self.peers.values().any(|it| it.on_dial_list || it.is_substitute)
+        self.is_large_network()
+            && self.peers.values().any(|peer| peer.on_dial_list || peer.is_substitute)
     }
 
     /// Begins the dials that are due. Returns when to call again.
     pub(crate) fn dial(&mut self, ctx: &mut EventContext) -> Monotonic {
-        let is_dialled =
-            |to: &Endpoint| self.peers.values().any(|it| it.is_direct_dial() && it.endpoint == *to);
         // An overload delays heartbeats, which looks like a split. More dials would add to it.
         let is_partitioned = self.is_partitioned && !self.is_overloaded(ctx.now.mono);
         let connections = Connections {
@@ -164,11 +169,14 @@ impl Peers {
             expects_closed_ports: self.expects_closed_ports(),
             is_unwanted: &|key| {
                 let peer = self.ids_by_key.get(key).and_then(|id| self.peers.get(id));
-                peer.is_some_and(|it| !it.is_detour && it.relayed.is_none())
+                peer.is_some_and(|peer| !peer.is_detour && peer.relayed.is_none())
                     || self.bans.contains(key)
                     || *key == self.own_key
             },
-            is_in_use: &|endpoint| is_dialled(endpoint) || self.probes.is_probing(endpoint),
+            is_in_use: &|endpoint| {
+                self.peers.values().any(|peer| peer.is_direct_dial() && peer.endpoint == *endpoint)
+                    || self.probes.is_probing(endpoint)
+            },
         };
         self.dialler.dial(ctx.now.mono, &connections, &mut ctx.out)
     }
@@ -184,9 +192,15 @@ impl Peers {
         if self.probes.is_probing(&endpoint) {
             self.on_probe_failed(ctx, endpoint, why);
         } else {
-            let (outcome, now) = (DialOutcome::Failed(why), ctx.now.mono);
+            let now = ctx.now.mono;
             self.failed_dial_count += 1;
-            self.dialler.on_dial_ended(endpoint, outcome, now, None, &mut self.rng);
+            self.dialler.on_dial_ended(
+                endpoint,
+                DialOutcome::Failed(why),
+                now,
+                None,
+                &mut self.rng,
+            );
             if why == DialFailure::Handshake {
                 self.on_too_slow(now, Some(endpoint));
             }
@@ -231,8 +245,10 @@ impl Peers {
         }
 
         // A peer that gives up on us resets the connection, so its goodbye may be lost.
-        let has_timed_out =
-            reason.map_or_else(|| self.is_overloaded(ctx.now.mono), |it| it == ByeReason::Timeout);
+        let has_timed_out = match reason {
+            Some(reason) => reason == ByeReason::Timeout,
+            None => self.is_overloaded(ctx.now.mono),
+        };
         if has_timed_out && !peer.is_probe && (peer.masternode || peer.dialled) {
             self.on_too_slow(ctx.now.mono, peer.is_direct_dial().then_some(peer.endpoint));
         }
@@ -267,12 +283,14 @@ impl Peers {
     /// The members that we dial in this round and are not connected with, and why not.
     pub(crate) fn unreached(&self, names: Names<'_>) -> Vec<UnreachedMember> {
         let targets = self.dialler.list.iter().chain(&self.dialler.extra_targets);
-        let explain = |target: &Target| {
-            let (address, name) = names.of(&target.key);
-            let tried = self.dialler.explain_failures(&target.hosts, Some(target.key));
-            UnreachedMember { address, name, tried }
-        };
-        targets.filter(|target| !self.ids_by_key.contains_key(&target.key)).map(explain).collect()
+        targets
+            .filter(|target| !self.ids_by_key.contains_key(&target.key))
+            .map(|target| {
+                let (address, name) = names.of(&target.key);
+                let tried = self.dialler.explain_failures(&target.hosts, Some(target.key));
+                UnreachedMember { address, name, tried }
+            })
+            .collect()
     }
 
     /// Why the hosts that our operator has named do not answer. Empty once we have a peer.
@@ -306,9 +324,10 @@ impl Peers {
     /// connected masternode of our dial list. With an empty list we may be the only member. But if
     /// the operator has named peers, we may have lost our database, and need some connection.
     pub(crate) fn is_connected_to_members(&self) -> bool {
-        match self.dialler.list.len() {
-            0 => self.dialler.configured_entry_points.is_empty() || self.ready().next().is_some(),
-            _ => self.peers.values().any(|peer| peer.on_dial_list),
+        if self.dialler.list.is_empty() {
+            self.dialler.configured_entry_points.is_empty() || self.ready().next().is_some()
+        } else {
+            self.peers.values().any(|peer| peer.on_dial_list)
         }
     }
 
@@ -319,12 +338,15 @@ impl Peers {
     /// How many masternodes of our dial list and substitutes are connected, whoever dialled, and how
     /// many of them share this tip.
     pub(crate) fn count_sharing_tip(&self, tip: &Point) -> (u32, u32) {
-        let mut counts = (0, 0);
+        let mut connected = 0;
+        let mut sharing = 0;
         for peer in self.peers.values().filter(|peer| peer.on_dial_list || peer.is_substitute) {
-            counts.0 += 1;
-            counts.1 += u32::from(peer.tip.is_some_and(|theirs| theirs.point == *tip));
+            connected += 1;
+            if peer.tip.is_some_and(|theirs| theirs.point == *tip) {
+                sharing += 1;
+            }
         }
-        counts
+        (connected, sharing)
     }
 
     /// How many masternodes are on our dial list, also those whose endpoint we do not know.
