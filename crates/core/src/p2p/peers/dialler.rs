@@ -152,7 +152,7 @@ struct DialCandidate {
 
 impl Dialler {
     pub(crate) fn is_on_dial_list(&self, key: &PublicKey) -> bool {
-        self.list.iter().any(|target| target.key == *key)
+        has_key(&self.list, key)
     }
 
     pub(crate) fn target(&self, key: &PublicKey) -> Option<&Target> {
@@ -160,7 +160,7 @@ impl Dialler {
     }
 
     pub(crate) fn is_visited_reader(&self, key: &PublicKey) -> bool {
-        self.readers.iter().any(|target| target.key == *key)
+        has_key(&self.readers, key)
     }
 
     /// Whether a node is a target for another reason than that we visit it as a reader.
@@ -171,7 +171,7 @@ impl Dialler {
     }
 
     pub(crate) fn is_fellow_reader(&self, key: &PublicKey) -> bool {
-        self.fellow_readers.iter().any(|target| target.key == *key)
+        has_key(&self.fellow_readers, key)
     }
 
     /// The endpoints at which we look for a target.
@@ -195,8 +195,9 @@ impl Dialler {
         extra_targets: Vec<Target>,
         rotate_at: Monotonic,
     ) {
-        (self.list, self.extra_targets, self.close_old_targets_at) =
-            (list, extra_targets, Some(rotate_at));
+        self.list = list;
+        self.extra_targets = extra_targets;
+        self.close_old_targets_at = Some(rotate_at);
         self.forget_unused();
     }
 
@@ -206,9 +207,10 @@ impl Dialler {
         substitutes: Vec<Target>,
         candidates: Vec<Target>,
     ) -> bool {
-        let has_changed = (&substitutes, &candidates) != (&self.substitutes, &self.candidates);
+        let has_changed = substitutes != self.substitutes || candidates != self.candidates;
         if has_changed {
-            (self.substitutes, self.candidates) = (substitutes, candidates);
+            self.substitutes = substitutes;
+            self.candidates = candidates;
             self.forget_unused();
         }
         has_changed
@@ -216,11 +218,13 @@ impl Dialler {
 
     /// Whether a dial has ended at each known endpoint of a target, and no name is still unknown.
     pub(crate) fn has_tried(&self, key: &PublicKey) -> bool {
-        let has_ended = |it: &DialHistory| it.outcome.is_some() && it.dialled_at.is_none();
-        let mut names =
-            self.target(key).into_iter().flat_map(|it| &it.hosts).filter_map(HostPort::name);
-        names.all(|name| self.dns_cache.has_answer(name))
-            && self.endpoints_of(key).all(|it| self.attempts.get(&it).is_some_and(has_ended))
+        let hosts = self.target(key).into_iter().flat_map(|target| &target.hosts);
+        let are_names_resolved =
+            hosts.filter_map(HostPort::name).all(|name| self.dns_cache.has_answer(name));
+        are_names_resolved
+            && self
+                .endpoints_of(key)
+                .all(|endpoint| self.attempts.get(&endpoint).is_some_and(DialHistory::has_ended))
     }
 
     pub(crate) fn set_test_partners(&mut self, partners: Vec<Target>) {
@@ -270,11 +274,13 @@ impl Dialler {
     pub(crate) fn on_resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
         let hosts =
             self.targets().flat_map(|target| &target.hosts).chain(&self.configured_entry_points);
-        let hosts: Vec<HostPort> = hosts.filter(|it| it.name() == Some(name)).cloned().collect();
+        let hosts: Vec<HostPort> =
+            hosts.filter(|host| host.name() == Some(name)).cloned().collect();
         // New addresses take over the backoff of the old ones. Otherwise a name server could reset
         // it with each answer.
-        let waits =
-            self.endpoints(&hosts).filter_map(|it| Some(self.attempts.get(&it)?.backoff_ms));
+        let waits = self
+            .endpoints(&hosts)
+            .filter_map(|endpoint| Some(self.attempts.get(&endpoint)?.backoff_ms));
         let wait_ms = waits.max().unwrap_or(0);
         self.dns_cache.on_resolved(name, ips);
         for endpoint in hosts.iter().flat_map(|host| self.dns_cache.endpoints(host)) {
@@ -286,9 +292,10 @@ impl Dialler {
     /// A node has announced itself in the local network. A flood of announcements does not push out
     /// the neighbours that we know.
     pub(crate) fn add_lan_neighbour(&mut self, endpoint: Endpoint, now: Monotonic) {
-        let known = self.lan_neighbours.get(&endpoint.ip);
-        let fits = known
-            .map_or(self.lan_neighbours.len() < LAN_NEIGHBOURS_MAX, |it| it.0 == endpoint.port);
+        let fits = match self.lan_neighbours.get(&endpoint.ip) {
+            Some((port, _)) => *port == endpoint.port,
+            None => self.lan_neighbours.len() < LAN_NEIGHBOURS_MAX,
+        };
         if fits && endpoint.is_dialable() {
             self.lan_neighbours.insert(endpoint.ip, (endpoint.port, now));
         }
@@ -316,7 +323,8 @@ impl Dialler {
 
     /// The targets that we look for at this endpoint.
     fn targets_at(&self, endpoint: Endpoint) -> impl Iterator<Item = &Target> {
-        self.targets().filter(move |target| self.endpoints(&target.hosts).any(|it| it == endpoint))
+        self.targets()
+            .filter(move |target| self.endpoints(&target.hosts).any(|known| known == endpoint))
     }
 
     pub(crate) fn is_dialling(&self, endpoint: &Endpoint, now: Monotonic) -> bool {
@@ -349,7 +357,7 @@ impl Dialler {
     pub(crate) fn back_off(&mut self, endpoint: Endpoint, wait_ms: u64, rng: &mut Rng) {
         self.attempts
             .entry(endpoint)
-            .and_modify(|it| it.set_backoff(wait_ms.max(it.backoff_ms), rng));
+            .and_modify(|attempt| attempt.set_backoff(wait_ms.max(attempt.backoff_ms), rng));
     }
 
     /// Leaves an overloaded node alone, whatever the pace. The wait doubles with each time in a row,
@@ -361,13 +369,14 @@ impl Dialler {
         waits_ms: RangeInclusive<u64>,
         rng: &mut Rng,
     ) {
-        self.attempts.entry(endpoint).and_modify(|it| it.hold_back(now, waits_ms, rng));
+        self.attempts.entry(endpoint).and_modify(|attempt| attempt.hold_back(now, waits_ms, rng));
     }
 
     /// Whether a target has closed our last connection for lack of room.
     pub(crate) fn was_full(&self, key: &PublicKey) -> bool {
-        let mut attempts = self.endpoints_of(key).filter_map(|it| self.attempts.get(&it));
-        attempts.any(|it| it.answered_by == Some(*key) && it.was_full())
+        let mut attempts =
+            self.endpoints_of(key).filter_map(|endpoint| self.attempts.get(&endpoint));
+        attempts.any(|attempt| attempt.answered_by == Some(*key) && attempt.was_full())
     }
 
     /// Restarts the long backoff for a member whose connection has just ended, whoever had dialled.
@@ -397,19 +406,24 @@ impl Dialler {
             return Vec::new();
         }
 
-        let missing = self.list.iter().filter(|it| !keys.contains_key(&it.key)).count();
+        let missing = self.list.iter().filter(|target| !keys.contains_key(&target.key)).count();
         let missing = if expects_closed_ports { 0 } else { missing };
         let needs_entry_points =
             !expects_closed_ports && self.needs_entry_points(|key| keys.contains_key(key));
-        let is_needed = |peer: &Peer| {
-            self.targets().any(|target| peer.key == Some(target.key))
-                || needs_entry_points && self.entry_points().any(|entry| entry == peer.endpoint)
-        };
 
-        let old = peers.values().filter(|it| it.dialled && it.is_ready() && !it.on_dial_list);
-        let old: Vec<PeerId> = old.filter(|it| !is_needed(it)).map(|peer| peer.id).collect();
-        let surplus = old.len().saturating_sub(missing);
-        old.into_iter().take(surplus).collect()
+        let mut old = Vec::new();
+        for peer in peers.values() {
+            if !peer.dialled || !peer.is_ready() || peer.on_dial_list {
+                continue;
+            }
+            let is_needed = self.targets().any(|target| peer.key == Some(target.key))
+                || (needs_entry_points && self.entry_points().any(|entry| entry == peer.endpoint));
+            if !is_needed {
+                old.push(peer.id);
+            }
+        }
+        old.truncate(old.len().saturating_sub(missing));
+        old
     }
 
     /// Begins the dials and lookups that are due. Returns when to call again.
@@ -424,9 +438,9 @@ impl Dialler {
 
         let missing = self.targets().filter(|target| !(connections.is_unwanted)(&target.key));
         for target in missing.cloned().collect::<Vec<_>>() {
-            next = self
-                .start_dns_lookups(&target.hosts, Some(target.key), now, connections, out)
-                .min(next);
+            let next_lookup =
+                self.start_dns_lookups(&target.hosts, Some(target.key), now, connections, out);
+            next = next.min(next_lookup);
 
             // If we dialled two endpoints of one member at once, we might close one connection as a
             // duplicate, and the member the other.
@@ -438,7 +452,7 @@ impl Dialler {
                 let pace = self.pace(&target, &endpoint, connections);
                 self.candidate(endpoint, Some(target.key), pace, connections)
             });
-            match candidates.min_by_key(|it| it.due) {
+            match candidates.min_by_key(|candidate| candidate.due) {
                 Some(first) if first.due <= now => {
                     self.begin_dial(&first, Some(target.key), now, out)
                 }
@@ -454,8 +468,11 @@ impl Dialler {
         let are_missing_members_normal = connections.expects_closed_ports && !connections.is_split;
         if !are_missing_members_normal && self.needs_entry_points(connections.is_unwanted) {
             let hosts = self.configured_entry_points.clone();
-            next = self.start_dns_lookups(&hosts, None, now, connections, out).min(next);
-            next = self.dial_entry_points(now, connections, out).map_or(next, |due| next.min(due));
+            let next_lookup = self.start_dns_lookups(&hosts, None, now, connections, out);
+            next = next.min(next_lookup);
+            if let Some(next_dial) = self.dial_entry_points(now, connections, out) {
+                next = next.min(next_dial);
+            }
         }
         next
     }
@@ -465,7 +482,7 @@ impl Dialler {
     pub(crate) fn has_met_incompatible(&self) -> bool {
         self.attempts
             .values()
-            .any(|it| it.outcome == Some(DialOutcome::Failed(DialFailure::Incompatible)))
+            .any(|attempt| attempt.outcome == Some(DialOutcome::Failed(DialFailure::Incompatible)))
     }
 
     /// Says for each host why we are not connected there. `expected` is the member that should
@@ -478,21 +495,31 @@ impl Dialler {
         let untried = DialHistory::default();
         let mut tried = Vec::new();
         for host in hosts {
-            let mut add = |endpoint, (code, message): (&str, String)| {
-                let (host, code) = (host.to_string(), code.to_owned());
-                tried.push(TriedHost { host, endpoint, code, message });
-            };
             for endpoint in self.dns_cache.endpoints(host) {
                 let history = self.attempts.get(&endpoint).unwrap_or(&untried);
-                add(Some(endpoint), history.failure_reason(expected));
+                let (code, message) = history.failure_reason(expected);
+                tried.push(TriedHost {
+                    host: host.to_string(),
+                    endpoint: Some(endpoint),
+                    code: code.to_owned(),
+                    message,
+                });
             }
-            if let Some(name) = host.name().filter(|_| self.dns_cache.endpoints(host).count() == 0)
+
+            if let Some(name) = host.name()
+                && self.dns_cache.endpoints(host).count() == 0
             {
-                let (code, message) = match self.dns_cache.has_answer(name) {
-                    true => ("unknown_name", "no address was found for this name"),
-                    false => ("resolving", "the name server has not answered yet"),
+                let (code, message) = if self.dns_cache.has_answer(name) {
+                    ("unknown_name", "no address was found for this name")
+                } else {
+                    ("resolving", "the name server has not answered yet")
                 };
-                add(None, (code, message.to_owned()));
+                tried.push(TriedHost {
+                    host: host.to_string(),
+                    endpoint: None,
+                    code: code.to_owned(),
+                    message: message.to_owned(),
+                });
             }
         }
         tried
@@ -505,17 +532,22 @@ impl Dialler {
         connections: &Connections,
         out: &mut Outbox,
     ) -> Option<Monotonic> {
-        while self.entry_points().filter(|it| self.is_dialling(it, now)).count()
+        while self.entry_points().filter(|endpoint| self.is_dialling(endpoint, now)).count()
             < ENTRY_POINT_DIALS_MAX
         {
-            let entries = self
-                .entry_points()
-                .filter(|it| !self.is_dialling(it, now) && !self.is_trusted_endpoint(it));
+            let entries = self.entry_points().filter(|endpoint| {
+                !self.is_dialling(endpoint, now) && !self.is_trusted_endpoint(endpoint)
+            });
             let first = entries
-                .filter_map(|it| {
-                    self.candidate(it, None, self.entry_point_pace(&it, connections), connections)
+                .filter_map(|endpoint| {
+                    self.candidate(
+                        endpoint,
+                        None,
+                        self.entry_point_pace(&endpoint, connections),
+                        connections,
+                    )
                 })
-                .min_by_key(|it| it.due)?;
+                .min_by_key(|candidate| candidate.due)?;
             if first.due > now {
                 return Some(first.due);
             }
@@ -558,14 +590,17 @@ impl Dialler {
             return None;
         }
         let attempt = self.attempts.get(&endpoint);
-        if attempt.is_some_and(|it| it.is_hole_punch_due) {
+        if attempt.is_some_and(|attempt| attempt.is_hole_punch_due) {
             return Some(DialCandidate { due: Monotonic(0), endpoint, pace: DialPace::Urgent });
         }
-        let mut due = attempt
-            .map_or(Monotonic(0), |it| it.due(pace, owner.is_some(), connections.is_unwanted));
+
+        let mut due = match attempt {
+            Some(attempt) => attempt.due(pace, owner.is_some(), connections.is_unwanted),
+            None => Monotonic(0),
+        };
         if pace == DialPace::Limited {
-            due = due
-                .max(self.quotas.available_at(&owner, attempt.is_none_or(|it| it.dial_count == 0)));
+            let is_untried = attempt.is_none_or(|attempt| attempt.dial_count == 0);
+            due = due.max(self.quotas.available_at(&owner, is_untried));
         }
         Some(DialCandidate { due, endpoint, pace })
     }
@@ -589,23 +624,30 @@ impl Dialler {
 
     /// The pace for the endpoint of a target, by the table at the top of this file.
     fn pace(&self, target: &Target, endpoint: &Endpoint, connections: &Connections) -> DialPace {
-        let has_answered =
-            self.attempts.get(endpoint).is_some_and(|it| it.answered_by == Some(target.key));
+        let attempt = self.attempts.get(endpoint);
+        let has_answered = attempt.is_some_and(|attempt| attempt.answered_by == Some(target.key));
         let is_reader = self.readers.contains(target) || self.fellow_readers.contains(target);
         let is_trusted = has_answered || target.trusted.contains(endpoint) || is_reader;
-        let has_just_failed = self.attempts.get(endpoint).is_some_and(DialHistory::has_just_failed);
-        let is_among = |targets: &[Target]| targets.iter().any(|it| it.key == target.key);
-        let is_awaited = is_among(&self.test_partners) || is_among(&self.readers);
-        let is_slow = connections.expects_closed_ports && !connections.is_split && !is_awaited;
-        match is_trusted {
-            true if is_among(&self.candidates) && !is_awaited => DialPace::Once,
-            true if is_slow => DialPace::Slow,
-            true if connections.is_small_network && has_just_failed => DialPace::Prompt,
-            true if connections.members == 0 => DialPace::Eager,
-            true if self.is_in_minority_partition(connections) => DialPace::Urgent,
-            true => DialPace::Backoff,
-            false if connections.members == 0 || connections.is_split => DialPace::Urgent,
-            false => DialPace::Limited,
+        if !is_trusted {
+            let is_urgent = connections.members == 0 || connections.is_split;
+            return if is_urgent { DialPace::Urgent } else { DialPace::Limited };
+        }
+
+        let has_just_failed = attempt.is_some_and(DialHistory::has_just_failed);
+        let is_awaited =
+            has_key(&self.test_partners, &target.key) || has_key(&self.readers, &target.key);
+        if has_key(&self.candidates, &target.key) && !is_awaited {
+            DialPace::Once
+        } else if connections.expects_closed_ports && !connections.is_split && !is_awaited {
+            DialPace::Slow
+        } else if connections.is_small_network && has_just_failed {
+            DialPace::Prompt
+        } else if connections.members == 0 {
+            DialPace::Eager
+        } else if self.is_in_minority_partition(connections) {
+            DialPace::Urgent
+        } else {
+            DialPace::Backoff
         }
     }
 
@@ -632,7 +674,7 @@ impl Dialler {
     /// empty: the node may have lost its database.
     fn needs_entry_points(&self, is_there: impl Fn(&PublicKey) -> bool) -> bool {
         self.list.is_empty()
-            || self.list.iter().chain(&self.extra_targets).any(|it| !is_there(&it.key))
+            || self.list.iter().chain(&self.extra_targets).any(|target| !is_there(&target.key))
     }
 
     /// Whether this is a trusted endpoint of a target. Then it need not be dialled as an entry
@@ -665,6 +707,11 @@ impl Dialler {
         let hosts: Vec<HostPort> = hosts.cloned().collect();
         self.dns_cache.retain(&hosts);
         let used: BTreeSet<Endpoint> = self.endpoints(&hosts).chain(self.entry_points()).collect();
-        self.attempts.retain(|endpoint, it| used.contains(endpoint) || it.dialled_at.is_some());
+        self.attempts
+            .retain(|endpoint, attempt| used.contains(endpoint) || attempt.dialled_at.is_some());
     }
+}
+
+fn has_key(targets: &[Target], key: &PublicKey) -> bool {
+    targets.iter().any(|target| target.key == *key)
 }

@@ -43,13 +43,23 @@ pub struct Disconnect {
 impl Disconnect {
     /// The entry for an accepted connection that we closed with this reason.
     pub fn of_bye(endpoint: Endpoint, reason: ByeReason, at: Monotonic) -> Disconnect {
-        let (code, message) = (reason.code(), reason.to_string());
-        Disconnect { endpoint, dialled: false, key: None, by_us: true, code, message, at, count: 1 }
+        Disconnect {
+            endpoint,
+            dialled: false,
+            key: None,
+            by_us: true,
+            code: reason.code(),
+            message: reason.to_string(),
+            at,
+            count: 1,
+        }
     }
 
     fn has_same_ip_and_reason(&self, other: &Disconnect) -> bool {
-        let kind = |end: &Disconnect| (end.endpoint.ip, end.dialled, end.by_us, end.code);
-        kind(self) == kind(other)
+        self.endpoint.ip == other.endpoint.ip
+            && self.dialled == other.dialled
+            && self.by_us == other.by_us
+            && self.code == other.code
     }
 }
 
@@ -61,9 +71,10 @@ impl DisconnectHistory {
             end.count = end.count.saturating_add(before);
         } else if self.list.len() >= DISCONNECTS_MAX {
             let dialled = self.list.iter().filter(|end| end.dialled).count();
-            let larger = dialled * 2 > self.list.len();
-            let oldest = self.list.iter().position(|end| end.dialled == larger);
-            oldest.map(|at| self.list.remove(at));
+            let are_most_dialled = dialled * 2 > self.list.len();
+            if let Some(oldest) = self.list.iter().position(|end| end.dialled == are_most_dialled) {
+                self.list.remove(oldest);
+            }
         }
         self.list.push_back(end);
         debug_assert!(self.list.len() <= DISCONNECTS_MAX);
@@ -71,22 +82,25 @@ impl DisconnectHistory {
 
     /// All entries as the status shows them, the newest first.
     pub fn status(&self, now: Monotonic, names: Names<'_>) -> Vec<EndedPeer> {
-        let status = |end: &Disconnect| {
-            let (address, name) = end.key.map(|key| names.of(&key)).unzip();
-            EndedPeer {
-                endpoint: end.endpoint.to_string(),
-                dialled: end.dialled,
-                public_key: end.key,
-                address,
-                name: name.flatten(),
-                by_us: end.by_us,
-                code: end.code.to_owned(),
-                message: end.message.clone(),
-                count: end.count,
-                ended_ms: now.since(end.at),
-            }
-        };
-        self.list.iter().rev().map(status).collect()
+        self.list
+            .iter()
+            .rev()
+            .map(|end| {
+                let (address, name) = end.key.map(|key| names.of(&key)).unzip();
+                EndedPeer {
+                    endpoint: end.endpoint.to_string(),
+                    dialled: end.dialled,
+                    public_key: end.key,
+                    address,
+                    name: name.flatten(),
+                    by_us: end.by_us,
+                    code: end.code.to_owned(),
+                    message: end.message.clone(),
+                    count: end.count,
+                    ended_ms: now.since(end.at),
+                }
+            })
+            .collect()
     }
 }
 

@@ -31,7 +31,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Peer, Peers};
+use super::{Peer, Peers, Target};
 use crate::contract::event::{Output, PeerId, RELAY_TICKET_LIFETIME_MS};
 use crate::contract::event_context::EventContext;
 use crate::rules::sealed::SealedState;
@@ -123,15 +123,16 @@ struct PendingRelay {
 impl Peers {
     /// Sets the secret from which tickets are made, and whether our owner pays for traffic.
     pub(crate) fn set_up_relay(&mut self, seed: Hash, is_metered: bool) {
-        (self.mesh.relay_ticket_seed, self.mesh.is_metered) = (seed, is_metered);
+        self.mesh.relay_ticket_seed = seed;
+        self.mesh.is_metered = is_metered;
     }
 
     /// Sets the number of members, or `None` if we are not one. Returns whether the network is
     /// small enough for every pair to be connected.
     pub(crate) fn set_member_count(&mut self, count: Option<usize>) -> bool {
         self.mesh.is_small_network = count.is_some_and(|count| count <= FULL_MESH_MEMBERS_MAX);
-        self.mesh.is_large_network =
-            count > Some(FULL_MESH_MEMBERS_MAX) && self.network.source == Source::Ledger;
+        self.mesh.is_large_network = count.is_some_and(|count| count > FULL_MESH_MEMBERS_MAX)
+            && self.network.source == Source::Ledger;
         self.mesh.is_small_network
     }
 
@@ -147,7 +148,8 @@ impl Peers {
     }
 
     pub(crate) fn set_port_open(&mut self, is_open: Option<bool>) {
-        if std::mem::replace(&mut self.mesh.is_port_open, is_open) != is_open {
+        if self.mesh.is_port_open != is_open {
+            self.mesh.is_port_open = is_open;
             self.change_count += 1;
             self.next_tick_at = Monotonic(0);
         }
@@ -160,8 +162,9 @@ impl Peers {
     /// The members with which we should be connected: all others in a small network, and the dial
     /// list in a large one.
     pub(crate) fn wanted_members(&self) -> impl Iterator<Item = PublicKey> {
-        let others = self.dialler.extra_targets.iter().filter(|_| self.mesh.is_small_network);
-        self.dial_list().chain(others.map(|target| target.key))
+        let others: &[Target] =
+            if self.mesh.is_small_network { &self.dialler.extra_targets } else { &[] };
+        self.dial_list().chain(others.iter().map(|target| target.key))
     }
 
     /// Whether this is the key of a member, in a network so small that all connect to each other.
@@ -178,7 +181,7 @@ impl Peers {
     /// Like [`Self::reaches_open_port`], but a port whose state is unknown counts as closed.
     pub(crate) fn surely_reaches_open_port(&self) -> bool {
         self.mesh.is_port_open == Some(true)
-            || self.masternodes().any(|it| it.has_open_port() == Some(true))
+            || self.masternodes().any(|peer| peer.has_open_port() == Some(true))
     }
 
     /// Whether we know an endpoint at which we have met this member, or that the registry or the
@@ -256,14 +259,17 @@ impl Peers {
 
         let missing = self.wanted_members().filter(|key| self.needs_relay(key));
         let trusted =
-            missing.filter_map(|key| self.dialler.target(&key)).flat_map(|it| &it.trusted);
-        let ips: BTreeSet<_> = trusted.map(|it| it.ip).filter(|ip| !ip.is_loopback()).collect();
+            missing.filter_map(|key| self.dialler.target(&key)).flat_map(|target| &target.trusted);
+        let ips: BTreeSet<_> =
+            trusted.map(|endpoint| endpoint.ip).filter(|ip| !ip.is_loopback()).collect();
         if ips.is_empty() {
             return None;
         }
 
         let now = ctx.now.wall;
-        if let Some(at) = rendezvous.filter(|at| *at <= now) {
+        if let Some(at) = rendezvous
+            && at <= now
+        {
             let port = punch_port(&self.network.id(), at.0);
             for ip in ips {
                 ctx.out.push(Output::Punch { endpoint: Endpoint { ip, port } });
@@ -281,7 +287,8 @@ impl Peers {
         let Some(is_open) = self.mesh.is_port_open else { return };
         let mut untold = Vec::new();
         for peer in self.peers.values_mut().filter(|peer| peer.masternode && !peer.is_visit) {
-            if peer.ports.is_ours_open.replace(is_open) != Some(is_open) {
+            if peer.ports.is_ours_open != Some(is_open) {
+                peer.ports.is_ours_open = Some(is_open);
                 untold.push(peer.id);
             }
         }
@@ -298,8 +305,11 @@ impl Peers {
     /// due.
     fn ask_for_relays(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
         let now = ctx.now.mono;
-        let wanted = self.wanted_members().filter(|_| self.mesh.is_small_network);
-        let missing: Vec<PublicKey> = wanted.filter(|key| self.needs_relay(key)).collect();
+        let missing: Vec<PublicKey> = if self.mesh.is_small_network {
+            self.wanted_members().filter(|key| self.needs_relay(key)).collect()
+        } else {
+            Vec::new()
+        };
         self.mesh.relay_retries.retain(|key, _| missing.contains(key));
 
         let relays: Vec<PeerId> = self.possible_relays().map(|peer| peer.id).collect();
@@ -315,19 +325,19 @@ impl Peers {
                 2 * RELAY_REQUEST_DELAY_MS
             };
             let first = RelayRetry { ask_at: now.plus(first_ms), request_count: 0 };
-            let it = self.mesh.relay_retries.entry(member).or_insert(first);
+            let retry = self.mesh.relay_retries.entry(member).or_insert(first);
 
-            if it.ask_at <= now {
-                let relay = relays[it.request_count % relays.len()];
+            if retry.ask_at <= now {
+                let relay = relays[retry.request_count % relays.len()];
                 ctx.out.broadcast(vec![relay], Message::Relay(RelayMessage::Want { member }));
-                it.request_count += 1;
+                retry.request_count += 1;
                 // The wait doubles each time that all relays have been asked.
-                let turns = (it.request_count / relays.len()).min(16);
-                it.ask_at =
+                let turns = (retry.request_count / relays.len()).min(16);
+                retry.ask_at =
                     now.plus((RELAY_REQUEST_DELAY_MS << turns).min(RELAY_REQUEST_BACKOFF_MAX_MS));
             }
         }
-        self.mesh.relay_retries.values().map(|it| it.ask_at).min()
+        self.mesh.relay_retries.values().map(|retry| retry.ask_at).min()
     }
 
     fn needs_relay(&self, member: &PublicKey) -> bool {
@@ -342,11 +352,14 @@ impl Peers {
             return;
         }
 
-        let other = self.member(&member).filter(|other| *other != from);
-        let other = other.filter(|id| self.direct_member_key(*id).is_some());
-        let (Some(asker), Some(other)) = (self.direct_member_key(from), other) else { return };
+        let Some(asker) = self.direct_member_key(from) else { return };
+        let Some(other) = self.member(&member) else { return };
+        if other == from || self.direct_member_key(other).is_none() {
+            return;
+        }
 
-        let (now, pair) = (ctx.now.mono, [asker.min(member), asker.max(member)]);
+        let now = ctx.now.mono;
+        let pair = [asker.min(member), asker.max(member)];
         self.mesh.relay_offered_at.retain(|_, at| now < at.plus(RELAY_OFFER_INTERVAL_MS));
         if self.mesh.relay_offered_at.contains_key(&pair) {
             return;
@@ -376,17 +389,20 @@ impl Peers {
         member: PublicKey,
         ticket: Ticket,
     ) {
-        let Some(relay) = self.direct_member_key(from).filter(|_| self.mesh.is_small_network)
-        else {
+        if !self.mesh.is_small_network {
             return;
-        };
+        }
+        let Some(relay) = self.direct_member_key(from) else { return };
 
         // If the other side asks our relay again, it has lost the connection, and we have not
         // noticed yet.
         let present = self.ids_by_key.get(&member).and_then(|id| self.peers.get(id)?.relayed);
-        let is_needed = self.needs_relay(&member) || present.is_some_and(|it| it.relay == relay);
-        let dials = self.mesh.pending.values().filter(|it| {
-            (it.relayed.relay, it.relayed.member) == (relay, member) && ctx.now.mono < it.expires_at
+        let is_needed =
+            self.needs_relay(&member) || present.is_some_and(|relayed| relayed.relay == relay);
+        let dials = self.mesh.pending.values().filter(|pending| {
+            pending.relayed.relay == relay
+                && pending.relayed.member == member
+                && ctx.now.mono < pending.expires_at
         });
         let has_room = dials.count() < RELAY_DIALS_MAX;
         let is_wanted = self.wanted_members().any(|key| key == member);
@@ -410,7 +426,8 @@ impl Peers {
     /// it cannot send us to a victim.
     fn listening_endpoint(&self, id: PeerId) -> Option<Endpoint> {
         let peer = self.get(id)?;
-        let announced = self.dialler.endpoints_of(&peer.key?).find(|it| it.ip == peer.endpoint.ip);
+        let announced =
+            self.dialler.endpoints_of(&peer.key?).find(|endpoint| endpoint.ip == peer.endpoint.ip);
         let dialled = peer.dialled.then_some(peer.endpoint);
         // Nobody listens on a port for hole punching, even if our dial to it has succeeded.
         if peer.endpoint.port < FIRST_PUNCH_PORT {
@@ -427,9 +444,8 @@ impl Peers {
         self.mesh.punch_quota_full_at.retain(|_, full_at| now < *full_at);
         let mut next: Option<Monotonic> = None;
         for peer in self.peers.values_mut() {
-            let (Some(since), Some(relayed)) = (peer.ready_since(), &mut peer.relayed) else {
-                continue;
-            };
+            let Some(since) = peer.ready_since() else { continue };
+            let Some(relayed) = &mut peer.relayed else { continue };
             if since.plus(relayed.next_punch_ms()) <= now {
                 while since.plus(relayed.next_punch_ms()) <= now {
                     relayed.hole_punch_attempts += 1;
@@ -439,7 +455,8 @@ impl Peers {
                     *full_at = full_at.plus(HOUR_MS);
                     self.dialler.dial_at_once(&relayed.member);
                     let port = punch_port(&peer.channel, relayed.hole_punch_attempts as u64);
-                    let ips = self.dialler.endpoints_of(&relayed.member).map(|it| it.ip);
+                    let ips =
+                        self.dialler.endpoints_of(&relayed.member).map(|endpoint| endpoint.ip);
                     for ip in ips.collect::<BTreeSet<_>>() {
                         ctx.out.push(Output::Punch { endpoint: Endpoint { ip, port } });
                     }

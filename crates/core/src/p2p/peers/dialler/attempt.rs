@@ -97,13 +97,19 @@ impl DialHistory {
     }
 
     pub(crate) fn begin(&mut self, now: Monotonic) {
-        (self.dialled_at, self.dial_count) = (Some(now), self.dial_count.saturating_add(1));
+        self.dialled_at = Some(now);
+        self.dial_count = self.dial_count.saturating_add(1);
         self.is_hole_punch_due = false;
     }
 
     /// Whether a dial is under way, or its connection waits for the hello.
     pub(crate) fn is_dialling(&self, now: Monotonic) -> bool {
         self.dialled_at.is_some_and(|at| now < at.plus(DIAL_TIMEOUT_MS))
+    }
+
+    /// Whether a dial has ended here, and no other one is under way.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.outcome.is_some() && self.dialled_at.is_none()
     }
 
     /// Records that the dial has failed or its connection has ended, and doubles the backoff.
@@ -116,7 +122,8 @@ impl DialHistory {
         rng: &mut Rng,
     ) {
         if ready.is_some_and(|since| now.since(since) >= STABLE_CONNECTION_MS) {
-            (self.backoff_ms, self.overloads) = (0, 0);
+            self.backoff_ms = 0;
+            self.overloads = 0;
         }
         if let DialOutcome::Closed(reason) = outcome {
             let is_rejected = ready.is_none_or(|since| now.since(since) < REJECTION_MS)
@@ -126,7 +133,8 @@ impl DialHistory {
 
         self.dialled_at = None;
         self.failing_since.get_or_insert(now);
-        (self.outcome, self.ended_at) = (Some(outcome), now);
+        self.outcome = Some(outcome);
+        self.ended_at = now;
         self.set_backoff(self.backoff_ms * 2, rng);
     }
 
@@ -160,7 +168,9 @@ impl DialHistory {
 
     /// Lets the next dial come at once.
     pub(crate) fn reset_backoff(&mut self) {
-        (self.ended_at, self.backoff_ms, self.jittered_backoff_ms) = (Monotonic(0), 0, 0);
+        self.ended_at = Monotonic(0);
+        self.backoff_ms = 0;
+        self.jittered_backoff_ms = 0;
         self.held_until = Monotonic(0);
         // Forget who answered: it may have been this node itself, at its old address.
         self.answered_by = None;
@@ -183,7 +193,9 @@ impl DialHistory {
     pub(crate) fn record_answer(&mut self, key: PublicKey) {
         self.same_key_streak =
             if self.answered_by == Some(key) { self.same_key_streak.saturating_add(1) } else { 0 };
-        (self.dialled_at, self.answered_by, self.outcome) = (None, Some(key), None);
+        self.dialled_at = None;
+        self.answered_by = Some(key);
+        self.outcome = None;
     }
 
     /// The earliest time of the next dial. `is_for_member` is false at an entry point.
@@ -210,22 +222,18 @@ impl DialHistory {
 
         let failing_ms = self.failing_since.map_or(0, |since| self.ended_at.since(since));
         let backoff_ms = long_backoff_ms(failing_ms);
-        // Scales the backoff down to at most `most_ms` before jitter. A plain limit would cut the
-        // jitter off.
-        let capped =
-            |most_ms: u64| self.jittered_backoff_ms * most_ms / self.backoff_ms.max(most_ms);
-
-        self.held_until.max(self.ended_at.plus(match pace {
-            DialPace::Prompt => capped(PROMPT_BACKOFF_MAX_MS),
+        let wait_ms = match pace {
+            DialPace::Prompt => self.scaled_backoff_ms(PROMPT_BACKOFF_MAX_MS),
             // An isolated node dials often, since its own line may come back at any moment. A peer
             // that has answered that it is full has shown that the line works.
-            DialPace::Eager if !self.was_full() => capped(ISOLATED_BACKOFF_MAX_MS),
+            DialPace::Eager if !self.was_full() => self.scaled_backoff_ms(ISOLATED_BACKOFF_MAX_MS),
             DialPace::Eager | DialPace::Urgent => self.jittered_backoff_ms,
             DialPace::Backoff => backoff_ms.max(self.jittered_backoff_ms),
             DialPace::Slow => {
                 failing_ms.min(SLOW_BACKOFF_MAX_MS).max(backoff_ms).max(self.jittered_backoff_ms)
             }
-            DialPace::Once => self.outcome.map_or(0, |_| DIAL_TIMEOUT_MS),
+            DialPace::Once if self.outcome.is_some() => DIAL_TIMEOUT_MS,
+            DialPace::Once => 0,
             // Spread the few dials of a quota, so that they are not all gone after four seconds.
             DialPace::Limited => match self.dial_count {
                 0 => 0,
@@ -233,7 +241,14 @@ impl DialHistory {
                 2 => 60_000,
                 3.. => backoff_ms.max(5 * 60_000),
             },
-        }))
+        };
+        self.held_until.max(self.ended_at.plus(wait_ms))
+    }
+
+    /// The backoff, scaled down to at most `most_ms` before jitter. A plain limit would cut the
+    /// jitter off.
+    fn scaled_backoff_ms(&self, most_ms: u64) -> u64 {
+        self.jittered_backoff_ms * most_ms / self.backoff_ms.max(most_ms)
     }
 }
 

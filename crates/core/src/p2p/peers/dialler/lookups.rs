@@ -56,45 +56,37 @@ impl DnsCache {
             return Monotonic(0);
         };
         let backoff_ms = if is_urgent { 0 } else { long_backoff_ms(last.since(first)) };
-        last.plus(backoff_ms.max(if lookup.has_changed {
-            BACKOFF_MAX_MS
-        } else {
-            LOOKUP_INTERVAL_MIN_MS
-        }))
+        let least_ms = if lookup.has_changed { BACKOFF_MAX_MS } else { LOOKUP_INTERVAL_MIN_MS };
+        last.plus(backoff_ms.max(least_ms))
     }
 
     pub(crate) fn record_lookup(&mut self, name: &HostName, owner: EndpointOwner, now: Monotonic) {
-        self.0
-            .entry(name.clone())
-            .or_default()
-            .first_and_last_lookup
-            .entry(owner)
-            .or_insert((now, now))
-            .1 = now;
+        let lookup = self.0.entry(name.clone()).or_default();
+        let (_, last) = lookup.first_and_last_lookup.entry(owner).or_insert((now, now));
+        *last = now;
     }
 
     /// Stores the result of a lookup. If the lookup has failed, the old addresses stay.
     pub(crate) fn on_resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
         let Some(lookup) = self.0.get_mut(name) else { return };
-        let usable = |family: Family| {
-            let fits = move |ip: &IpAddr| {
-                Family::of(*ip) == family && Endpoint { ip: *ip, port: 1 }.is_dialable()
-            };
-            ips.iter().copied().filter(fits).take(IPS_PER_FAMILY_MAX)
-        };
-        let ips: Vec<IpAddr> = Family::BOTH.into_iter().flat_map(usable).collect();
+        let mut usable: Vec<IpAddr> = Vec::new();
+        for family in Family::BOTH {
+            let of_family = ips.iter().copied().filter(|ip| Family::of(*ip) == family);
+            let dialable = of_family.filter(|ip| Endpoint { ip: *ip, port: 1 }.is_dialable());
+            usable.extend(dialable.take(IPS_PER_FAMILY_MAX));
+        }
+
         lookup.has_changed =
-            lookup.ips.as_ref().is_some_and(|old| ips.iter().any(|ip| !old.contains(ip)));
-        if !ips.is_empty() || lookup.ips.is_none() {
-            lookup.ips = Some(ips);
+            lookup.ips.as_ref().is_some_and(|old| usable.iter().any(|ip| !old.contains(ip)));
+        if !usable.is_empty() || lookup.ips.is_none() {
+            lookup.ips = Some(usable);
         }
     }
 
     /// Resets the backoff between lookups of a name whose member was connected until now.
     pub(crate) fn reset_backoff(&mut self, name: &HostName, now: Monotonic) {
-        for (first, _) in
-            self.0.get_mut(name).into_iter().flat_map(|it| it.first_and_last_lookup.values_mut())
-        {
+        let Some(lookup) = self.0.get_mut(name) else { return };
+        for (first, _) in lookup.first_and_last_lookup.values_mut() {
             *first = now;
         }
     }
