@@ -71,8 +71,15 @@ impl Reachability {
     pub(crate) fn new(listen: Endpoint, public: Option<HostPort>) -> Reachability {
         let name_check =
             public.as_ref().and_then(HostPort::name).cloned().map(OwnHostNameCheck::new);
-        let (uplinks, checks, preferred_ips, move_check) = Default::default();
-        Reachability { listen, public, move_check, uplinks, checks, name_check, preferred_ips }
+        Reachability {
+            listen,
+            public,
+            move_check: MoveCheck::default(),
+            uplinks: BTreeMap::new(),
+            checks: BTreeMap::new(),
+            name_check,
+            preferred_ips: BTreeMap::new(),
+        }
     }
 
     /// Replaces the `public` setting.
@@ -84,8 +91,8 @@ impl Reachability {
     /// Stores the driver's report on one address family. Returns whether it differs from the last
     /// one.
     pub(crate) fn set_uplink(&mut self, family: Family, uplink: Option<Uplink>) -> bool {
-        let has_changed =
-            self.uplinks.insert(family, uplink).is_some_and(|before| before != uplink);
+        let before = self.uplinks.insert(family, uplink);
+        let has_changed = before.is_some_and(|before| before != uplink);
         if has_changed {
             self.checks.entry(family).and_modify(PortCheck::restart);
         }
@@ -95,7 +102,8 @@ impl Reachability {
     /// The hosts at which we can be reached. `last` are those of our last record.
     pub(crate) fn hosts(&self, peers: &Peers, last: &[HostPort]) -> Vec<HostPort> {
         let name = self.public.iter().filter(|host| host.name().is_some()).cloned();
-        let endpoints = Family::BOTH.into_iter().filter_map(|it| self.endpoint(it, peers, last));
+        let endpoints =
+            Family::BOTH.into_iter().filter_map(|family| self.endpoint(family, peers, last));
         name.chain(endpoints.map(HostPort::Ip)).collect()
     }
 
@@ -119,23 +127,26 @@ impl Reachability {
         book: &AddressBook,
     ) {
         // Loopback addresses are not checked: there is no router between nodes on one machine.
-        let endpoints =
-            || hosts.iter().filter_map(HostPort::endpoint).filter(|it| !it.ip.is_loopback());
-        self.checks.retain(|_, check| endpoints().any(|endpoint| endpoint == check.endpoint));
+        let endpoints = hosts
+            .iter()
+            .filter_map(HostPort::endpoint)
+            .filter(|endpoint| !endpoint.ip.is_loopback());
+        self.checks.retain(|_, check| endpoints.clone().any(|endpoint| endpoint == check.endpoint));
 
-        for endpoint in endpoints() {
+        for endpoint in endpoints {
             let family = endpoint.family();
             let witnesses = self.tally_observed_own_ips(family, peers);
             // A rival is another address that has as many witnesses as ours. It does not count if
             // we have more than the word of members for ours.
-            let is_rival = |ip: &IpAddr| {
-                *ip != endpoint.ip && witnesses.get(ip) == witnesses.get(&endpoint.ip)
+            let rival = if self.is_confirmed(endpoint.ip) {
+                None
+            } else {
+                let our_count = witnesses.get(&endpoint.ip);
+                witnesses
+                    .keys()
+                    .copied()
+                    .find(|ip| *ip != endpoint.ip && witnesses.get(ip) == our_count)
             };
-            let rival = witnesses
-                .keys()
-                .copied()
-                .find(is_rival)
-                .filter(|_| !self.is_confirmed(endpoint.ip));
 
             // A single witness may be a liar, so it cannot change which address wins a later tie.
             let has_two_witnesses = witnesses.get(&endpoint.ip).is_some_and(|count| *count >= 2);
@@ -164,7 +175,7 @@ impl Reachability {
 
     fn check_for_move(&mut self, now: Monotonic, peers: &Peers) {
         let configured = self.public.as_ref().and_then(HostPort::endpoint);
-        let Some(configured) = configured.filter(|it| is_public(it.ip)) else { return };
+        let Some(configured) = configured.filter(|endpoint| is_public(endpoint.ip)) else { return };
         let state = self.checks.get(&configured.family()).and_then(|check| check.state);
         let seen = self.tally_observed_own_ips(configured.family(), peers);
         let is_elsewhere =
@@ -172,14 +183,14 @@ impl Reachability {
 
         // Members probe an address at which they do not see us only once in four minutes. We need
         // not wait for that if one has just dialled us at the other address.
-        let is_outside = |it: Endpoint| it.family() == configured.family() && is_public(it.ip);
-        let has_dialled = |it: &Peer| {
-            !it.dialled && it.sees_us_at.is_some() && it.direct_endpoint().is_some_and(is_outside)
-        };
-
         let is_closed = match state {
             Some(state) => state != PortState::Open,
-            None => !self.move_check.has_moved && peers.masternodes().any(has_dialled),
+            None => {
+                !self.move_check.has_moved
+                    && peers
+                        .masternodes()
+                        .any(|peer| has_dialled_from_outside(peer, configured.family()))
+            }
         };
         self.move_check.update(now, is_closed, is_elsewhere);
     }
@@ -188,9 +199,14 @@ impl Reachability {
     pub(crate) fn on_resolved(&mut self, name: &HostName, ips: &[IpAddr], peers: &Peers) {
         // Without a member to tell us, the addresses that we know may be outdated.
         let is_connected = peers.ready().any(|peer| peer.masternode);
-        let own: Vec<IpAddr> =
-            self.checks.values().filter(|_| is_connected).map(|it| it.endpoint.ip).collect();
-        if let Some(check) = self.name_check.as_mut().filter(|check| check.name == *name) {
+        let own: Vec<IpAddr> = if is_connected {
+            self.checks.values().map(|check| check.endpoint.ip).collect()
+        } else {
+            Vec::new()
+        };
+        if let Some(check) = &mut self.name_check
+            && check.name == *name
+        {
             check.on_resolved(ips, &own);
         }
     }
@@ -202,8 +218,10 @@ impl Reachability {
 
     /// Whether our port is open for IPv4 or IPv6. `None` until a check has a result.
     pub(crate) fn is_open(&self) -> Option<bool> {
-        let states = || self.checks.values().filter_map(|check| check.state);
-        states().next().map(|_| states().any(|state| state == PortState::Open))
+        if self.checks.values().all(|check| check.state.is_none()) {
+            return None;
+        }
+        Some(self.checks.values().any(|check| check.state == Some(PortState::Open)))
     }
 
     /// When a port was last found open that had been closed, or 0.
@@ -220,20 +238,21 @@ impl Reachability {
 
     /// Our endpoints, as `hypernode status` shows them.
     pub(crate) fn status(&self) -> Vec<PortStatus> {
-        let status = |(family, check): (&Family, &PortCheck)| {
-            let uplink = self.uplink(*family);
-            PortStatus {
-                endpoint: check.endpoint,
-                local: Endpoint { ip: uplink.map_or(self.listen.ip, |it| it.local), ..self.listen },
-                // At an address that may not be ours, a closed port means nothing.
-                state: check
-                    .state
-                    .filter(|it| *it == PortState::Open || check.also_seen_at.is_none()),
-                also_seen_at: check.also_seen_at,
-                mapping: uplink.map_or(Mapping::NotAsked, |it| it.mapping),
-            }
-        };
-        self.checks.iter().map(status).collect()
+        self.checks.iter().map(|(family, check)| self.port_status(*family, check)).collect()
+    }
+
+    fn port_status(&self, family: Family, check: &PortCheck) -> PortStatus {
+        let uplink = self.uplink(family);
+        let local_ip = uplink.map_or(self.listen.ip, |uplink| uplink.local);
+        // At an address that may not be ours, a closed port means nothing.
+        let is_meaningful = check.state == Some(PortState::Open) || check.also_seen_at.is_none();
+        PortStatus {
+            endpoint: check.endpoint,
+            local: Endpoint { ip: local_ip, ..self.listen },
+            state: if is_meaningful { check.state } else { None },
+            also_seen_at: check.also_seen_at,
+            mapping: uplink.map_or(Mapping::NotAsked, |uplink| uplink.mapping),
+        }
     }
 
     fn uplink(&self, family: Family) -> Option<Uplink> {
@@ -242,44 +261,53 @@ impl Reachability {
 
     /// Our endpoint in one family, by the rules at the top of this file.
     fn endpoint(&self, family: Family, peers: &Peers, last: &[HostPort]) -> Option<Endpoint> {
-        let of_family = |host: &HostPort| host.endpoint().filter(|it| it.family() == family);
-        let configured = self.public.as_ref().and_then(of_family);
+        let configured = self.public.as_ref().and_then(|host| endpoint_in_family(host, family));
         let is_valid = configured.is_some() && !self.move_check.has_moved;
-        if is_valid || !self.listen.listening_families().any(|it| it == family) {
+        if is_valid || !self.listen.listening_families().any(|listening| listening == family) {
             return configured;
         }
 
-        let uplink = self.uplink(family);
-        let bound = Some(self.listen.ip).filter(|ip| !ip.is_unspecified());
-        let local = bound.or(uplink.map(|it| it.local));
+        let bound = if self.listen.ip.is_unspecified() { None } else { Some(self.listen.ip) };
+        let local = bound.or(self.uplink(family).map(|uplink| uplink.local));
         let has_lost_family = self.uplinks.get(&family) == Some(&None);
-        let last = last.iter().find_map(of_family).filter(|_| !has_lost_family);
-
-        let rank = |(ip, count): &(IpAddr, usize)| {
-            let is_preferred = self.preferred_ips.get(&family) == Some(ip);
-            let is_announced = last.is_some_and(|it| it.ip == *ip);
-            (*count, self.is_confirmed(*ip), is_preferred, is_announced)
+        let announced = if has_lost_family {
+            None
+        } else {
+            last.iter().find_map(|host| endpoint_in_family(host, family)).map(|last| last.ip)
         };
-        let seen = self
-            .tally_observed_own_ips(family, peers)
-            .into_iter()
-            .max_by_key(rank)
-            .map(|(ip, _)| ip);
+
+        let witnesses = self.tally_observed_own_ips(family, peers);
+        let best_witnessed = witnesses.into_iter().max_by_key(|&(ip, count)| {
+            let is_preferred = self.preferred_ips.get(&family) == Some(&ip);
+            let is_announced = announced == Some(ip);
+            (count, self.is_confirmed(ip), is_preferred, is_announced)
+        });
+        let seen = best_witnessed.map(|(ip, _)| ip);
         let mapped = self.mapped_endpoint(family);
 
-        let sources = [local, seen, mapped.map(|it| it.ip), last.map(|it| it.ip)];
+        let sources = [local, seen, mapped.map(|mapped| mapped.ip), announced];
         let public_ip = sources.into_iter().flatten().find(|ip| is_public(*ip));
         // If no source has a public address, all members are in one private network.
         let ip = public_ip.or(bound).or(seen).or(local)?;
 
-        let mapped_port = mapped.filter(|_| is_public(ip)).map(|it| it.port);
-        // A port that the operator has forwarded for IPv4 says nothing about IPv6, where nothing is
-        // translated.
-        let public_name = self.public.as_ref().filter(|it| it.name().is_some());
-        let port_of_name = public_name.filter(|_| family == Family::V4).map(HostPort::port);
-        let port = configured.map(|it| it.port).or(mapped_port).or(port_of_name);
-        let port = port.unwrap_or(self.listen.port);
-        Some(Endpoint { ip, port }).filter(Endpoint::is_dialable)
+        let port = if let Some(configured) = configured {
+            configured.port
+        } else if is_public(ip)
+            && let Some(mapped) = mapped
+        {
+            mapped.port
+        } else if family == Family::V4
+            && let Some(host) = &self.public
+            && host.name().is_some()
+        {
+            // A port that the operator has forwarded for IPv4 says nothing about IPv6, where nothing
+            // is translated.
+            host.port()
+        } else {
+            self.listen.port
+        };
+        let endpoint = Endpoint { ip, port };
+        endpoint.is_dialable().then_some(endpoint)
     }
 
     /// The outer endpoint that the router forwards to us.
@@ -291,11 +319,9 @@ impl Reachability {
     fn is_confirmed(&self, ip: IpAddr) -> bool {
         let family = Family::of(ip);
         let configured = self.public.as_ref().and_then(HostPort::endpoint);
-        [Some(self.listen), configured, self.mapped_endpoint(family)]
-            .iter()
-            .flatten()
-            .any(|it| it.ip == ip)
-            || self.uplink(family).is_some_and(|it| it.local == ip)
+        let endpoints = [Some(self.listen), configured, self.mapped_endpoint(family)];
+        endpoints.iter().flatten().any(|endpoint| endpoint.ip == ip)
+            || self.uplink(family).is_some_and(|uplink| uplink.local == ip)
             || self.name_check.as_ref().is_some_and(|check| check.ips.contains(&ip))
     }
 
@@ -304,19 +330,42 @@ impl Reachability {
     /// ignored, because it cannot have seen one.
     fn tally_observed_own_ips(&self, family: Family, peers: &Peers) -> BTreeMap<IpAddr, usize> {
         // At the other end of a relayed connection, a member sees only the relay.
-        let is_direct = |it: &Peer| it.direct_endpoint().is_some_and(|it| it.family() == family);
-        let members = || peers.masternodes().filter(|it| is_direct(it));
-        let is_outside = |peer: &Peer| is_public(peer.endpoint.ip);
-        let has_outside = members().any(is_outside);
-        let said =
-            members().filter(|it| is_outside(it) == has_outside).filter_map(|it| it.sees_us_at);
-        let said = said.filter(|ip| Family::of(*ip) == family && is_public(*ip) == has_outside);
+        let members = || {
+            peers.masternodes().filter(|peer| {
+                peer.direct_endpoint().is_some_and(|endpoint| endpoint.family() == family)
+            })
+        };
+        let has_outside = members().any(|peer| is_public(peer.endpoint.ip));
+
         let mut counts = BTreeMap::new();
-        for ip in
-            said.chain(self.mapped_endpoint(family).map(|it| it.ip).filter(|ip| is_public(*ip)))
+        for peer in members().filter(|peer| is_public(peer.endpoint.ip) == has_outside) {
+            if let Some(ip) = peer.sees_us_at
+                && Family::of(ip) == family
+                && is_public(ip) == has_outside
+            {
+                *counts.entry(ip).or_default() += 1;
+            }
+        }
+        if let Some(mapped) = self.mapped_endpoint(family)
+            && is_public(mapped.ip)
         {
-            *counts.entry(ip).or_default() += 1;
+            *counts.entry(mapped.ip).or_default() += 1;
         }
         counts
     }
+}
+
+/// The endpoint of a host that is given as an IP address of this family.
+fn endpoint_in_family(host: &HostPort, family: Family) -> Option<Endpoint> {
+    host.endpoint().filter(|endpoint| endpoint.family() == family)
+}
+
+/// Whether a peer has dialled us directly from a public address of this family, and has said where
+/// it sees us.
+fn has_dialled_from_outside(peer: &Peer, family: Family) -> bool {
+    let Some(endpoint) = peer.direct_endpoint() else { return false };
+    !peer.dialled
+        && peer.sees_us_at.is_some()
+        && endpoint.family() == family
+        && is_public(endpoint.ip)
 }

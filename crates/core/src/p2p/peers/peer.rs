@@ -195,7 +195,8 @@ impl Peer {
     /// Whether the peer's last pong was late, or the one that it owes is.
     pub(super) fn answers_late(&self, now: Monotonic) -> bool {
         let Activity { ping_nonce, pinged_at, round_trip_ms, .. } = self.activity;
-        ping_nonce.map(|_| now.since(pinged_at)).max(round_trip_ms) > Some(LATE_ANSWER_MS)
+        let is_pong_overdue = ping_nonce.is_some() && now.since(pinged_at) > LATE_ANSWER_MS;
+        is_pong_overdue || round_trip_ms.is_some_and(|took_ms| took_ms > LATE_ANSWER_MS)
     }
 
     /// When the peer counts as silent if nothing comes from it. `None` while it owes us nothing.
@@ -216,7 +217,7 @@ impl Peer {
 
     /// When the peer proved its key, if it has.
     pub fn ready_since(&self) -> Option<Monotonic> {
-        self.key.map(|_| self.activity.connected_since)
+        self.is_ready().then_some(self.activity.connected_since)
     }
 
     /// Records the identity that the peer has proven in its hello.
@@ -257,10 +258,12 @@ impl Peer {
 
     /// When the awaited hello or pong times out. If we await neither, when to send the next ping.
     pub fn deadline(&self, ping_interval_ms: u64) -> Monotonic {
-        match self.activity.ping_nonce {
-            _ if !self.is_ready() => self.activity.connected_since.plus(HELLO_TIMEOUT_MS),
-            Some(_) => self.activity.pinged_at.plus(PONG_TIMEOUT_MS),
-            None => self.activity.pinged_at.plus(ping_interval_ms),
+        if !self.is_ready() {
+            self.activity.connected_since.plus(HELLO_TIMEOUT_MS)
+        } else if self.activity.ping_nonce.is_some() {
+            self.activity.pinged_at.plus(PONG_TIMEOUT_MS)
+        } else {
+            self.activity.pinged_at.plus(ping_interval_ms)
         }
     }
 
@@ -293,7 +296,9 @@ impl Peer {
     /// the clock is not set, and any other wrong nonce is ignored.
     pub fn ponged(&mut self, now: Now, nonce: u64, clock: u64) {
         if self.activity.ping_nonce != Some(nonce) {
-            self.activity.is_next_clock_unset |= self.activity.ping_nonce == Some(!nonce);
+            if self.activity.ping_nonce == Some(!nonce) {
+                self.activity.is_next_clock_unset = true;
+            }
             return;
         }
 
@@ -307,10 +312,18 @@ impl Peer {
         let least = i128::from(clock) - i128::from(now.mono.0);
         let margin = i128::from(USUAL_ROUND_TRIP_MS_MAX / 2);
         let possible = least - margin..=least + i128::from(round_trip) + margin;
-        let is_better = |old: &i128| round_trip > USUAL_ROUND_TRIP_MS_MAX && possible.contains(old);
-        let middle = least + i128::from(round_trip / 2);
-        let mut known = self.activity.clock_offset.into_iter().chain([now.wall_offset_ms()]);
-        self.activity.clock_offset = known.find(is_better).or(Some(middle));
+        let mut offset = least + i128::from(round_trip / 2);
+        if round_trip > USUAL_ROUND_TRIP_MS_MAX {
+            // The earlier measurement, or else our own clock, is the better guess if it is possible.
+            if let Some(earlier) = self.activity.clock_offset
+                && possible.contains(&earlier)
+            {
+                offset = earlier;
+            } else if possible.contains(&now.wall_offset_ms()) {
+                offset = now.wall_offset_ms();
+            }
+        }
+        self.activity.clock_offset = Some(offset);
     }
 
     /// The peer's wall clock minus our monotonic clock, in milliseconds. `None` until the first

@@ -49,7 +49,10 @@ impl PingTime {
         if self.lead_ms == 0 || !peer.masternode {
             !self.is_early()
         } else if self.is_early() {
-            (self.shifted_ms / self.interval_ms).is_multiple_of(2) == (Some(*own_key) < peer.key)
+            // The node with the lower key has the even intervals.
+            let is_even_interval = (self.shifted_ms / self.interval_ms).is_multiple_of(2);
+            let has_lower_key = peer.key.is_some_and(|key| *own_key < key);
+            is_even_interval == has_lower_key
         } else {
             self.now.since(peer.last_ping_either_way()) > 2 * self.lead_ms
         }

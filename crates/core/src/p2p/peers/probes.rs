@@ -50,11 +50,12 @@ impl Peers {
         from: PeerId,
         endpoint: Endpoint,
     ) {
-        let Some((key, ip)) = self.get(from).and_then(|it| Some((it.key?, it.endpoint.ip))) else {
-            return;
-        };
+        let Some(peer) = self.get(from) else { return };
+        let Some(key) = peer.key else { return };
+        let ip = peer.endpoint.ip;
 
-        let (now, probes) = (ctx.now.mono, &mut self.probes);
+        let now = ctx.now.mono;
+        let probes = &mut self.probes;
         if let Some(askers) = probes.requesters_by_endpoint.get_mut(&endpoint) {
             // Two members behind one router have one endpoint, and after a power cut they ask at
             // the same moments.
@@ -123,7 +124,9 @@ impl Peers {
         found: impl Fn(&PublicKey) -> Option<PortState>,
     ) {
         for key in self.probes.requesters_by_endpoint.remove(&endpoint).unwrap_or_default() {
-            if let Some((asker, found)) = self.member(&key).zip(found(&key)) {
+            if let Some(asker) = self.member(&key)
+                && let Some(found) = found(&key)
+            {
                 ctx.out.send(asker, Message::Addresses(AddressMessage::Probed(endpoint, found)));
             }
         }

@@ -154,25 +154,27 @@ impl Peers {
 
     /// Draws one of these peers. The higher its failure score, the smaller its chance.
     fn draw_by_reliability(&mut self, from: &[PeerId]) -> Option<PeerId> {
-        let weight = |id: &PeerId| {
-            let score =
-                self.peers.get(id).map_or(FAILURE_SCORE_MAX, |peer| self.failure_score(peer));
-            // The division rounds down, which hardly matters with so large a number.
-            u64::from(u32::MAX) / (1 + u64::from(score))
-        };
+        let weights: Vec<u64> = from.iter().map(|id| self.draw_weight(*id)).collect();
+        let total: u64 = weights.iter().sum();
+        if total == 0 {
+            return None;
+        }
 
-        let weights: Vec<u64> = from.iter().map(weight).collect();
-        let all: u64 = weights.iter().sum();
-        let mut ticket = if all > 0 { self.rng.below(all) } else { return None };
-
-        let drawn = weights.iter().position(|weight| match ticket.checked_sub(*weight) {
-            Some(rest) => {
-                ticket = rest;
-                false
+        let mut ticket = self.rng.below(total);
+        for (id, weight) in from.iter().zip(weights) {
+            if ticket < weight {
+                return Some(*id);
             }
-            None => true,
-        });
-        drawn.map(|at| from[at])
+            ticket -= weight;
+        }
+        None
+    }
+
+    /// A peer's chance in a draw, relative to those of the others.
+    fn draw_weight(&self, id: PeerId) -> u64 {
+        let score = self.peers.get(&id).map_or(FAILURE_SCORE_MAX, |peer| self.failure_score(peer));
+        // The division rounds down, which hardly matters with so large a number.
+        u64::from(u32::MAX) / (1 + u64::from(score))
     }
 
     /// Draws a number below `count`, which must not be zero. All have the same chance.
@@ -199,15 +201,18 @@ impl Lottery {
     /// Draws one of the peers that may have the answer: usually by their failure scores, but now
     /// and then evenly among the members.
     pub fn draw(&mut self, now: Monotonic, from: &[PeerId], peers: &mut Peers) -> Option<PeerId> {
-        let is_member = |id: &&PeerId| peers.get(**id).is_some_and(|peer| peer.masternode);
-        let members: Vec<&PeerId> = from.iter().filter(is_member).collect();
+        let members: Vec<PeerId> = from
+            .iter()
+            .copied()
+            .filter(|id| peers.get(*id).is_some_and(|peer| peer.masternode))
+            .collect();
         // With a single member there is nothing to be fair about, and the even draw is kept for
         // when a second one has the answer.
         if now < self.next_uniform_draw_at || members.len() < 2 {
             return peers.draw_by_reliability(from);
         }
         self.next_uniform_draw_at = now.plus(TIMEOUTS_PER_UNIFORM_DRAW * self.answer_timeout_ms);
-        Some(*members[peers.draw_evenly(members.len())])
+        Some(members[peers.draw_evenly(members.len())])
     }
 }
 

@@ -35,7 +35,7 @@ impl Peers {
             && !self.dialler.is_wanted_as_peer(&hello.key)
             && !self.needs_readers_as_peers();
 
-        if let Some(peer) = self.peers.get_mut(&id).filter(|_| is_visit) {
+        if is_visit && let Some(peer) = self.peers.get_mut(&id) {
             peer.is_visit = true;
             ctx.out.send(id, Message::Compact(CompactMessage::Visit));
         }
@@ -46,18 +46,20 @@ impl Peers {
     pub(crate) fn accept_visit(&mut self, id: PeerId) -> bool {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         let is_in_time = !peer.dialled && !peer.is_ready() && !peer.is_visit;
-        peer.is_visit |= is_in_time;
+        if is_in_time {
+            peer.is_visit = true;
+        }
         is_in_time
     }
 
     /// The visits whose other side we now need as a peer.
     pub(crate) fn visits_to_end(&self) -> Vec<PeerId> {
-        let is_needed = |peer: &&Peer| {
-            peer.key.is_some_and(|key| self.dialler.is_wanted_as_peer(&key))
-                || peer.dialled && self.needs_readers_as_peers()
-        };
         let visits = self.ready_or_visiting().filter(|peer| peer.is_visit);
-        visits.filter(is_needed).map(|peer| peer.id).collect()
+        let needed = visits.filter(|peer| {
+            peer.key.is_some_and(|key| self.dialler.is_wanted_as_peer(&key))
+                || (peer.dialled && self.needs_readers_as_peers())
+        });
+        needed.map(|peer| peer.id).collect()
     }
 
     /// Turns a visit into an ordinary connection. Returns false if it was none.

@@ -22,7 +22,8 @@ impl MoveCheck {
     pub(super) fn update(&mut self, now: Monotonic, is_closed: bool, is_seen_elsewhere: bool) {
         let has_choice = self.has_moved || is_seen_elsewhere;
         if is_closed && has_choice && self.next_change_at.is_none_or(|at| now >= at) {
-            (self.has_moved, self.next_change_at) = (!self.has_moved, Some(now.plus(TRIAL_MS)));
+            self.has_moved = !self.has_moved;
+            self.next_change_at = Some(now.plus(TRIAL_MS));
         }
     }
 }

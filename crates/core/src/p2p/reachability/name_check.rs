@@ -53,7 +53,8 @@ impl OwnHostNameCheck {
     pub(crate) fn on_resolved(&mut self, ips: &[IpAddr], own: &[IpAddr]) {
         self.ips = ips.to_vec();
         if ips.iter().any(|ip| own.iter().any(|own| is_same_machine(*own, *ip))) {
-            (self.has_worked, self.failures) = (true, 0);
+            self.has_worked = true;
+            self.failures = 0;
         } else if ips.iter().any(|ip| !can_tell_if_ip_is_ours(*ip, own)) {
             self.failures = 0;
         } else {
@@ -80,8 +81,8 @@ fn is_same_machine(own: IpAddr, other: IpAddr) -> bool {
 /// address of that family. And a private address says nothing, because the name server at home may
 /// give another answer than the one that our friends get.
 fn can_tell_if_ip_is_ours(ip: IpAddr, own: &[IpAddr]) -> bool {
-    let is_unknown =
-        own.is_empty() || own.iter().any(|it| it.is_ipv4() == ip.is_ipv4() && !is_public(*it));
+    let is_unknown = own.is_empty()
+        || own.iter().any(|own_ip| own_ip.is_ipv4() == ip.is_ipv4() && !is_public(*own_ip));
     is_public(ip) && !is_unknown
 }
 

@@ -70,7 +70,8 @@ impl PortCheck {
     /// Forgets the last result, and checks again as soon as a member can help.
     pub(crate) fn restart(&mut self) {
         self.answers.clear();
-        (self.state, self.recheck_after_ms) = (None, 0);
+        self.state = None;
+        self.recheck_after_ms = 0;
     }
 
     /// Begins or ends a check, if that is due.
@@ -99,8 +100,8 @@ impl PortCheck {
         let probers =
             able.iter().cycle().skip(self.prober_cursor % able.len()).take(PROBERS_PER_CHECK);
         self.answers = probers.map(|peer| (peer.id, None)).collect();
-        (self.asked_at, self.prober_cursor) =
-            (ctx.now.mono, self.prober_cursor.wrapping_add(PROBERS_PER_CHECK));
+        self.asked_at = ctx.now.mono;
+        self.prober_cursor = self.prober_cursor.wrapping_add(PROBERS_PER_CHECK);
         let request = Message::Addresses(AddressMessage::Probe(self.endpoint));
         ctx.out.broadcast(self.answers.keys().copied().collect(), request);
     }
@@ -109,27 +110,43 @@ impl PortCheck {
     fn can_probe(&self, peer: &Peer, book: &AddressBook) -> bool {
         // A relayed member sees only the relay's address, so it tries ours only once in four
         // minutes. Its silence would count against those that answer.
-        let is_direct = peer.direct_endpoint().is_some();
-        let Some(key) = peer.key.filter(|_| peer.masternode && is_direct) else { return false };
-        let said = book.hosts_of(&key).iter().filter_map(HostPort::endpoint);
-        let (ours, family) = (self.endpoint.ip, self.endpoint.family());
-        let theirs =
-            peer.direct_endpoint().into_iter().chain(said).find(|it| it.family() == family);
-        theirs.is_some_and(|Endpoint { ip, .. }| match (is_public(ours), family) {
-            (false, _) => !is_public(ip) && !is_public(peer.endpoint.ip),
-            (true, Family::V4) => is_public(ip) && ip != ours,
-            (true, Family::V6) => is_public(ip) && subnet(ip) != subnet(ours),
-        })
+        let Some(direct) = peer.direct_endpoint() else { return false };
+        let Some(key) = peer.key else { return false };
+        if !peer.masternode {
+            return false;
+        }
+
+        let ours = self.endpoint.ip;
+        let family = self.endpoint.family();
+        let announced = book.hosts_of(&key).iter().filter_map(HostPort::endpoint);
+        let mut endpoints = std::iter::once(direct).chain(announced);
+        let Some(Endpoint { ip: theirs, .. }) =
+            endpoints.find(|endpoint| endpoint.family() == family)
+        else {
+            return false;
+        };
+
+        if !is_public(ours) {
+            return !is_public(theirs) && !is_public(peer.endpoint.ip);
+        }
+        match family {
+            Family::V4 => is_public(theirs) && theirs != ours,
+            Family::V6 => is_public(theirs) && subnet(theirs) != subnet(ours),
+        }
     }
 
     fn finish_check(&mut self, now: Timestamp, peers: &Peers) {
         let answers = std::mem::take(&mut self.answers);
-        let count = |state: PortState| answers.values().filter(|it| **it == Some(state)).count();
-        let has_arrived = peers.last_inbound_at(self.endpoint.family()) >= Some(self.asked_at);
+        let count =
+            |state: PortState| answers.values().filter(|answer| **answer == Some(state)).count();
+        let last_inbound_at = peers.last_inbound_at(self.endpoint.family());
+        let has_arrived = last_inbound_at.is_some_and(|at| at >= self.asked_at);
 
         if count(PortState::Open) > 0 && has_arrived {
-            (self.state, self.recheck_after_ms) = (Some(PortState::Open), OPEN_PORT_RECHECK_MS);
-            if std::mem::take(&mut self.has_failed) {
+            self.state = Some(PortState::Open);
+            self.recheck_after_ms = OPEN_PORT_RECHECK_MS;
+            if self.has_failed {
+                self.has_failed = false;
                 self.opened_at = now;
             }
             return;
@@ -138,10 +155,11 @@ impl PortCheck {
         self.has_failed |= answers.values().any(Option::is_some);
         let bad = [PortState::Closed, PortState::OtherNode]
             .into_iter()
-            .find(|it| 2 * count(*it) > answers.len());
+            .find(|state| 2 * count(*state) > answers.len());
         if self.state == Some(PortState::Open) {
             // Before we complain about a port that was open, we ask other members.
-            (self.state, self.recheck_after_ms) = (None, RECHECK_BACKOFF_MIN_MS);
+            self.state = None;
+            self.recheck_after_ms = RECHECK_BACKOFF_MIN_MS;
         } else {
             self.state = bad.or(self.state);
             self.recheck_after_ms =
