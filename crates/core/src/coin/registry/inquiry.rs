@@ -151,10 +151,11 @@ impl Inquiry {
 
     pub(crate) fn set_intended(&mut self, intended: IntendedRegistration) {
         self.question.owner =
-            intended.owner.as_deref().and_then(|it| self.network.read_given_address(it));
+            intended.owner.as_deref().and_then(|owner| self.network.read_given_address(owner));
         self.intended = intended;
         self.times_intended = self.times_intended.saturating_add(1);
-        (self.owner_waits_since, self.visit_began_at) = (None, None);
+        self.owner_waits_since = None;
+        self.visit_began_at = None;
         self.next_tick_at = Monotonic(0);
     }
 
@@ -166,7 +167,9 @@ impl Inquiry {
     /// Sets whose reports count, and forgets all reports if that changes.
     pub(crate) fn set_readers(&mut self, readers: Vec<PublicKey>) {
         if readers != self.readers {
-            (self.readers, self.reports, self.agreed) = (readers, BTreeMap::new(), None);
+            self.readers = readers;
+            self.reports = BTreeMap::new();
+            self.agreed = None;
         }
     }
 
@@ -183,18 +186,19 @@ impl Inquiry {
             is_balance_agreed: true,
             report,
         });
-        let is_better = |theirs: &LedgerView| {
-            own.as_ref().is_none_or(|own| {
-                own.is_fresh != Some(true) && own.report.tip.height < theirs.report.tip.height
-            })
-        };
-        let agreed = self.agreed.as_ref().filter(|(lifetime, _)| now.mono <= lifetime.end());
-        agreed.map(|(_, view)| view).filter(|it| is_better(it)).cloned().or(own)
+        let Some((lifetime, theirs)) = &self.agreed else { return own };
+        let is_theirs_better = own.as_ref().is_none_or(|own| {
+            own.is_fresh != Some(true) && own.report.tip.height < theirs.report.tip.height
+        });
+        if now.mono <= lifetime.end() && is_theirs_better { Some(theirs.clone()) } else { own }
     }
 
     /// How many readers have sent a report lately, and how many there are.
     pub(crate) fn answering_readers(&self, now: Monotonic) -> (usize, usize) {
-        (self.reports.values().filter(|it| now <= it.lifetime.end()).count(), self.readers.len())
+        (
+            self.reports.values().filter(|received| now <= received.lifetime.end()).count(),
+            self.readers.len(),
+        )
     }
 
     /// Our IPv4 address, as far as we know. `own` is the one that we would tell the members.
@@ -204,9 +208,13 @@ impl Inquiry {
         let needed = (said.len() / 2 + 1).max(self.readers.len().clamp(1, 2));
         let seen = find_common(&said, needed, |ip| *ip);
         let public = [own, seen].into_iter().flatten().find(|ip| is_public((*ip).into()));
+        if public.is_some() {
+            return public;
+        }
+
         // A private address is right only if the peers are in the same private network.
         let is_local = said.iter().filter(|ip| !is_public((**ip).into())).count() >= needed;
-        public.or(own.filter(|_| is_local || self.is_member)).or(seen)
+        if is_local || self.is_member { own.or(seen) } else { seen }
     }
 
     /// Brings our question up to date, and sends it where it is due. It needs no timer, since pings
@@ -239,9 +247,11 @@ impl Inquiry {
 
         let view = self.view(ledger, ctx.now);
         let has_fresh_ledger =
-            view.as_ref().is_some_and(|it| !it.is_from_readers && it.is_fresh == Some(true));
-        let registration = view.and_then(|it| it.report.facts.entry);
-        self.last_seen_height = registration.map(|it| it.since).or(self.last_seen_height);
+            view.as_ref().is_some_and(|view| !view.is_from_readers && view.is_fresh == Some(true));
+        let registration = view.and_then(|view| view.report.facts.entry);
+        if let Some(registration) = registration {
+            self.last_seen_height = Some(registration.since);
+        }
 
         // Until we are registered, we also ask whether the IP that we would register is taken.
         self.question.ip = match registration {
@@ -275,41 +285,51 @@ impl Inquiry {
         match message {
             InquiryMessage::Ask(question) => {
                 let address = peer.address;
-                let seen_at = peer.direct_endpoint().and_then(|it| ipv4_of(it.ip));
-                if self.network.source == Source::Ledger
-                    && peers.charge(ctx, from, ANSWER_COST_BYTES)
-                {
-                    let report = address.and_then(|it| ledger.report(&it, *question));
+                let seen_at = peer.direct_endpoint().and_then(|endpoint| ipv4_of(endpoint.ip));
+                if self.network.source != Source::Ledger {
+                    return;
+                }
+                let is_paid = peers.charge(ctx, from, ANSWER_COST_BYTES);
+                if is_paid {
+                    let report = address.and_then(|address| ledger.report(&address, *question));
                     let reply = InquiryMessage::Reply(Box::new(Reply { seen_at, report }));
                     ctx.out.broadcast(vec![from], Message::Inquiry(reply));
                 }
             }
             InquiryMessage::Reply(reply) => {
-                let Some(asked) = self.asked.get_mut(&from).filter(|it| it.unanswered > 0) else {
+                let Some(asked) = self.asked.get_mut(&from) else { return };
+                if asked.unanswered == 0 {
                     return;
-                };
-
+                }
                 asked.unanswered -= 1;
-                self.seen_at.extend(peer.key.zip(reply.seen_at));
-                if let Some((reader, report)) = self.reader_key(peer).zip(reply.report.clone()) {
-                    self.on_report(ctx.now, reader, report);
+
+                if let Some(key) = peer.key
+                    && let Some(ip) = reply.seen_at
+                {
+                    self.seen_at.insert(key, ip);
+                }
+                if let Some(reader) = self.reader_key(peer)
+                    && let Some(report) = &reply.report
+                {
+                    self.on_report(ctx.now, reader, report.clone());
                 }
             }
         }
     }
 
     fn ask(&mut self, ctx: &mut EventContext, peer: PeerId, question: Question, interval_ms: u64) {
-        let (at, last) = (ctx.now.mono, self.asked.get(&peer));
-        if last.is_some_and(|it| it.question == question && at.since(it.at) < interval_ms) {
+        let at = ctx.now.mono;
+        let last = self.asked.get(&peer);
+        if last.is_some_and(|last| last.question == question && at.since(last.at) < interval_ms) {
             return;
         }
-        let unanswered = last.map_or(0, |it| it.unanswered).saturating_add(1);
+        let unanswered = last.map_or(0, |last| last.unanswered).saturating_add(1);
         self.asked.insert(peer, Asked { at, question, unanswered });
         ctx.out.broadcast(vec![peer], Message::Inquiry(InquiryMessage::Ask(question)));
     }
 
     fn on_report(&mut self, now: Now, reader: PublicKey, report: LedgerReport) {
-        let before = self.reports.get(&reader).map(|it| it.growth);
+        let before = self.reports.get(&reader).map(|received| received.growth);
         let growth = Growth::observe(before, report.tip.height, now.mono);
         let is_fresh = growth.is_fresh(&report.tip, now, self.network.clock.round_ms());
         let lifetime = Lifetime { received_at: now.mono, refresh_ms: self.refresh_ms(now.mono) };
@@ -326,25 +346,30 @@ impl Inquiry {
     /// their medians are taken.
     fn find_agreement(&self, now: Monotonic) -> Option<(Lifetime, LedgerView)> {
         let needed = self.readers.len() / 2 + 1;
-        let is_valid =
-            |it: &&Received| now <= it.lifetime.end() && it.report.question == self.question;
-        let all: Vec<&Received> = self.reports.values().filter(is_valid).collect();
+        let all: Vec<&Received> = self
+            .reports
+            .values()
+            .filter(|received| {
+                now <= received.lifetime.end() && received.report.question == self.question
+            })
+            .collect();
 
-        let facts = find_common(&all, needed, |it| &it.report.facts)?;
-        let mut agreeing: Vec<_> = all.iter().filter(|it| it.report.facts == *facts).collect();
-        agreeing.sort_by_key(|it| std::cmp::Reverse(it.lifetime.received_at));
+        let facts = find_common(&all, needed, |received| &received.report.facts)?;
+        let mut agreeing: Vec<_> =
+            all.iter().filter(|received| received.report.facts == *facts).collect();
+        agreeing.sort_by_key(|received| std::cmp::Reverse(received.lifetime.received_at));
 
         let mut report = agreeing[0].report.clone();
-        let balance = find_common(&all, needed, |it| it.report.balance);
+        let balance = find_common(&all, needed, |received| received.report.balance);
         report.balance = balance.unwrap_or(0);
-        report.tip.height = median(all.iter().map(|it| it.report.tip.height))?;
-        report.tip.mined_at = median(all.iter().map(|it| it.report.tip.mined_at))?;
-        report.sealed_at = median(agreeing.iter().filter_map(|it| it.report.sealed_at));
+        report.tip.height = median(all.iter().map(|received| received.report.tip.height))?;
+        report.tip.mined_at = median(all.iter().map(|received| received.report.tip.mined_at))?;
+        report.sealed_at = median(agreeing.iter().filter_map(|received| received.report.sealed_at));
 
         let view = LedgerView {
             report,
             is_from_readers: true,
-            is_fresh: find_common(&all, needed, |it| it.is_fresh).flatten(),
+            is_fresh: find_common(&all, needed, |received| received.is_fresh).flatten(),
             is_balance_agreed: balance.is_some(),
         };
         Some((agreeing[needed - 1].lifetime, view))
@@ -358,18 +383,19 @@ impl Inquiry {
     fn plan_visit(&mut self, now: Monotonic, has_fresh_ledger: bool) {
         self.owner_waits_since.get_or_insert(now);
         let pause_ms = self.refresh_ms(now).min(REFRESH_IDLE_MS);
-        let recent = self.visit_began_at.filter(|at| now.since(*at) < pause_ms);
-        self.visit_began_at =
-            (!has_fresh_ledger && self.needs_report(now)).then(|| recent.unwrap_or(now));
+        if has_fresh_ledger || !self.needs_report(now) {
+            self.visit_began_at = None;
+        } else if self.visit_began_at.is_none_or(|at| now.since(at) >= pause_ms) {
+            self.visit_began_at = Some(now);
+        }
     }
 
     fn needs_report(&self, now: Monotonic) -> bool {
-        self.agreed.as_ref().is_none_or(|(Lifetime { received_at, refresh_ms }, view)| {
-            now.since(*received_at) >= self.refresh_ms(now).min(*refresh_ms)
-                || view.report.question != self.question
-                || !self.is_member && !view.is_balance_agreed
-                || view.is_fresh.is_none()
-        })
+        let Some((lifetime, view)) = &self.agreed else { return true };
+        now.since(lifetime.received_at) >= self.refresh_ms(now).min(lifetime.refresh_ms)
+            || view.report.question != self.question
+            || (!self.is_member && !view.is_balance_agreed)
+            || view.is_fresh.is_none()
     }
 
     fn refresh_ms(&self, now: Monotonic) -> u64 {
@@ -393,8 +419,10 @@ fn find_common<'a, T, V: PartialEq>(
     needed: usize,
     value_of: impl Fn(&'a T) -> V,
 ) -> Option<V> {
-    let values = || items.iter().map(&value_of);
-    values().find(|value| values().filter(|it| it == value).count() >= needed)
+    items.iter().map(&value_of).find(|value| {
+        let count = items.iter().filter(|other| value_of(other) == *value).count();
+        count >= needed
+    })
 }
 
 /// The middle value, or the higher of the two in the middle.

@@ -101,21 +101,25 @@ impl Departures {
         // Payouts must be equal on all nodes. So we forget the remembered spans if the period begins
         // in pruned rounds, or if the seals from which we read them have been replaced.
         if pruned::is_round_below(db, from)
-            || self.newest.is_some_and(|it| tables::checkpoint(db, it.index) != Some(it))
+            || self
+                .newest
+                .is_some_and(|newest| tables::checkpoint(db, newest.index) != Some(newest))
         {
             *self = Departures::default();
         }
 
         let after = seals.counters_at(end)?;
         let members = after.members.iter().map(|member| member.address).collect();
-        let (entries, figures) =
-            (seals.newest_registry_entries(end, members)?, after.since(before));
+        let entries = seals.newest_registry_entries(end, members)?;
+        let figures = after.since(before);
         let mut period = Period { entries, figures, leavers: Vec::new() };
 
         while end > start {
             let span = self.span_up_to(&seals, start, end)?;
-            let in_period = |it: Leaver| Leaver { figures: done_since(it.figures, before), ..it };
-            period.leavers.extend(span.leavers.into_iter().map(in_period));
+            for leaver in span.leavers {
+                let figures = done_since(leaver.figures, before);
+                period.leavers.push(Leaver { figures, ..leaver });
+            }
             end = span.begin;
         }
         Some(period.split_repeated_members())
@@ -123,7 +127,9 @@ impl Departures {
 
     /// The span that ends with the seal `end`, and begins at `start` or later.
     fn span_up_to(&mut self, seals: &StoredSeals, start: u64, end: u64) -> Option<Span> {
-        if let Some(known) = self.spans.get(&end).filter(|it| it.begin >= start) {
+        if let Some(known) = self.spans.get(&end)
+            && known.begin >= start
+        {
             return Some(known.clone());
         }
         let changed_at = seals.registry_seal_index(end - 1)?;
@@ -140,9 +146,12 @@ impl Departures {
     }
 
     fn remember(&mut self, end: Checkpoint, span: Span) {
-        self.newest = self.newest.filter(|it| it.index > end.index).or(Some(end));
+        if self.newest.is_none_or(|newest| newest.index <= end.index) {
+            self.newest = Some(end);
+        }
         self.spans.insert(end.index, span);
-        while self.spans.values().map(|it| 1 + it.leavers.len()).sum::<usize>() > REMEMBERED_MAX {
+        while self.spans.values().map(|span| 1 + span.leavers.len()).sum::<usize>() > REMEMBERED_MAX
+        {
             self.spans.pop_first();
         }
     }
@@ -151,8 +160,11 @@ impl Departures {
 /// Whether `sealed` is known to be the first round from `round` on that has a seal. If not, a
 /// reading between the two may be missing.
 pub fn is_sealed_with(db: &dyn Reader, round: Round, sealed: Round) -> bool {
-    let first_seal = || last_round_seal_up_to(db, seal_index_of(db, round)?);
-    round == sealed || first_seal().is_some_and(|it| it.round == sealed)
+    if round == sealed {
+        return true;
+    }
+    let Some(index) = seal_index_of(db, round) else { return false };
+    last_round_seal_up_to(db, index).is_some_and(|seal| seal.round == sealed)
 }
 
 /// The first registry that a seal has put in place of the founders', or the first daily one if that
@@ -160,8 +172,9 @@ pub fn is_sealed_with(db: &dyn Reader, round: Round, sealed: Round) -> bool {
 pub fn first_sealed_registry(db: &dyn Reader) -> Option<Vec<Registered>> {
     let last = last_seal_index(db)?;
     let has_registry = |index| Some(tables::seal(db, index)?.registry_at > 0);
-    let lowest = Some(Floor::of(db).seal).filter(|it| has_registry(*it) == Some(false));
-    let first = first_index(lowest.unwrap_or(1), last, has_registry);
+    let floor = Floor::of(db).seal;
+    let lowest = if has_registry(floor) == Some(false) { floor } else { 1 };
+    let first = first_index(lowest, last, has_registry);
     match first.and_then(|index| tables::seal(db, index)) {
         Some(seal) => Some(tables::registry_at(db, seal.registry_at)?.1),
         None => pruned::registry_of_day(db, pruned::daily_figure_rounds(db, Round(0)).next()?),
@@ -193,13 +206,13 @@ fn done_since(member: MemberFigures, earlier: &Figures) -> MemberFigures {
 
 /// A member's entry in a registry, which is sorted by address.
 pub fn find_entry<'a>(registry: &'a [Registered], address: &Address) -> Option<&'a Registered> {
-    registry.get(registry.binary_search_by(|it| it.address.cmp(address)).ok()?)
+    registry.get(registry.binary_search_by(|entry| entry.address.cmp(address)).ok()?)
 }
 
 /// Whether `reading` continues the counters that a member had at the seal `earlier`. A member that
 /// has left and come back has new counters.
 fn continues_counters(reading: &Figures, member: &MemberFigures, earlier: u64) -> bool {
-    reading.of(&member.address).is_some_and(|it| earlier == 0 || it.since == member.since)
+    reading.of(&member.address).is_some_and(|later| earlier == 0 || later.since == member.since)
 }
 
 /// The rows of one kind that were used last, by the index of their seal.
@@ -212,7 +225,7 @@ impl<T> Recent<T> {
 
     fn get(&self, index: u64, read: impl FnOnce() -> Option<T>) -> Option<Rc<T>> {
         let mut rows = self.0.borrow_mut();
-        let row = match rows.iter().position(|(it, _)| *it == index) {
+        let row = match rows.iter().position(|(row_index, _)| *row_index == index) {
             Some(at) => rows.remove(at).1,
             None => Rc::new(read()?),
         };
@@ -233,28 +246,41 @@ struct StoredSeals<'a> {
 
 impl<'a> StoredSeals<'a> {
     fn new(db: &'a dyn Reader, network: &'a Network) -> StoredSeals<'a> {
-        let (seals, readings, registries) = (Recent::new(), Recent::new(), Recent::new());
-        StoredSeals { db, network, seals, readings, registries }
+        StoredSeals {
+            db,
+            network,
+            seals: Recent::new(),
+            readings: Recent::new(),
+            registries: Recent::new(),
+        }
     }
 
     /// Those who have left with the seals after `begin`, up to `end`. Members join only when the
     /// registry changes, so the counters at `begin` name all of them.
     fn leavers_between(&self, begin: u64, end: u64) -> Option<Vec<Leaver>> {
-        let is_gone =
-            |reading: &Figures, it: &MemberFigures| !continues_counters(reading, it, begin);
-        let (after, earlier) = (self.counters_at(end)?, self.counters_at(begin)?);
-        let mut open = Vec::from_iter(earlier.members.iter().filter(|it| is_gone(&after, it)));
-        let (mut leavers, mut gone) = (Vec::new(), begin);
-        while !open.is_empty() {
+        let after = self.counters_at(end)?;
+        let earlier = self.counters_at(begin)?;
+        // The members that have left, and whose last seal we have not found yet.
+        let mut pending: Vec<&MemberFigures> = earlier
+            .members
+            .iter()
+            .filter(|member| !continues_counters(&after, member, begin))
+            .collect();
+
+        let mut leavers = Vec::new();
+        let mut gone = begin;
+        while !pending.is_empty() {
             gone = first_index(gone + 1, end, |index| {
                 let reading = self.counters_at(index)?;
-                Some(open.iter().any(|it| is_gone(&reading, it)))
+                Some(pending.iter().any(|member| !continues_counters(&reading, member, begin)))
             })?;
             let reading = self.counters_at(gone)?;
-            let (left, later): (Vec<&MemberFigures>, _) =
-                open.into_iter().partition(|it| is_gone(&reading, it));
-            leavers.extend(self.final_figures(left.iter().map(|it| it.address).collect(), gone)?);
-            open = later;
+            let (left, later): (Vec<&MemberFigures>, _) = pending
+                .into_iter()
+                .partition(|member| !continues_counters(&reading, member, begin));
+            let addresses = left.iter().map(|member| member.address).collect();
+            leavers.extend(self.final_figures(addresses, gone)?);
+            pending = later;
         }
         Some(leavers)
     }
@@ -262,16 +288,21 @@ impl<'a> StoredSeals<'a> {
     /// Works out the final figures of members that have left. `gone` is the first seal without them.
     fn final_figures(&self, members: BTreeSet<Address>, gone: u64) -> Option<Vec<Leaver>> {
         let entries = self.newest_registry_entries(gone - 1, members.clone())?;
-        let (reading, seal) = (self.counters_at(gone - 1)?, last_round_seal_up_to(self.db, gone)?);
+        let reading = self.counters_at(gone - 1)?;
+        let seal = last_round_seal_up_to(self.db, gone)?;
         let above =
             if gone == 1 { Height(0) } else { last_round_seal_up_to(self.db, gone - 1)?.height };
         // Only beats, the rounds in which every member must be heard, count for the figures.
         let beats = self.counters_at(gone)?.rounds.saturating_sub(reading.rounds);
         let work = self.count_work(&members, above, if beats > 0 { seal.height } else { above })?;
         let registry = self.registry_in_force(gone - 1)?;
-        let leaver = |address: &Address| {
-            let (entry, mut figures) = (*entries.get(address)?, *reading.of(address)?);
-            let (rounds, blocks) = work.get(address).map_or((0, 0), |it| (it.rounds, it.blocks));
+
+        let mut leavers = Vec::new();
+        for address in &members {
+            let entry = *entries.get(address)?;
+            let mut figures = *reading.of(address)?;
+            let (rounds, blocks) =
+                work.get(address).map_or((0, 0), |work| (work.rounds, work.blocks));
             let rounds = beats.min(rounds);
             figures.rounds += rounds;
             figures.blocks += blocks;
@@ -279,9 +310,9 @@ impl<'a> StoredSeals<'a> {
             if !self.network.has_strict_shares() || find_entry(&registry, address) == Some(&entry) {
                 figures.shares += rounds * u64::from(entry.weight);
             }
-            Some(Leaver { entry, figures, until: seal.round })
-        };
-        members.iter().map(leaver).collect()
+            leavers.push(Leaver { entry, figures, until: seal.round });
+        }
+        Some(leavers)
     }
 
     /// In how many rounds these members were heard in the blocks from above one height up to
@@ -315,12 +346,16 @@ impl<'a> StoredSeals<'a> {
             if !header.is_further() && members.contains(&forger) {
                 let work = work.entry(forger).or_default();
                 work.mark_heard(header.round);
-                work.blocks += u64::from(self.network.clock.is_forging(header.slot));
+                if self.network.clock.is_forging(header.slot) {
+                    work.blocks += 1;
+                }
             }
 
             // The body is read only if it can add something.
-            let is_heard = |it| work.get(it).is_some_and(|it| it.heard_in == Some(header.round));
-            if members.iter().all(is_heard) {
+            let are_all_heard = members.iter().all(|member| {
+                work.get(member).is_some_and(|work| work.heard_in == Some(header.round))
+            });
+            if are_all_heard {
                 continue;
             }
             for message in tables::body(self.db, &point)? {
@@ -343,21 +378,29 @@ impl<'a> StoredSeals<'a> {
         let block = pruned::header_at(self.db, height)?;
         // Nothing proves the stored anchor of an old block that was fetched or imported. So we
         // take it from the block before its round, unless that is pruned.
-        let mut below = (1..height.0).rev().map_while(|it| pruned::header_at(self.db, Height(it)));
-        let before = below.find(|it| it.header.header.round < block.header.header.round);
-        let anchor = before.map_or(block.anchor, |before| {
-            let mut restarts = self.network.checkpoints.iter().filter(|it| it.voters.is_some());
-            let restart = restarts.find(|it| it.checkpoint.point() == before.header.point());
-            restart.map_or(before.header.header.seal, |it| it.checkpoint.seal())
-        });
+        let mut below =
+            (1..height.0).rev().map_while(|lower| pruned::header_at(self.db, Height(lower)));
+        let before = below.find(|lower| lower.header.header.round < block.header.header.round);
+        let anchor = match before {
+            Some(before) => {
+                let mut restarts =
+                    self.network.checkpoints.iter().filter(|listed| listed.voters.is_some());
+                match restarts.find(|restart| restart.checkpoint.point() == before.header.point()) {
+                    Some(restart) => restart.checkpoint.seal(),
+                    None => before.header.header.seal,
+                }
+            }
+            None => block.anchor,
+        };
         Some(EarlierSeals { named: block.header.header.seal, anchor })
     }
 
     fn seal(&self, index: u64) -> Option<Rc<StoredSeal>> {
         // `tables::seal` would encode it again, to check a form that we wrote ourselves.
-        let read =
-            || codec::decode_start(&self.db.get(Table::Seals, &tables::index_key(index))?).ok();
-        self.seals.get(index, read)
+        self.seals.get(index, || {
+            let bytes = self.db.get(Table::Seals, &tables::index_key(index))?;
+            codec::decode_start(&bytes).ok()
+        })
     }
 
     fn registry_in_force(&self, index: u64) -> Option<Rc<Vec<Registered>>> {
@@ -371,23 +414,30 @@ impl<'a> StoredSeals<'a> {
     /// The members to whom a seal has given another reward address, with their old entries. Anybody
     /// can register a node that was unregistered, and must not get what it has earned before.
     fn reward_address_changes(&self, index: u64) -> Option<Vec<Leaver>> {
-        let (reading, earlier) = (self.counters_at(index)?, self.counters_at(index - 1)?);
-        let registries = [self.registry_in_force(index - 1)?, self.registry_in_force(index)?];
+        let reading = self.counters_at(index)?;
+        let earlier = self.counters_at(index - 1)?;
+        let old_registry = self.registry_in_force(index - 1)?;
+        let new_registry = self.registry_in_force(index)?;
         // Quick seals may lie between genesis and the first round seal.
         let round_seal_before = tables::round_seal_up_to(self.db, index - 1);
-        let may_have_changed = |member: &&MemberFigures| {
-            let [old, new] = registries.each_ref().map(|it| find_entry(it, &member.address));
-            (old.is_none() || old != new) && continues_counters(&reading, member, round_seal_before)
-        };
-        let staying: BTreeSet<Address> =
-            earlier.members.iter().filter(may_have_changed).map(|it| it.address).collect();
-        let (old, new) = (
-            self.newest_registry_entries(index - 1, staying.clone())?,
-            self.newest_registry_entries(index, staying)?,
-        );
+
+        // The members that stay, and whose entries may have changed.
+        let mut staying = BTreeSet::new();
+        for member in &earlier.members {
+            let old = find_entry(&old_registry, &member.address);
+            let new = find_entry(&new_registry, &member.address);
+            if (old.is_none() || old != new)
+                && continues_counters(&reading, member, round_seal_before)
+            {
+                staying.insert(member.address);
+            }
+        }
+
+        let old = self.newest_registry_entries(index - 1, staying.clone())?;
+        let new = self.newest_registry_entries(index, staying)?;
         let changed = old
             .into_values()
-            .filter(|it| new.get(&it.address).is_some_and(|new| new.reward != it.reward));
+            .filter(|old| new.get(&old.address).is_some_and(|new| new.reward != old.reward));
         let until = last_round_seal_up_to(self.db, index)?.round;
         changed
             .map(|entry| Some(Leaver { entry, figures: *reading.of(&entry.address)?, until }))
@@ -399,10 +449,13 @@ impl<'a> StoredSeals<'a> {
         self.readings.get(index, || match last_round_seal_up_to(self.db, index) {
             // A node that has jumped may fetch the seals that it skipped, but never their readings.
             Some(Checkpoint { round, .. }) => {
-                tables::figures_from(self.db, round).filter(|it| it.0 == round).map(|it| it.1)
+                let (found, figures) = tables::figures_from(self.db, round)?;
+                (found == round).then_some(figures)
             }
-            None => (tables::round_seal_up_to(self.db, index) == 0)
-                .then(|| counters_at_genesis(self.network)),
+            None if tables::round_seal_up_to(self.db, index) == 0 => {
+                Some(counters_at_genesis(self.network))
+            }
+            None => None,
         })
     }
 
@@ -419,10 +472,14 @@ impl<'a> StoredSeals<'a> {
     ) -> Option<BTreeMap<Address, Registered>> {
         let mut found = BTreeMap::new();
         loop {
-            let (at, registry) = (self.registry_seal_index(index)?, self.registry_in_force(index)?);
-            wanted.retain(|address| {
-                find_entry(&registry, address).map(|it| found.insert(*address, *it)).is_none()
-            });
+            let at = self.registry_seal_index(index)?;
+            let registry = self.registry_in_force(index)?;
+            for address in &wanted {
+                if let Some(entry) = find_entry(&registry, address) {
+                    found.insert(*address, *entry);
+                }
+            }
+            wanted.retain(|address| !found.contains_key(address));
             if wanted.is_empty() || at == 0 {
                 return Some(found);
             }
@@ -442,25 +499,35 @@ struct Work {
 
 impl Work {
     fn mark_heard(&mut self, round: Round) {
-        self.rounds += u64::from(self.heard_in.replace(round) != Some(round));
+        if self.heard_in != Some(round) {
+            self.heard_in = Some(round);
+            self.rounds += 1;
+        }
     }
 }
 
 fn counters_at_genesis(network: &Network) -> Figures {
     let founders = genesis_state(network).registry;
-    let zero = |hn: &Registered| MemberFigures::new(hn.address, network.first_round);
-    Figures { rounds: 0, members: founders.iter().map(zero).collect() }
+    let members =
+        founders.iter().map(|founder| MemberFigures::new(founder.address, network.first_round));
+    Figures { rounds: 0, members: members.collect() }
 }
 
 fn last_seal_index(db: &dyn Reader) -> Option<u64> {
-    codec::decode_start(&db.last(Table::Seals)?.1).ok().map(|it: Checkpoint| it.index)
+    let (_, bytes) = db.last(Table::Seals)?;
+    let checkpoint: Checkpoint = codec::decode_start(&bytes).ok()?;
+    Some(checkpoint.index)
 }
 
 /// The index of the first round seal of this round or a later one. `None` if that may be pruned.
 fn seal_index_of(db: &dyn Reader, round: Round) -> Option<u64> {
-    let from = |index: u64| tables::first_checkpoint_from(db, index);
-    let first = first_index(1, last_seal_index(db)?, |index| Some(from(index)?.round >= round))?;
-    let found = from(first).filter(|it| it.index == first || it.round == round)?;
+    let first = first_index(1, last_seal_index(db)?, |index| {
+        Some(tables::first_checkpoint_from(db, index)?.round >= round)
+    })?;
+    let found = tables::first_checkpoint_from(db, first)?;
+    if found.index != first && found.round != round {
+        return None;
+    }
     if !found.is_quick() {
         return Some(found.index);
     }
@@ -482,7 +549,7 @@ fn first_index(mut low: u64, mut high: u64, holds: impl Fn(u64) -> Option<bool>)
 
 /// The last round seal up to an index. Quick seals change no figures.
 fn last_round_seal_up_to(db: &dyn Reader, index: u64) -> Option<Checkpoint> {
-    let own = tables::checkpoint(db, index).filter(|it| !it.is_quick());
+    let own = tables::checkpoint(db, index).filter(|checkpoint| !checkpoint.is_quick());
     own.or_else(|| tables::checkpoint(db, tables::round_seal_up_to(db, index)))
 }
 
@@ -504,17 +571,17 @@ pub fn of_pruned_period(
         return None;
     }
 
-    let by_address = |registry: Vec<Registered>| registry.into_iter().map(|hn| (hn.address, hn));
     let mut period = Period::default();
-    let (mut earlier_round, mut earlier) = (start, Figures::default());
+    let mut earlier_round = start;
+    let mut earlier = Figures::default();
     if begins_at_genesis {
-        period.entries.extend(by_address(genesis_state(network).registry.to_vec()));
+        period.entries = by_address(&genesis_state(network).registry);
         earlier = counters_at_genesis(network);
     }
 
     // Each reading is compared with the one before it, to find who has left between the two.
     for (round, seal) in samples {
-        let follows_pruned_seals = seal.is_none_or(|it| it <= floor.seal);
+        let follows_pruned_seals = seal.is_none_or(|index| index <= floor.seal);
         if follows_pruned_seals && pruned::are_days_apart(network, earlier_round, round) {
             return None;
         }
@@ -524,11 +591,13 @@ pub fn of_pruned_period(
             Some(index) => pruned::seal_and_registry(db, network, index)?.1,
             None => pruned::registry_of_day(db, round)?,
         };
-        let entries: BTreeMap<_, _> = by_address(registry).collect();
+        let entries = by_address(&registry);
 
-        let (done_earlier, done) = (earlier.since(before), reading.since(before));
+        let done_earlier = earlier.since(before);
+        let done = reading.since(before);
         for member in &earlier.members {
-            let (old, new) = (period.entries.get(&member.address), entries.get(&member.address));
+            let old = period.entries.get(&member.address);
+            let new = entries.get(&member.address);
             let has_new_reward_address =
                 old.zip(new).is_some_and(|(old, new)| old.reward != new.reward);
             // The count of rounds stands in for the index of the seal: both are 0 only at genesis.
@@ -543,7 +612,9 @@ pub fn of_pruned_period(
             } else {
                 continue;
             };
-            if let (Some(entry), Some(figures)) = (old, figures.of(&member.address)) {
+            if let Some(entry) = old
+                && let Some(figures) = figures.of(&member.address)
+            {
                 period.leavers.push(Leaver { entry: *entry, figures: *figures, until });
             }
         }
@@ -551,9 +622,14 @@ pub fn of_pruned_period(
         period.entries.extend(entries);
         period.entries.retain(|address, _| reading.of(address).is_some());
         period.figures = done;
-        (earlier_round, earlier) = (round, reading);
+        earlier_round = round;
+        earlier = reading;
     }
     Some(period.split_repeated_members())
+}
+
+fn by_address(registry: &[Registered]) -> BTreeMap<Address, Registered> {
+    registry.iter().map(|entry| (entry.address, *entry)).collect()
 }
 
 /// The rounds whose counters are compared, with the seal's index if it is still stored: one per day
@@ -563,10 +639,15 @@ fn sample_rounds(db: &dyn Reader, start: Round, to: Round) -> BTreeMap<Round, Op
     let mut stops: BTreeMap<_, _> = days.map(|round| (round, None)).collect();
     let lowest = Floor::of(db).seal.max(seal_index_of(db, start).unwrap_or(1));
     let mut next = seal_index_of(db, to).filter(|end| *end >= lowest);
-    while let Some((index, stored)) = next.and_then(|it| Some((it, tables::seal(db, it)?))) {
+    while let Some(index) = next
+        && let Some(stored) = tables::seal(db, index)
+    {
         let first = stored.registry_at.max(lowest);
-        let stop = |index: u64| Some((last_round_seal_up_to(db, index)?.round, Some(index)));
-        stops.extend([first, index].into_iter().filter_map(stop));
+        for stop in [first, index] {
+            if let Some(seal) = last_round_seal_up_to(db, stop) {
+                stops.insert(seal.round, Some(stop));
+            }
+        }
         next = (first > lowest).then(|| first - 1);
     }
     stops

@@ -181,7 +181,8 @@ impl LedgerFollower {
             address_texts: registry.address_texts().cloned().collect(),
             history: self.history.save(block.height),
         };
-        Some(codec::encode(&summary)).filter(|it| it.len() <= SUMMARY_BYTES_MAX)
+        let bytes = codec::encode(&summary);
+        (bytes.len() <= SUMMARY_BYTES_MAX).then_some(bytes)
     }
 
     /// The newest block that was applied. The ledger's reader continues after it.
@@ -198,7 +199,10 @@ impl LedgerFollower {
                     return Vec::new();
                 }
 
-                self.revision += u64::from(self.fault.take().is_some());
+                if self.fault.is_some() {
+                    self.fault = None;
+                    self.revision += 1;
+                }
                 let applied = self.apply_blocks(blocks);
                 self.has_reached_end |= *end;
                 if *end && !self.is_caught_up {
@@ -243,8 +247,11 @@ impl LedgerFollower {
             let (undo, applied) = self.registry.apply(block);
             self.history.record(block, &applied, &undo.changes, &self.registry, &self.network);
             self.reorganisations.on_block_applied(block.height, block.id);
-            let (block, mined_at) = (block.block_ref(), block.mined_at);
-            self.journal.push_back(JournalEntry { block, mined_at, undo });
+            self.journal.push_back(JournalEntry {
+                block: block.block_ref(),
+                mined_at: block.mined_at,
+                undo,
+            });
             if self.journal.len() > UNDO_JOURNAL_BLOCKS_MAX {
                 self.block_below_journal = self.journal.pop_front().map(|entry| entry.block);
             }
@@ -252,7 +259,9 @@ impl LedgerFollower {
             all.push(applied);
         }
 
-        self.revision += u64::from(self.damaged_block != before);
+        if self.damaged_block != before {
+            self.revision += 1;
+        }
         all
     }
 
@@ -282,7 +291,8 @@ impl LedgerFollower {
 
     /// Forgets all blocks, so that the reader starts at the first block.
     fn reset(&mut self) {
-        let (network, revision) = (self.network.clone(), self.revision + 1);
+        let network = self.network.clone();
+        let revision = self.revision + 1;
         let mut reorganisations = std::mem::take(&mut self.reorganisations);
         reorganisations.forget_lost_blocks();
         *self = LedgerFollower { revision, reorganisations, ..LedgerFollower::new(network) };
@@ -313,11 +323,13 @@ impl LedgerFollower {
             return None;
         }
         let mut cutoff = RegistryCutoff::new(&self.network, round);
-        self.journal.iter().for_each(|entry| cutoff.observe(entry.block.height, entry.mined_at));
+        for entry in &self.journal {
+            cutoff.observe(entry.block.height, entry.mined_at);
+        }
         let height = cutoff.height(&self.network.ledger);
         // The registry cannot be taken back to a height below the journal.
-        (cutoff.is_settled() && self.block_below_journal.is_none_or(|base| base.height <= height))
-            .then_some(height)
+        let is_in_journal = self.block_below_journal.is_none_or(|base| base.height <= height);
+        (cutoff.is_settled() && is_in_journal).then_some(height)
     }
 
     /// The id of the block at a height, if the journal has it.
@@ -334,12 +346,12 @@ impl LedgerFollower {
     /// Like `registry_at`, but by owner, and also with the entries that do not fit into a seal.
     fn registered_at(&self, height: u64) -> BTreeMap<PowAddress, Registered> {
         let mut by_owner: BTreeMap<PowAddress, Registered> =
-            self.registry.by_owner().map(|hn| (hn.owner, *hn)).collect();
+            self.registry.by_owner().map(|member| (member.owner, *member)).collect();
         let later = self.journal.iter().rev().take_while(|entry| entry.block.height > height);
         for change in later.flat_map(|entry| entry.undo.changes.iter().rev()) {
             match change {
-                Change::Added(hn) => by_owner.remove(&hn.owner),
-                Change::Removed(hn) => by_owner.insert(hn.owner, *hn),
+                Change::Added(member) => by_owner.remove(&member.owner),
+                Change::Removed(member) => by_owner.insert(member.owner, *member),
             };
         }
         by_owner
@@ -361,7 +373,8 @@ impl LedgerFollower {
         if !self.is_caught_up {
             return None;
         }
-        Some(std::mem::take(&mut self.unreported_undone_blocks)).filter(|undone| *undone > 0)
+        let undone = std::mem::take(&mut self.unreported_undone_blocks);
+        (undone > 0).then_some(undone)
     }
 
     /// Why the ledger cannot be read at present.
@@ -407,13 +420,16 @@ impl LedgerFollower {
             (None, None) => LedgerState::None,
         };
 
-        let damage = |(height, what): &(u64, String)| {
-            LedgerFault::Damaged(format!("from block {height} on: {what}"))
+        let wrong = match (&self.fault, &self.damaged_block) {
+            (Some(fault), _) => Some(fault.clone()),
+            (None, Some((height, what))) => {
+                Some(LedgerFault::Damaged(format!("from block {height} on: {what}")))
+            }
+            (None, None) => None,
         };
-        let wrong = self.fault.clone().or(self.damaged_block.as_ref().map(damage));
 
-        let known = |round: Round| self.cutoff_height(round).map(|height| (round, height));
-        let known = round.and_then(|round| known(round.next()).or_else(|| known(round)));
+        let mut rounds = round.into_iter().flat_map(|round| [round.next(), round]);
+        let known = rounds.find_map(|round| Some((round, self.cutoff_height(round)?)));
 
         Some(LedgerStatus {
             state,
@@ -450,7 +466,8 @@ fn rules_digest(scope: &Scope, network: &Network) -> Hash {
     let first = scope.first_height.to_be_bytes();
     let ip_flags =
         u8::from(scope.terms.public_only) + 2 * u8::from(IpRule::of(network) == IpRule::Hint);
-    let (terms, collateral) = ([scope.terms.prefix, ip_flags], network.collateral());
+    let terms = [scope.terms.prefix, ip_flags];
+    let collateral = network.collateral();
     hash("ledger-rules", &[&first, &scope.controller.0, &terms, &collateral.to_be_bytes()])
 }
 

@@ -72,7 +72,9 @@ pub(super) struct SavedHistory {
 impl History {
     pub(super) fn restore(saved: SavedHistory, network: &Network) -> History {
         let mut history = History { evicted: saved.evicted.min(1), ..History::default() };
-        saved.events.into_iter().for_each(|event| history.push(event, network));
+        for event in saved.events {
+            history.push(event, network);
+        }
         history
     }
 
@@ -119,8 +121,7 @@ impl History {
 
     /// Forgets the events from this height on.
     pub(super) fn roll_back(&mut self, height: u64, network: &Network) {
-        while self.events.back().is_some_and(|event| event.height >= height) {
-            let event = self.events.pop_back().expect("there is a last one");
+        while let Some(event) = self.events.pop_back_if(|event| event.height >= height) {
             self.unlist(&event, self.next_number(), network);
         }
     }
@@ -184,18 +185,21 @@ impl LedgerEvent {
     }
 
     fn subjects(&self, network: &Network) -> impl Iterator<Item = Subject> + use<> {
-        let sender = self.order.as_ref().and_then(|it| AddressForms::All.read(&it.sender));
-        // The data may be malformed, so any word of it may be the node's address.
-        let named = self.order.iter().filter(|it| it.kind == OrderKind::Register).find_map(|it| {
-            let mut words = it.data.split(|letter: char| !letter.is_ascii_alphanumeric());
-            words.find_map(|word| Address::parse(word, network.prefix()).ok())
-        });
+        let sender = self.order.as_ref().and_then(|order| AddressForms::All.read(&order.sender));
+        let named = match &self.order {
+            Some(order) if order.kind == OrderKind::Register => {
+                // The data may be malformed, so any word of it may be the node's address.
+                let mut words = order.data.split(|letter: char| !letter.is_ascii_alphanumeric());
+                words.find_map(|word| Address::parse(word, network.prefix()).ok())
+            }
+            Some(_) | None => None,
+        };
         let ended = self.ended.as_ref().map(|entry| Subject::Ended(entry.address));
         [ended, named.map(Subject::Named), sender.map(Subject::SentBy)].into_iter().flatten()
     }
 
     fn bytes(&self) -> usize {
-        EVENT_BYTES + self.order.as_ref().map_or(0, |it| it.sender.len() + it.data.len())
+        EVENT_BYTES + self.order.as_ref().map_or(0, |order| order.sender.len() + order.data.len())
     }
 }
 

@@ -85,7 +85,7 @@ impl ReorganisationDetector {
 
     pub(super) fn on_block_applied(&mut self, height: u64, id: Hash) {
         let Some(highest) = self.lost.back().copied() else { return };
-        let passed = self.lost.partition_point(|it| it.height <= height);
+        let passed = self.lost.partition_point(|lost| lost.height <= height);
         let Some(old) = self.lost.drain(..passed).next_back() else { return };
 
         // Each block names its parent. So if this one is the same, all below it are the same too.
@@ -104,23 +104,29 @@ impl ReorganisationDetector {
         let began_at = lowest.parent_mined_at.or(lowest.mined_at);
         let mining_ms = highest.mined_at.zip(began_at).map_or(0, |(end, begin)| end.since(begin));
         if mining_ms >= DEEP_MS_MIN {
-            let (first_height, last_height) = (lowest.height, highest.height);
-            let noticed_at = Timestamp(0);
-            self.newest = Some(Reorganisation { first_height, last_height, mining_ms, noticed_at });
+            self.newest = Some(Reorganisation {
+                first_height: lowest.height,
+                last_height: highest.height,
+                mining_ms,
+                noticed_at: Timestamp(0),
+            });
         }
         self.forget_lost_blocks();
     }
 
     /// Dates a reorganisation that the last blocks have shown.
     pub(super) fn set_time(&mut self, now: Timestamp) {
-        if let Some(new) = self.newest.as_mut().filter(|it| it.noticed_at == Timestamp(0)) {
-            new.noticed_at = now;
+        if let Some(newest) = &mut self.newest
+            && newest.noticed_at == Timestamp(0)
+        {
+            newest.noticed_at = now;
         }
     }
 
     /// For a ledger that is read from its first block again. It may then be read in another order,
     /// which gives other ids to the same blocks.
     pub(super) fn forget_lost_blocks(&mut self) {
-        (self.lost, self.replaced) = (VecDeque::new(), None);
+        self.lost = VecDeque::new();
+        self.replaced = None;
     }
 }
