@@ -97,8 +97,8 @@ impl Restarts {
 
         // The file's restarts are its checkpoints that bring voters. They have no signatures, so we
         // judge them first, and a stored copy of the same restart then replaces that judgement.
-        let mut all = Vec::from_iter(trusted.checkpoints.iter().cloned());
-        all.retain(|it| it.voters.is_some());
+        let mut all: Vec<Listed> =
+            trusted.checkpoints.iter().filter(|listed| listed.voters.is_some()).cloned().collect();
         for listed in &all {
             let standing = if restarts.file.checkpoints.contains(listed) {
                 RestartStanding::Counts
@@ -115,7 +115,7 @@ impl Restarts {
 
         // The chain rests on the adopted restarts, so they come first, and win each contradiction.
         let (adopted, others): (Vec<Listed>, Vec<Listed>) =
-            all.into_iter().partition(|it| restarts.is_adopted(&it.checkpoint.id()));
+            all.into_iter().partition(|listed| restarts.is_adopted(&listed.checkpoint.id()));
         for listed in adopted.iter().chain(&others) {
             restarts.list(listed);
         }
@@ -150,12 +150,12 @@ impl Restarts {
         let passed = self.adopted_index + 1..=index;
         self.adopted_index = index;
 
-        let listed = self.network.checkpoints.iter().map(|it| it.checkpoint);
-        for checkpoint in listed.filter(|it| passed.contains(&it.index)) {
+        let listed = self.network.checkpoints.iter().map(|listed| listed.checkpoint);
+        for checkpoint in listed.filter(|checkpoint| passed.contains(&checkpoint.index)) {
             let id = checkpoint.id();
             let is_other = tables::seal(db, checkpoint.index)
                 .is_some_and(|held| *held.checkpoint() != checkpoint);
-            if let Some(known) = self.known.get_mut(&id).filter(|_| !is_other) {
+            if !is_other && let Some(known) = self.known.get_mut(&id) {
                 known.is_adopted = true;
                 pruned::put(db, RowKind::AdoptedRestart, &id.0, &checkpoint.index);
             }
@@ -181,19 +181,14 @@ impl Restarts {
     /// The first restart on our chain that the trust list has voided. There our chain leaves that
     /// of the other nodes.
     pub(crate) fn first_followed_void(&self) -> Option<&Checkpoint> {
-        let followed = self.all().filter(|it| it.is_adopted && it.is_void());
-        followed.map(|it| &it.checkpoint).min_by_key(|it| it.index)
+        let followed = self.all().filter(|restart| restart.is_adopted && restart.is_void());
+        followed.map(|restart| &restart.checkpoint).min_by_key(|checkpoint| checkpoint.index)
     }
 
     /// Whether two restarts count, and no chain can have both.
     pub(crate) fn has_clash(&self) -> bool {
-        let counting = || self.all().filter(|it| it.counts()).map(|it| &it.checkpoint);
-        let excludes = |one: &Checkpoint, other: &Checkpoint| {
-            let is_in_order =
-                one.index < other.index && one.round < other.round && one.height < other.height;
-            one != other && one.index <= other.index && !is_in_order
-        };
-        counting().any(|one| counting().any(|other| excludes(one, other)))
+        let counting = || self.all().filter(|restart| restart.counts());
+        counting().any(|one| counting().any(|other| excludes(&one.checkpoint, &other.checkpoint)))
     }
 
     /// Whether a further restart can be stored.
@@ -241,9 +236,10 @@ impl Restarts {
         restart: &Restart,
     ) {
         let id = restart.checkpoint.id();
-        let Some(position) = self.position_for(&id).filter(|_| restart.is_within_limits()) else {
+        let Some(position) = self.position_for(&id) else { return };
+        if !restart.is_within_limits() {
             return;
-        };
+        }
         ctx.budget.spend(restart.signatures.len());
         if !counts_on(&self.file, restart) {
             return;
@@ -262,8 +258,8 @@ impl Restarts {
 
     /// The restarts that count here or are followed. So a peer that names a voided one follows it.
     fn announcement(&self) -> RestartMessage {
-        let is_dropped = |id: &&Hash| self.get(id).is_some_and(KnownRestart::is_dropped);
-        RestartMessage::Have(self.ids.iter().filter(|id| !is_dropped(id)).copied().collect())
+        let held = self.ids.iter().filter(|id| !self.get(id).is_some_and(KnownRestart::is_dropped));
+        RestartMessage::Have(held.copied().collect())
     }
 
     fn on_announcement(
@@ -275,7 +271,7 @@ impl Restarts {
     ) {
         if let Some(peer) = peers.peer_mut(from) {
             let voided = ids.iter().filter_map(|id| self.get(id)?.to_voided());
-            peer.void_restart = voided.min_by_key(|it| it.checkpoint.index).map(Box::new);
+            peer.void_restart = voided.min_by_key(|restart| restart.checkpoint.index).map(Box::new);
         }
         for id in ids.iter().filter(|id| self.position_for(id).is_some()) {
             send(ctx, vec![from], RestartMessage::Want(*id));
@@ -302,12 +298,16 @@ impl Restarts {
         restart: &Restart,
     ) {
         let checkpoint = restart.checkpoint;
-        if self.get(&checkpoint.id()).is_some_and(|it| !it.is_void()) {
+        if self.get(&checkpoint.id()).is_some_and(|known| !known.is_void()) {
             // The keepers may have signed a voided restart anew.
-            peer.void_restart.take_if(|it| it.checkpoint == checkpoint);
+            peer.void_restart.take_if(|voided| voided.checkpoint == checkpoint);
             return;
         }
-        if peer.void_restart.as_ref().is_some_and(|it| it.checkpoint.index <= checkpoint.index) {
+        if peer
+            .void_restart
+            .as_ref()
+            .is_some_and(|voided| voided.checkpoint.index <= checkpoint.index)
+        {
             return;
         }
 
@@ -323,7 +323,7 @@ impl Restarts {
     }
 
     fn is_adopted(&self, id: &Hash) -> bool {
-        self.get(id).is_some_and(|it| it.is_adopted)
+        self.get(id).is_some_and(|known| known.is_adopted)
     }
 
     /// Whether we lack the restart with this id, and would store it.
@@ -398,7 +398,7 @@ impl Restarts {
     fn list(&mut self, listed: &Listed) {
         let new = listed.checkpoint;
         let Some(known) = self.get(&new.id()).copied() else { return };
-        let is_listed = self.network.listed(new.index).is_some_and(|it| it.checkpoint == new);
+        let is_listed = self.network.listed(new.index).is_some_and(|held| held.checkpoint == new);
         if is_listed || known.is_dropped() || known.standing == RestartStanding::Outranked {
             return;
         }
@@ -408,8 +408,8 @@ impl Restarts {
             // The file lists another checkpoint, over which the chain halts the node.
             Err(_) if known.is_void() => {}
             Err(_) => {
-                let held = self.network.checkpoints.iter().map(|it| it.checkpoint);
-                let nearest = held.min_by_key(|it| it.index.abs_diff(new.index));
+                let held = self.network.checkpoints.iter().map(|held| held.checkpoint);
+                let nearest = held.min_by_key(|held| held.index.abs_diff(new.index));
                 self.contradiction = nearest.map(|held| [held, new]);
             }
         }
@@ -441,13 +441,22 @@ impl KnownRestart {
 fn without_voided_checkpoints(lists: &TrustLists) -> Rc<Network> {
     let trusted = lists.network();
     let is_newer_than_file = !lists.earlier_networks().is_empty();
-    let Some(list) = ListMark::of(trusted).filter(|_| is_newer_than_file) else {
+    if !is_newer_than_file {
         return trusted.clone();
-    };
+    }
+    let Some(list) = ListMark::of(trusted) else { return trusted.clone() };
 
     let mut network = Network::clone(trusted);
-    network.checkpoints.retain(|it| !list.voids(it));
+    network.checkpoints.retain(|listed| !list.voids(listed));
     Rc::new(network)
+}
+
+/// Whether `other` is a different checkpoint with the same or a later index that cannot follow `one`
+/// on a chain.
+fn excludes(one: &Checkpoint, other: &Checkpoint) -> bool {
+    let is_in_order =
+        one.index < other.index && one.round < other.round && one.height < other.height;
+    one != other && one.index <= other.index && !is_in_order
 }
 
 /// The index of the newest round seal that a database has adopted.
@@ -459,9 +468,10 @@ fn newest_adopted_index(db: &dyn Reader) -> u64 {
 /// Whether the network's trust list names a restart, or its keys have signed it.
 fn counts_on(network: &Network, restart: &Restart) -> bool {
     let Restart { checkpoint, voters, .. } = restart;
-    match ListMark::of(network).is_some_and(|mark| mark.restarts.contains(&checkpoint.id())) {
-        true => voters_digest(voters) == checkpoint.voters,
-        false => restart.missing_signatures(network) == 0,
+    if ListMark::of(network).is_some_and(|mark| mark.restarts.contains(&checkpoint.id())) {
+        voters_digest(voters) == checkpoint.voters
+    } else {
+        restart.missing_signatures(network) == 0
     }
 }
 

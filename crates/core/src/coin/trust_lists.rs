@@ -65,7 +65,9 @@ impl TrustLists {
             rival: None,
             rival_changes: RivalChanges::default(),
         };
-        (0..=u8::MAX).map_while(|position| read(db, position)).for_each(|it| lists.insert(it));
+        for signed in (0..=u8::MAX).map_while(|position| read(db, position)) {
+            lists.insert(signed);
+        }
         lists.follow_chain();
         lists
     }
@@ -119,7 +121,9 @@ impl TrustLists {
 
             TrustMessage::Want(digests) => {
                 let sent_before = ctx.out.count();
-                for signed in digests.iter().filter_map(|it| self.get(it)).take(self.stored.len()) {
+                for signed in
+                    digests.iter().filter_map(|digest| self.get(digest)).take(self.stored.len())
+                {
                     send(ctx, vec![from], TrustMessage::List(Box::new(signed.clone())));
                 }
                 charge_member(ctx, peers, from, ctx.out.frame_bytes_from_output(sent_before));
@@ -127,12 +131,8 @@ impl TrustLists {
 
             // Signatures that do not count are no offence: the peer's file may name other keys.
             TrustMessage::List(signed) => {
-                charge_member(
-                    ctx,
-                    peers,
-                    from,
-                    SIGNATURE_COST_BYTES * signed.signatures.len() as u64,
-                );
+                let cost = SIGNATURE_COST_BYTES * signed.signatures.len() as u64;
+                charge_member(ctx, peers, from, cost);
                 self.add(ctx, peers, *signed);
             }
         }
@@ -144,7 +144,7 @@ impl TrustLists {
         if !self.has_room() || self.get(&digest).is_some() {
             return;
         }
-        if !self.missing().any(|it| it == digest) {
+        if !self.missing().any(|missing| missing == digest) {
             ctx.budget.spend(signed.signatures.len());
             if successor(&self.network, &signed, self.stored()).is_none() {
                 return self.note_rival(signed);
@@ -153,8 +153,9 @@ impl TrustLists {
         let Ok(position) = u8::try_from(self.stored.len()) else { return };
         write(&mut ctx.db, position, &signed);
         self.insert(signed.clone());
-        if self.follow_chain() {
-            let to = Vec::from_iter(peers.ready().map(|it| it.id));
+        let is_newer_in_force = self.follow_chain();
+        if is_newer_in_force {
+            let to: Vec<PeerId> = peers.ready().map(|peer| peer.id).collect();
             // The list goes unasked, so that it arrives before a restart that rests on it.
             send(ctx, to.clone(), TrustMessage::List(Box::new(signed)));
             send(ctx, to, self.announcement());
@@ -163,10 +164,15 @@ impl TrustLists {
 
     /// Which of a peer's lists to ask for. Each comes after the one by which we can check it.
     fn wanted_of(&self, held: &[(u32, Hash)]) -> Vec<Hash> {
-        let (ours, lacks_earlier) = (self.network.list_number(), self.missing().next().is_some());
-        let unknown = || held.iter().filter(|it| self.has_room() && self.get(&it.1).is_none());
-        let later = unknown().filter(|(number, _)| *number >= ours);
-        let earlier = unknown().filter(|(number, _)| *number < ours && lacks_earlier);
+        if !self.has_room() {
+            return Vec::new();
+        }
+
+        let ours = self.network.list_number();
+        let lacks_earlier = self.missing().next().is_some();
+        let unknown = held.iter().filter(|(_, digest)| self.get(digest).is_none());
+        let later = unknown.clone().filter(|(number, _)| *number >= ours);
+        let earlier = unknown.filter(|(number, _)| *number < ours && lacks_earlier);
         later.chain(earlier.rev()).map(|(_, digest)| *digest).collect()
     }
 
@@ -179,10 +185,10 @@ impl TrustLists {
     /// Returns whether a newer list is in force now.
     fn follow_chain(&mut self) -> bool {
         let before = self.network.clone();
-        let stored = || self.stored.iter().map(|(_, signed)| signed);
-        for signed in stored() {
-            if let Some(next) = successor(&self.network, signed, stored()) {
-                self.earlier.insert(0, std::mem::replace(&mut self.network, Rc::new(next)));
+        for (_, signed) in &self.stored {
+            if let Some(next) = successor(&self.network, signed, self.stored()) {
+                let replaced = std::mem::replace(&mut self.network, Rc::new(next));
+                self.earlier.insert(0, replaced);
                 self.earlier.truncate(EARLIER_NETWORKS_MAX);
                 self.rival = None;
                 self.rival_changes = RivalChanges::default();
@@ -196,10 +202,10 @@ impl TrustLists {
             && self.stored.iter().all(|(_, held)| held.list != signed.list);
         let is_overruled =
             in_force(&self.network, self.stored()).is_some_and(|ours| overrules(ours, &signed));
-        let before = self.earlier.iter().find(|it| it.list_number() < signed.list.number);
+        let before = self.earlier.iter().find(|earlier| earlier.list_number() < signed.list.number);
         if is_other
             && !is_overruled
-            && before.is_some_and(|it| successor(it, &signed, []).is_some())
+            && before.is_some_and(|before| successor(before, &signed, []).is_some())
         {
             self.rival_changes.note(&signed, &self.network, &self.earlier);
             self.rival = Some(signed.list);
@@ -220,7 +226,7 @@ impl TrustLists {
     }
 
     fn insert(&mut self, signed: SignedList) {
-        let at = self.stored.partition_point(|(_, it)| it.list.number <= signed.list.number);
+        let at = self.stored.partition_point(|(_, held)| held.list.number <= signed.list.number);
         self.stored.insert(at, (signed.digest(), signed));
     }
 }
@@ -238,9 +244,12 @@ fn successor<'a>(
     held: impl IntoIterator<Item = &'a SignedList>,
 ) -> Option<Network> {
     let is_newer = signed.list.number > network.list_number()
-        || signed.list.number == network.list_number()
-            && in_force(network, held).is_some_and(|ours| overrules(signed, ours));
-    (is_newer && signed.is_signed_for(network)).then(|| signed.apply_to(network).ok())?
+        || (signed.list.number == network.list_number()
+            && in_force(network, held).is_some_and(|ours| overrules(signed, ours)));
+    if !is_newer || !signed.is_signed_for(network) {
+        return None;
+    }
+    signed.apply_to(network).ok()
 }
 
 fn in_force<'a>(
@@ -248,7 +257,7 @@ fn in_force<'a>(
     held: impl IntoIterator<Item = &'a SignedList>,
 ) -> Option<&'a SignedList> {
     let number = network.list_number();
-    held.into_iter().find(|it| it.list.number == number && it.is_in_force_on(network))
+    held.into_iter().find(|signed| signed.list.number == number && signed.is_in_force_on(network))
 }
 
 /// Whether the keys that `other` names have signed `one`, and not the other way round. That gives
@@ -261,7 +270,7 @@ fn overrules(one: &SignedList, other: &SignedList) -> bool {
 /// Charges the connection of a member. Strangers wait for their shared budget instead, so that a
 /// node that was long offline can fetch all lists and restarts at once.
 pub(super) fn charge_member(ctx: &mut EventContext, peers: &mut Peers, peer: PeerId, bytes: u64) {
-    if peers.get(peer).is_some_and(|it| it.masternode) {
+    if peers.get(peer).is_some_and(|peer| peer.masternode) {
         peers.charge(ctx, peer, bytes);
     }
 }

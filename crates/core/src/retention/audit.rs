@@ -37,7 +37,7 @@ pub(super) struct MissingRecordsAudit {
 
 impl MissingRecordsAudit {
     pub(crate) fn new(seal: &Checkpoint, state: &SealedState) -> MissingRecordsAudit {
-        let unaccounted_records = state.writers.iter().map(|it| it.last).sum();
+        let unaccounted_records = state.writers.iter().map(|writer| writer.last).sum();
         MissingRecordsAudit {
             seal: *seal,
             next_height: Height(1),
@@ -56,8 +56,8 @@ impl MissingRecordsAudit {
     ) -> Option<bool> {
         let mut read = 0;
         while read < READ_BUDGET_PER_STEP {
-            let next =
-                pruned::block_from(db, self.next_height).filter(|it| it.height <= self.seal.height);
+            let next = pruned::block_from(db, self.next_height)
+                .filter(|point| point.height <= self.seal.height);
             let Some(point) = next else { return self.finish_pass(db) };
             let messages = tables::body(db, &point).unwrap_or_default();
             match self.snapshot_heights {
@@ -65,29 +65,28 @@ impl MissingRecordsAudit {
                 Some(_) => self.count_block_records(db, index, &point, &messages),
             }
             let reads = db.take_reads();
-            (self.next_height, read) =
-                (point.height.next(), read + reads.rows + reads.bytes / 1024);
+            read += reads.rows + reads.bytes / 1024;
+            self.next_height = point.height.next();
         }
         None
     }
 
     fn finish_pass(&mut self, db: &mut Overlay) -> Option<bool> {
         if let Some(covered) = &self.snapshot_heights {
-            for (topic, _) in self
-                .pruned_count_by_topic
-                .iter()
-                .filter(|it| *it.1 > 0 && self.unaccounted_records == 0)
-            {
-                calls::mark_topic_pruned(db, topic, covered[topic]);
+            let is_complete = self.unaccounted_records == 0;
+            for (topic, pruned_count) in &self.pruned_count_by_topic {
+                if is_complete && *pruned_count > 0 {
+                    calls::mark_topic_pruned(db, topic, covered[topic]);
+                }
             }
-            return Some(self.unaccounted_records == 0);
+            return Some(is_complete);
         }
 
         let covered = self.snapshot_heights.insert(SnapshotHeights::new());
-        for it in snapshot::newest_per_topic(db) {
-            self.unaccounted_records = self.unaccounted_records.saturating_sub(it.records);
-            covered.insert(it.topic.clone(), it.height);
-            self.pruned_count_by_topic.insert(it.topic, it.records);
+        for newest in snapshot::newest_per_topic(db) {
+            self.unaccounted_records = self.unaccounted_records.saturating_sub(newest.records);
+            covered.insert(newest.topic.clone(), newest.height);
+            self.pruned_count_by_topic.insert(newest.topic, newest.records);
         }
         self.next_height = Height(1);
         None
@@ -120,11 +119,10 @@ impl MissingRecordsAudit {
         // shows that it is not pruned.
         for record in calls::records(messages) {
             let is_covered = covered.get(&record.topic).is_some_and(|below| point.height < *below);
-            let left = self
-                .pruned_count_by_topic
-                .get_mut(&record.topic)
-                .filter(|_| is_covered)
-                .unwrap_or(&mut self.unaccounted_records);
+            let left = match self.pruned_count_by_topic.get_mut(&record.topic) {
+                Some(pruned_count) if is_covered => pruned_count,
+                Some(_) | None => &mut self.unaccounted_records,
+            };
             *left = left.saturating_sub(1);
         }
     }

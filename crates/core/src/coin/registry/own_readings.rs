@@ -57,7 +57,9 @@ impl OwnReadings {
 
     /// The registry with this digest, if one of our readings has it.
     pub(crate) fn registry(&self, digest: &Hash) -> Option<&Rc<Vec<Registered>>> {
-        self.by_round.values().find(|(it, _)| it.registry == *digest).map(|(_, registry)| registry)
+        let (_, registry) =
+            self.by_round.values().find(|(reading, _)| reading.registry == *digest)?;
+        Some(registry)
     }
 
     /// Renews the readings if the round or the ledger has moved on, and tells the subscribers.
@@ -68,15 +70,19 @@ impl OwnReadings {
         ledger: &LedgerFollower,
         present: Round,
     ) -> bool {
-        let now = (present, ledger.revision());
-        if self.updated_for.replace(now) == Some(now) {
+        let current = (present, ledger.revision());
+        if self.updated_for == Some(current) {
             return false;
         }
+        self.updated_for = Some(current);
 
         let before = self.all();
-        self.by_round.retain(|round, _| reading_rounds(present).any(|it| it == *round));
-        reading_rounds(present).for_each(|round| self.read(ledger, round));
-        self.is_ledger_same = reading_rounds(present).any(|it| ledger.cutoff_height(it).is_some());
+        self.by_round.retain(|round, _| reading_rounds(present).any(|wanted| wanted == *round));
+        for round in reading_rounds(present) {
+            self.read(ledger, round);
+        }
+        self.is_ledger_same =
+            reading_rounds(present).any(|round| ledger.cutoff_height(round).is_some());
 
         let has_changed = self.all() != before;
         if has_changed {
@@ -101,10 +107,12 @@ impl OwnReadings {
         digest: Hash,
     ) {
         let Some(registry) = self.registry(&digest) else { return };
-        let (sent_before, mut rest) = (ctx.out.count(), registry.as_slice());
+        let sent_before = ctx.out.count();
+        let mut rest = registry.as_slice();
         loop {
             let (part, later) = rest.split_at(rest.len().min(REGISTRY_PART_ENTRIES));
-            let (entries, is_last) = (part.to_vec(), later.is_empty());
+            let entries = part.to_vec();
+            let is_last = later.is_empty();
             send(ctx, vec![to], ReadingMessage::RegistryPart { digest, entries, is_last });
             if is_last {
                 break;
@@ -142,7 +150,8 @@ impl OwnReadings {
     fn read(&mut self, ledger: &LedgerFollower, round: Round) {
         let Some(height) = ledger.cutoff_height(round) else { return };
         let block = ledger.block_id(height);
-        let is_known = self.get(round).is_some_and(|it| (it.height, it.block) == (height, block));
+        let is_known =
+            self.get(round).is_some_and(|known| known.height == height && known.block == block);
         if is_known && self.is_ledger_same {
             return;
         }

@@ -23,26 +23,28 @@ pub struct LargePayee {
 impl LargePayee {
     /// The large payees of a registry. There are at most two.
     pub fn find(registry: &[Registered]) -> Vec<LargePayee> {
-        let all_weight = registry.iter().map(|it| u64::from(it.weight)).sum();
+        let all_weight = registry.iter().map(|entry| u64::from(entry.weight)).sum();
         let mut payees = BTreeMap::new();
         // The founders' entries in genesis have no reward address.
-        for &Registered { reward, weight, address, .. } in registry.iter().filter(|it| it.since > 0)
+        for &Registered { reward, weight, address, .. } in
+            registry.iter().filter(|entry| entry.since > 0)
         {
             let new = LargePayee { reward, first_node: address, nodes: 0, weight: 0, all_weight };
             let payee = payees.entry(reward).or_insert(new);
             payee.nodes += 1;
             payee.weight += u64::from(weight);
         }
-        payees.into_values().filter(|it| 3 * it.weight > all_weight).collect()
+        payees.into_values().filter(|payee| 3 * payee.weight > all_weight).collect()
     }
 
     /// What this means for the network. `address` is the reward address as a wallet writes it.
     pub fn describe(&self, address: &str) -> String {
         let LargePayee { nodes, weight, all_weight, .. } = self;
         let nodes = if *nodes == 1 { "1 node".to_owned() } else { format!("{nodes} nodes") };
-        let power = match 3 * weight > 2 * all_weight {
-            true => "seal without anybody else",
-            false => "stop the seals",
+        let power = if 3 * weight > 2 * all_weight {
+            "seal without anybody else"
+        } else {
+            "stop the seals"
         };
         format!(
             "{address} is paid for {nodes} with a weight of {weight} out of {all_weight}. Once all \

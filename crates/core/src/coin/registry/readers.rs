@@ -87,8 +87,11 @@ impl Readers {
     pub(crate) fn set(&mut self, list: &[LedgerReader]) {
         let mut former = std::mem::take(&mut self.readers);
         for named in list {
-            let kept = former.iter().position(|it| it.named == *named).map(|at| former.remove(at));
-            self.readers.push(kept.unwrap_or_else(|| Reader::new(named.clone())));
+            let reader = match former.iter().position(|reader| reader.named == *named) {
+                Some(at) => former.remove(at),
+                None => Reader::new(named.clone()),
+            };
+            self.readers.push(reader);
         }
     }
 
@@ -111,7 +114,7 @@ impl Readers {
 
     /// Takes the readings of a node, if it is one of our readers. It may be this node itself.
     pub(crate) fn on_readings(&mut self, from: &PublicKey, readings: &[Reading]) {
-        if let Some(reader) = self.readers.iter_mut().find(|it| it.named.key == *from) {
+        if let Some(reader) = self.readers.iter_mut().find(|reader| reader.named.key == *from) {
             reader.on_readings(readings);
         }
     }
@@ -123,10 +126,9 @@ impl Readers {
         entries: &[Registered],
         is_last: bool,
     ) {
-        let reader = self.readers.iter_mut().find(|it| it.peer() == Some(from));
-        let whole = reader.and_then(|it| it.on_registry_part(digest, entries, is_last));
-        if let Some(registry) = whole.filter(|_| self.agreed.values().any(|it| *it == digest)) {
-            self.add_registry(digest, Rc::new(registry));
+        let Some(reader) = self.reader_at(from) else { return };
+        if let Some(registry) = reader.on_registry_part(digest, entries, is_last) {
+            self.add_registry_if_agreed(digest, registry);
         }
     }
 
@@ -138,11 +140,15 @@ impl Readers {
         changes: &RegistryChanges,
         sealed: &[Registered],
     ) {
-        let reader = self.readers.iter_mut().find(|it| it.peer() == Some(from));
-        let whole = reader.and_then(|it| it.on_changes(digest, changes, sealed));
-        if let Some(registry) = whole.filter(|_| self.agreed.values().any(|it| *it == digest)) {
-            self.add_registry(digest, Rc::new(registry));
+        let Some(reader) = self.reader_at(from) else { return };
+        if let Some(registry) = reader.on_changes(digest, changes, sealed) {
+            self.add_registry_if_agreed(digest, registry);
         }
+    }
+
+    /// The reader at the other end of a connection.
+    fn reader_at(&mut self, peer: PeerId) -> Option<&mut Reader> {
+        self.readers.iter_mut().find(|reader| reader.peer() == Some(peer))
     }
 
     /// Subscribes to readers that have connected, counts the readings, and asks for registries that
@@ -155,7 +161,9 @@ impl Readers {
         own: &OwnReadings,
         sealed: &Anchor,
     ) {
-        self.readers.iter_mut().for_each(|reader| reader.track_connection(ctx, peers, present));
+        for reader in &mut self.readers {
+            reader.track_connection(ctx, peers, present);
+        }
         self.count_readings(present);
 
         let mut missing = Vec::new();
@@ -163,15 +171,18 @@ impl Readers {
             if self.registries.contains_key(&digest) {
                 continue;
             }
-            let is_sealed = digest == sealed.checkpoint.registry;
-            let from_seal = || is_sealed.then(|| sealed.state.registry.shared());
-            match own.registry(&digest).cloned().or_else(from_seal) {
-                Some(registry) => self.add_registry(digest, registry),
-                None => missing.push(digest),
+            if let Some(registry) = own.registry(&digest) {
+                self.add_registry(digest, registry.clone());
+            } else if digest == sealed.checkpoint.registry {
+                self.add_registry(digest, sealed.state.registry.shared());
+            } else {
+                missing.push(digest);
             }
         }
 
-        self.readers.iter_mut().for_each(|reader| reader.choose_registry(&missing));
+        for reader in &mut self.readers {
+            reader.choose_registry(&missing);
+        }
         self.ask_next_reader(ctx, peers, sealed.checkpoint.registry);
     }
 
@@ -191,21 +202,27 @@ impl Readers {
             // Each node begins with a reader of its own, which spreads the load.
             let own = usize::from(peers.own_key().0[0]);
             let first = self.last_asked.map_or(own, |(last, _)| last + 1);
-            let mut turns = (first..first + count).map(|it| it % count);
-            if let Some(next) = turns.find(|it| self.readers[*it].may_be_asked()) {
+            let mut turns = (first..first + count).map(|turn| turn % count);
+            if let Some(next) = turns.find(|turn| self.readers[*turn].may_be_asked()) {
                 self.readers[next].ask_for_registry(ctx, held);
                 self.last_asked = Some((next, now));
             }
         }
 
         let has_more = self.readers.iter().any(Reader::may_be_asked);
-        self.next_request_at = self.patience_ends_at(wait_ms).filter(|_| has_more);
+        self.next_request_at = if has_more { self.patience_ends_at(wait_ms) } else { None };
     }
 
     /// Until when we wait for the readers that are sending a registry. `None` if none is.
     fn patience_ends_at(&self, wait_ms: u64) -> Option<Monotonic> {
-        let sending = self.readers.iter().filter(|it| it.is_sending_registry()).count();
-        Some(self.last_asked?.1.plus(wait_ms << sending.checked_sub(1)?.min(8)))
+        let (_, asked_at) = self.last_asked?;
+        let sending = self.readers.iter().filter(|reader| reader.is_sending_registry()).count();
+        if sending == 0 {
+            return None;
+        }
+        // The wait doubles with each further reader that is sending.
+        let doublings = (sending - 1).min(8);
+        Some(asked_at.plus(wait_ms << doublings))
     }
 
     /// The time of the next visit to each reader that needs one in this round. A time that has
@@ -237,16 +254,27 @@ impl Readers {
     }
 
     fn count_readings(&mut self, present: Round) {
-        let agreed_in = |round: Round| {
-            let named = || self.readers.iter().filter_map(|reader| reader.digest_of(round));
-            named().find(|digest| named().filter(|it| it == digest).count() >= self.majority())
-        };
-        let mut agreed = BTreeMap::new();
-        agreed.extend(reading_rounds(present).filter_map(|it| Some((it, agreed_in(it)?))));
+        let agreed: BTreeMap<Round, Hash> = reading_rounds(present)
+            .filter_map(|round| Some((round, self.majority_digest(round)?)))
+            .collect();
         if agreed != self.agreed {
-            self.registries.retain(|digest, _| agreed.values().any(|it| it == digest));
+            self.registries.retain(|digest, _| agreed.values().any(|agreed| agreed == digest));
             self.agreed = agreed;
             self.revision += 1;
+        }
+    }
+
+    /// The digest that more than half of the readers name for a round.
+    fn majority_digest(&self, round: Round) -> Option<Hash> {
+        let digests = self.readers.iter().filter_map(|reader| reader.digest_of(round));
+        digests.clone().find(|digest| {
+            digests.clone().filter(|other| other == digest).count() >= self.majority()
+        })
+    }
+
+    fn add_registry_if_agreed(&mut self, digest: Hash, registry: Vec<Registered>) {
+        if self.agreed.values().any(|agreed| *agreed == digest) {
+            self.add_registry(digest, Rc::new(registry));
         }
     }
 

@@ -58,17 +58,31 @@ impl LedgerFollower {
         owner: Option<PowAddress>,
     ) -> Option<LedgerExtract> {
         let newest = self.readable_tip()?.height;
-        let height = round.map_or(height.or(Some(newest)), |round| self.cutoff_height(round))?;
+        let height = match round {
+            Some(round) => self.cutoff_height(round)?,
+            None => height.unwrap_or(newest),
+        };
         let is_too_old = self.block_below_journal.is_some_and(|base| height < base.height);
-        if is_too_old || height > newest || owner.is_some() && height < newest {
+        if is_too_old || height > newest || (owner.is_some() && height < newest) {
             return None;
         }
-        let events = || self.history.up_to(height);
-        let drops = events().filter(|it| it.order.is_none());
+
+        let mut rows = Vec::new();
+        let mut dropped = Vec::new();
+        for event in self.history.up_to(height) {
+            if let Some(order) = &event.order {
+                if let Some(verdict) = event.verdict {
+                    rows.push((order.clone(), verdict));
+                }
+            } else if let Some(ended) = &event.ended {
+                dropped.push((event.height, **ended));
+            }
+        }
+
         Some(LedgerExtract {
             height,
-            rows: events().filter_map(|it| it.order.clone().zip(it.verdict)).collect(),
-            dropped: drops.filter_map(|it| Some((it.height, *it.ended.as_deref()?))).collect(),
+            rows,
+            dropped,
             complete: self.history.is_complete(),
             registered: self.registered_at(height).into_values().collect(),
             address_texts: self.registry.address_texts().cloned().collect(),
@@ -79,8 +93,8 @@ impl LedgerFollower {
     /// The registrations that we remember, each with the height of the block that has ended it.
     pub fn registrations(&self) -> impl Iterator<Item = (&Registered, Option<u64>)> {
         let events = self.history.up_to(u64::MAX);
-        let ended = events.filter_map(|it| Some((it.ended.as_deref()?, Some(it.height))));
-        ended.chain(self.registry.by_owner().map(|it| (it, None)))
+        let ended = events.filter_map(|event| Some((event.ended.as_deref()?, Some(event.height))));
+        ended.chain(self.registry.by_owner().map(|entry| (entry, None)))
     }
 
     /// Whether [`Self::registrations`] lacks those that ended first.
@@ -101,7 +115,9 @@ impl LedgerFollower {
 
     /// Notes the height after news. The blocks that the file had at our start are no growth.
     pub(crate) fn observe_growth(&mut self, now: Monotonic) {
-        if let Some(tip) = self.tip().filter(|_| self.has_reached_end) {
+        if self.has_reached_end
+            && let Some(tip) = self.tip()
+        {
             self.growth = Some(Growth::observe(self.growth, tip.height, now));
         }
     }
@@ -115,20 +131,24 @@ impl LedgerFollower {
 
     /// What the ledger says about a node.
     pub(crate) fn report(&self, node: &Address, question: Question) -> Option<LedgerReport> {
-        let (tip, registry) = (self.readable_tip()?, &self.registry);
+        let tip = self.readable_tip()?;
+        let registry = &self.registry;
         let entry = registry.entry_of(node).copied();
-        let ending = self.ending_of(node).filter(|_| entry.is_none());
-        let last_entry = entry.or(ending.as_ref().map(|it| it.entry));
-        let changed_at = entry.map(|it| it.since).or(ending.as_ref().map(|it| it.height));
+        let ending = if entry.is_none() { self.ending_of(node) } else { None };
+        let (last_entry, changed_at) = match (entry, &ending) {
+            (Some(entry), _) => (Some(entry), Some(entry.since)),
+            (None, Some(ending)) => (Some(ending.entry), Some(ending.height)),
+            (None, None) => (None, None),
+        };
+
         let owned = question.owner.and_then(|owner| registry.entry_owned_by(&owner));
-        let text_of =
-            |it| registry.preimage_of(&it).cloned().unwrap_or_else(|| registry.text_of(&it));
         let facts = Facts {
-            refusal: self.refusal_of(node, question.owner.or(last_entry.map(|it| it.owner))),
-            other_node: owned.map(|it| it.address).filter(|it| it != node),
+            refusal: self.refusal_of(node, question.owner.or(last_entry.map(|entry| entry.owner))),
+            other_node: owned.map(|entry| entry.address).filter(|address| address != node),
             has_forgotten_rows: self.has_forgotten_rows(),
             is_ip_taken: question.ip.is_some_and(|ip| registry.is_ip_taken(ip)),
-            address_texts: last_entry.map(|it| [it.owner, it.reward].map(text_of)),
+            address_texts: last_entry
+                .map(|entry| [self.address_text(&entry.owner), self.address_text(&entry.reward)]),
             entry,
             ending,
         };
@@ -137,22 +157,31 @@ impl LedgerFollower {
         Some(LedgerReport { question, tip, facts, balance, sealed_at })
     }
 
+    /// The preimage of an address if the registry has one, and else its usual text.
+    fn address_text(&self, address: &PowAddress) -> String {
+        match self.registry.preimage_of(address) {
+            Some(preimage) => preimage.clone(),
+            None => self.registry.text_of(address),
+        }
+    }
+
     fn ending_of(&self, node: &Address) -> Option<Ending> {
         let (number, event) = self.history.newest(Subject::Ended(*node))?;
         let entry = *event.ended.as_deref()?;
-        let is_by_owner =
-            |order: &Order| self.network.address_forms().read(&order.sender) == Some(entry.owner);
         let cause = match &event.order {
             None if self.was_unregistered_too(&entry, number, event.height) => {
                 EndCause::Unregistered
             }
             None => EndCause::Sold { missing: event.missing },
-            Some(order) if is_by_owner(order) => EndCause::Unregistered,
+            Some(order)
+                if self.network.address_forms().read(&order.sender) == Some(entry.owner) =>
+            {
+                EndCause::Unregistered
+            }
             Some(order) => {
-                let reason = Removal::read_by_rule(order, IpRule::of(&self.network))
-                    .ok()
-                    .and_then(|it| it.reason);
-                EndCause::Removed { reason: reason.map(|it| shorten(it, TEXT_BYTES_MAX)) }
+                let removal = Removal::read_by_rule(order, IpRule::of(&self.network)).ok();
+                let reason = removal.and_then(|removal| removal.reason);
+                EndCause::Removed { reason: reason.map(|reason| shorten(reason, TEXT_BYTES_MAX)) }
             }
         };
         Some(Ending { height: event.height, entry, cause })
@@ -163,12 +192,14 @@ impl LedgerFollower {
     /// The registry checks balances before it reads rows. So if the fee for unregistering comes out
     /// of the collateral, the member is dropped before its own row counts.
     fn was_unregistered_too(&self, entry: &Registered, number: u64, height: u64) -> bool {
-        let (rule, node) = (IpRule::of(&self.network), entry.address.to_string());
+        let rule = IpRule::of(&self.network);
+        let node = entry.address.to_string();
         let sent = self.history.since(Subject::SentBy(entry.owner), number);
-        let mut orders = sent.take_while(|it| it.height == height).flat_map(|it| &it.order);
+        let mut orders =
+            sent.take_while(|event| event.height == height).flat_map(|event| &event.order);
         orders.any(|order| {
             order.kind == OrderKind::Unregister
-                && Removal::read_by_rule(order, rule).is_ok_and(|it| it.address == node)
+                && Removal::read_by_rule(order, rule).is_ok_and(|removal| removal.address == node)
         })
     }
 
@@ -223,7 +254,8 @@ impl LedgerFollower {
     /// About when a seal takes in the block of this height: at the end of the first round that
     /// begins when the block is deep enough (`rules/registry_cutoff.rs`).
     fn expected_seal_time(&self, height: u64, tip: &LedgerTip) -> Timestamp {
-        let (rules, clock) = (&self.network.ledger, &self.network.clock);
+        let rules = &self.network.ledger;
+        let clock = &self.network.clock;
         let step = rules.step.max(1);
         let needed = height.div_ceil(step).saturating_mul(step).saturating_add(rules.depth);
         let at = self.journal.partition_point(|entry| entry.block.height < needed);

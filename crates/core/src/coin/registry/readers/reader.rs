@@ -44,20 +44,22 @@ impl Reader {
     }
 
     pub(super) fn peer(&self) -> Option<PeerId> {
-        self.subscription.as_ref().map(|it| it.peer)
+        self.subscription.as_ref().map(|subscription| subscription.peer)
     }
 
     pub(super) fn digest_of(&self, round: Round) -> Option<Hash> {
-        self.readings.iter().find(|it| it.round == round).map(|it| it.registry)
+        self.readings.iter().find(|reading| reading.round == round).map(|reading| reading.registry)
     }
 
     pub(super) fn is_sending_registry(&self) -> bool {
-        self.subscription.as_ref().is_some_and(|it| it.entries.is_some())
+        self.subscription.as_ref().is_some_and(|subscription| subscription.entries.is_some())
     }
 
     /// Whether the reader names a registry that we lack, and has not been asked for it.
     pub(super) fn may_be_asked(&self) -> bool {
-        self.subscription.as_ref().is_some_and(|it| it.wanted.is_some() && !it.is_asked)
+        self.subscription
+            .as_ref()
+            .is_some_and(|subscription| subscription.wanted.is_some() && !subscription.is_asked)
     }
 
     /// Subscribes on each new connection with the reader, and notes that the contact lasts.
@@ -65,17 +67,17 @@ impl Reader {
         let peer = peers.connection_with(&self.named.key).map(|peer| peer.id);
         if peer != self.peer() {
             send(ctx, Vec::from_iter(peer), ReadingMessage::Subscribe);
-            let new = |peer| Subscription {
+            self.subscription = peer.map(|peer| Subscription {
                 peer,
                 is_answered: false,
                 wanted: None,
                 is_asked: false,
                 have_changes_failed: false,
                 entries: None,
-            };
-            self.subscription = peer.map(new);
+            });
         }
-        let is_answered = self.subscription.as_ref().is_some_and(|it| it.is_answered);
+        let is_answered =
+            self.subscription.as_ref().is_some_and(|subscription| subscription.is_answered);
         if is_answered || self.named.key == peers.own_key() {
             self.last_contact = Some((round, ctx.now.mono));
         }
@@ -93,11 +95,15 @@ impl Reader {
 
     /// Notes the first of the `missing` registries that this reader has.
     pub(super) fn choose_registry(&mut self, missing: &[Hash]) {
-        let Some(subscription) = self.subscription.as_mut().filter(|it| it.is_answered) else {
+        let Some(subscription) = &mut self.subscription else { return };
+        if !subscription.is_answered {
             return;
-        };
-        let is_named = |digest: &Hash| self.readings.iter().any(|it| it.registry == *digest);
-        let wanted = missing.iter().copied().find(is_named);
+        }
+
+        let wanted = missing
+            .iter()
+            .copied()
+            .find(|digest| self.readings.iter().any(|reading| reading.registry == *digest));
         if wanted != subscription.wanted {
             subscription.wanted = wanted;
             subscription.is_asked = false;
@@ -131,7 +137,10 @@ impl Reader {
         changes: &RegistryChanges,
         sealed: &[Registered],
     ) -> Option<Vec<Registered>> {
-        let subscription = self.subscription.as_mut().filter(|it| it.wanted == Some(digest))?;
+        let subscription = self
+            .subscription
+            .as_mut()
+            .filter(|subscription| subscription.wanted == Some(digest))?;
         subscription.entries.take()?;
 
         let whole = changes.apply_to(sealed);
@@ -153,29 +162,36 @@ impl Reader {
         part: &[Registered],
         is_last: bool,
     ) -> Option<Vec<Registered>> {
-        let subscription = self.subscription.as_mut().filter(|it| it.wanted == Some(digest))?;
+        let subscription = self
+            .subscription
+            .as_mut()
+            .filter(|subscription| subscription.wanted == Some(digest))?;
         subscription.entries.as_mut()?.extend_from_slice(part);
-        let whole = subscription.entries.take_if(|it| is_last || it.len() > REGISTRY_MAX)?;
+        let whole =
+            subscription.entries.take_if(|entries| is_last || entries.len() > REGISTRY_MAX)?;
         is_right(&whole, digest).then_some(whole)
     }
 
     pub(super) fn status(&self, present: Round, agreed: &BTreeMap<Round, Hash>) -> ReaderStatus {
-        let newest = self.readings.iter().max_by_key(|it| it.round);
-        let agrees_on = |round: Round| Some(self.digest_of(round)? == *agreed.get(&round)?);
-        let state = match agrees_on(present.next()).or_else(|| agrees_on(present)) {
-            _ if self.last_contact.is_none_or(|(it, _)| it.next() < present) => ReaderState::Silent,
+        let newest = self.readings.iter().max_by_key(|reading| reading.round);
+        let agrees = [present.next(), present]
+            .into_iter()
+            .find_map(|round| Some(self.digest_of(round)? == *agreed.get(&round)?));
+        let is_silent = self.last_contact.is_none_or(|(round, _)| round.next() < present);
+        let state = match agrees {
+            _ if is_silent => ReaderState::Silent,
             Some(true) => ReaderState::Agrees,
             Some(false) => ReaderState::Differs,
-            None if newest.is_none_or(|it| it.round < present) => ReaderState::Behind,
+            None if newest.is_none_or(|reading| reading.round < present) => ReaderState::Behind,
             None => ReaderState::Unconfirmed,
         };
         ReaderStatus {
             key: self.named.key,
             host: self.named.host.to_string(),
             state,
-            round: newest.map(|it| it.round),
-            height: newest.map(|it| it.height),
-            block: newest.and_then(|it| it.block),
+            round: newest.map(|reading| reading.round),
+            height: newest.map(|reading| reading.height),
+            block: newest.and_then(|reading| reading.block),
         }
     }
 }
@@ -188,5 +204,7 @@ fn is_right(registry: &[Registered], digest: Hash) -> bool {
 fn is_well_formed(registry: &[Registered]) -> bool {
     registry.len() <= REGISTRY_MAX
         && registry.is_sorted_by(|one, next| one.address < next.address)
-        && registry.iter().all(|it| it.name.is_none() && (1..=WEIGHT_MAX).contains(&it.weight))
+        && registry
+            .iter()
+            .all(|entry| entry.name.is_none() && (1..=WEIGHT_MAX).contains(&entry.weight))
 }
