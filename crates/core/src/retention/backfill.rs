@@ -89,17 +89,15 @@ impl Backfill {
     /// Resumes from the progress that is stored in the database.
     pub(crate) fn open(network: &Network, db: &dyn Reader) -> Backfill {
         let answer_ms = answer_ms(network.clock.slot_ms);
-        let (missing_records, peer_picker) =
-            (pruned::records_to_fetch(db), Lottery::new(answer_ms));
         Backfill {
             answer_timeout_ms: answer_ms,
-            missing_records,
+            missing_records: pruned::records_to_fetch(db),
             archive_progress: None,
             may_have_number_gaps: false,
             audit: None,
             current_peer: None,
             pending_request: None,
-            peer_picker,
+            peer_picker: Lottery::new(answer_ms),
             request_count: 0,
             next_request_at: Monotonic(0),
             is_paused: false,
@@ -108,12 +106,19 @@ impl Backfill {
 
     /// Sets whether this is an archive node, which fetches all old blocks.
     pub(crate) fn set_archive(&mut self, is_archive: bool, db: &dyn Reader) {
-        if is_archive != self.archive_progress.is_some() {
-            let floor = Some(Floor::of(db)).filter(|floor| is_archive && floor.is_above(Height(0)));
-            self.archive_progress = floor.map(|floor| {
-                (pruned::get(db, RowKind::BackfillProgress, &[]).unwrap_or_default(), floor)
-            });
-            self.pending_request.take_if(|_| self.missing_records.is_none());
+        if is_archive == self.archive_progress.is_some() {
+            return;
+        }
+
+        let floor = Floor::of(db);
+        self.archive_progress = if is_archive && floor.is_above(Height(0)) {
+            let filled = pruned::get(db, RowKind::BackfillProgress, &[]).unwrap_or_default();
+            Some((filled, floor))
+        } else {
+            None
+        };
+        if self.missing_records.is_none() {
+            self.pending_request = None;
         }
     }
 
@@ -130,7 +135,9 @@ impl Backfill {
     /// The last number of a writer up to which its records are here, if later ones are missing.
     pub(crate) fn last_record_before_gap(&self, writer: &PublicKey) -> Option<u64> {
         let mut writers = self.missing_records.as_ref()?.writers.iter();
-        writers.find(|it| it.writer == *writer && it.have < it.all).map(|it| it.have)
+        let incomplete =
+            writers.find(|fetched| fetched.writer == *writer && fetched.have < fetched.all)?;
+        Some(incomplete.have)
     }
 
     /// The progress of fetching old records, and that of an archive node's old blocks and seals.
@@ -146,20 +153,17 @@ impl Backfill {
     /// The seals that an archive node still lacks once it has all blocks: those after the first
     /// index, up to the second.
     pub(crate) fn missing_seals(&self) -> Option<(u64, u64)> {
-        let (filled, floor) =
-            self.archive_progress.filter(|(filled, floor)| filled.height >= floor.height)?;
-        Some((filled.seal, floor.seal))
+        let (filled, floor) = self.archive_progress?;
+        (filled.height >= floor.height).then_some((filled.seal, floor.seal))
     }
 
     /// Records that the old seals up to `index` are stored. True if that completes the history.
     pub(crate) fn on_seals_stored(&mut self, db: &mut Overlay, index: u64) -> bool {
-        let Some((filled, floor)) = self
-            .archive_progress
-            .as_mut()
-            .filter(|(it, floor)| it.seal != index || index >= floor.seal)
-        else {
+        let Some((filled, floor)) = &mut self.archive_progress else { return false };
+        if filled.seal == index && index < floor.seal {
             return false;
-        };
+        }
+
         filled.seal = index;
         if index < floor.seal {
             pruned::put(db, RowKind::BackfillProgress, &[], filled);
@@ -173,23 +177,28 @@ impl Backfill {
 
     /// When `tick` has something to do next.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        let is_auditing = self.next_range().map(|range| range.from > range.until)?;
+        let range = self.next_range()?;
+        let is_auditing = range.from > range.until;
         (is_auditing || !self.is_paused).then_some(self.next_request_at)
     }
 
     /// The blocks to request next. Missing records come before an archive node's other blocks.
     fn next_range(&self) -> Option<BlockRange> {
-        let records = self.missing_records.as_ref().map(|gap| BlockRange {
-            from: gap.from,
-            until: gap.until,
-            with_recordless_blocks: false,
-        });
-        let blocks = self.archive_progress.map(|(filled, floor)| BlockRange {
+        if let Some(gap) = &self.missing_records {
+            return Some(BlockRange {
+                from: gap.from,
+                until: gap.until,
+                with_recordless_blocks: false,
+            });
+        }
+
+        let (filled, floor) = self.archive_progress?;
+        let range = BlockRange {
             from: filled.height.next(),
             until: floor.height,
             with_recordless_blocks: true,
-        });
-        records.or(blocks.filter(|range| range.from <= range.until))
+        };
+        (range.from <= range.until).then_some(range)
     }
 
     /// Requests the next page, or continues the audit. `sealed` is the newest adopted round seal.
@@ -225,10 +234,17 @@ impl Backfill {
                 // Records are missing, and we cannot tell where. So all are fetched again.
                 gap.from = Height(1);
                 pruned::put(&mut ctx.db, RowKind::MissingRecords, &[], gap);
-                self.current_peer.take().inspect(|turn| peers.failed(turn.peer));
+                self.fail_current_peer(peers);
                 self.audit = None;
                 self.next_request_at = ctx.now.mono.plus(RETRY_MS);
             }
+        }
+    }
+
+    /// Ends the turn of the current peer, and counts it as a failure.
+    fn fail_current_peer(&mut self, peers: &mut Peers) {
+        if let Some(turn) = self.current_peer.take() {
+            peers.failed(turn.peer);
         }
     }
 
@@ -236,7 +252,8 @@ impl Backfill {
         ctx.db.delete(Table::OwnRecords, RowKind::MissingRecords.key(&[]));
         let count = self.missing_records.take().map_or(0, |gap| gap.progress().all);
         ctx.out.note(Note::RecordsFetched { count });
-        (self.audit, self.current_peer) = (None, None);
+        self.audit = None;
+        self.current_peer = None;
     }
 
     fn request_next_page(
@@ -253,8 +270,9 @@ impl Backfill {
         }
 
         // The open request has timed out, or the peer has left.
-        if self.pending_request.take().is_some() || is_gone {
-            self.current_peer.take().inspect(|source| peers.failed(source.peer));
+        if self.pending_request.is_some() || is_gone {
+            self.pending_request = None;
+            self.fail_current_peer(peers);
         }
 
         if self.current_peer.is_none_or(|source| now >= source.until) {
@@ -282,18 +300,12 @@ impl Backfill {
         sealed: &Checkpoint,
         peers: &mut Peers,
     ) -> Option<PeerTurn> {
-        let can_serve = |peer: &&Peer| {
-            // Pruning keeps the blocks with records, so the floor matters only for the others.
-            let has_blocks = peer.has_blocks_from.is_some_and(|floor| {
-                !range.with_recordless_blocks || !pruned::may_lack_block(floor, range.from)
-            });
-            has_blocks && peer.tip.is_some_and(|tip| tip.seal.index >= sealed.index)
-        };
-        let holders: Vec<&Peer> = peers.ready().filter(can_serve).collect();
+        let holders: Vec<&Peer> =
+            peers.ready().filter(|peer| can_serve(peer, range, sealed)).collect();
 
         // A relayed peer is asked only if no reliable one is connected directly.
-        let has_direct_source = holders.iter().any(|it| peers.is_reliable_and_direct(it));
-        let holders = holders.iter().filter(|it| it.relayed.is_none() || !has_direct_source);
+        let has_direct_source = holders.iter().any(|peer| peers.is_reliable_and_direct(peer));
+        let holders = holders.iter().filter(|peer| peer.relayed.is_none() || !has_direct_source);
         let holders: Vec<PeerId> = holders.map(|peer| peer.id).collect();
 
         Some(PeerTurn {
@@ -313,12 +325,12 @@ impl Backfill {
         network: &Network,
         peers: &mut Peers,
     ) -> PageOutcome {
+        let Some((number, seal)) = self.pending_request else { return PageOutcome::Unasked };
         let is_source = self.current_peer.is_some_and(|source| source.peer == from);
-        let Some((_, seal)) =
-            self.pending_request.take_if(|(number, _)| is_source && *number == request)
-        else {
+        if !is_source || number != request {
             return PageOutcome::Unasked;
-        };
+        }
+        self.pending_request = None;
 
         let now = ctx.now.mono;
         let took_ms = self.answer_timeout_ms.saturating_sub(self.next_request_at.since(now));
@@ -332,28 +344,35 @@ impl Backfill {
             return self.ask_another_peer(peers, from, now);
         };
 
-        let contradicts =
-            |it: &Point| tables::main_hash(&ctx.db, it.height).is_some_and(|ours| ours != it.hash);
-        if points.iter().any(contradicts) {
+        let contradicts = points.iter().any(|point| {
+            tables::main_hash(&ctx.db, point.height).is_some_and(|ours| ours != point.hash)
+        });
+        if contradicts {
             // The caller halts the node, so no further page is requested.
             self.current_peer = None;
             self.next_request_at = Monotonic(u64::MAX);
             return PageOutcome::Contradicts;
         }
 
-        let try_to_store = |(point, block): &(&Point, &OldBlock)| {
-            store_block_with_proof(
+        let mut stored = 0;
+        for (point, block) in points.iter().zip(blocks) {
+            let is_stored = store_block_with_proof(
                 &mut ctx.db,
                 network,
                 point,
                 block,
                 &seal,
                 range.with_recordless_blocks,
-            )
-        };
-        let stored = points.iter().zip(blocks).take_while(try_to_store).count();
+            );
+            if !is_stored {
+                break;
+            }
+            stored += 1;
+        }
 
-        if stored == blocks.len() && self.record_page(ctx, blocks, next) {
+        let is_valid =
+            if stored == blocks.len() { self.record_page(ctx, blocks, next) } else { false };
+        if is_valid {
             peers.rate(from, true, took_ms, self.answer_timeout_ms);
         } else {
             peers.ban(ctx, from, ByeReason::Invalid);
@@ -365,7 +384,8 @@ impl Backfill {
     /// Gives up on a peer that has sent no useful page.
     fn ask_another_peer(&mut self, peers: &mut Peers, from: PeerId, now: Monotonic) -> PageOutcome {
         peers.failed(from);
-        (self.current_peer, self.next_request_at) = (None, now.plus(RETRY_MS));
+        self.current_peer = None;
+        self.next_request_at = now.plus(RETRY_MS);
         PageOutcome::Stored(0)
     }
 
@@ -385,27 +405,29 @@ impl Backfill {
         let mut holes: Vec<Height> = Vec::new();
         for block in blocks {
             for (writer, (low, high)) in old_blocks::record_number_ranges(&block.messages) {
-                let Ok(at) = gap.writers.binary_search_by_key(&writer, |it| it.writer) else {
+                let Ok(at) = gap.writers.binary_search_by_key(&writer, |fetched| fetched.writer)
+                else {
                     continue;
                 };
                 let fetched = &mut gap.writers[at];
                 if low == fetched.have + 1 {
-                    (fetched.have, fetched.above) = (high, block.header.header.height);
+                    fetched.have = high;
+                    fetched.above = block.header.header.height;
                 } else if low > fetched.have {
                     holes.push(fetched.above.next());
                 }
             }
         }
 
-        let incomplete_writers = || gap.writers.iter().filter(|it| it.have < it.all);
-        if incomplete_writers().next().is_none() {
+        if gap.writers.iter().all(|fetched| fetched.have >= fetched.all) {
             self.finish_record_fetch(ctx);
             return true;
         }
 
         // After the last page, a writer's missing last records are a hole too.
         if next > gap.until {
-            holes.extend(incomplete_writers().map(|it| it.above.next()));
+            let incomplete = gap.writers.iter().filter(|fetched| fetched.have < fetched.all);
+            holes.extend(incomplete.map(|fetched| fetched.above.next()));
         }
         // Where pruned calls may have left holes, a hole proves nothing. The audit decides.
         if self.may_have_number_gaps {
@@ -415,12 +437,21 @@ impl Backfill {
         pruned::put(&mut ctx.db, RowKind::MissingRecords, &[], gap);
 
         // The peer is to blame only for holes at heights that it was asked for in this turn.
-        let Some(source) = self.current_peer.as_mut().filter(|_| !holes.is_empty()) else {
+        if holes.is_empty() {
             return true;
-        };
+        }
+        let Some(source) = &mut self.current_peer else { return true };
         let asked_from = std::mem::replace(&mut source.first_requested_height, gap.from);
         holes.iter().all(|hole| *hole < asked_from)
     }
+}
+
+/// Whether a peer has the blocks of a range, and can prove them against `sealed`.
+fn can_serve(peer: &Peer, range: BlockRange, sealed: &Checkpoint) -> bool {
+    let Some(floor) = peer.has_blocks_from else { return false };
+    // Pruning keeps the blocks with records, so the floor matters only for the others.
+    let has_blocks = !range.with_recordless_blocks || !pruned::may_lack_block(floor, range.from);
+    has_blocks && peer.tip.is_some_and(|tip| tip.seal.index >= sealed.index)
 }
 
 /// The points of the blocks, if they answer the request and the seal proves each of them.
@@ -431,16 +462,18 @@ fn verify_page(
     seal: &Checkpoint,
 ) -> Option<Vec<Point>> {
     let points: Vec<Point> = blocks.iter().map(|block| block.header.point()).collect();
-    let heights = || points.iter().map(|point| point.height);
     // The heights, and `next` after them, ascend from `from`. A page of all blocks skips none.
+    let heights = points.iter().map(|point| point.height).chain([next]);
     let is_in_order = if with_recordless_blocks {
-        heights().chain([next]).eq((from.0..).map(Height).take(points.len() + 1))
+        heights.eq((from.0..).map(Height).take(points.len() + 1))
     } else {
-        heights().chain([next]).is_sorted_by(|a, b| a < b) && heights().all(|it| it >= from)
+        heights.is_sorted_by(|a, b| a < b) && points.iter().all(|point| point.height >= from)
     };
+    if !is_in_order || next <= from || next > until.next() {
+        return None;
+    }
 
-    let is_proven = |at: usize| {
-        let (block, point) = (&blocks[at], points[at]);
+    for (at, (block, point)) in blocks.iter().zip(&points).enumerate() {
         let is_sealed = match &block.path {
             Some(path) => {
                 inclusion_proof(point.height, path, seal).root(point.hash.0) == Some(seal.history)
@@ -453,13 +486,14 @@ fn verify_page(
                         .is_some_and(|child| child.header.header.previous == point.hash)
             }
         };
-        is_sealed
+        let is_proven = is_sealed
             && old_blocks::body_matches(&block.header, &block.messages)
-            && (with_recordless_blocks || old_blocks::has_records(&block.messages))
-    };
-
-    (is_in_order && from < next && next <= until.next() && (0..blocks.len()).all(is_proven))
-        .then_some(points)
+            && (with_recordless_blocks || old_blocks::has_records(&block.messages));
+        if !is_proven {
+            return None;
+        }
+    }
+    Some(points)
 }
 
 fn inclusion_proof(height: Height, path: &[Hash], seal: &Checkpoint) -> Inclusion {

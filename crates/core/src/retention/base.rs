@@ -85,21 +85,26 @@ pub(crate) fn read_base(db: &dyn Reader, network: &Network, seal: &Checkpoint) -
 impl Base {
     /// The anchor and all later seals.
     pub(super) fn checkpoints(&self) -> impl Iterator<Item = &Checkpoint> {
-        once(&self.anchor).chain(self.certificates.iter().map(|it| &it.checkpoint))
+        once(&self.anchor)
+            .chain(self.certificates.iter().map(|certificate| &certificate.checkpoint))
     }
 
     /// The base's round seals. Only they have a state.
     pub(super) fn round_seals(&self) -> impl Iterator<Item = &Checkpoint> {
-        self.checkpoints().filter(|it| !it.is_quick())
+        self.checkpoints().filter(|checkpoint| !checkpoint.is_quick())
     }
 
     /// The position in `round_seals` of the last round seal up to a position in `checkpoints`.
     fn state_index_for_checkpoint(&self, position: usize) -> usize {
-        self.checkpoints().skip(1).take(position).filter(|it| !it.is_quick()).count()
+        self.checkpoints()
+            .skip(1)
+            .take(position)
+            .filter(|checkpoint| !checkpoint.is_quick())
+            .count()
     }
 
     fn seal(&self) -> &Checkpoint {
-        self.certificates.last().map_or(&self.anchor, |it| &it.checkpoint)
+        self.certificates.last().map_or(&self.anchor, |certificate| &certificate.checkpoint)
     }
 
     /// Whether headers, messages and checkpoints belong together.
@@ -108,38 +113,50 @@ impl Base {
             return false;
         };
         let seal = self.seal();
-        let follows = |(before, next): (&Checkpoint, &Checkpoint)| {
-            let is_run = before.is_quick() && next.is_quick() && before.index < next.index;
-            (is_run || before.index.checked_add(1) == Some(next.index)) && before.may_precede(next)
-        };
-        let is_linked = |pair: &[SignedHeader]| {
-            pair[1].header.previous == pair[0].hash() && pair[1].header.round == seal.round
-        };
-        let anchor = match first.header.round < seal.round {
-            true => Some(seal_referenced_by(first, network)),
-            false => (first.header.previous == genesis(network).hash)
-                .then(|| Anchor::genesis(network).seal),
-        };
-        let is_unlisted = |it: &Checkpoint| {
-            network.listed(it.index).is_some_and(|listed| listed.checkpoint != *it)
+        let anchor = if first.header.round < seal.round {
+            Some(seal_referenced_by(first, network))
+        } else if first.header.previous == genesis(network).hash {
+            Some(Anchor::genesis(network).seal)
+        } else {
+            None
         };
 
         (1..=SEALS_PER_BASE_MAX).contains(&self.certificates.len())
-            && self.checkpoints().zip(self.checkpoints().skip(1)).all(follows)
-            && !(self.anchor.is_quick() || seal.is_quick())
-            && !self.checkpoints().any(is_unlisted)
+            && self
+                .checkpoints()
+                .zip(self.checkpoints().skip(1))
+                .all(|(before, next)| may_follow(before, next))
+            && !self.anchor.is_quick()
+            && !seal.is_quick()
+            && !self.checkpoints().any(|checkpoint| contradicts_listed(checkpoint, network))
             && last.point() == seal.point()
-            && self.headers.windows(2).all(is_linked)
+            && self.headers.array_windows().all(|[parent, child]| {
+                child.header.previous == parent.hash() && child.header.round == seal.round
+            })
             && anchor == Some(self.anchor.seal())
             && old_blocks::body_matches(last, &self.messages)
     }
 }
 
+/// Whether `next` may come after `before` in a base. Only between two quick seals may others be left
+/// out.
+fn may_follow(before: &Checkpoint, next: &Checkpoint) -> bool {
+    let is_run = before.is_quick() && next.is_quick() && before.index < next.index;
+    (is_run || before.index.checked_add(1) == Some(next.index)) && before.may_precede(next)
+}
+
+/// Whether the network lists another checkpoint with the same index.
+fn contradicts_listed(checkpoint: &Checkpoint, network: &Network) -> bool {
+    network.listed(checkpoint.index).is_some_and(|listed| listed.checkpoint != *checkpoint)
+}
+
 /// The seal that a block counts as naming (§2).
 fn seal_referenced_by(header: &SignedHeader, network: &Network) -> SealRef {
-    let mut listed = network.checkpoints.iter().filter(|it| it.voters.is_some());
-    let listed = listed.find(|it| it.checkpoint.point() == header.point());
-    listed.map_or(header.header.seal, |it| it.checkpoint.seal())
+    let mut restarts = network.checkpoints.iter().filter(|listed| listed.voters.is_some());
+    match restarts.find(|restart| restart.checkpoint.point() == header.point()) {
+        Some(restart) => restart.checkpoint.seal(),
+        None => header.header.seal,
+    }
 }
 
 impl PendingSyncBase {
@@ -149,14 +166,16 @@ impl PendingSyncBase {
         trusted: &Checkpoint,
         network: &Network,
     ) -> Option<PendingSyncBase> {
-        let is_trusted = base.checkpoints().any(|it| it == trusted);
-        let states = (base.anchor.index == 0).then(|| Anchor::genesis(network).state);
-        (is_trusted && base.is_consistent(network)).then(|| PendingSyncBase {
-            base,
-            states: states.into_iter().collect(),
-            verified_certificates: 0,
-            verified_signatures: 0,
-        })
+        let is_trusted = base.checkpoints().any(|checkpoint| checkpoint == trusted);
+        if !is_trusted || !base.is_consistent(network) {
+            return None;
+        }
+
+        let mut states = Vec::new();
+        if base.anchor.index == 0 {
+            states.push(Anchor::genesis(network).state);
+        }
+        Some(PendingSyncBase { base, states, verified_certificates: 0, verified_signatures: 0 })
     }
 
     /// The seal to start at.
@@ -166,7 +185,10 @@ impl PendingSyncBase {
 
     /// The state at the newest seal, once all states have arrived.
     pub(crate) fn state(&self) -> Option<&SealedState> {
-        self.states.last().filter(|_| self.next_seal_lacking_state().is_none())
+        if self.next_seal_lacking_state().is_some() {
+            return None;
+        }
+        self.states.last()
     }
 
     /// Clamps the weight that the base claims to what is possible, given `weight` at `height`.
@@ -182,13 +204,12 @@ impl PendingSyncBase {
 
     /// Adds the next encoded state. False if it does not match its seal.
     pub(crate) fn add_state(&mut self, bytes: &[u8]) -> bool {
-        let Some((seal, state)) =
-            self.next_seal_lacking_state().zip(SealedState::from_bytes(bytes).ok())
-        else {
-            return false;
-        };
+        let Some(seal) = self.next_seal_lacking_state() else { return false };
+        let Ok(state) = SealedState::from_bytes(bytes) else { return false };
         let fits = state.checkpoint(seal.index, seal.height, seal.block) == *seal;
-        self.states.extend(fits.then_some(state));
+        if fits {
+            self.states.push(state);
+        }
         fits
     }
 
@@ -207,11 +228,11 @@ impl PendingSyncBase {
                     .get(self.base.state_index_for_checkpoint(self.verified_certificates))?;
                 let electorate = Electorate::new(&before.voters);
                 electorate.check_weight(certificate).ok()?;
-                let (done, left) = (&mut self.verified_signatures, &mut *left);
-                if !electorate
+                let done = &mut self.verified_signatures;
+                let is_verified = electorate
                     .verify_within_budget(certificate, Step::Commit, done, left, network, verifier)
-                    .ok()?
-                {
+                    .ok()?;
+                if !is_verified {
                     return Some(false);
                 }
             }
@@ -223,8 +244,10 @@ impl PendingSyncBase {
 
     /// Whether the base's checkpoints equal our stored seals, up to the index `up_to`.
     pub(crate) fn matches_stored_seals(&self, db: &dyn Reader, up_to: u64) -> bool {
-        let mut shared = self.base.checkpoints().filter(|it| it.index <= up_to);
-        shared.all(|it| tables::seal(db, it.index).is_none_or(|held| held.checkpoint() == it))
+        let mut shared = self.base.checkpoints().filter(|checkpoint| checkpoint.index <= up_to);
+        shared.all(|checkpoint| {
+            tables::seal(db, checkpoint.index).is_none_or(|held| held.checkpoint() == checkpoint)
+        })
     }
 
     /// Makes the verified seal the newest adopted one. The database holds no later seal or block.
@@ -232,7 +255,9 @@ impl PendingSyncBase {
         let Base { anchor, certificates, headers, messages, weight } = &self.base;
         let old: Vec<_> =
             tables::entries(db, Table::States, Vec::new()).map(|(key, _)| key).collect();
-        old.into_iter().for_each(|key| db.delete(Table::States, key));
+        for key in old {
+            db.delete(Table::States, key);
+        }
 
         // The base has no certificate for its anchor, so that is stored without signatures. A quick
         // seal has no state of its own, and takes the lists of the round seal before it.
@@ -250,18 +275,18 @@ impl PendingSyncBase {
                 db.put(Table::States, tables::index_key(index), state);
                 db.put(Table::Figures, round.0.to_be_bytes().to_vec(), &state.figures);
             }
-            let (registry, voters) = (Some(state.registry.to_vec()), Some(state.voters.clone()));
+            let registry = Some(state.registry.to_vec());
+            let voters = Some(state.voters.clone());
             let genesis = (index == 1).then_some(anchor);
             store_seal(db, Seal { certificate, registry, voters }, genesis);
         }
 
         let (Some(header), Some(state)) = (headers.last(), self.states.last()) else { return };
-        let (header, messages, anchor) = (header.clone(), messages.clone(), anchor.seal());
         let block = OldBlock {
-            header,
-            messages,
+            header: header.clone(),
+            messages: messages.clone(),
             weight: *weight,
-            anchor,
+            anchor: anchor.seal(),
             path: None,
             named: None,
             registry: None,
@@ -282,15 +307,25 @@ pub(crate) fn store_seal(db: &mut Overlay, mut seal: Seal, genesis: Option<&Chec
     if tables::seal(db, index).is_some() {
         return;
     }
-    let stored =
-        tables::seal(db, index - 1).map(|it| (*it.checkpoint(), it.registry_at, it.voters_at));
-    let before = stored.or(genesis.filter(|it| it.index + 1 == index).map(|it| (*it, 0, 0)));
-    let (mut registry_at, mut voters_at) = (index, index);
-    if let Some((_, at, _)) = before.filter(|(it, ..)| it.registry == checkpoint.registry) {
-        (seal.registry, registry_at) = (None, at);
-    }
-    if let Some((_, _, at)) = before.filter(|(it, ..)| it.voters == checkpoint.voters) {
-        (seal.voters, voters_at) = (None, at);
+
+    // The seal before this one, with the indexes of the seals that hold its registry and its voters.
+    let before = match (tables::seal(db, index - 1), genesis) {
+        (Some(stored), _) => Some((*stored.checkpoint(), stored.registry_at, stored.voters_at)),
+        (None, Some(genesis)) if genesis.index + 1 == index => Some((*genesis, 0, 0)),
+        (None, _) => None,
+    };
+
+    let mut registry_at = index;
+    let mut voters_at = index;
+    if let Some((before, old_registry_at, old_voters_at)) = before {
+        if before.registry == checkpoint.registry {
+            seal.registry = None;
+            registry_at = old_registry_at;
+        }
+        if before.voters == checkpoint.voters {
+            seal.voters = None;
+            voters_at = old_voters_at;
+        }
     }
     db.put(Table::Seals, tables::index_key(index), &StoredSeal { seal, registry_at, voters_at });
 }

@@ -39,32 +39,38 @@ impl SnapshottedBlockPruner {
         let snapshot_heights: SnapshotHeights = snapshot::newest_per_topic(db)
             .filter_map(|newest| {
                 let old = snapshot::agreed_snapshots(db, &newest.topic)
-                    .find(|it| it.since < limit.round)?;
+                    .find(|agreed| agreed.since < limit.round)?;
                 Some((old.snapshot.topic, old.snapshot.height.min(swept)))
             })
             .collect();
         SnapshottedBlockPruner {
-            remaining_topics: snapshot_heights.keys().map(|it| (it.clone(), Height(1))).collect(),
+            remaining_topics: snapshot_heights
+                .keys()
+                .map(|topic| (topic.clone(), Height(1)))
+                .collect(),
             snapshot_heights,
         }
     }
 
     /// Deletes the next covered blocks, within the budget of one step.
     pub(crate) fn step(&mut self, db: &mut Overlay, index: &mut RecordIndex) -> PruneStepOutcome {
-        let (end, mut read) = (db.written() + ROWS_PER_STEP_MAX - ROWS_PER_PRUNED_ITEM_MAX, 0);
-        while db.written() <= end && read < MESSAGES_PER_STEP_MAX {
+        let rows_max = db.written() + ROWS_PER_STEP_MAX - ROWS_PER_PRUNED_ITEM_MAX;
+        let mut read = 0;
+        while db.written() <= rows_max && read < MESSAGES_PER_STEP_MAX {
             let Some((topic, from)) = self.remaining_topics.pop_first() else {
                 return PruneStepOutcome::Done;
             };
             let filter = Filter { topic: Some(topic.clone()), ..Filter::default() };
             let next = pruned::block_from(db, index.select(db, &filter).at_or_above(db, from));
-            let Some(point) = next.filter(|it| it.height < self.snapshot_heights[&topic]) else {
+            let Some(point) = next.filter(|point| point.height < self.snapshot_heights[&topic])
+            else {
                 continue;
             };
 
             let messages = tables::body(db, &point).unwrap_or_default();
             // A long record counts as several.
-            read += 1 + records(&messages).map(|it| 1 + it.content.len() / 1024).sum::<usize>();
+            read +=
+                1 + records(&messages).map(|record| 1 + record.content.len() / 1024).sum::<usize>();
             if is_covered_by_snapshots(&self.snapshot_heights, point.height, &messages) {
                 delete(db, index, &point, &messages);
             }
@@ -77,7 +83,7 @@ impl SnapshottedBlockPruner {
 pub(super) fn records(messages: &[Tx]) -> impl Iterator<Item = &Record> {
     messages
         .iter()
-        .filter_map(|it| if let Body::Record(record) = &it.body { Some(record) } else { None })
+        .filter_map(|tx| if let Body::Record(record) = &tx.body { Some(record) } else { None })
 }
 
 /// Whether snapshots cover all records of a block.
@@ -86,7 +92,7 @@ pub(super) fn is_covered_by_snapshots(
     height: Height,
     messages: &[Tx],
 ) -> bool {
-    records(messages).all(|it| covered.get(&it.topic).is_some_and(|below| height < *below))
+    records(messages).all(|record| covered.get(&record.topic).is_some_and(|below| height < *below))
 }
 
 /// Notes that records of a topic below a height may be gone.
@@ -102,7 +108,7 @@ pub(super) fn delete(db: &mut Overlay, index: &mut RecordIndex, point: &Point, m
     for record in records(messages) {
         mark_topic_pruned(db, &record.topic, height.next());
         let own = record.number.to_be_bytes().to_vec();
-        if db.get(Table::OwnRecords, &own).and_then(|it| tables::parse(&it)) == Some(height) {
+        if db.get(Table::OwnRecords, &own).and_then(|bytes| tables::parse(&bytes)) == Some(height) {
             db.delete(Table::OwnRecords, own);
         }
     }
@@ -113,16 +119,22 @@ pub(super) fn delete(db: &mut Overlay, index: &mut RecordIndex, point: &Point, m
 /// Deletes a block below the floor, and what only the proofs of its records need.
 pub(super) fn delete_block_and_proof(db: &mut Overlay, point: &Point) {
     let height = point.height;
-    let named =
-        |db: &dyn Reader, at: Height| Some(pruned::header_at(db, at)?.header.header.seal.index);
-    let beside = [
+    let neighbours = [
         pruned::height_below(db, height),
-        pruned::block_from(db, height.next()).map(|it| it.height),
+        pruned::block_from(db, height.next()).map(|above| above.height),
     ];
-    let is_shared = |seal: &u64| beside.iter().flatten().any(|at| named(db, *at) == Some(*seal));
-    if let Some(seal) = named(db, height).filter(|seal| !is_shared(seal)) {
-        db.delete(Table::OwnRecords, RowKind::NamedCheckpoint.key(&seal.to_be_bytes()));
+    if let Some(seal) = named_seal_index(db, height) {
+        let is_shared =
+            neighbours.iter().flatten().any(|at| named_seal_index(db, *at) == Some(seal));
+        if !is_shared {
+            db.delete(Table::OwnRecords, RowKind::NamedCheckpoint.key(&seal.to_be_bytes()));
+        }
     }
     super::sweep::delete_block(db, point);
     history::prune_subtrees_around(db, height, pruned::Floor::of(db).height);
+}
+
+/// The index of the seal that the block at this height names.
+fn named_seal_index(db: &dyn Reader, height: Height) -> Option<u64> {
+    Some(pruned::header_at(db, height)?.header.header.seal.index)
 }

@@ -21,7 +21,7 @@ use crate::contract::event_context::EventContext;
 use crate::contract::pruned::{self, MissingRecords, PruneProgress, WriterFetchProgress};
 use crate::contract::snapshot;
 use crate::contract::tables::{self, Overlay, Reader, RowKind};
-use crate::p2p::peers::{Peer, Peers};
+use crate::p2p::peers::Peers;
 use crate::records::filter::is_program_topic;
 use crate::records::index::RecordIndex;
 use crate::records::own_records;
@@ -64,7 +64,9 @@ struct Pass {
 impl Evictor {
     pub(crate) fn set_disk_outgrown(&mut self, is_outgrown: bool) {
         self.is_disk_outgrown = is_outgrown;
-        self.pass.take_if(|_| !is_outgrown);
+        if !is_outgrown {
+            self.pass = None;
+        }
     }
 
     pub(crate) fn is_disk_outgrown(&self) -> bool {
@@ -84,10 +86,14 @@ impl Evictor {
 
     /// Notes whether a voter has all records. Returns false if this answers no question of ours.
     pub(crate) fn on_answer(&mut self, from: PeerId, request: u32, has_all: bool) -> bool {
-        let is_ours = request == FIRST_REQUEST_ID + self.request_count;
-        let Some(pass) = self.pass.as_mut().filter(|_| is_ours) else { return false };
+        if request != FIRST_REQUEST_ID + self.request_count {
+            return false;
+        }
+        let Some(pass) = &mut self.pass else { return false };
         let Some(weight) = pass.unanswered.remove(&from) else { return false };
-        pass.confirmed_weight += if has_all { weight } else { 0 };
+        if has_all {
+            pass.confirmed_weight += weight;
+        }
         true
     }
 
@@ -113,12 +119,17 @@ impl Evictor {
             return;
         };
 
-        let goes_on = match is_two_thirds(pass.confirmed_weight, pass.total_weight) {
-            true => pass.evict_next_blocks(&mut ctx.db, sealed, own),
-            false => !pass.unanswered.is_empty() && now < pass.answers_expected_by,
+        let goes_on = if is_two_thirds(pass.confirmed_weight, pass.total_weight) {
+            pass.evict_next_blocks(&mut ctx.db, sealed, own)
+        } else {
+            !pass.unanswered.is_empty() && now < pass.answers_expected_by
         };
-        self.next_step_at = now.plus(if goes_on { PAUSE_BETWEEN_STEPS_MS } else { RETRY_MS });
-        self.pass.take_if(|_| !goes_on);
+        if goes_on {
+            self.next_step_at = now.plus(PAUSE_BETWEEN_STEPS_MS);
+        } else {
+            self.next_step_at = now.plus(RETRY_MS);
+            self.pass = None;
+        }
     }
 
     /// Begins a pass, unless too few voters are connected or no block is old enough.
@@ -130,18 +141,20 @@ impl Evictor {
         index: &RecordIndex,
     ) -> Option<Pass> {
         let swept: PruneProgress = pruned::get(&ctx.db, RowKind::PruneProgress, &[])?;
-        let (end, voters) = (swept.height.min(index.indexed_height()), &sealed.state.voters);
-        let first = pruned::block_from(&ctx.db, Height(1)).filter(|it| it.height < end)?;
+        let end = swept.height.min(index.indexed_height());
+        let first = pruned::block_from(&ctx.db, Height(1)).filter(|point| point.height < end)?;
 
-        let with_weight = |peer: &Peer| {
-            let voter = voters.iter().find(|it| Some(it.public_key) == peer.key)?;
-            Some((peer.id, u64::from(voter.weight)))
-        };
-        let serves_history = |peer: &&Peer| peer.has_blocks_from.is_some();
-        let unanswered: BTreeMap<_, _> =
-            peers.ready().filter(serves_history).filter_map(with_weight).collect();
-        let total_weight = voters.iter().map(|it| u64::from(it.weight)).sum();
-        is_two_thirds(unanswered.values().sum(), total_weight).then_some(())?;
+        let voters = &sealed.state.voters;
+        let mut unanswered = BTreeMap::new();
+        for peer in peers.ready().filter(|peer| peer.has_blocks_from.is_some()) {
+            if let Some(voter) = voters.iter().find(|voter| Some(voter.public_key) == peer.key) {
+                unanswered.insert(peer.id, u64::from(voter.weight));
+            }
+        }
+        let total_weight = voters.iter().map(|voter| u64::from(voter.weight)).sum();
+        if !is_two_thirds(unanswered.values().sum(), total_weight) {
+            return None;
+        }
 
         self.request_count = (self.request_count + 1) % FIRST_REQUEST_ID;
         let request = FIRST_REQUEST_ID + self.request_count;
@@ -168,22 +181,26 @@ impl Evictor {
 impl Pass {
     /// Evicts blocks within the budget of one step. Returns whether more are left to look at.
     fn evict_next_blocks(&mut self, db: &mut Overlay, sealed: &Anchor, own: &PublicKey) -> bool {
-        let covered: SnapshotHeights =
-            snapshot::newest_per_topic(db).map(|it| (it.topic, it.height)).collect();
-        let (rows_max, mut read) = (db.written() + ROWS_PER_STEP_MAX - ROWS_PER_PRUNED_ITEM_MAX, 0);
+        let covered: SnapshotHeights = snapshot::newest_per_topic(db)
+            .map(|snapshot| (snapshot.topic, snapshot.height))
+            .collect();
+        let rows_max = db.written() + ROWS_PER_STEP_MAX - ROWS_PER_PRUNED_ITEM_MAX;
+        let mut read = 0;
         while db.written() <= rows_max && read < MESSAGES_PER_STEP_MAX {
-            let next = pruned::block_from(db, self.next_height).filter(|it| it.height < self.end);
+            let next =
+                pruned::block_from(db, self.next_height).filter(|point| point.height < self.end);
             let Some(point) = next else { return false };
             let messages = tables::body(db, &point).unwrap_or_default();
             // A long record counts as several.
-            read +=
-                1 + calls::records(&messages).map(|it| 1 + it.content.len() / 1024).sum::<usize>();
+            read += 1 + calls::records(&messages)
+                .map(|record| 1 + record.content.len() / 1024)
+                .sum::<usize>();
             self.next_height = point.height.next();
 
             if messages.iter().any(|tx| is_needed(db, tx, point.height, &covered, own)) {
                 continue;
             }
-            for call in calls::records(&messages).filter(|it| is_program_topic(&it.topic)) {
+            for call in calls::records(&messages).filter(|record| is_program_topic(&record.topic)) {
                 calls::mark_topic_pruned(db, &call.topic, self.next_height);
             }
             calls::delete_block_and_proof(db, &point);
@@ -202,9 +219,10 @@ fn is_needed(
     own: &PublicKey,
 ) -> bool {
     let Body::Record(record) = &tx.body else { return false };
-    match is_program_topic(&record.topic) {
-        false => tx.sender == *own && own_records::is_known_only_from_chain(db, record.number),
-        true => covered.get(&record.topic).is_none_or(|below| height >= *below),
+    if is_program_topic(&record.topic) {
+        covered.get(&record.topic).is_none_or(|below| height >= *below)
+    } else {
+        tx.sender == *own && own_records::is_known_only_from_chain(db, record.number)
     }
 }
 
@@ -213,10 +231,10 @@ fn is_needed(
 fn mark_evicted(db: &mut Overlay, sealed: &Anchor, below: Height) {
     let below = below.max(pruned::records_evicted_below(db).unwrap_or_default());
     pruned::put(db, RowKind::EvictedBelow, &[], &below);
-    let writers = sealed.state.writers.iter().map(|it| WriterFetchProgress {
-        writer: it.public_key,
+    let writers = sealed.state.writers.iter().map(|writer| WriterFetchProgress {
+        writer: writer.public_key,
         have: 0,
-        all: it.last,
+        all: writer.last,
         above: Height(0),
     });
     let gap = MissingRecords {

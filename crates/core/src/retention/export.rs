@@ -1,7 +1,5 @@
 //! Reads a database as the items of an export.
 
-use std::fmt;
-
 use super::item::{ExportPiece, Item, NODE_LOCAL_TABLES, Position, is_private};
 use super::old_blocks::BlockReader;
 use super::{base, extent};
@@ -24,17 +22,25 @@ use crate::types::seal::Seal;
 const SEALS_WITHOUT_BLOCK_MAX: u64 = 16;
 
 /// Why a database cannot be exported.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ExportError {
     /// The node has jumped, and lacks older records or a seal of its own.
+    #[error(
+        "the node has started at a recent seal or evicted records, and does not have all that an \
+         export needs yet"
+    )]
     Incomplete,
     /// The history that is to be continued ends with a later seal than the database has.
+    #[error("the archive has a later seal than this node")]
     Behind,
     /// The history to be continued is of another chain, or none of our seals follows from its last.
+    #[error("the seals of this node do not follow from those of the archive")]
     Unconnected,
     /// A row that must be there is missing.
+    #[error("a row is missing in the database")]
     Damaged,
     /// The receiver of the items has failed.
+    #[error("the export was stopped")]
     Stopped,
 }
 
@@ -53,11 +59,12 @@ impl<'a> Export<'a> {
     /// Prepares an export up to the newest adopted round seal. Fails if older records are missing.
     pub fn new(db: &'a dyn Reader, network: &'a Network) -> Result<Export<'a>, ExportError> {
         let sealed = match db.last(Table::States) {
-            Some((key, _)) => *db
-                .get(Table::Seals, &key)
-                .and_then(|it| tables::parse::<tables::StoredSeal>(&it))
-                .ok_or(ExportError::Damaged)?
-                .checkpoint(),
+            Some((key, _)) => {
+                let bytes = db.get(Table::Seals, &key).ok_or(ExportError::Damaged)?;
+                let stored: tables::StoredSeal =
+                    tables::parse(&bytes).ok_or(ExportError::Damaged)?;
+                *stored.checkpoint()
+            }
             None => Anchor::genesis(network).checkpoint,
         };
         let lacks_base = sealed.index > 0 && base::read_base(db, network, &sealed).is_none();
@@ -75,10 +82,10 @@ impl<'a> Export<'a> {
     /// The newest agreed snapshot of each topic, as an import of this export finds them.
     pub fn newest_snapshots(&self) -> Vec<Snapshot> {
         // The node's index, which counts who holds a snapshot, may be behind the seal.
-        let (mut db, mut from) =
-            (Overlay::new(self.db), RecordIndex::open(self.db).indexed_height().next());
-        while let Some(point) =
-            pruned::block_from(&db, from).filter(|it| it.height <= self.sealed.height)
+        let mut db = Overlay::new(self.db);
+        let mut from = RecordIndex::open(self.db).indexed_height().next();
+        while let Some(point) = pruned::block_from(&db, from)
+            && point.height <= self.sealed.height
         {
             let messages = tables::body(&db, &point).unwrap_or_default();
             holders::count_snapshot_holders(&mut db, self.network, &point, &messages);
@@ -89,7 +96,8 @@ impl<'a> Export<'a> {
 
     /// Sends the sealed history after `at` to `sink`, and returns the position where it ends.
     pub fn history(&self, mut at: Position, sink: &mut Sink<'_>) -> Result<Position, ExportError> {
-        let (db, since) = (self.db, at.checkpoint);
+        let db = self.db;
+        let since = at.checkpoint;
         if since.index > self.sealed.index {
             return Err(ExportError::Behind);
         }
@@ -97,43 +105,46 @@ impl<'a> Export<'a> {
             return Err(ExportError::Unconnected);
         }
 
-        let (mut blocks, mut from) = (BlockReader::default(), since.index + 1);
+        let mut blocks = BlockReader::default();
+        let mut from = since.index + 1;
         while from <= self.sealed.index {
             let before = at.checkpoint;
             let (pieces, index) =
                 self.next_seal_pieces(&mut at, from).ok_or(ExportError::Unconnected)?;
             from = index + 1;
 
-            let mut send = |piece: ExportPiece, height: Height| {
-                sink(Item(piece), height).then_some(()).ok_or(ExportError::Stopped)
-            };
-            self.send_blocks(before.height, at.checkpoint.height, &mut blocks, &mut send)?;
+            self.send_blocks(before.height, at.checkpoint.height, &mut blocks, sink)?;
 
-            let first = if before.index == 0 { Round(0) } else { before.round.next() };
-            let readings = self
-                .member_statistics_pieces(first, at.checkpoint.round)
-                .filter(|_| at.checkpoint != before);
-            pieces
-                .into_iter()
-                .chain(readings)
-                .try_for_each(|piece| send(piece, at.checkpoint.height))?;
+            for piece in pieces {
+                send(sink, piece, at.checkpoint.height)?;
+            }
+            if at.checkpoint != before {
+                let first = if before.index == 0 { Round(0) } else { before.round.next() };
+                for reading in self.member_statistics_pieces(first, at.checkpoint.round) {
+                    send(sink, reading, at.checkpoint.height)?;
+                }
+            }
         }
 
-        (at.checkpoint == self.sealed).then_some(at).ok_or(ExportError::Unconnected)
+        if at.checkpoint != self.sealed {
+            return Err(ExportError::Unconnected);
+        }
+        Ok(at)
     }
 
     /// The pieces that prove the next seal from the index `from` on to an importer that is at `at`,
     /// which is advanced to that seal. Also returns the last index that was looked at. There are no
     /// pieces if that seal does not follow from `at`, and the caller goes on with a later one.
     fn next_seal_pieces(&self, at: &mut Position, from: u64) -> Option<(Vec<ExportPiece>, u64)> {
-        let (db, network) = (self.db, self.network);
+        let db = self.db;
+        let network = self.network;
 
         // A seal needs no link if the importer knows the voters who have signed it, or if the
         // network file lists it with new voters.
         let is_next = at.voters.is_some() && at.checkpoint.index + 1 == from;
-        let brings_voters = network.listed(from).is_some_and(|it| it.voters.is_some());
-        if let Some(stored) =
-            tables::seal(db, from).filter(|it| (is_next && it.is_certified()) || brings_voters)
+        let brings_voters = network.listed(from).is_some_and(|listed| listed.voters.is_some());
+        if let Some(stored) = tables::seal(db, from)
+            && ((is_next && stored.is_certified()) || brings_voters)
         {
             let seal = if is_next { stored.seal } else { self.seal_with_member_lists(from)? };
             at.advance_to_seal(&seal);
@@ -141,7 +152,7 @@ impl<'a> Export<'a> {
         }
 
         let Some(link) = links::first_signed_seal_from(db, network, from)
-            .filter(|it| it.index() <= self.sealed.index)
+            .filter(|link| link.index() <= self.sealed.index)
         else {
             // No signed seal is left. Our newest seal may be a listed checkpoint, which needs no
             // certificate, so the caller tries that one last.
@@ -179,27 +190,26 @@ impl<'a> Export<'a> {
         above: Height,
         until: Height,
         reader: &mut BlockReader,
-        send: &mut dyn FnMut(ExportPiece, Height) -> Result<(), ExportError>,
+        sink: &mut Sink<'_>,
     ) -> Result<(), ExportError> {
         let db = self.db;
         if self.floor.is_above(above) {
             let end = until.min(self.floor.height);
-            for (height, level, root) in
-                history::stored_subtree_roots(db, above.next()).take_while(|(it, ..)| *it <= end)
-            {
-                send(ExportPiece::Node(height, level, root), above)?;
+            let roots = history::stored_subtree_roots(db, above.next());
+            for (height, level, root) in roots.take_while(|(height, ..)| *height <= end) {
+                send(sink, ExportPiece::Node(height, level, root), above)?;
             }
         }
 
         let mut from = above.next();
-        while let Some(point) = pruned::block_from(db, from).filter(|it| it.height <= until) {
+        while let Some(point) = pruned::block_from(db, from).filter(|point| point.height <= until) {
             let mut block = reader.read(db, &point).ok_or(ExportError::Damaged)?;
             if self.floor.seal > 0 && block.header.header.seal.index < self.floor.seal {
                 reader
                     .attach_seal_and_registry(db, self.network, &mut block)
                     .ok_or(ExportError::Damaged)?;
             }
-            send(ExportPiece::Block(block), point.height)?;
+            send(sink, ExportPiece::Block(block), point.height)?;
             from = point.height.next();
         }
         Ok(())
@@ -211,59 +221,61 @@ impl<'a> Export<'a> {
         last: Round,
     ) -> impl Iterator<Item = ExportPiece> {
         let db = self.db;
-        tables::entries(db, Table::Figures, first.0.to_be_bytes().to_vec()).map_while(
-            move |(key, value)| {
-                let round = Some(Round(u64::from_be_bytes(key[..].try_into().ok()?)))
-                    .filter(|it| *it <= last)?;
-                Some(ExportPiece::Reading(
-                    round,
-                    tables::parse(&value)?,
-                    pruned::registry_of_day(db, round),
-                ))
-            },
-        )
+        let rows = tables::entries(db, Table::Figures, first.0.to_be_bytes().to_vec());
+        rows.map_while(move |(key, value)| {
+            let round = Round(u64::from_be_bytes(key[..].try_into().ok()?));
+            if round > last {
+                return None;
+            }
+            let figures = tables::parse(&value)?;
+            Some(ExportPiece::Reading(round, figures, pruned::registry_of_day(db, round)))
+        })
     }
 
     /// Sends what a node needs to start at the last seal, then the later certificates and blocks.
     pub fn head(&self, sink: &mut Sink<'_>) -> Result<(), ExportError> {
-        let (db, sealed) = (self.db, &self.sealed);
-        let mut send = |piece: ExportPiece| {
-            sink(Item(piece), sealed.height).then_some(()).ok_or(ExportError::Stopped)
-        };
+        let db = self.db;
+        let sealed = &self.sealed;
 
         if sealed.index > 0 {
             let base = base::read_base(db, self.network, sealed).ok_or(ExportError::Incomplete)?;
-            let with_state = base.round_seals().map(|it| it.index).filter(|it| *it > 0);
+            let with_state = base.round_seals().map(|seal| seal.index).filter(|index| *index > 0);
             let with_state: Vec<u64> = with_state.collect();
-            send(ExportPiece::Base(base))?;
+            send(sink, ExportPiece::Base(base), sealed.height)?;
             for index in with_state {
-                send(ExportPiece::State(
-                    db.get(Table::States, &tables::index_key(index)).ok_or(ExportError::Damaged)?,
-                ))?;
+                let state =
+                    db.get(Table::States, &tables::index_key(index)).ok_or(ExportError::Damaged)?;
+                send(sink, ExportPiece::State(state), sealed.height)?;
             }
         }
 
         // Only a quick seal makes its block final, so all seals whose blocks we have are sent, even
         // if a round has thousands. The limit is for those whose blocks we lack.
-        let (mut last_index, mut without_block) = (sealed.index, 0);
-        while let Some(stored) = tables::seal(db, last_index + 1).filter(|it| it.is_certified()) {
-            without_block += u64::from(tables::main_hash(db, stored.checkpoint().height).is_none());
+        let mut last_index = sealed.index;
+        let mut without_block = 0;
+        while let Some(stored) = tables::seal(db, last_index + 1)
+            && stored.is_certified()
+        {
+            if tables::main_hash(db, stored.checkpoint().height).is_none() {
+                without_block += 1;
+            }
             if without_block > SEALS_WITHOUT_BLOCK_MAX {
                 break;
             }
-            send(ExportPiece::Certified(stored.seal))?;
+            send(sink, ExportPiece::Certified(stored.seal), sealed.height)?;
             last_index += 1;
         }
 
         // The quorum goes before the blocks, since a proposer's block is taken only under it.
         let prepared = db.get(Table::Prepared, &tables::index_key(last_index + 1));
-        if let Some(quorum) = prepared.and_then(|it| tables::parse(&it)) {
-            send(ExportPiece::Prepared(quorum))?;
+        if let Some(quorum) = prepared.and_then(|bytes| tables::parse(&bytes)) {
+            send(sink, ExportPiece::Prepared(quorum), sealed.height)?;
         }
 
         for (point, stored) in tables::headers(db, sealed.height.next()) {
             let messages = tables::body(db, &point).ok_or(ExportError::Damaged)?;
-            send(ExportPiece::Unsealed(Block { header: stored.header, messages }))?;
+            let block = Block { header: stored.header, messages };
+            send(sink, ExportPiece::Unsealed(block), sealed.height)?;
         }
         Ok(())
     }
@@ -281,16 +293,8 @@ pub fn private(db: &dyn Reader) -> impl Iterator<Item = Item> {
     })
 }
 
-impl fmt::Display for ExportError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            ExportError::Incomplete => "the node has started at a recent seal or evicted records, and does not have all that an export needs yet",
-            ExportError::Behind => "the archive has a later seal than this node",
-            ExportError::Unconnected => "the seals of this node do not follow from those of the archive",
-            ExportError::Damaged => "a row is missing in the database",
-            ExportError::Stopped => "the export was stopped",
-        })
-    }
+/// Hands a piece to the sink, with the height that the export has reached.
+fn send(sink: &mut Sink<'_>, piece: ExportPiece, height: Height) -> Result<(), ExportError> {
+    let goes_on = sink(Item(piece), height);
+    if goes_on { Ok(()) } else { Err(ExportError::Stopped) }
 }
-
-impl std::error::Error for ExportError {}

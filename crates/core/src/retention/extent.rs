@@ -61,8 +61,8 @@ impl GapFinder {
             let last = self.last_record_numbers.insert(writer, high).unwrap_or(0);
             self.has_gaps |= last.checked_add(1) != Some(low);
         }
-        let said = calls::records(&block.messages).filter(|it| it.topic == snapshot::TOPIC);
-        for snapshot in said.filter_map(|it| Snapshot::parse(&it.content)) {
+        let said = calls::records(&block.messages).filter(|record| record.topic == snapshot::TOPIC);
+        for snapshot in said.filter_map(|record| Snapshot::parse(&record.content)) {
             if self.snapshotted_topics.len() < TRACKED_TOPICS_MAX {
                 self.snapshotted_topics.insert(snapshot.topic);
             }
