@@ -9,7 +9,6 @@
 //! its own.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::rc::Rc;
 
 use super::audit::MissingRecordsAudit;
@@ -34,7 +33,6 @@ use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::block::{Block, genesis};
 use crate::types::checkpoint::{Checkpoint, Registered, registry_digest, voters_digest};
 use crate::types::clock::{Height, Now, Round};
-use crate::types::hash::Hash;
 use crate::types::key::{PublicKey, Verifier};
 use crate::types::message::past::OldBlock;
 use crate::types::network::Network;
@@ -47,17 +45,22 @@ const UNPROVEN_BLOCK_RUNS_MAX: usize = 64;
 const PRUNING_STEPS_PER_BATCH: usize = 16;
 
 /// Why an export is refused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ImportError {
     /// The seal of this index is not certified, or does not follow from the one before.
+    #[error("seal {0} is not certified by the voters before it")]
     Seal(u64),
     /// The network file lists a checkpoint of this index, and the seals do not go through it.
+    #[error("its seals do not go through checkpoint {0} of the network file")]
     Listed(u64),
     /// The block of this height is changed, or no seal proves it.
+    #[error("block {0} is not the one that was sealed")]
     Block(Height),
     /// Records are missing.
+    #[error("records are missing")]
     Records,
     /// The newest state, or what is above it, is wrong or missing.
+    #[error("its newest state is wrong or missing")]
     Head,
 }
 
@@ -69,8 +72,10 @@ pub struct Import {
     position: Position,
     /// The newest listed checkpoint, until a seal has vouched for it.
     unconfirmed_checkpoint: Option<Checkpoint>,
-    /// The last imported block, and whether a seal has proven it or its Merkle path will.
-    last_block: (Point, bool),
+    /// The last imported block.
+    last_block: Point,
+    /// Whether a seal has proven that block, or its Merkle path will.
+    is_last_block_proven: bool,
     /// The index of the seal that is the anchor of the last imported block's round.
     anchor_seal_index: u64,
     unproven_run_ends: Vec<Height>,
@@ -95,8 +100,9 @@ impl Import {
             verifier: Verifier::default(),
             own_key_and_records: own.map(|key| (key, OwnRecords::open(db))),
             position: Position::genesis(&network),
-            unconfirmed_checkpoint: network.checkpoints.last().map(|it| it.checkpoint),
-            last_block: (genesis(&network), true),
+            unconfirmed_checkpoint: network.checkpoints.last().map(|listed| listed.checkpoint),
+            last_block: genesis(&network),
+            is_last_block_proven: true,
             anchor_seal_index: 0,
             unproven_run_ends: Vec::new(),
             last_record_numbers: BTreeMap::new(),
@@ -109,7 +115,7 @@ impl Import {
 
     /// The height of the last sealed block that was imported.
     pub fn height(&self) -> Height {
-        self.last_block.0.height
+        self.last_block.height
     }
 
     /// Checks the next items. The batch must be written before the next call.
@@ -119,9 +125,15 @@ impl Import {
         now: Now,
         items: impl IntoIterator<Item = Item>,
     ) -> Result<Batch, ImportError> {
-        let (db, out, budget) = (Overlay::new(db), Outbox::default(), SignatureBudget::default());
-        let mut ctx = EventContext { now, db, out, budget };
-        items.into_iter().try_for_each(|Item(piece)| self.add_piece(&mut ctx, piece))?;
+        let mut ctx = EventContext {
+            now,
+            db: Overlay::new(db),
+            out: Outbox::default(),
+            budget: SignatureBudget::default(),
+        };
+        for Item(piece) in items {
+            self.add_piece(&mut ctx, piece)?;
+        }
         Ok(ctx.db.into_batch())
     }
 
@@ -132,7 +144,7 @@ impl Import {
         match piece {
             ExportPiece::Node(height, level, root) => {
                 // At or below the last block, this node of the tree could overwrite a computed one.
-                if height <= self.last_block.0.height {
+                if height <= self.last_block.height {
                     return Err(ImportError::Block(height));
                 }
                 history::store_node(&mut ctx.db, height, level, &root);
@@ -158,15 +170,24 @@ impl Import {
     /// `keep_ms` before the round `newest`. `None` when there is no more to prune.
     pub fn prune(&self, db: &dyn Reader, newest: Round, keep_ms: u64) -> Option<Batch> {
         let limit = PruneLimit::new(db, &self.network, newest, self.anchor_seal_index, keep_ms);
-        let mut db = matches!(self.head, HeadImportStage::Awaited).then(|| Overlay::new(db))?;
-        (0..PRUNING_STEPS_PER_BATCH)
-            .all(|_| sweep::prune_step(&mut db, &self.network, limit) == PruneStepOutcome::More);
-        Some(db.into_batch()).filter(|batch| !batch.0.is_empty())
+        if !matches!(self.head, HeadImportStage::Awaited) {
+            return None;
+        }
+
+        let mut db = Overlay::new(db);
+        for _ in 0..PRUNING_STEPS_PER_BATCH {
+            let outcome = sweep::prune_step(&mut db, &self.network, limit);
+            if outcome != PruneStepOutcome::More {
+                break;
+            }
+        }
+        let batch = db.into_batch();
+        if batch.0.is_empty() { None } else { Some(batch) }
     }
 
     /// Ends the import and returns its newest seal. Fails if the export was incomplete.
     pub fn finish(self) -> Result<Checkpoint, ImportError> {
-        let is_empty = self.position.checkpoint.index == 0 && self.last_block.0.height == Height(0);
+        let is_empty = self.position.checkpoint.index == 0 && self.last_block.height == Height(0);
         match self.head {
             HeadImportStage::Stored(_) => Ok(self.position.checkpoint),
             HeadImportStage::Awaited if is_empty => Ok(self.position.checkpoint),
@@ -176,20 +197,23 @@ impl Import {
 
     fn add_block(&mut self, ctx: &mut EventContext, block: &OldBlock) -> Result<(), ImportError> {
         let point = block.header.point();
-        let (last, is_last_proven) = self.last_block;
+        let last = self.last_block;
         let is_next = point.height == last.height.next();
         let is_linked = !is_next || block.header.header.previous == last.hash;
         let is_new = point.height > last.height.max(self.position.checkpoint.height);
         let is_good =
             is_new && is_linked && old_blocks::body_matches(&block.header, &block.messages);
-        if !is_good || !old_blocks::store_seal_and_registry(&mut ctx.db, &self.network, block) {
+        if !is_good {
+            return Err(ImportError::Block(point.height));
+        }
+        if !old_blocks::store_seal_and_registry(&mut ctx.db, &self.network, block) {
             return Err(ImportError::Block(point.height));
         }
 
         if !is_next {
             // The export lacks the blocks in between, so a new run begins here.
             self.history_floor.height = point.height;
-            if !is_last_proven {
+            if !self.is_last_block_proven {
                 self.unproven_run_ends.push(last.height);
             }
             if self.unproven_run_ends.len() > UNPROVEN_BLOCK_RUNS_MAX {
@@ -198,8 +222,9 @@ impl Import {
         }
 
         let numbers = old_blocks::record_number_ranges(&block.messages);
+        self.last_block = point;
         // A block with records counts as proven, since its path is checked at the end.
-        self.last_block = (point, !numbers.is_empty());
+        self.is_last_block_proven = !numbers.is_empty();
         for (writer, (low, high)) in numbers {
             let previous = self.last_record_numbers.insert(writer, high).unwrap_or(0);
             if previous.checked_add(1) != Some(low) {
@@ -222,7 +247,8 @@ impl Import {
     }
 
     fn add_link(&mut self, db: &mut Overlay, link: &SignedSeal) -> Result<(), ImportError> {
-        let (index, checkpoint) = (link.index(), link.certificate.checkpoint);
+        let index = link.index();
+        let checkpoint = link.certificate.checkpoint;
         let trusted = self.position.trusted_seal_for(index, &self.network);
         link.check(&trusted, &self.network, &self.verifier)
             .map_err(|_| ImportError::Seal(index))?;
@@ -235,14 +261,17 @@ impl Import {
     }
 
     fn add_seal(&mut self, db: &mut Overlay, seal: Seal) -> Result<(), ImportError> {
-        let (checkpoint, before) = (seal.certificate.checkpoint, self.position.checkpoint);
+        let checkpoint = seal.certificate.checkpoint;
+        let before = self.position.checkpoint;
         let listed = self.network.listed(checkpoint.index);
         let follows = checkpoint.index == before.index + 1 && before.may_precede(&checkpoint);
-        let voters = self.position.voters.as_ref().filter(|_| follows);
+        let voters = if follows { self.position.voters.as_ref() } else { None };
 
         let is_certified = match voters {
             // A listed checkpoint that replaces the voters has no certificate.
-            _ if listed.is_some_and(|it| it.voters.is_some()) => checkpoint.index > before.index,
+            _ if listed.is_some_and(|listed| listed.voters.is_some()) => {
+                checkpoint.index > before.index
+            }
             Some(voters) => {
                 let checked = Electorate::new(voters).check(
                     &seal.certificate,
@@ -258,19 +287,22 @@ impl Import {
                     pruned::get::<SignedSeal>(db, RowKind::Link, &checkpoint.index.to_be_bytes());
                 self.position.voters.is_none()
                     && checkpoint == before
-                    && link.is_some_and(|it| it.certificate == seal.certificate)
+                    && link.is_some_and(|link| link.certificate == seal.certificate)
             }
         };
 
         // A seal may leave out a list only if the seal before it is here and has the same one.
-        let inherited = |digest: Hash| voters.is_some().then_some(digest);
-        let registry_hash =
-            seal.registry.as_deref().map(registry_digest).or(inherited(before.registry));
-        let voters_hash = seal.voters.as_deref().map(voters_digest).or(inherited(before.voters));
-        let has_lists =
-            registry_hash == Some(checkpoint.registry) && voters_hash == Some(checkpoint.voters);
+        let may_inherit = voters.is_some();
+        let has_registry = match &seal.registry {
+            Some(registry) => registry_digest(registry) == checkpoint.registry,
+            None => may_inherit && before.registry == checkpoint.registry,
+        };
+        let has_voters = match &seal.voters {
+            Some(voters) => voters_digest(voters) == checkpoint.voters,
+            None => may_inherit && before.voters == checkpoint.voters,
+        };
 
-        if !is_certified || !has_lists {
+        if !is_certified || !has_registry || !has_voters {
             return Err(ImportError::Seal(checkpoint.index));
         }
 
@@ -281,7 +313,8 @@ impl Import {
         }
         self.check_seal_consistency(&checkpoint)?;
         self.position.advance_to_seal(&seal);
-        base::store_seal(db, seal, Some(&before).filter(|it| it.index == 0));
+        let genesis = (before.index == 0).then_some(&before);
+        base::store_seal(db, seal, genesis);
         Ok(())
     }
 
@@ -290,17 +323,22 @@ impl Import {
         if self.network.listed(seal.index).is_some_and(|listed| listed.checkpoint != *seal) {
             return Err(ImportError::Listed(seal.index));
         }
-        if let Some(listed) =
-            self.unconfirmed_checkpoint.take_if(|listed| listed.index <= seal.index)
-            && !seal.vouches_for(&listed)
+        if let Some(listed) = self.unconfirmed_checkpoint
+            && listed.index <= seal.index
         {
-            return Err(ImportError::Listed(listed.index));
+            self.unconfirmed_checkpoint = None;
+            if !seal.vouches_for(&listed) {
+                return Err(ImportError::Listed(listed.index));
+            }
         }
-        let (last, is_proven) = &mut self.last_block;
-        if last.height > seal.height || last.height == seal.height && last.hash != seal.block {
+
+        let last = self.last_block;
+        if last.height > seal.height || (last.height == seal.height && last.hash != seal.block) {
             return Err(ImportError::Block(last.height));
         }
-        *is_proven |= last.height == seal.height;
+        if last.height == seal.height {
+            self.is_last_block_proven = true;
+        }
         Ok(())
     }
 
@@ -311,11 +349,11 @@ impl Import {
         seal: &Checkpoint,
         state: &SealedState,
     ) -> Result<(), ImportError> {
-        if self.last_block.0 != seal.point() {
+        if self.last_block != seal.point() {
             return Err(ImportError::Block(seal.height));
         }
 
-        let last_numbers = state.writers.iter().map(|it| (&it.public_key, &it.last));
+        let last_numbers = state.writers.iter().map(|writer| (&writer.public_key, &writer.last));
         let has_holes = self.has_record_gaps || !last_numbers.eq(&self.last_record_numbers);
 
         // The export may lack old blocks, and we may have pruned more during the import.
@@ -366,11 +404,13 @@ impl Import {
         match (std::mem::replace(&mut self.head, HeadImportStage::Awaited), piece) {
             (HeadImportStage::Awaited, ExportPiece::Base(base)) => {
                 let start = PendingSyncBase::new(base, &self.position.checkpoint, &self.network)
-                    .filter(|it| *it.seal() == self.position.checkpoint);
+                    .filter(|start| *start.seal() == self.position.checkpoint);
                 self.head = HeadImportStage::Begun(Box::new(start.ok_or(ImportError::Head)?));
             }
             (HeadImportStage::Begun(mut start), ExportPiece::State(bytes)) => {
-                start.add_state(&bytes).then_some(()).ok_or(ImportError::Head)?;
+                if !start.add_state(&bytes) {
+                    return Err(ImportError::Head);
+                }
                 self.head = match start.next_seal_lacking_state() {
                     Some(_) => HeadImportStage::Begun(start),
                     None => self.store_base(ctx, &mut start)?,
@@ -402,21 +442,28 @@ impl Import {
         let mut signatures = usize::MAX;
         let is_verified =
             start.verify(&mut signatures, &self.network, &self.verifier) == Some(true);
-        let state =
-            start.state().filter(|_| is_verified && start.matches_stored_seals(&ctx.db, u64::MAX));
-        let state = state.ok_or(ImportError::Head)?;
+        if !is_verified || !start.matches_stored_seals(&ctx.db, u64::MAX) {
+            return Err(ImportError::Head);
+        }
+
+        let state = start.state().ok_or(ImportError::Head)?;
         start.store(&mut ctx.db);
         self.verify_against_last_seal(&mut ctx.db, start.seal(), state)?;
         self.open_chain(ctx)
     }
 
     fn open_chain(&self, ctx: &EventContext) -> Result<HeadImportStage, ImportError> {
-        let (network, verifier) = (self.network.clone(), self.verifier.clone());
+        let network = self.network.clone();
+        let verifier = self.verifier.clone();
         let plans = Rc::new(Plans::new(network.clone(), Rc::new(Anchor::genesis(&network))));
         let certificates = Certificates::open(network.clone(), verifier.clone(), &ctx.db);
-        let chain = Chain::open(network, plans, verifier, &ctx.db).map(|(chain, _)| chain);
-        let open = chain.ok().zip(certificates.ok()).ok_or(ImportError::Head)?;
-        Ok(HeadImportStage::Stored(Box::new(open)))
+        let chain = Chain::open(network, plans, verifier, &ctx.db);
+        match (chain, certificates) {
+            (Ok((chain, _)), Ok(certificates)) => {
+                Ok(HeadImportStage::Stored(Box::new((chain, certificates))))
+            }
+            (Err(_), _) | (_, Err(_)) => Err(ImportError::Head),
+        }
     }
 
     /// Imports a piece above the newest adopted seal. `None` if it is provably wrong.
@@ -460,7 +507,7 @@ impl Import {
             ExportPiece::Private(position, key, value) => {
                 let table = NODE_LOCAL_TABLES
                     .get(usize::from(position))
-                    .filter(|it| is_private(**it, &key))?;
+                    .filter(|table| is_private(**table, &key))?;
                 ctx.db.put_bytes(*table, key, value);
             }
             ExportPiece::Node(..)
@@ -479,12 +526,15 @@ impl Import {
             let Some((key, own_records)) = &mut self.own_key_and_records else { continue };
             for block in &change.applied {
                 let at = pruned::header_at(&ctx.db, block.point.height)
-                    .map_or(ctx.now.wall, |it| it.header.header.timestamp);
+                    .map_or(ctx.now.wall, |stored| stored.header.header.timestamp);
                 own_records.scan_block(ctx, key, block.point.height, at, &block.body.messages);
             }
         }
 
-        chain.breach().is_none().then_some(())
+        if chain.breach().is_some() {
+            return None;
+        }
+        Some(())
     }
 }
 
@@ -502,23 +552,3 @@ fn store_figures(
         pruned::store_registry(db, &digest, registry);
     }
 }
-
-impl fmt::Display for ImportError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ImportError::Seal(index) => {
-                write!(f, "seal {index} is not certified by the voters before it")
-            }
-            ImportError::Listed(index) => {
-                write!(f, "its seals do not go through checkpoint {index} of the network file")
-            }
-            ImportError::Block(height) => {
-                write!(f, "block {height} is not the one that was sealed")
-            }
-            ImportError::Records => f.write_str("records are missing"),
-            ImportError::Head => f.write_str("its newest state is wrong or missing"),
-        }
-    }
-}
-
-impl std::error::Error for ImportError {}

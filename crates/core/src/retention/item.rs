@@ -96,8 +96,8 @@ impl Position {
             .checkpoints
             .iter()
             .rev()
-            .filter(|it| (self.checkpoint.index..index).contains(&it.checkpoint.index));
-        let brought = listed.find_map(|it| Some((it.checkpoint, it.voters.as_ref()?)));
+            .filter(|listed| (self.checkpoint.index..index).contains(&listed.checkpoint.index));
+        let brought = listed.find_map(|listed| Some((listed.checkpoint, listed.voters.as_ref()?)));
         let (checkpoint, voters) = brought.unwrap_or((self.checkpoint, &self.signers));
         Trusted::from_checkpoint(checkpoint, voters)
     }

@@ -85,6 +85,13 @@ struct JumpAttempt {
     download: Option<(PeerId, BaseDownload)>,
 }
 
+impl JumpAttempt {
+    /// Whether this is the number of the peer's open request.
+    fn awaits(&self, peer: PeerId, request: u32) -> bool {
+        self.pending_requests.get(&peer).is_some_and(|(number, _)| *number == request)
+    }
+}
+
 impl Jump {
     pub(crate) fn new(network: Rc<Network>, verifier: Verifier) -> Jump {
         let answer_ms = answer_ms(network.clock.slot_ms);
@@ -112,7 +119,7 @@ impl Jump {
     /// Whether seals have proven that we are behind.
     pub(crate) fn is_proven_behind(&self) -> bool {
         self.state == Some(JumpState::Disputed)
-            || self.attempt.as_ref().is_some_and(|it| it.download.is_some())
+            || self.attempt.as_ref().is_some_and(|attempt| attempt.download.is_some())
     }
 
     /// When `tick` has something to do next.
@@ -126,10 +133,8 @@ impl Jump {
         let (round, _) = self.network.clock.at(now.wall)?;
         let is_far = round.0
             >= JumpCause::FarBehind.min_target_seal_index(chain.sealed().checkpoint.round.0);
-        let until = self
-            .wanted_since
-            .map(|since| since.plus(SLOW_PEER_GRACE_TIMEOUTS * self.answer_timeout_ms));
-        until.filter(|until| is_far && now.mono < *until)
+        let until = self.wanted_since?.plus(SLOW_PEER_GRACE_TIMEOUTS * self.answer_timeout_ms);
+        (is_far && now.mono < until).then_some(until)
     }
 
     /// Goes on with a network that lists another checkpoint, at which a jump has to begin.
@@ -140,7 +145,9 @@ impl Jump {
 
     /// Gives up the attempt that is under way.
     pub(crate) fn stop(&mut self) {
-        (self.attempt, self.state, self.due) = (None, None, None);
+        self.attempt = None;
+        self.state = None;
+        self.due = None;
     }
 
     /// Starts or continues an attempt to jump. Returns the result once it is verified.
@@ -156,10 +163,10 @@ impl Jump {
 
         // The ordinary fetching of seals pauses for a while after `wanted_since`. That time is kept
         // for longer, or a peer that keeps reconnecting could begin a new pause each time.
-        let is_recent = |since: &Monotonic| {
-            now.since(*since) < 8 * SLOW_PEER_GRACE_TIMEOUTS * self.answer_timeout_ms
-        };
-        self.wanted_since = self.wanted_since.filter(is_recent).or(wanted.map(|_| now));
+        let memory_ms = 8 * SLOW_PEER_GRACE_TIMEOUTS * self.answer_timeout_ms;
+        if self.wanted_since.is_none_or(|since| now.since(since) >= memory_ms) {
+            self.wanted_since = wanted.is_some().then_some(now);
+        }
         let Some((cause, at)) = wanted else {
             self.stop();
             return None;
@@ -180,8 +187,11 @@ impl Jump {
             self.drop_failed_peer(&mut attempt, peers, peer, now, DOUBLINGS_FOR_TIMEOUT);
         }
 
-        if attempt.download.is_none() && self.advance_searches(ctx, &mut attempt, peers) {
-            self.choose_seal(ctx, &mut attempt, chain, peers);
+        if attempt.download.is_none() {
+            let are_searches_over = self.advance_searches(ctx, &mut attempt, peers);
+            if are_searches_over {
+                self.choose_seal(ctx, &mut attempt, chain, peers);
+            }
         }
         let landing = self.advance_download(ctx, &mut attempt, peers);
 
@@ -206,10 +216,10 @@ impl Jump {
         message: &Message,
         peers: &mut Peers,
     ) -> bool {
-        let is_asked = |it: &mut JumpAttempt| {
-            it.pending_requests.get(&from).is_some_and(|(number, _)| *number == request)
+        let Some(mut attempt) = self.attempt.take_if(|attempt| attempt.awaits(from, request))
+        else {
+            return false;
         };
-        let Some(mut attempt) = self.attempt.take_if(is_asked) else { return false };
         attempt.pending_requests.remove(&from);
 
         let past = if let Message::Past { answer, .. } = message { Some(&**answer) } else { None };
@@ -249,22 +259,23 @@ impl Jump {
         chain: &Chain,
         peers: &Peers,
     ) {
-        let (now, adopted) = (ctx.now.mono, chain.seals().adopted().index);
-        let is_of_use = |peer: &&Peer| {
-            let is_backed_off = peer
-                .key
-                .and_then(|key| self.backoff.get(&key))
-                .is_some_and(|(_, until)| *until > now);
-            !is_backed_off
-                && peer.has_blocks_from.is_some()
-                && peer.tip.is_some_and(|tip| tip.seal.index > adopted)
-        };
-        let mut asked: Vec<&Peer> = peers.ready().filter(is_of_use).collect();
+        let adopted = chain.seals().adopted().index;
+        let mut asked: Vec<&Peer> = peers
+            .ready()
+            .filter(|peer| {
+                !self.is_backed_off(peer, ctx.now.mono)
+                    && peer.has_blocks_from.is_some()
+                    && peer.tip.is_some_and(|tip| tip.seal.index > adopted)
+            })
+            .collect();
         asked.sort_by_key(|peer| (!peer.dialled, !peer.masternode));
+        asked.truncate(PEERS_PER_ATTEMPT_MAX);
 
         let root = trusted_root(&ctx.db, chain);
-        let search = |peer: &&Peer| (peer.id, SealChainSearch::new(root.clone(), &self.network));
-        let searches = asked.iter().take(PEERS_PER_ATTEMPT_MAX).map(search).collect();
+        let searches = asked
+            .iter()
+            .map(|peer| (peer.id, SealChainSearch::new(root.clone(), &self.network)))
+            .collect();
         self.attempt = Some(JumpAttempt {
             cause,
             searches,
@@ -272,6 +283,11 @@ impl Jump {
             search_deadline: None,
             download: None,
         });
+    }
+
+    fn is_backed_off(&self, peer: &Peer, now: Monotonic) -> bool {
+        let Some(key) = peer.key else { return false };
+        self.backoff.get(&key).is_some_and(|(_, until)| *until > now)
     }
 
     /// Advances each peer's search for links. Returns true when it is time to choose a seal.
@@ -316,13 +332,12 @@ impl Jump {
         let Some(until) = attempt.search_deadline else { return false };
         // One search is complete, and the others have until the deadline. Strangers can come in any
         // number, so we do not wait for them.
-        let is_worth_waiting_for =
-            |id: &PeerId| peers.get(*id).is_some_and(|peer| peer.dialled || peer.masternode);
         let awaited: Vec<PeerId> = attempt
             .searches
             .iter()
-            .filter(|(id, search)| search.peer_newest_seal().is_none() && is_worth_waiting_for(id))
+            .filter(|(_, search)| search.peer_newest_seal().is_none())
             .map(|(id, _)| *id)
+            .filter(|id| peers.get(*id).is_some_and(|peer| peer.dialled || peer.masternode))
             .collect();
         if now < until && !awaited.is_empty() {
             return false;
@@ -342,21 +357,22 @@ impl Jump {
         chain: &Chain,
         peers: &mut Peers,
     ) {
-        let (now, searches) = (ctx.now.mono, std::mem::take(&mut attempt.searches));
-        (attempt.pending_requests, attempt.search_deadline) = (BTreeMap::new(), None);
+        let now = ctx.now.mono;
+        let searches = std::mem::take(&mut attempt.searches);
+        attempt.pending_requests.clear();
+        attempt.search_deadline = None;
 
-        let proven = || {
-            searches
-                .iter()
-                .filter_map(|(id, search)| Some((*id, search.peer_newest_seal()?, search)))
-        };
-        let Some((_, _, best)) = proven().max_by_key(|(_, it, _)| it.checkpoint.round) else {
-            return;
-        };
-        let Some((links, goal)) = best.links().and_then(|links| Some((links, links.last()?)))
+        // The complete searches, each with its peer and the newest seal that it has proven.
+        let proven: Vec<(PeerId, &Trusted, &SealChainSearch)> = searches
+            .iter()
+            .filter_map(|(id, search)| Some((*id, search.peer_newest_seal()?, search)))
+            .collect();
+        let Some((_, _, best)) = proven.iter().max_by_key(|(_, newest, _)| newest.checkpoint.round)
         else {
             return;
         };
+        let Some(links) = best.links() else { return };
+        let Some(goal) = links.last() else { return };
 
         let seal = goal.certificate.checkpoint;
         if seal.index < attempt.cause.min_target_seal_index(chain.seals().adopted().index) {
@@ -370,26 +386,34 @@ impl Jump {
             self.network.clock.at(ctx.now.wall).map(|(round, _)| round).unwrap_or_default();
         // The newest true seal of a quiet network can be a beat old.
         let recent = DISPUTE_WINDOW_ROUNDS + Beats::rarest(&self.network).rounds() - 1;
-        let is_against = |other: &Trusted| {
+        let is_disputed = proven.iter().any(|(_, other, _)| {
             let is_recent =
                 other.checkpoint.round.0.saturating_add(recent) >= seal.round.min(present).0;
             is_recent && other.checkpoint != seal && !other.leads_to(goal)
-        };
-        if proven().any(|(_, other, _)| is_against(other)) {
-            if self.state.replace(JumpState::Disputed) != Some(JumpState::Disputed) {
+        });
+        if is_disputed {
+            if self.state != Some(JumpState::Disputed) {
+                self.state = Some(JumpState::Disputed);
                 ctx.out.note(Note::JumpDisputed { seal: seal.seal() });
             }
             self.next_attempt = now.plus(self.answer_timeout_ms);
             return;
         }
 
-        // No seal proves the chain's weight, so we take the median of what the peers say.
-        let holders = || proven().filter(|(_, it, _)| it.checkpoint == seal);
-        let mut weights: Vec<u64> = holders().filter_map(|(_, _, search)| search.weight).collect();
-        weights.sort();
-        let weight = weights.get(weights.len().saturating_sub(1) / 2).map(|it| (seal.height, *it));
+        let mut holders = Vec::new();
+        let mut weights: Vec<u64> = Vec::new();
+        for (id, newest, search) in &proven {
+            if newest.checkpoint == seal {
+                holders.push(*id);
+                weights.extend(search.weight);
+            }
+        }
 
-        let holders: Vec<PeerId> = holders().map(|(id, ..)| id).collect();
+        // No seal proves the chain's weight, so we take the median of what the peers say.
+        weights.sort();
+        let median = weights.get(weights.len().saturating_sub(1) / 2);
+        let weight = median.map(|median| (seal.height, *median));
+
         let source = self.peer_picker.draw(now, &holders, peers);
         attempt.download = source.map(|peer| (peer, BaseDownload::new(links.to_vec(), weight)));
         self.state = Some(JumpState::Asking);
@@ -402,9 +426,14 @@ impl Jump {
         attempt: &mut JumpAttempt,
         peers: &mut Peers,
     ) -> Option<VerifiedJump> {
-        let (peer, mut download) =
-            attempt.download.take_if(|_| attempt.pending_requests.is_empty())?;
-        if !self.send_request(ctx, attempt, peer, |request| download.next_request(request)) {
+        if !attempt.pending_requests.is_empty() {
+            return None;
+        }
+        let (peer, mut download) = attempt.download.take()?;
+
+        let is_sent =
+            self.send_request(ctx, attempt, peer, |request| download.next_request(request));
+        if !is_sent {
             let most = ctx.budget.left_for(SignatureConsumer::Certificates);
             let mut left = most;
             let verified =
@@ -441,12 +470,11 @@ impl Jump {
         question: impl FnOnce(u32) -> Option<Message>,
     ) -> bool {
         self.request_count = (self.request_count + 1) % (FIRST_REQUEST_ID / 2);
-        let Some(question) = question(FIRST_REQUEST_ID + self.request_count) else { return false };
+        let request = FIRST_REQUEST_ID + self.request_count;
+        let Some(question) = question(request) else { return false };
         ctx.out.send(peer, question);
-        attempt.pending_requests.insert(
-            peer,
-            (FIRST_REQUEST_ID + self.request_count, ctx.now.mono.plus(self.answer_timeout_ms)),
-        );
+        let deadline = ctx.now.mono.plus(self.answer_timeout_ms);
+        attempt.pending_requests.insert(peer, (request, deadline));
         self.state.get_or_insert(JumpState::Asking);
         true
     }
@@ -476,12 +504,13 @@ impl Jump {
 
 /// The newest seal whose voters we know and trust: our own, or what the network file says.
 fn trusted_root(db: &dyn Reader, chain: &Chain) -> Trusted {
-    let (network, sealed) = (chain.network(), chain.sealed());
+    let network = chain.network();
+    let sealed = chain.sealed();
     let listed = Trusted::start(network);
     if listed.checkpoint.index >= sealed.seal.index {
         return listed;
     }
     // Proofs go on from a seal with those who could sign it, so the links must connect to these.
-    let signers = links::signed_seal(db, network, sealed.seal.index).map(|it| it.voters);
+    let signers = links::signed_seal(db, network, sealed.seal.index).map(|link| link.voters);
     Trusted::from_checkpoint(sealed.checkpoint, signers.as_ref().unwrap_or(&sealed.state.voters))
 }

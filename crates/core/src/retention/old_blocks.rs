@@ -41,13 +41,14 @@ impl BlockReader {
     ) -> Option<()> {
         let seal = block.header.header.seal;
         if needs_writer_registry(network, block)
-            && self.last_attached_seal.is_none_or(|it| it.index != seal.index)
+            && self.last_attached_seal.is_none_or(|last| last.index != seal.index)
         {
             let (checkpoint, registry) = pruned::seal_and_registry(db, network, seal.index)?;
             let before = self.last_attached_seal.replace(checkpoint);
             block.named = Some(checkpoint);
-            block.registry =
-                before.is_none_or(|it| it.registry != checkpoint.registry).then_some(registry);
+            block.registry = before
+                .is_none_or(|before| before.registry != checkpoint.registry)
+                .then_some(registry);
         }
         Some(())
     }
@@ -60,9 +61,11 @@ pub(crate) fn has_records(messages: &[Tx]) -> bool {
 /// The lowest and the highest record number of each writer in a block.
 pub(crate) fn record_number_ranges(messages: &[Tx]) -> BTreeMap<PublicKey, (u64, u64)> {
     let mut found = BTreeMap::new();
-    for (sender, number) in messages.iter().filter_map(|it| Some((it.sender, record_number(it)?))) {
-        let (low, high) = found.entry(sender).or_insert((number, number));
-        (*low, *high) = (number.min(*low), number.max(*high));
+    for message in messages {
+        let Some(number) = record_number(message) else { continue };
+        let (low, high) = found.entry(message.sender).or_insert((number, number));
+        *low = number.min(*low);
+        *high = number.max(*high);
     }
     found
 }
@@ -86,10 +89,12 @@ pub(crate) fn store_seal_and_registry(
         return true;
     }
     let seal = block.header.header.seal;
-    if let Some(named) = block.named.filter(|named| named.seal() == seal) {
+    if let Some(named) = block.named
+        && named.seal() == seal
+    {
         pruned::put(db, RowKind::NamedCheckpoint, &seal.index.to_be_bytes(), &named);
-        if let Some(registry) =
-            block.registry.as_ref().filter(|it| registry_digest(it) == named.registry)
+        if let Some(registry) = &block.registry
+            && registry_digest(registry) == named.registry
         {
             pruned::store_registry(db, &named.registry, registry);
         }

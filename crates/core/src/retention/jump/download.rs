@@ -39,11 +39,14 @@ impl BaseDownload {
     /// Takes the base. False if it is of no use: wrong, or of a seal that is too far from the
     /// trusted one.
     pub(crate) fn on_base(&mut self, base: &Base, network: &Network) -> bool {
-        let Some(trusted) = self.links.last().filter(|_| self.start.is_none()) else {
+        if self.start.is_some() {
             return false;
-        };
+        }
+        let Some(trusted) = self.links.last() else { return false };
+
         self.start = PendingSyncBase::new(base.clone(), &trusted.certificate.checkpoint, network);
-        if let Some((start, (height, weight))) = self.start.as_mut().zip(self.reported_chain_weight)
+        if let Some(start) = &mut self.start
+            && let Some((height, weight)) = self.reported_chain_weight
         {
             start.clamp_chain_weight(height, weight);
         }
@@ -53,13 +56,16 @@ impl BaseDownload {
     /// Takes a part of a state. False if it is wrong.
     pub(crate) fn on_state_part(&mut self, bytes_total: u32, part: &[u8]) -> bool {
         let total = usize::try_from(bytes_total).unwrap_or(usize::MAX);
-        let Some(start) = self.start.as_mut().filter(|_| total <= STATE_BYTES_MAX) else {
+        if total > STATE_BYTES_MAX {
             return false;
-        };
-        self.partial_state.extend_from_slice(part);
-        match self.partial_state.len() < total {
-            true => part.len() == STATE_PART_BYTES,
-            false => start.add_state(&std::mem::take(&mut self.partial_state)),
         }
+        let Some(start) = &mut self.start else { return false };
+
+        self.partial_state.extend_from_slice(part);
+        if self.partial_state.len() < total {
+            return part.len() == STATE_PART_BYTES;
+        }
+        let whole = std::mem::take(&mut self.partial_state);
+        start.add_state(&whole)
     }
 }

@@ -28,12 +28,17 @@ impl VerifiedJump {
         db: &dyn Reader,
         adopted: &Anchor,
     ) -> Option<&Quorum> {
-        let keeps = |state: &SealedState| {
-            adopted.state.writers.iter().all(|it| state.last_record(&it.public_key) >= it.last)
-        };
-        let fits = self.base.state().is_some_and(keeps)
-            && self.base.matches_stored_seals(db, adopted.seal.index);
-        self.links.last().filter(|_| !fits).map(|link| &link.certificate)
+        let has_our_records = self.base.state().is_some_and(|state| {
+            adopted
+                .state
+                .writers
+                .iter()
+                .all(|writer| state.last_record(&writer.public_key) >= writer.last)
+        });
+        if has_our_records && self.base.matches_stored_seals(db, adopted.seal.index) {
+            return None;
+        }
+        self.links.last().map(|link| &link.certificate)
     }
 
     /// Whether the jump leads beyond the seal `index`. The node may have caught up meanwhile.
@@ -43,18 +48,15 @@ impl VerifiedJump {
 
     /// Drops all that is above the adopted seal, and stores the start.
     pub(crate) fn store(&self, db: &mut Overlay, adopted: &Anchor, index: &RecordIndex) {
-        let (seal, above) = (self.base.seal(), adopted.checkpoint.height.next());
+        let seal = self.base.seal();
+        let above = adopted.checkpoint.height.next();
         let Some(state) = self.base.state() else { return };
         let gap = self.missing_records(db, adopted, state, index);
 
-        let blocks = [Table::Main, Table::Headers, Table::Bodies, Table::History];
-        let unsealed = blocks.map(|table| (table, tables::height_key(above)));
-        for (table, from) in
-            unsealed.into_iter().chain([(Table::Seals, tables::index_key(adopted.seal.index + 1))])
-        {
-            let keys: Vec<_> = tables::entries(db, table, from).map(|(key, _)| key).collect();
-            keys.into_iter().for_each(|key| db.delete(table, key));
+        for table in [Table::Main, Table::Headers, Table::Bodies, Table::History] {
+            delete_rows_from(db, table, tables::height_key(above));
         }
+        delete_rows_from(db, Table::Seals, tables::index_key(adopted.seal.index + 1));
 
         for link in &self.links {
             pruned::put(db, RowKind::Link, &link.index().to_be_bytes(), link);
@@ -64,7 +66,7 @@ impl VerifiedJump {
 
         let floor = Floor { height: seal.height, seal: seal.index, is_weight_borrowed: true };
         pruned::put(db, RowKind::Floor, &[], &floor);
-        if gap.writers.iter().any(|it| it.have < it.all) {
+        if gap.writers.iter().any(|fetched| fetched.have < fetched.all) {
             pruned::put(db, RowKind::MissingRecords, &[], &gap);
         }
     }
@@ -84,13 +86,24 @@ impl VerifiedJump {
 
         // A new writer has written nothing up to where the gap ended before.
         let above = if gap.writers.is_empty() { Height(0) } else { gap.until };
-        let writers = state.writers.iter().map(|it| {
-            let known = gap.writers.binary_search_by_key(&it.public_key, |known| known.writer);
-            let new = WriterFetchProgress { writer: it.public_key, have: 0, all: 0, above };
-            WriterFetchProgress { all: it.last, ..known.map_or(new, |at| gap.writers[at]) }
+        let writers = state.writers.iter().map(|writer| {
+            let key = writer.public_key;
+            match gap.writers.binary_search_by_key(&key, |known| known.writer) {
+                Ok(at) => WriterFetchProgress { all: writer.last, ..gap.writers[at] },
+                Err(_) => WriterFetchProgress { writer: key, have: 0, all: writer.last, above },
+            }
         });
-        (gap.writers, gap.until) = (writers.collect(), self.base.seal().height);
+        gap.writers = writers.collect();
+        gap.until = self.base.seal().height;
         gap
+    }
+}
+
+/// Deletes the rows of a table from this key on.
+fn delete_rows_from(db: &mut Overlay, table: Table, from: Vec<u8>) {
+    let keys: Vec<_> = tables::entries(db, table, from).map(|(key, _)| key).collect();
+    for key in keys {
+        db.delete(table, key);
     }
 }
 
@@ -108,9 +121,9 @@ fn gap_from_last_block_with_records(
 
     // The records of that block count as missing, so that it is fetched again.
     let numbers = old_blocks::record_number_ranges(&messages);
-    let writers = adopted.state.writers.iter().map(|it| WriterFetchProgress {
-        writer: it.public_key,
-        have: numbers.get(&it.public_key).map_or(it.last, |(low, _)| low - 1),
+    let writers = adopted.state.writers.iter().map(|writer| WriterFetchProgress {
+        writer: writer.public_key,
+        have: numbers.get(&writer.public_key).map_or(writer.last, |(low, _)| low - 1),
         all: 0,
         above: Height(point.height.0 - 1),
     });
@@ -122,9 +135,11 @@ fn last_block_with_records(
     sealed: Height,
     index: &RecordIndex,
 ) -> Option<(Point, Vec<Tx>)> {
-    let heights = std::iter::successors(index.below(db, sealed.next()), |it| index.below(db, *it));
+    let heights =
+        std::iter::successors(index.below(db, sealed.next()), |height| index.below(db, *height));
     heights.take(SEARCHED_BLOCKS_MAX).find_map(|height| {
         let point = Point { height, hash: tables::main_hash(db, height)? };
-        tables::body(db, &point).filter(|it| old_blocks::has_records(it)).map(|it| (point, it))
+        let messages = tables::body(db, &point)?;
+        old_blocks::has_records(&messages).then_some((point, messages))
     })
 }

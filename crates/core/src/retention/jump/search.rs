@@ -46,8 +46,9 @@ pub(crate) enum SearchFailure {
 
 impl SealChainSearch {
     pub(crate) fn new(root: Trusted, network: &Network) -> SealChainSearch {
-        let required_checkpoint = network.checkpoints.last().map(|it| it.checkpoint);
-        let required_checkpoint = required_checkpoint.filter(|it| it.index > root.checkpoint.index);
+        let required_checkpoint = network.checkpoints.last().map(|listed| listed.checkpoint);
+        let required_checkpoint =
+            required_checkpoint.filter(|listed| listed.index > root.checkpoint.index);
         SealChainSearch {
             trusted: root,
             required_checkpoint,
@@ -93,7 +94,8 @@ impl SealChainSearch {
         };
 
         if link.index() < goal.index() && self.trusted.leads_to(&link) {
-            (self.link_being_verified, self.bisection) = (Some((link, 0)), None);
+            self.link_being_verified = Some((link, 0));
+            self.bisection = None;
         } else if !probe.try_next(link.index()) {
             return Err(SearchFailure::Unconnected);
         }
@@ -157,7 +159,9 @@ impl SealChainSearch {
             )
         });
         ctx.budget.spend(most - left);
-        if !verified.map_err(|_| SearchFailure::Invalid { checked_signatures: done })? {
+        let is_verified =
+            verified.map_err(|_| SearchFailure::Invalid { checked_signatures: done })?;
+        if !is_verified {
             self.link_being_verified = Some((link, done));
             return Ok(false);
         }
@@ -170,7 +174,8 @@ impl SealChainSearch {
         // Without a target left, this link was the target. If it was that for a listed checkpoint,
         // the search goes on to the peer's newest seal.
         if self.target_seal.is_none() {
-            self.is_complete = self.required_checkpoint.take().is_none();
+            self.is_complete = self.required_checkpoint.is_none();
+            self.required_checkpoint = None;
         }
         Ok(true)
     }

@@ -40,6 +40,11 @@ impl JumpCause {
             JumpCause::Pruned => adopted + 1,
         }
     }
+
+    /// Whether a peer's tip is far enough beyond the seal `adopted`.
+    fn is_worth_a_jump_to(self, peer: &Peer, adopted: u64) -> bool {
+        peer.tip.is_some_and(|tip| tip.seal.index >= self.min_target_seal_index(adopted))
+    }
 }
 
 impl JumpTrigger {
@@ -59,30 +64,46 @@ impl JumpTrigger {
             return None;
         }
 
-        let is_pruned = |peer: &Peer| {
-            peer.has_blocks_from.is_some_and(|it| pruned::may_lack_block(it, sealed.height))
-        };
-        let is_far_enough_ahead = |peer: &Peer, cause: JumpCause| {
-            peer.tip.is_some_and(|tip| tip.seal.index >= cause.min_target_seal_index(sealed.index))
-        };
         let is_far = !avoids_jumps
-            && peers.ready().any(|it| {
-                it.has_blocks_from.is_some() && is_far_enough_ahead(it, JumpCause::FarBehind)
+            && peers.ready().any(|peer| {
+                peer.has_blocks_from.is_some()
+                    && JumpCause::FarBehind.is_worth_a_jump_to(peer, sealed.index)
             });
-        self.far_behind_since = is_far.then(|| self.far_behind_since.unwrap_or(now));
+        if !is_far {
+            self.far_behind_since = None;
+        } else if self.far_behind_since.is_none() {
+            self.far_behind_since = Some(now);
+        }
+
+        // Whether the peers that are ahead of us have the blocks that we lack.
+        let mut is_pruned_somewhere = false;
+        let mut is_held_somewhere = false;
+        for peer in
+            peers.ready().filter(|peer| JumpCause::Pruned.is_worth_a_jump_to(peer, sealed.index))
+        {
+            if peer
+                .has_blocks_from
+                .is_some_and(|floor| pruned::may_lack_block(floor, sealed.height))
+            {
+                is_pruned_somewhere = true;
+            } else {
+                is_held_somewhere = true;
+            }
+        }
 
         // The wait begins again with each seal that we adopt, since somebody still sends us blocks.
-        let ahead = || peers.ready().filter(|peer| is_far_enough_ahead(peer, JumpCause::Pruned));
-        let since = self.needed_blocks_pruned_since.filter(|(_, index)| *index == sealed.index);
-        self.needed_blocks_pruned_since =
-            ahead().any(is_pruned).then(|| since.unwrap_or((now, sealed.index)));
+        if !is_pruned_somewhere {
+            self.needed_blocks_pruned_since = None;
+        } else if self.needed_blocks_pruned_since.is_none_or(|(_, index)| index != sealed.index) {
+            self.needed_blocks_pruned_since = Some((now, sealed.index));
+        }
 
         let far = self
             .far_behind_since
             .map(|since| (JumpCause::FarBehind, since.plus(WAIT_FOR_MORE_PEERS_MS)));
         let pruned = self.needed_blocks_pruned_since.map(|(since, _)| {
             // We wait longer for the blocks if a peer may still have them, or we avoid jumps.
-            let waits_for_blocks = avoids_jumps || ahead().any(|peer| !is_pruned(peer));
+            let waits_for_blocks = avoids_jumps || is_held_somewhere;
             let wait_ms = if waits_for_blocks {
                 TIMEOUTS_BEFORE_JUMP * answer_ms
             } else {
@@ -91,7 +112,7 @@ impl JumpTrigger {
             (JumpCause::Pruned, since.plus(wait_ms))
         });
 
-        self.idle_with = inputs.filter(|_| pruned.is_none() && far.is_none());
+        self.idle_with = if pruned.is_none() && far.is_none() { inputs } else { None };
         // If both are due, `Pruned` wins, so that a false claim to be far ahead blocks nothing.
         pruned.into_iter().chain(far).min_by_key(|(_, at)| now.max(*at))
     }
