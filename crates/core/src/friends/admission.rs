@@ -102,18 +102,25 @@ impl AdmissionProgress {
     /// Who has said yes and no, and whose votes are missing, as in "anna said yes; waiting for 2
     /// more of ben, cleo and dora".
     pub fn votes_in_words(&self) -> String {
-        let said = |who: &[String], what| {
-            (!who.is_empty()).then(|| format!("{} said {what}", join_names(who)))
-        };
-        let (needed, silent) = (usize::from(self.needed), join_names(&self.waits_for));
-        let more = if self.yes.is_empty() { "" } else { " more" };
-        let missing = match needed {
-            0 => None,
-            _ if needed == self.waits_for.len() => Some(format!("waiting for {silent}")),
-            _ => Some(format!("waiting for {needed}{more} of {silent}")),
-        };
-        let parts = [said(&self.yes, "yes"), said(&self.no, "no"), missing];
-        parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+        let mut parts = Vec::new();
+        if !self.yes.is_empty() {
+            parts.push(format!("{} said yes", join_names(&self.yes)));
+        }
+        if !self.no.is_empty() {
+            parts.push(format!("{} said no", join_names(&self.no)));
+        }
+
+        let needed = usize::from(self.needed);
+        if needed > 0 {
+            let silent = join_names(&self.waits_for);
+            if needed == self.waits_for.len() {
+                parts.push(format!("waiting for {silent}"));
+            } else {
+                let more = if self.yes.is_empty() { "" } else { " more" };
+                parts.push(format!("waiting for {needed}{more} of {silent}"));
+            }
+        }
+        parts.join("; ")
     }
 
     /// When the newcomer will be admitted, as in "at about 14:05 UTC, in 40 s". `None` while no
@@ -133,10 +140,10 @@ impl<'a> AdmissionForecast<'a> {
         coming: &[UnsealedBallot],
     ) -> AdmissionForecast<'a> {
         let sealed: Ballots =
-            state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect();
+            state.ballots.iter().map(|ballot| (ballot.member, ballot.choices.clone())).collect();
         let mut ballots = sealed.clone();
-        for it in coming {
-            decisions::cast(&mut ballots, it.member, it.round, &it.decisions);
+        for ballot in coming {
+            decisions::cast(&mut ballots, ballot.member, ballot.round, &ballot.decisions);
         }
         let decided_state = Decided::from(state);
         let mut forecast = AdmissionForecast {
@@ -171,7 +178,7 @@ impl<'a> AdmissionForecast<'a> {
         let mut report = self.tally_voters(admission, ballots, &requests.decliners(applicant, own));
         report.name = match admission {
             Some(Decision::Admit { name, .. }) => Some(name),
-            _ => request.map(|it| it.name),
+            _ => request.map(|request| request.name),
         };
 
         // Enough votes admit a key, whatever has become of its request.
@@ -195,24 +202,27 @@ impl<'a> AdmissionForecast<'a> {
     /// Simulates the next seals, from the sealed `ballots` on, to find the round in which each
     /// newcomer is admitted.
     fn simulate_seals(&mut self, mut ballots: Ballots, next: Round, coming: &[UnsealedBallot]) {
-        let (mut decided, voters) = (self.decided_state.clone(), &self.state.voters);
+        let mut decided = self.decided_state.clone();
+        let voters = &self.state.voters;
         let sealed = ballots.values().flatten().map(|choice| &choice.decision);
-        let all = sealed.chain(coming.iter().flat_map(|it| &it.decisions));
-        let mut newcomers: BTreeSet<Address> =
-            all.filter_map(admitted_member).filter(|it| !decided.is_registered(it)).collect();
+        let all = sealed.chain(coming.iter().flat_map(|ballot| &ballot.decisions));
+        let mut newcomers: BTreeSet<Address> = all
+            .filter_map(admitted_member)
+            .filter(|member| !decided.is_registered(member))
+            .collect();
         for round in (next.0..next.0.saturating_add(FORECAST_SEALS_MAX)).map(Round) {
             if newcomers.is_empty() {
                 return;
             }
-            for it in coming.iter().filter(|it| it.round.max(next) == round) {
-                decisions::cast(&mut ballots, it.member, it.round, &it.decisions);
+            for ballot in coming.iter().filter(|ballot| ballot.round.max(next) == round) {
+                decisions::cast(&mut ballots, ballot.member, ballot.round, &ballot.decisions);
             }
             let counted = ballots.clone();
             (decided, ballots) = decisions::decide(ballots, voters, decided, round, self.network);
-            let admitted = newcomers.iter().filter(|it| decided.is_registered(it));
+            let admitted = newcomers.iter().filter(|newcomer| decided.is_registered(newcomer));
             self.accepted_newcomers
                 .extend(admitted.map(|address| (*address, (round, counted.clone()))));
-            newcomers.retain(|it| !self.accepted_newcomers.contains_key(it));
+            newcomers.retain(|newcomer| !self.accepted_newcomers.contains_key(newcomer));
         }
     }
 
@@ -220,8 +230,9 @@ impl<'a> AdmissionForecast<'a> {
     /// and those votes do not add up.
     fn leading_admission(&self, address: &Address, ballots: &Ballots) -> Option<Decision> {
         let all = decisions::tally(ballots, &self.state.voters, &self.decided_state, self.network);
-        let all = all.into_iter().filter(|it| admitted_member(&it.decision) == Some(*address));
-        all.max_by_key(|it| it.weight).map(|it| it.decision)
+        let all =
+            all.into_iter().filter(|tally| admitted_member(&tally.decision) == Some(*address));
+        all.max_by_key(|tally| tally.weight).map(|tally| tally.decision)
     }
 
     /// Groups the voters into yes, no and silent, and works out how many more votes are needed.
@@ -231,24 +242,27 @@ impl<'a> AdmissionForecast<'a> {
         ballots: &Ballots,
         decliners: &BTreeSet<PublicKey>,
     ) -> JoinReport {
-        let address = |voter: &&Voter| self.network.address_of(&voter.public_key);
-        let is_for = |voter: &&Voter| {
-            let choices = ballots.get(&voter.public_key);
-            choices.into_iter().flatten().any(|it| Some(it.decision) == admission)
-        };
-
-        let voters = self.state.voters.iter();
-        let voters = voters.filter(|it| self.state.registered(&address(it)).is_some());
-        let (yes, others): (Vec<&Voter>, Vec<&Voter>) = voters.partition(is_for);
-        let (no, mut silent): (Vec<&Voter>, Vec<&Voter>) =
-            others.into_iter().partition(|it| decliners.contains(&it.public_key));
-        silent.sort_by_key(|it| Reverse(it.weight));
-
-        let weight = |voters: &[&Voter]| voters.iter().map(|it| u64::from(it.weight)).sum::<u64>();
-        let total = weight(&yes) + weight(&no) + weight(&silent);
+        let mut yes = Vec::new();
+        let mut no = Vec::new();
+        let mut silent = Vec::new();
+        for voter in &self.state.voters {
+            if self.state.registered(&self.network.address_of(&voter.public_key)).is_none() {
+                continue;
+            }
+            let mut choices = ballots.get(&voter.public_key).into_iter().flatten();
+            if choices.any(|choice| Some(choice.decision) == admission) {
+                yes.push(voter);
+            } else if decliners.contains(&voter.public_key) {
+                no.push(voter);
+            } else {
+                silent.push(voter);
+            }
+        }
+        silent.sort_by_key(|voter| Reverse(voter.weight));
+        let total = total_weight(&yes) + total_weight(&no) + total_weight(&silent);
 
         // The fewest votes are needed if the heaviest of the silent voters say yes.
-        let mut reached = weight(&yes);
+        let mut reached = total_weight(&yes);
         let mut needed = 0;
         for voter in &silent {
             if !is_two_thirds(reached, total) {
@@ -257,22 +271,33 @@ impl<'a> AdmissionForecast<'a> {
             }
         }
 
-        let named =
-            |voters: &[&Voter]| voters.iter().take(MEMBERS_PER_LIST_MAX).map(address).collect();
-        let report = |stage| JoinReport {
-            yes: named(&yes),
-            no: named(&no),
-            ..JoinReport::with_stage(stage)
-        };
-        if !is_two_thirds(reached, total) {
+        let stage = if !is_two_thirds(reached, total) {
             // Even the votes of all silent voters would not be enough.
-            report(JoinStage::Declined)
+            JoinStage::Declined
         } else if needed == 0 {
-            report(JoinStage::Accepted)
+            JoinStage::Accepted
         } else {
-            JoinReport { waits_for: named(&silent), needed, ..report(JoinStage::Waiting) }
+            JoinStage::Waiting
+        };
+        let mut report = JoinReport::with_stage(stage);
+        report.yes = self.listed_addresses(&yes);
+        report.no = self.listed_addresses(&no);
+        if stage == JoinStage::Waiting {
+            report.waits_for = self.listed_addresses(&silent);
+            report.needed = needed;
         }
+        report
     }
+
+    /// The addresses of as many of these voters as a report can list.
+    fn listed_addresses(&self, voters: &[&Voter]) -> Vec<Address> {
+        let listed = voters.iter().take(MEMBERS_PER_LIST_MAX);
+        listed.map(|voter| self.network.address_of(&voter.public_key)).collect()
+    }
+}
+
+fn total_weight(voters: &[&Voter]) -> u64 {
+    voters.iter().map(|voter| u64::from(voter.weight)).sum()
 }
 
 /// Whom a decision admits, if it is an admission.

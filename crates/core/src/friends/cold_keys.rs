@@ -54,12 +54,17 @@ impl ColdKeys {
     ) {
         let ColdOrder { role, number, cold, named, .. } = *order;
         // A seat begins with an order that the node writes itself, and that names the node's own key.
-        let is_first = (role, number, named) == (Role::Board, 1, sender)
+        let is_first = role == Role::Board
+            && number == 1
+            && named == sender
             && cold != named
             && !self.seat_of.contains_key(&cold)
             && !self.seat_of.contains_key(&named);
-        let at = if is_first { Ok(self.seats.len()) } else { self.check(order) };
-        let Some(at) = at.ok().filter(|_| order.is_signed(&network.id(), verifier)) else { return };
+        let checked = if is_first { Ok(self.seats.len()) } else { self.check(order) };
+        let Ok(at) = checked else { return };
+        if !order.is_signed(&network.id(), verifier) {
+            return;
+        }
 
         if is_first {
             self.seats.push(MemberSeat {
@@ -87,10 +92,12 @@ impl ColdKeys {
     /// Whether an order is the next one of its seat, and which seat that is. The signatures are not
     /// checked.
     pub(crate) fn check(&self, order: &ColdOrder) -> Result<usize, ColdRefusal> {
-        let at = self.seat_of.get(&order.cold).copied();
-        let at =
-            at.filter(|at| self.seats[*at].cold_key == order.cold).ok_or(ColdRefusal::Unknown)?;
+        let at = *self.seat_of.get(&order.cold).ok_or(ColdRefusal::Unknown)?;
         let seat = &self.seats[at];
+        if seat.cold_key != order.cold {
+            return Err(ColdRefusal::Unknown);
+        }
+
         // Votes last a week, so the newest key may be named again.
         let is_repeated = order.role == Role::Board && seat.node_keys.last() == Some(&order.named);
         if seat.last_order_number >= ORDERS_MAX {
@@ -111,19 +118,21 @@ impl ColdKeys {
         state: &SealedState,
         network: &Network,
     ) -> Option<Address> {
-        let addresses = |seat: &MemberSeat| -> Vec<Address> {
-            seat.node_keys.iter().map(|key| network.address_of(key)).collect()
-        };
-        let node_keys =
-            self.seats.iter().map(addresses).find(|node_keys| node_keys.contains(former))?;
-        let present = node_keys.into_iter().rfind(|it| state.registered(it).is_some());
-        present.filter(|_| state.registered(former).is_none())
+        if state.registered(former).is_some() {
+            return None;
+        }
+        let seat = self
+            .seats
+            .iter()
+            .find(|seat| seat.node_keys.iter().any(|key| network.address_of(key) == *former))?;
+        let addresses = seat.node_keys.iter().map(|key| network.address_of(key));
+        addresses.rev().find(|address| state.registered(address).is_some())
     }
 
     /// The keys that a member's node had before this one, oldest first.
     pub(crate) fn former_keys(&self, key: &PublicKey) -> &[PublicKey] {
         let keys = self.seat_of.get(key).map_or(&[][..], |at| &self.seats[*at].node_keys);
-        &keys[..keys.iter().position(|it| it == key).unwrap_or(0)]
+        &keys[..keys.iter().position(|node_key| node_key == key).unwrap_or(0)]
     }
 
     /// The round since which this key's member has had a cold key.
@@ -138,8 +147,11 @@ impl ColdKeys {
         network: &Network,
     ) -> Vec<(Address, Address)> {
         let earlier = self.seats.iter().flat_map(|seat| seat.node_keys.iter().rev().skip(1));
-        let left = earlier.map(|it| network.address_of(it)).filter(|it| state.member(it).is_none());
-        left.filter_map(|it| Some((it, self.successor(&it, state, network)?))).collect()
+        let left = earlier
+            .map(|key| network.address_of(key))
+            .filter(|address| state.member(address).is_none());
+        left.filter_map(|address| Some((address, self.successor(&address, state, network)?)))
+            .collect()
     }
 
     /// The cold keys of those who are members in this state, each with its member.
@@ -148,18 +160,21 @@ impl ColdKeys {
         state: &'a SealedState,
         network: &'a Network,
     ) -> impl Iterator<Item = (ColdKey, &'a Registered)> {
-        let registered = |key: &PublicKey| state.registered(&network.address_of(key));
         self.seats.iter().filter_map(move |seat| {
             let mut node_keys = seat.node_keys.iter().rev();
-            let (board, member) = node_keys.find_map(|key| Some((*key, registered(key)?)))?;
-            let is_open = |last: &PublicKey| {
-                *last != board && is_fresh(seat.node_key_since, state.round, network)
+            let (board, member) = node_keys
+                .find_map(|key| Some((*key, state.registered(&network.address_of(key))?)))?;
+            let newest = seat.node_keys.last().copied();
+            let wanted = newest
+                .filter(|key| *key != board && is_fresh(seat.node_key_since, state.round, network));
+            let cold_key = ColdKey {
+                key: seat.cold_key,
+                number: seat.last_order_number,
+                name: member.name,
+                board,
+                wanted,
             };
-            let (key, wanted) = (seat.cold_key, seat.node_keys.last().copied().filter(is_open));
-            Some((
-                ColdKey { key, number: seat.last_order_number, name: member.name, board, wanted },
-                member,
-            ))
+            Some((cold_key, member))
         })
     }
 }
@@ -170,8 +185,9 @@ pub(crate) fn requested_admission(
     member: &Registered,
     network: &Network,
 ) -> Option<Decision> {
-    let (name, weight) = (member.name?, member.weight);
-    Some(Decision::Admit { member: network.address_of(&cold.wanted?), name, weight })
+    let name = member.name?;
+    let address = network.address_of(&cold.wanted?);
+    Some(Decision::Admit { member: address, name, weight: member.weight })
 }
 
 #[cfg(test)]

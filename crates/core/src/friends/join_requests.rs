@@ -88,17 +88,17 @@ impl JoinRequests {
 
     /// All open requests.
     pub fn list(&self) -> impl Iterator<Item = &Invited> {
-        self.requests.values().filter(|it| !it.is_admitted)
+        self.requests.values().filter(|invited| !invited.is_admitted)
     }
 
     /// The request of an applicant that the members can still grant. It is open, or only our
     /// operator has declined it.
     pub(crate) fn undecided_request(&self, applicant: &PublicKey) -> Option<&JoinRequest> {
-        let all = self.requests.values().filter(|it| it.request.applicant == *applicant);
-        let undecided = all.filter(|it| self.is_undecided(it));
+        let all = self.requests.values().filter(|invited| invited.request.applicant == *applicant);
+        let undecided = all.filter(|invited| self.is_undecided(invited));
         undecided
-            .max_by_key(|it| (!it.is_admitted, it.request.voucher.until_hour))
-            .map(|it| &it.request)
+            .max_by_key(|invited| (!invited.is_admitted, invited.request.voucher.until_hour))
+            .map(|invited| &invited.request)
     }
 
     /// How the last request of an applicant has ended, unless it was granted.
@@ -128,12 +128,12 @@ impl JoinRequests {
         keys: impl Iterator<Item = PublicKey>,
         (peers, network, verifier): (&Peers, &Network, &Verifier),
     ) -> JoinVerdict {
-        let is_member = state.registered(&network.address_of(&request.applicant)).is_some();
+        let is_member = is_registered(&request.applicant, state, network);
 
         // A revocation counts only if it is from the member that made the invitation.
-        let counts =
-            |it: &&Invited| it.revocation().is_none() || request.voucher.may_be_of(&it.inviter);
-        if let Some(held) = self.requests.get(&request.invitation).filter(counts) {
+        if let Some(held) = self.requests.get(&request.invitation)
+            && (held.revocation().is_none() || request.voucher.may_be_of(&held.inviter))
+        {
             // An invitation admits one applicant, and only once.
             let is_same_applicant = held.request.applicant == request.applicant;
             return if is_same_applicant && is_member {
@@ -152,16 +152,16 @@ impl JoinRequests {
             return JoinVerdict::Expired;
         }
 
-        let expires_too_late = expires_too_late(until, ctx.now.wall);
-        let is_registered = |key: &PublicKey| state.registered(&network.address_of(key)).is_some();
         // Of a member that was just admitted, we may know the key only from its own request.
-        let keys = keys.chain(self.requests.values().map(|it| it.request.applicant));
-        let members: BTreeSet<PublicKey> =
-            keys.filter(|key| request.voucher.may_be_of(key) && is_registered(key)).collect();
+        let keys = keys.chain(self.requests.values().map(|invited| invited.request.applicant));
+        let members: BTreeSet<PublicKey> = keys
+            .filter(|key| request.voucher.may_be_of(key) && is_registered(key, state, network))
+            .collect();
         let inviter = find_inviter(ctx, request, members.into_iter(), &network.id(), verifier);
-        let Some(inviter) = inviter.filter(|_| !expires_too_late) else {
+        let Some(inviter) = inviter else { return JoinVerdict::NotInvited };
+        if expires_too_late(until, ctx.now.wall) {
             return JoinVerdict::NotInvited;
-        };
+        }
 
         if is_member {
             return JoinVerdict::Member;
@@ -193,17 +193,18 @@ impl JoinRequests {
         network: &Network,
         now: Timestamp,
     ) {
-        let is_member = |key: &PublicKey| state.registered(&network.address_of(key)).is_some();
         for invited in self.requests.values().copied().collect::<Vec<_>>() {
             let until: Timestamp = invited.request.voucher.until().plus(INVITATION_MS);
-            if !is_member(&invited.inviter) || now >= until {
+            if !is_registered(&invited.inviter, state, network) || now >= until {
                 self.record_ending(&mut ctx.db, &invited, JoinEndReason::Expired);
                 self.remove(&mut ctx.db, &invited.request.invitation);
-            } else if !invited.is_admitted && is_member(&invited.request.applicant) {
+            } else if !invited.is_admitted
+                && is_registered(&invited.request.applicant, state, network)
+            {
                 self.store(&mut ctx.db, Invited { is_admitted: true, ..invited });
             }
         }
-        self.endings.remove_members(&mut ctx.db, is_member);
+        self.endings.remove_members(&mut ctx.db, |key| is_registered(key, state, network));
     }
 
     fn is_undecided(&self, invited: &Invited) -> bool {
@@ -214,7 +215,10 @@ impl JoinRequests {
     /// Records why a request ends, unless it is over already.
     fn record_ending(&mut self, db: &mut Overlay, invited: &Invited, ending: JoinEndReason) {
         let JoinRequest { invitation, applicant, voucher, .. } = invited.request;
-        if self.undecided_request(&applicant).is_some_and(|it| it.invitation == invitation) {
+        if self
+            .undecided_request(&applicant)
+            .is_some_and(|request| request.invitation == invitation)
+        {
             self.endings.add(db, applicant, ending, voucher.until());
         }
     }
@@ -225,13 +229,20 @@ impl JoinRequests {
         if self.list().count() < REQUESTS_MAX {
             return true;
         }
+
         let mut counts: BTreeMap<PublicKey, usize> = BTreeMap::new();
-        self.list().for_each(|it| *counts.entry(it.inviter).or_default() += 1);
-        let own = counts.get(inviter).copied().unwrap_or(0);
+        for invited in self.list() {
+            *counts.entry(invited.inviter).or_default() += 1;
+        }
+        let own_count = counts.get(inviter).copied().unwrap_or(0);
         let most = counts.into_iter().max_by_key(|(key, count)| (*count, *key));
-        let Some((crowd, _)) = most.filter(|(_, count)| *count >= own + 2) else { return false };
-        let last = self.list().filter(|it| it.inviter == crowd).last();
-        let Some(invitation) = last.map(|it| it.request.invitation) else { return false };
+        let Some((top_inviter, top_count)) = most else { return false };
+        if top_count < own_count + 2 {
+            return false;
+        }
+
+        let last = self.list().filter(|invited| invited.inviter == top_inviter).last();
+        let Some(invitation) = last.map(|invited| invited.request.invitation) else { return false };
         self.remove(db, &invitation);
         true
     }
@@ -261,8 +272,9 @@ impl JoinRequests {
     ) -> bool {
         let until = revocation.voucher.until();
         let held = self.requests.get(&revocation.invitation);
-        let is_open = held.is_none_or(|it| it.inviter == *inviter && it.revocation().is_none());
-        let others = self.requests.values().filter(|it| it.request.applicant == *inviter);
+        let is_open =
+            held.is_none_or(|held| held.inviter == *inviter && held.revocation().is_none());
+        let others = self.requests.values().filter(|invited| invited.request.applicant == *inviter);
         is_open
             && now < until.plus(INVITATION_MS)
             && !expires_too_late(until, now)
@@ -282,13 +294,13 @@ impl JoinRequests {
     }
 
     pub(crate) fn is_revoked(&self, invitation: &PublicKey) -> bool {
-        self.requests.get(invitation).is_some_and(|it| it.revocation().is_some())
+        self.requests.get(invitation).is_some_and(|held| held.revocation().is_some())
     }
 
     /// Who has asked to join with an invitation.
     pub(crate) fn applicant(&self, invitation: &PublicKey) -> Option<PublicKey> {
-        let held = self.requests.get(invitation).filter(|it| it.revocation().is_none());
-        held.map(|it| it.request.applicant)
+        let held = self.requests.get(invitation).filter(|held| held.revocation().is_none());
+        held.map(|held| held.request.applicant)
     }
 
     /// Hides the request that was made with an invitation.
@@ -301,12 +313,14 @@ impl JoinRequests {
 
     /// Whether our operator has declined the request that was made with an invitation.
     pub(crate) fn is_declined(&self, invitation: &PublicKey) -> bool {
-        self.requests.get(invitation).is_some_and(|it| it.is_admitted && self.is_undecided(it))
+        self.requests
+            .get(invitation)
+            .is_some_and(|held| held.is_admitted && self.is_undecided(held))
     }
 
     /// Records that another voter has declined the request that was made with an invitation.
     pub(crate) fn record_decline(&mut self, invitation: &PublicKey, voter: PublicKey) {
-        if self.requests.get(invitation).is_some_and(|it| self.is_undecided(it)) {
+        if self.requests.get(invitation).is_some_and(|held| self.is_undecided(held)) {
             self.declining_voters.entry(*invitation).or_default().insert(voter);
         }
     }
@@ -314,25 +328,30 @@ impl JoinRequests {
     /// Whether so many other voters have declined a request that the rest cannot admit its sender.
     pub(crate) fn is_outvoted(&self, invitation: &PublicKey, voters: &[Voter]) -> bool {
         let Some(decliners) = self.declining_voters.get(invitation) else { return false };
-        let weight = |it: &Voter| u64::from(it.weight);
-        let rest = voters.iter().filter(|it| !decliners.contains(&it.public_key));
-        !is_two_thirds(rest.map(weight).sum(), voters.iter().map(weight).sum())
+        let rest = voters.iter().filter(|voter| !decliners.contains(&voter.public_key));
+        let rest_weight = rest.map(|voter| u64::from(voter.weight)).sum();
+        let total_weight = voters.iter().map(|voter| u64::from(voter.weight)).sum();
+        !is_two_thirds(rest_weight, total_weight)
     }
 
     /// The requests that the members can still grant, although we or another voter have said no.
     pub(crate) fn contested(&self) -> impl Iterator<Item = &JoinRequest> {
-        let undecided = self.requests.values().filter(|it| self.is_undecided(it));
-        let has_no = |it: &&Invited| {
-            it.is_admitted || self.declining_voters.contains_key(&it.request.invitation)
-        };
-        undecided.filter(has_no).map(|it| &it.request)
+        let undecided = self.requests.values().filter(|invited| self.is_undecided(invited));
+        let declined = undecided.filter(|invited| {
+            invited.is_admitted || self.declining_voters.contains_key(&invited.request.invitation)
+        });
+        declined.map(|invited| &invited.request)
     }
 
     /// Who has declined the request of an applicant. `own` is our key.
     pub(crate) fn decliners(&self, applicant: &PublicKey, own: &PublicKey) -> BTreeSet<PublicKey> {
         let Some(request) = self.undecided_request(applicant) else { return BTreeSet::new() };
-        let others = self.declining_voters.get(&request.invitation).into_iter().flatten();
-        others.chain(self.is_declined(&request.invitation).then_some(own)).copied().collect()
+        let mut decliners =
+            self.declining_voters.get(&request.invitation).cloned().unwrap_or_default();
+        if self.is_declined(&request.invitation) {
+            decliners.insert(*own);
+        }
+        decliners
     }
 
     /// Remembers an invitation of ours, and forgets those that have expired or are too many.
@@ -342,7 +361,7 @@ impl JoinRequests {
         sealed_time: Timestamp,
     ) {
         let mut known = own_invitations(&ctx.db);
-        known.sort_by_key(|it| std::cmp::Reverse(it.until_hour));
+        known.sort_by_key(|invitation| std::cmp::Reverse(invitation.until_hour));
         for (at, old) in known.iter().enumerate() {
             if at + 1 >= OWN_INVITATIONS_MAX || old.until() <= sealed_time {
                 ctx.db.delete(Table::OwnRecords, RowKind::Invitation.key(&old.key.0));
@@ -360,14 +379,21 @@ impl JoinRequests {
         now: Timestamp,
     ) -> Vec<OpenInvitation> {
         let mut open = own_invitations(db);
-        open.retain(|it| now < it.until() && !self.requests.contains_key(&it.key));
-        let requests = self.list().filter(|it| it.inviter == *own).map(|it| &it.request);
-        open.extend(
-            requests
-                .map(|it| OpenInvitation { key: it.invitation, until_hour: it.voucher.until_hour }),
-        );
+        open.retain(|invitation| {
+            now < invitation.until() && !self.requests.contains_key(&invitation.key)
+        });
+        for Invited { request, .. } in self.list().filter(|invited| invited.inviter == *own) {
+            open.push(OpenInvitation {
+                key: request.invitation,
+                until_hour: request.voucher.until_hour,
+            });
+        }
         open
     }
+}
+
+fn is_registered(key: &PublicKey, state: &SealedState, network: &Network) -> bool {
+    state.registered(&network.address_of(key)).is_some()
 }
 
 /// Which of these members has invited the sender of a request, if its signatures are right.
@@ -393,7 +419,8 @@ fn expires_too_late(until: Timestamp, now: Timestamp) -> bool {
 }
 
 fn pending_verdict(name: Name, state: &SealedState) -> JoinVerdict {
-    JoinVerdict::Stands { name, is_taken: state.registry.iter().any(|hn| hn.name == Some(name)) }
+    let is_taken = state.registry.iter().any(|member| member.name == Some(name));
+    JoinVerdict::Stands { name, is_taken }
 }
 
 impl Invited {
@@ -405,10 +432,11 @@ impl Invited {
 }
 
 fn own_invitations(db: &dyn Reader) -> Vec<OpenInvitation> {
-    let read = |(key, until_hour): (Vec<u8>, _)| {
-        Some(OpenInvitation { key: PublicKey(key.try_into().ok()?), until_hour })
-    };
-    pruned::rows(db, RowKind::Invitation, &[]).map_while(read).collect()
+    pruned::rows(db, RowKind::Invitation, &[])
+        .map_while(|(key, until_hour)| {
+            Some(OpenInvitation { key: PublicKey(key.try_into().ok()?), until_hour })
+        })
+        .collect()
 }
 
 #[cfg(test)]

@@ -66,14 +66,13 @@ impl BallotKeeper {
     /// Reads our ballot from the database.
     pub fn open(own: PublicKey, db: &dyn Reader) -> BallotKeeper {
         let ballot = db.get(Table::Ballot, OWN_BALLOT_KEY).and_then(|bytes| tables::parse(&bytes));
-        let (upgrade, key_replacements) = (UpgradeVotes::open(db), Vec::new());
         BallotKeeper {
             own,
             ballot,
             last_sent_round: None,
             last_compared_seal_index: None,
-            upgrade,
-            key_replacements,
+            upgrade: UpgradeVotes::open(db),
+            key_replacements: Vec::new(),
         }
     }
 
@@ -101,29 +100,37 @@ impl BallotKeeper {
         {
             // Under rules 2, the seal that carries out the rest of the profile has room for one
             // decision on members. Seals take the lowest first.
-            let on_members = self.decisions().into_iter().filter(|it| it.member().is_some());
-            let beside =
-                on_members.min().filter(|_| sealed.state.rule_set().decides_settings_together());
+            let beside = if sealed.state.rule_set().decides_settings_together() {
+                self.decisions().into_iter().filter(|decision| decision.member().is_some()).min()
+            } else {
+                None
+            };
             return upgrade.into_iter().chain(beside).chain(switch).take(BALLOT_MAX).collect();
         }
 
         let mut whole = self.decisions();
         // Only a seal deletes an expired vote. A node that was away for long must not cast it.
-        for vote in
-            self.votes().iter().filter(|it| !it.is_counted && !is_fresh(it.since, round, network))
-        {
-            whole.retain(|it| *it != vote.decision);
+        for vote in self.votes() {
+            if !vote.is_counted && !is_fresh(vote.since, round, network) {
+                whole.retain(|decision| *decision != vote.decision);
+            }
         }
 
         // Do not vote for the new key of a member that our operator has a vote about. Otherwise it
         // could escape being dropped by changing its key.
-        let is_free = |old: &Address| {
-            sealed.state.registered(old).is_some()
-                && whole.iter().all(|it| it.member() != Some(old))
-        };
-        let asked = self.key_replacements.iter().filter(|(old, _)| is_free(old)).map(|it| it.1);
-        for decision in asked.chain(upgrade).chain(switch).collect::<Vec<_>>() {
-            if whole.len() < BALLOT_MAX && !whole.iter().any(|it| it.excludes(&decision)) {
+        let mut further = Vec::new();
+        for (old, admission) in &self.key_replacements {
+            if sealed.state.registered(old).is_some()
+                && whole.iter().all(|decision| decision.member() != Some(old))
+            {
+                further.push(*admission);
+            }
+        }
+        further.extend(upgrade);
+        further.extend(switch);
+
+        for decision in further {
+            if whole.len() < BALLOT_MAX && !whole.iter().any(|other| other.excludes(&decision)) {
                 whole.push(decision);
             }
         }
@@ -162,17 +169,16 @@ impl BallotKeeper {
             return Vec::new();
         }
         let shown = self.sealed_choices(&sealed.state);
-        let about = |vote: &OwnVote| match vote.decision {
+        let keys = self.votes().iter().filter_map(|vote| match vote.decision {
             Decision::Drop { member } => Some(member),
             // An admission that is still open is meant for that very key.
             Decision::Admit { member, .. } => {
-                let is_shown = shown.iter().any(|it| it.decision == vote.decision);
+                let is_shown = shown.iter().any(|choice| choice.decision == vote.decision);
                 (vote.is_counted && !is_shown).then_some(member)
             }
             Decision::Set(_) | Decision::Void { .. } | Decision::Unvoid { .. } => None,
-        };
-        let keys = self.votes().iter().filter_map(about);
-        keys.filter(|it| sealed.state.registered(it).is_none()).collect()
+        });
+        keys.filter(|member| sealed.state.registered(member).is_none()).collect()
     }
 
     /// Turns our vote about a member into the same vote about the key that has taken its seat. The
@@ -186,7 +192,8 @@ impl BallotKeeper {
             if let Decision::Drop { member } | Decision::Admit { member, .. } = &mut vote.decision
                 && member == former
             {
-                (*member, vote.is_counted) = (present, false);
+                *member = present;
+                vote.is_counted = false;
             }
         }
         self.store(ctx, votes, None);
@@ -217,15 +224,16 @@ impl BallotKeeper {
         // Votes for the switch and for rules 2 do not belong among the stored ones (`upgrade.rs`).
         // The former is dropped. The latter is handed to `self.upgrade` if we have just learned of
         // it from the seal.
-        votes.retain(|it| {
-            !matches!(it.decision, Decision::Set(Setting { parameter: SWITCH_PARAMETER_ID, .. }))
+        votes.retain(|vote| {
+            !matches!(vote.decision, Decision::Set(Setting { parameter: SWITCH_PARAMETER_ID, .. }))
         });
         if self.ballot.is_none()
             && !state.rule_set().has_rules_2()
             && let Some(at) = votes.iter().position(is_for_rules_2)
         {
             let is_for = true;
-            self.upgrade.vote(&mut ctx.db, state, is_for, votes.remove(at).since, network);
+            let since = votes.remove(at).since;
+            self.upgrade.vote(&mut ctx.db, state, is_for, since, network);
             self.store(ctx, votes.clone(), None);
         }
 
@@ -266,8 +274,11 @@ impl BallotKeeper {
     ) -> Option<Vec<Decision>> {
         let is_shown =
             self.sealed_choices(state).iter().map(|choice| &choice.decision).eq(&decisions);
-        let is_sent = self.ballot.as_ref().map_or(decisions.is_empty(), |it| it.sent == decisions);
-        if self.last_sent_round == Some(round) || is_shown && is_sent {
+        let is_sent = match &self.ballot {
+            Some(ballot) => ballot.sent == decisions,
+            None => decisions.is_empty(),
+        };
+        if self.last_sent_round == Some(round) || (is_shown && is_sent) {
             return None;
         }
         self.last_sent_round = Some(round);
@@ -286,7 +297,9 @@ impl BallotKeeper {
     fn store(&mut self, ctx: &mut EventContext, votes: Vec<OwnVote>, sent: Option<Vec<Decision>>) {
         let ballot = self.ballot.get_or_insert_default();
         ballot.votes = votes;
-        ballot.sent = sent.unwrap_or_else(|| std::mem::take(&mut ballot.sent));
+        if let Some(sent) = sent {
+            ballot.sent = sent;
+        }
         ctx.db.put(Table::Ballot, OWN_BALLOT_KEY.to_vec(), ballot);
     }
 }

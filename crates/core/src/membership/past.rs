@@ -14,7 +14,7 @@ const REGISTRIES_PER_LOOKUP_MAX: usize = 64;
 /// What a member was called at a seal.
 pub fn name_at(db: &dyn Reader, network: &Network, index: u64, member: &Address) -> Option<Name> {
     match pruned::seal_and_registry(db, network, index) {
-        Some((_, registry)) => registry.iter().find(|hn| hn.address == *member)?.name,
+        Some((_, registry)) => registry.iter().find(|entry| entry.address == *member)?.name,
         None => founder(network, member)?.name,
     }
 }
@@ -25,18 +25,19 @@ pub(crate) fn was_member(db: &dyn Reader, network: &Network, last: u64, member: 
         pruned::rows::<Vec<Registered>>(db, RowKind::Registry, &[]).take(REGISTRIES_PER_LOOKUP_MAX);
     founder(network, member).is_some()
         || was_registered(db, 0, last, member)
-        || kept.flat_map(|(_, registry)| registry).any(|hn| hn.address == *member)
+        || kept.flat_map(|(_, registry)| registry).any(|entry| entry.address == *member)
 }
 
 /// Whether an address was registered at one of the seals after `after`, up to `last`.
 pub(crate) fn was_registered(db: &dyn Reader, after: u64, last: u64, member: &Address) -> bool {
-    let earlier = |(at, _): &(u64, _)| tables::registry_at(db, at.checked_sub(1)?);
-    let registries = std::iter::successors(tables::registry_at(db, last), earlier);
+    let newest = tables::registry_at(db, last);
+    let registries =
+        std::iter::successors(newest, |(at, _)| tables::registry_at(db, at.checked_sub(1)?));
     let mut registries =
         registries.take(REGISTRIES_PER_LOOKUP_MAX).take_while(|(at, _)| *at > after);
-    registries.any(|(_, registry)| registry.iter().any(|hn| hn.address == *member))
+    registries.any(|(_, registry)| registry.iter().any(|entry| entry.address == *member))
 }
 
 fn founder<'a>(network: &'a Network, member: &Address) -> Option<&'a Founder> {
-    network.founders.iter().find(|it| network.address_of(&it.public_key) == *member)
+    network.founders.iter().find(|founder| network.address_of(&founder.public_key) == *member)
 }

@@ -45,12 +45,14 @@ impl Pruner {
         if retention.keep != self.retention.keep || retention.room > self.retention.room {
             self.current_pass = None;
         }
-        (self.retention, self.is_paused) = (retention, is_paused);
+        self.retention = retention;
+        self.is_paused = is_paused;
     }
 
     /// Abandons the current pass and schedules a new one, because a jump has replaced the chain.
     pub(crate) fn restart(&mut self) {
-        (self.current_pass, self.next_step_at) = (None, Monotonic(0));
+        self.current_pass = None;
+        self.next_step_at = Monotonic(0);
     }
 
     pub(crate) fn retention(&self) -> Retention {
@@ -88,12 +90,16 @@ impl Pruner {
         chain: &Chain,
         index: &mut RecordIndex,
     ) -> bool {
-        let (now, network) = (ctx.now.mono, chain.network());
+        let now = ctx.now.mono;
+        let network = chain.network();
         if self.due().is_none_or(|at| now < at) {
             return false;
         }
 
-        let (limit, before) = self.current_pass.unwrap_or_else(|| self.begin_pass(&ctx.db, chain));
+        let (limit, before) = match self.current_pass {
+            Some(pass) => pass,
+            None => self.begin_pass(&ctx.db, chain),
+        };
 
         // A pass first deletes old blocks without records. Then it deletes those whose records a
         // snapshot covers, unless records are still being fetched.
@@ -103,10 +109,8 @@ impl Pruner {
         };
         let has_no_gap = pruned::missing_records(&ctx.db).is_none();
         if progress == PruneStepOutcome::Done && self.snapshotted_blocks.is_none() && has_no_gap {
-            progress = self
-                .snapshotted_blocks
-                .insert(SnapshottedBlockPruner::new(&ctx.db, limit))
-                .step(&mut ctx.db, index);
+            let calls = self.snapshotted_blocks.insert(SnapshottedBlockPruner::new(&ctx.db, limit));
+            progress = calls.step(&mut ctx.db, index);
         }
 
         if progress == PruneStepOutcome::More {
@@ -117,10 +121,11 @@ impl Pruner {
         self.next_step_at = now.plus(self.pause_between_passes_ms(network.clock.round_ms()));
         self.current_pass = None;
         let floor = Floor::of(&ctx.db).height;
-        if floor != before.height {
+        let has_risen = floor != before.height;
+        if has_risen {
             ctx.out.note(Note::Pruned { below: floor });
         }
-        floor != before.height
+        has_risen
     }
 
     /// Begins a pass, and returns its limit and the floor before it.
@@ -129,13 +134,18 @@ impl Pruner {
         if self.retention == (Retention { keep: Keep::Auto, room: Room::Exhausted }) {
             self.passes_while_exhausted = self.passes_while_exhausted.saturating_add(1);
         }
-        let (newest, anchor) = (chain.sealed().checkpoint.round, chain.oldest_state_index(db));
-        let keep_ms = self.retention.keep_ms().unwrap_or(u64::MAX);
-        let limit = match self.keeps_minimum() {
-            true => PruneLimit::minimal(db, newest, anchor),
-            false => PruneLimit::new(db, chain.network(), newest, anchor, keep_ms),
+
+        let newest = chain.sealed().checkpoint.round;
+        let anchor = chain.oldest_state_index(db);
+        let limit = if self.keeps_minimum() {
+            PruneLimit::minimal(db, newest, anchor)
+        } else {
+            let keep_ms = self.retention.keep_ms().unwrap_or(u64::MAX);
+            PruneLimit::new(db, chain.network(), newest, anchor, keep_ms)
         };
-        *self.current_pass.insert((limit, Floor::of(db)))
+        let pass = (limit, Floor::of(db));
+        self.current_pass = Some(pass);
+        pass
     }
 
     fn pause_between_passes_ms(&self, round_ms: u64) -> u64 {

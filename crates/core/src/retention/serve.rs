@@ -36,17 +36,17 @@ impl HistoryServer<'_> {
         let answer = match *question {
             PastQuestion::Link { from } => {
                 let link = links::first_signed_seal_from(db, network, from.min(sealed.index))?;
-                let weight =
-                    tables::header(db, &link.certificate.checkpoint.point()).map(|it| it.weight);
+                let weight = tables::header(db, &link.certificate.checkpoint.point())
+                    .map(|stored| stored.weight);
                 PastAnswer::Link { certificate: link.certificate, voters: link.voters, weight }
             }
             PastQuestion::Base => PastAnswer::Base(base::read_base(db, network, sealed)?),
             PastQuestion::Blocks { from, until, size, all } => {
-                let is_here = match all {
-                    true => !Floor::of(db).is_above(from),
-                    false => pruned::has_all_records(db),
-                };
-                (is_here && until.0 <= size && size <= sealed.height.0).then_some(())?;
+                let is_here =
+                    if all { !Floor::of(db).is_above(from) } else { pruned::has_all_records(db) };
+                if !is_here || until.0 > size || size > sealed.height.0 {
+                    return None;
+                }
                 self.read_page(from, until, size, all)?
             }
         };
@@ -62,11 +62,14 @@ impl HistoryServer<'_> {
         size: u64,
         all: bool,
     ) -> Option<PastAnswer> {
-        let (db, mut reader) = (self.db, BlockReader::default());
-        let (mut blocks, mut bytes): (Vec<OldBlock>, usize) = (Vec::new(), 0);
+        let db = self.db;
+        let mut reader = BlockReader::default();
+        let mut blocks: Vec<OldBlock> = Vec::new();
+        let mut bytes = 0;
         for _ in 0..OLD_BLOCKS_PER_ANSWER_MAX {
             let from = if all { next } else { self.index.at_or_above(db, next) };
-            let Some(point) = pruned::block_from(db, from).filter(|it| it.height <= until) else {
+            let Some(point) = pruned::block_from(db, from).filter(|point| point.height <= until)
+            else {
                 next = until.next();
                 break;
             };
@@ -79,15 +82,17 @@ impl HistoryServer<'_> {
             }
 
             bytes += codec::encode(&block).len();
-            blocks.extend(is_wanted.then_some(block));
+            if is_wanted {
+                blocks.push(block);
+            }
             next = point.height.next();
-            if bytes >= PAGE_BYTES || !all && blocks.len() == MERKLE_PATHS_PER_PAGE_MAX {
+            if bytes >= PAGE_BYTES || (!all && blocks.len() == MERKLE_PATHS_PER_PAGE_MAX) {
                 break;
             }
         }
 
         // In a page of all blocks each one is proven by the next, so only the last needs a path.
-        if let Some(last) = blocks.last_mut().filter(|_| all) {
+        if all && let Some(last) = blocks.last_mut() {
             last.path = Some(history::inclusion(db, last.header.header.height, size)?.path);
         }
         Some(PastAnswer::Blocks { blocks, next })

@@ -57,17 +57,21 @@ impl PruneLimit {
         keep_ms: u64,
     ) -> PruneLimit {
         let round = Round(newest.0.saturating_sub(keep_ms.div_ceil(network.clock.round_ms())));
-        let before = |index: u64, _| tables::round_seal_up_to(db, index.saturating_sub(1));
-        let kept = tables::seal(db, (0..RECENT_SEALS_KEPT).fold(anchor, before));
-        PruneLimit {
-            round,
-            height: kept.map_or_else(|| Floor::of(db).height, |it| it.checkpoint().height),
+
+        let mut oldest_kept = anchor;
+        for _ in 0..RECENT_SEALS_KEPT {
+            oldest_kept = tables::round_seal_up_to(db, oldest_kept.saturating_sub(1));
         }
+        let height = match tables::seal(db, oldest_kept) {
+            Some(seal) => seal.checkpoint().height,
+            None => Floor::of(db).height,
+        };
+        PruneLimit { round, height }
     }
 
     /// Keeps only what a node needs to go on: the blocks from the seal `anchor` on.
     pub(crate) fn minimal(db: &dyn Reader, newest: Round, anchor: u64) -> PruneLimit {
-        let height = tables::seal(db, anchor).map_or(Height(0), |it| it.checkpoint().height);
+        let height = tables::seal(db, anchor).map_or(Height(0), |seal| seal.checkpoint().height);
         PruneLimit { round: Round(newest.0.saturating_sub(1)), height }
     }
 }
@@ -78,16 +82,18 @@ pub(crate) fn prune_step(
     network: &Network,
     limit: PruneLimit,
 ) -> PruneStepOutcome {
-    let before = (pruned::get(db, RowKind::PruneProgress, &[]).unwrap_or_default(), Floor::of(db));
-    let mut sweep = PruneStep { db, network, progress: before.0, floor: before.1 };
-    let progress = sweep.run(limit);
-    let PruneStep { progress: swept, floor, .. } = sweep;
-    if (swept, floor) != before {
-        pruned::put(db, RowKind::PruneProgress, &[], &swept);
+    let old_progress = pruned::get(db, RowKind::PruneProgress, &[]).unwrap_or_default();
+    let old_floor = Floor::of(db);
+    let mut step = PruneStep { db, network, progress: old_progress, floor: old_floor };
+    let outcome = step.run(limit);
+
+    let PruneStep { progress, floor, .. } = step;
+    if progress != old_progress || floor != old_floor {
+        pruned::put(db, RowKind::PruneProgress, &[], &progress);
         pruned::put(db, RowKind::Floor, &[], &floor);
         db.delete(Table::OwnRecords, RowKind::BackfillProgress.key(&[]));
     }
-    progress
+    outcome
 }
 
 struct PruneStep<'a, 'b> {
@@ -113,7 +119,9 @@ impl PruneStep<'_, '_> {
             // No remaining block needs the seals before this block's anchor, so they go first.
             let seal = self.db.next(Table::Seals, &tables::index_key(self.progress.seal + 1));
             let seal = seal.and_then(|(_, value)| tables::parse::<StoredSeal>(&value));
-            if let Some(seal) = seal.filter(|it| it.checkpoint().index < stored.anchor.index) {
+            if let Some(seal) = seal
+                && seal.checkpoint().index < stored.anchor.index
+            {
                 read += seal.seal.certificate.signatures.len();
                 self.prune_seal(&seal);
                 continue;
@@ -125,8 +133,9 @@ impl PruneStep<'_, '_> {
             }
 
             // The duties of earlier rounds go before the block. Their keys begin with the round.
-            let duty = self.db.next(Table::Duties, &[]).map(|(key, _)| key);
-            if let Some(key) = duty.filter(|key| key[..] < round.0.to_be_bytes()[..]) {
+            if let Some((key, _)) = self.db.next(Table::Duties, &[])
+                && key[..] < round.0.to_be_bytes()[..]
+            {
                 self.db.delete(Table::Duties, key);
                 continue;
             }
@@ -172,7 +181,9 @@ impl PruneStep<'_, '_> {
             self.keep_seal_as_link(checkpoint.index);
             self.keep_only_daily_figures(checkpoint);
         }
-        if let (Source::Members, Some(registry)) = (self.network.source, &stored.seal.registry) {
+        if self.network.source == Source::Members
+            && let Some(registry) = &stored.seal.registry
+        {
             pruned::store_registry(self.db, &checkpoint.registry, registry);
         }
 
@@ -190,36 +201,51 @@ impl PruneStep<'_, '_> {
     }
 
     fn keep_seal_as_link(&mut self, index: u64) {
-        let kept =
-            |index: u64| pruned::get::<SignedSeal>(self.db, RowKind::Link, &index.to_be_bytes());
-        if kept(index).is_some() {
+        if self.stored_link(index).is_some() {
             self.progress.link = index;
             return;
         }
 
         let Some(link) = links::signed_seal(self.db, self.network, index) else { return };
-        let after = |index: u64| voters_after(self.db, self.network, index).unwrap_or_default();
-        let last = kept(self.progress.link).map_or_else(|| after(0), |link| link.voters);
+        let last_voters = match self.stored_link(self.progress.link) {
+            Some(last) => last.voters,
+            None => self.voters_after(0),
+        };
         let is_listed = self
             .network
             .checkpoints
             .iter()
-            .any(|it| (self.progress.link..=index).contains(&it.checkpoint.index));
+            .any(|listed| (self.progress.link..=index).contains(&listed.checkpoint.index));
         let is_last = self.db.get(Table::Seals, &tables::index_key(index + 1)).is_none();
-        let has_changed = |voters: &[Voter]| voters_differ_much(&last, voters);
-        if is_listed || is_last || has_changed(&link.voters) || has_changed(&after(index)) {
+        if is_listed
+            || is_last
+            || voters_differ_much(&last_voters, &link.voters)
+            || voters_differ_much(&last_voters, &self.voters_after(index))
+        {
             pruned::put(self.db, RowKind::Link, &index.to_be_bytes(), &link);
             self.progress.link = index;
         }
     }
 
+    fn stored_link(&self, index: u64) -> Option<SignedSeal> {
+        pruned::get(self.db, RowKind::Link, &index.to_be_bytes())
+    }
+
+    fn voters_after(&self, index: u64) -> Vec<Voter> {
+        voters_after(self.db, self.network, index).unwrap_or_default()
+    }
+
+    /// The number of the day on which a round's forging ends.
+    fn day_of(&self, round: Round) -> u64 {
+        self.network.clock.end_of_forging(round).0 / DAY_MS
+    }
+
     /// Keeps only the last figures of each day, with the registry that says who is paid.
     fn keep_only_daily_figures(&mut self, seal: &Checkpoint) {
         let key = seal.round.0.to_be_bytes();
-        let day = |round: Round| self.network.clock.end_of_forging(round).0 / DAY_MS;
         let next = self.db.next(Table::Figures, &seal.round.next().0.to_be_bytes());
         let next = next.and_then(|(key, _)| Some(Round(u64::from_be_bytes(key.try_into().ok()?))));
-        if next.is_some_and(|next| day(next) == day(seal.round)) {
+        if next.is_some_and(|next| self.day_of(next) == self.day_of(seal.round)) {
             self.db.delete(Table::Figures, key.to_vec());
         } else if self.db.get(Table::Figures, &key).is_some()
             && let Some((_, registry)) =
@@ -245,10 +271,14 @@ fn voters_differ_much(old: &[Voter], new: &[Voter]) -> bool {
         return false;
     }
     let mut weights: BTreeMap<PublicKey, u8> =
-        old.iter().map(|it| (it.public_key, it.weight)).collect();
+        old.iter().map(|voter| (voter.public_key, voter.weight)).collect();
     let total: u64 = weights.values().copied().map(u64::from).sum();
-    let mut change = |it: &Voter| it.weight.abs_diff(weights.remove(&it.public_key).unwrap_or(0));
-    let come: u64 = new.iter().map(|it| u64::from(change(it))).sum();
+
+    let mut changed = 0;
+    for voter in new {
+        let old_weight = weights.remove(&voter.public_key).unwrap_or(0);
+        changed += u64::from(voter.weight.abs_diff(old_weight));
+    }
     let gone: u64 = weights.into_values().map(u64::from).sum();
-    (come + gone) * VOTER_TURNOVER_DIVISOR >= total
+    (changed + gone) * VOTER_TURNOVER_DIVISOR >= total
 }

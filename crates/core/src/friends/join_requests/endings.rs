@@ -32,11 +32,12 @@ pub(super) struct EndedJoinRequests(BTreeMap<PublicKey, (JoinEndReason, Timestam
 
 impl EndedJoinRequests {
     pub(crate) fn open(db: &dyn Reader) -> EndedJoinRequests {
-        let read = |(key, until): (Vec<u8>, Timestamp)| {
+        let rows = pruned::rows::<Timestamp>(db, RowKind::EndedRequest, &[]);
+        let endings = rows.filter_map(|(key, until)| {
             let (applicant, ending) = codec::decode(&key, key.len()).ok()?;
             Some((applicant, (ending, until)))
-        };
-        EndedJoinRequests(pruned::rows(db, RowKind::EndedRequest, &[]).filter_map(read).collect())
+        });
+        EndedJoinRequests(endings.collect())
     }
 
     /// How the last request of an applicant ended.
@@ -53,8 +54,9 @@ impl EndedJoinRequests {
         until: Timestamp,
     ) {
         self.remove(db, &applicant);
-        let oldest = self.0.iter().min_by_key(|(_, (_, until))| *until).map(|(key, _)| *key);
-        if let Some(oldest) = oldest.filter(|_| self.0.len() >= ENDED_REQUESTS_MAX) {
+        if self.0.len() >= ENDED_REQUESTS_MAX
+            && let Some((&oldest, _)) = self.0.iter().min_by_key(|(_, (_, until))| *until)
+        {
             self.remove(db, &oldest);
         }
         pruned::put(db, RowKind::EndedRequest, &codec::encode(&(applicant, ending)), &until);
@@ -75,7 +77,9 @@ impl EndedJoinRequests {
         is_member: impl Fn(&PublicKey) -> bool,
     ) {
         let members: Vec<PublicKey> = self.0.keys().copied().filter(is_member).collect();
-        members.iter().for_each(|key| self.remove(db, key));
+        for key in &members {
+            self.remove(db, key);
+        }
     }
 }
 
