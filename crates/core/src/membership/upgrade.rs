@@ -41,10 +41,9 @@ pub(crate) struct UpgradeVotes {
 impl UpgradeVotes {
     /// Reads the operator's votes from the database.
     pub(crate) fn open(db: &dyn Reader) -> UpgradeVotes {
-        let read = |row| tables::parse(&db.get(Table::OwnRecords, &RowKind::Upgrade.key(row))?);
         UpgradeVotes {
-            rules_2_vote_expiry: read(&[]),
-            switch_vote_expiry: read(SWITCH_VOTE_KEY_SUFFIX),
+            rules_2_vote_expiry: read_vote_expiry(db, &[]),
+            switch_vote_expiry: read_vote_expiry(db, SWITCH_VOTE_KEY_SUFFIX),
             ..UpgradeVotes::default()
         }
     }
@@ -60,9 +59,10 @@ impl UpgradeVotes {
         network: &Network,
     ) {
         let until = if is_for { decisions::vote_expiry(round, network) } else { Round(0) };
-        let (suffix, expiry) = match state.rule_set().has_rules_2() {
-            true => (SWITCH_VOTE_KEY_SUFFIX, &mut self.switch_vote_expiry),
-            false => (&[][..], &mut self.rules_2_vote_expiry),
+        let (suffix, expiry) = if state.rule_set().has_rules_2() {
+            (SWITCH_VOTE_KEY_SUFFIX, &mut self.switch_vote_expiry)
+        } else {
+            (&[][..], &mut self.rules_2_vote_expiry)
         };
         db.put(Table::OwnRecords, RowKind::Upgrade.key(suffix), &until);
         *expiry = Some(until);
@@ -93,15 +93,16 @@ impl UpgradeVotes {
         network: &Network,
     ) -> Vec<Decision> {
         let Some(profile) = self.wanted_profile(state, round, network) else { return Vec::new() };
-        let is_open = |it: &Setting| match Parameter::of(it.parameter) {
-            Some(known) => u64::from(state.parameters.value(known)) < it.value,
-            None => state.extension_parameter(it.parameter).is_none(),
+        let settings = if state.rule_set().has_rules_2() {
+            profile.settings_to_vote_for()
+        } else {
+            vec![profile.beat_rounds_setting(&network.clock)]
         };
-        let settings = match state.rule_set().has_rules_2() {
-            true => profile.settings_to_vote_for(),
-            false => vec![profile.beat_rounds_setting(&network.clock)],
-        };
-        settings.into_iter().filter(is_open).map(Decision::Set).collect()
+        settings
+            .into_iter()
+            .filter(|setting| is_undecided(setting, state))
+            .map(Decision::Set)
+            .collect()
     }
 
     /// Whether we want a private network, and the members have not decided on that yet.
@@ -114,7 +115,7 @@ impl UpgradeVotes {
         let settings =
             self.wanted_profile(state, round, network).map(Profile::settings_to_vote_for);
         state.extension_parameter(PRIVATE).is_none()
-            && settings.iter().flatten().any(|it| it.parameter == PRIVATE)
+            && settings.iter().flatten().any(|setting| setting.parameter == PRIVATE)
     }
 
     fn wanted_profile(
@@ -123,14 +124,30 @@ impl UpgradeVotes {
         round: Round,
         network: &Network,
     ) -> Option<Profile> {
+        if state.extension_parameter(PACE_MS).is_some() {
+            return None;
+        }
+
         let usual = match network.source {
             Source::Members => Profile::Friends,
             Source::Ledger => Profile::Ledger,
         };
-        let profile = match self.rules_2_vote_expiry {
-            Some(until) => (round < until).then(|| network.profile.unwrap_or(usual)),
+        match self.rules_2_vote_expiry {
+            Some(until) if round < until => Some(network.profile.unwrap_or(usual)),
+            Some(_) => None,
             None => network.profile,
-        };
-        profile.filter(|_| state.extension_parameter(PACE_MS).is_none())
+        }
+    }
+}
+
+fn read_vote_expiry(db: &dyn Reader, key_suffix: &[u8]) -> Option<Round> {
+    tables::parse(&db.get(Table::OwnRecords, &RowKind::Upgrade.key(key_suffix))?)
+}
+
+/// Whether a setting of a profile still needs votes: the parameter is lower, or is not set at all.
+fn is_undecided(setting: &Setting, state: &SealedState) -> bool {
+    match Parameter::of(setting.parameter) {
+        Some(known) => u64::from(state.parameters.value(known)) < setting.value,
+        None => state.extension_parameter(setting.parameter).is_none(),
     }
 }

@@ -17,7 +17,9 @@ impl MemberVersions {
     /// Reads the versions from the heartbeats in recent blocks, when the node starts.
     pub(crate) fn from_blocks(recent: &[BlockBody], now: Monotonic) -> MemberVersions {
         let mut versions = MemberVersions::default();
-        recent.iter().for_each(|body| versions.on_block_applied(now, &body.messages));
+        for body in recent {
+            versions.on_block_applied(now, &body.messages);
+        }
         versions
     }
 

@@ -20,7 +20,8 @@ pub fn address_and_name_at(
         // On a network with a ledger only founders have names, so genesis has them all.
         Source::Ledger => [0, 0],
     };
-    let then =
-        || seals.into_iter().find_map(|seal| past::name_at(db, names.network, seal, &address));
-    (address.to_string(), names.at(&address).or_else(then))
+    let name = names.at(&address).or_else(|| {
+        seals.into_iter().find_map(|seal| past::name_at(db, names.network, seal, &address))
+    });
+    (address.to_string(), name)
 }

@@ -94,21 +94,19 @@ pub struct NewRecord {
 impl NewRecord {
     /// Whether a proof is of this record.
     pub fn is_proven_by(&self, proven: &Proven) -> bool {
-        (&proven.record.topic, &proven.record.content) == (&self.topic, &self.content)
+        proven.record.topic == self.topic && proven.record.content == self.content
     }
 }
 
 impl RecordDocument {
     /// The record of this node with a number, in the chain or on its way there.
     pub fn own(db: &dyn Reader, node: &Node, number: u64) -> Option<RecordDocument> {
-        RecordDocument::own_in_block(db, node, number..=number).pop().or_else(|| {
-            let (topic, content) = node.ordered_record(number)?.clone();
-            Some(RecordDocument::new(
-                node.names(),
-                node.public_key(),
-                Record { number, topic, content },
-            ))
-        })
+        if let Some(in_block) = RecordDocument::own_in_block(db, node, number..=number).pop() {
+            return Some(in_block);
+        }
+        let (topic, content) = node.ordered_record(number)?.clone();
+        let record = Record { number, topic, content };
+        Some(RecordDocument::new(node.names(), node.public_key(), record))
     }
 
     /// The records of this node with these numbers, as far as they are in the block of the first.
@@ -118,21 +116,16 @@ impl RecordDocument {
         numbers: RangeInclusive<u64>,
     ) -> Vec<RecordDocument> {
         let key = node.public_key();
-        let is_wanted =
-            |sender: &PublicKey, it: &Record| *sender == key && numbers.contains(&it.number);
-        let found = own_records::height_of(db, *numbers.start()).and_then(|height| {
-            let point = Point { height, hash: tables::main_hash(db, height)? };
-            let messages = tables::body(db, &point)?;
-            Some(records_in_block(
-                db,
-                node.names(),
-                &point,
-                node.sealed_height(),
-                messages,
-                is_wanted,
-            ))
-        });
-        found.unwrap_or_default()
+        let Some(height) = own_records::height_of(db, *numbers.start()) else { return Vec::new() };
+        let Some((point, messages)) = read_main_block(db, height) else { return Vec::new() };
+        records_in_block(
+            db,
+            node.names(),
+            &point,
+            node.sealed_height(),
+            messages,
+            |sender, record| *sender == key && numbers.contains(&record.number),
+        )
     }
 
     /// The first number in `list` that this node has already used for a different record.
@@ -141,26 +134,33 @@ impl RecordDocument {
         node: &Node,
         list: &[NewRecord],
     ) -> Option<u64> {
+        let sender = node.public_key();
         // Numbers ascend, so each block is read once.
-        let mut block: (Option<Height>, Vec<Tx>) = (None, Vec::new());
-        list.iter().find_map(|new| {
-            let (sender, number) = (node.public_key(), new.number?);
+        let mut read_height = None;
+        let mut messages = Vec::new();
+        for new in list {
+            let Some(number) = new.number else { continue };
             let height = own_records::height_of(db, number);
-            if height != block.0 {
-                let point = height.and_then(|height| {
-                    Some(Point { height, hash: tables::main_hash(db, height)? })
-                });
-                block = (height, point.and_then(|it| tables::body(db, &it)).unwrap_or_default());
+            if height != read_height {
+                read_height = height;
+                let block = height.and_then(|height| read_main_block(db, height));
+                messages = block.map(|(_, messages)| messages).unwrap_or_default();
             }
-            let held = match block.1.iter().find(|tx| tx.key() == TxKey::Record { sender, number })
-            {
+
+            let in_block = messages.iter().find(|tx| tx.key() == TxKey::Record { sender, number });
+            let held = match in_block {
                 Some(Tx { body: Body::Record(record), .. }) => {
                     Some((&record.topic, &record.content))
                 }
                 _ => node.ordered_record(number).map(|(topic, content)| (topic, content)),
             };
-            (held? != (&new.topic, &new.content)).then_some(number)
-        })
+            if let Some((topic, content)) = held
+                && (*topic != new.topic || *content != new.content)
+            {
+                return Some(number);
+            }
+        }
+        None
     }
 
     fn new(names: Names<'_>, sender: PublicKey, record: Record) -> RecordDocument {
@@ -181,6 +181,12 @@ impl RecordDocument {
     }
 }
 
+/// The block of the best chain at a height, with its messages.
+fn read_main_block(db: &dyn Reader, height: Height) -> Option<(Point, Vec<Tx>)> {
+    let point = Point { height, hash: tables::main_hash(db, height)? };
+    Some((point, tables::body(db, &point)?))
+}
+
 /// Describes the records among a block's `messages` that pass `is_wanted`.
 pub(super) fn records_in_block(
     db: &dyn Reader,
@@ -190,26 +196,30 @@ pub(super) fn records_in_block(
     messages: Vec<Tx>,
     is_wanted: impl Fn(&PublicKey, &Record) -> bool,
 ) -> Vec<RecordDocument> {
-    let is_wanted = |tx: &Tx| matches!(&tx.body, Body::Record(it) if is_wanted(&tx.sender, it));
-    let mut found = messages.into_iter().filter(is_wanted).peekable();
+    let mut found = messages
+        .into_iter()
+        .filter(|tx| matches!(&tx.body, Body::Record(record) if is_wanted(&tx.sender, record)))
+        .peekable();
     if found.peek().is_none() {
         return Vec::new();
     }
+
     let block = tables::header(db, point);
     let timestamp = block.as_ref().map(|stored| stored.header.header.timestamp);
-    let document = |tx: Tx| {
-        let id = Some(tx.id());
-        let Body::Record(record) = tx.body else { return None };
-        Some(RecordDocument {
-            id,
+    let mut documents = Vec::new();
+    for tx in found {
+        let id = tx.id();
+        let Body::Record(record) = tx.body else { continue };
+        let sender_name =
+            block.as_ref().and_then(|block| address_and_name_at(db, names, block, &tx.sender).1);
+        documents.push(RecordDocument {
+            id: Some(id),
             height: Some(point.height),
             timestamp,
             sealed: point.height <= sealed,
-            sender_name: block
-                .as_ref()
-                .and_then(|it| address_and_name_at(db, names, it, &tx.sender).1),
+            sender_name,
             ..RecordDocument::new(names, tx.sender, record)
-        })
-    };
-    found.filter_map(document).collect()
+        });
+    }
+    documents
 }

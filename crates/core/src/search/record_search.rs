@@ -49,7 +49,7 @@ pub struct PageRequest {
 
 /// Whether only hypernode itself writes under a topic. Others with a colon may be a person's.
 pub fn is_built_in_topic(topic: &str) -> bool {
-    let is_of_built_in = BUILT_IN_PROGRAMS.iter().any(|it| topic.starts_with(it));
+    let is_of_built_in = BUILT_IN_PROGRAMS.iter().any(|prefix| topic.starts_with(prefix));
     is_program_topic(topic) && (is_of_built_in || !is_topic_of_calls(topic))
 }
 
@@ -83,7 +83,7 @@ impl<'a> RecordSearch<'a> {
         let mut hidden = BTreeSet::new();
         if let Some(all) = indexed_topics(self.db) {
             let (of_programs, topics): (Vec<_>, Vec<_>) =
-                all.into_iter().partition(|it| self.is_of_known_program(it));
+                all.into_iter().partition(|topic| self.is_of_known_program(topic));
             hidden.extend(of_programs.into_iter().take(HIDDEN_TOPICS_MAX));
             self.index_selection =
                 self.node.record_index().select_in_topics(self.db, self.filter, &topics);
@@ -95,19 +95,25 @@ impl<'a> RecordSearch<'a> {
     pub fn search_forward(&self, from: Option<Height>, part: PageRequest) -> RecordsDocument {
         let tip = tip_height(self.db);
         let from = from.unwrap_or_else(|| self.default_start()).max(Height(1));
-        let (mut records, mut to) = (Vec::new(), Height(from.0 - 1));
-        let (mut budget, mut skip) = (ScanBudget::new(part.count.is_some()), 0);
         let count = part.count.unwrap_or(usize::MAX);
+
+        let mut budget = ScanBudget::new(part.count.is_some());
+        let mut records = Vec::new();
+        let mut to = Height(from.0 - 1);
+        let mut skip = 0;
         while to < tip && budget.has_remaining() && records.len() < count {
             to = self.next_candidate_height(to.next()).min(tip);
             let found = self.read_block(&mut budget, to);
             let skipped = if to == from { part.skip.min(found.len()) } else { 0 };
             let remaining = count - records.len();
             if found.len() - skipped > remaining {
-                (to, skip) = (Height(to.0 - 1), skipped + remaining);
+                // The page ends within this block, so the next one begins with it again.
+                to = Height(to.0 - 1);
+                skip = skipped + remaining;
             }
             records.extend(found.into_iter().skip(skipped).take(remaining));
         }
+
         let next = (to < tip).then(|| to.next());
         self.page(records, Searched { from, to, next, pruned_below: None }, skip)
     }
@@ -120,20 +126,27 @@ impl<'a> RecordSearch<'a> {
         part: PageRequest,
     ) -> RecordsDocument {
         let limit = limit.clamp(Height(1), tip_height(self.db).next());
-        let (mut records, mut from, lowest) = (Vec::new(), limit, lowest.max(Height(1)));
-        let (mut budget, mut skip) = (ScanBudget::new(part.count.is_some()), 0);
+        let lowest = lowest.max(Height(1));
         let count = part.count.unwrap_or(usize::MAX);
+
+        let mut budget = ScanBudget::new(part.count.is_some());
+        let mut records = Vec::new();
+        let mut from = limit;
+        let mut skip = 0;
         while from > lowest && budget.has_remaining() && records.len() < count {
             from = self.index_selection.below(self.db, from).unwrap_or(lowest).max(lowest);
             let found = self.read_block(&mut budget, from);
             let skipped = if from.next() == limit { part.skip.min(found.len()) } else { 0 };
             let remaining = count - records.len();
             if found.len() - skipped > remaining {
-                (from, skip) = (from.next(), skipped + remaining);
+                // The page ends within this block, so the next one begins with it again.
+                from = from.next();
+                skip = skipped + remaining;
             }
             records.extend(found.into_iter().rev().skip(skipped).take(remaining));
         }
         records.reverse();
+
         let searched = Searched { from, to: Height(limit.0 - 1), next: None, pruned_below: None };
         let mut page = self.page(records, searched, skip);
         // Unsealed records may be older than the ones that were wanted.
@@ -150,7 +163,8 @@ impl<'a> RecordSearch<'a> {
         highest: Height,
         count: usize,
     ) -> (Vec<RecordDocument>, bool) {
-        let (mut records, mut bytes) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut bytes = 0;
         let mut position = (highest >= lowest).then(|| (highest.next(), 0));
         while let Some((before, skip)) = position {
             if records.len() >= count || bytes >= NEWEST_BYTES_MAX {
@@ -159,9 +173,10 @@ impl<'a> RecordSearch<'a> {
 
             let count = Some(RECORDS_PER_SEARCH.min(count - records.len()));
             let page = self.search_backward(lowest, before, PageRequest { count, skip });
-            position = page.older.map(|it| (it, page.skip)).filter(|it| *it != (before, skip));
+            position =
+                page.older.map(|older| (older, page.skip)).filter(|next| *next != (before, skip));
 
-            bytes += page.records.iter().map(|it| it.content.len()).sum::<usize>();
+            bytes += page.records.iter().map(|record| record.content.len()).sum::<usize>();
             records.extend(page.records);
         }
         (records, false)
@@ -178,7 +193,10 @@ impl<'a> RecordSearch<'a> {
 
         let numbers: Vec<u64> = waiting.map(|(number, ..)| number).collect();
         let newest = &numbers[numbers.len().saturating_sub(WAITING_RECORDS_MAX)..];
-        newest.iter().filter_map(|it| RecordDocument::own(self.db, self.node, *it)).collect()
+        newest
+            .iter()
+            .filter_map(|number| RecordDocument::own(self.db, self.node, *number))
+            .collect()
     }
 
     /// The lowest height from `from` on at which the index allows a matching record.
@@ -195,12 +213,13 @@ impl<'a> RecordSearch<'a> {
         let Some((point, messages)) = budget.read_and_count_block(self.db, height) else {
             return Vec::new();
         };
-        let is_wanted = |sender: &PublicKey, record: &Record| {
-            self.filter.matches(sender, &record.topic)
-                && !self.hide_if_of_program(&record.topic, &record.content)
-        };
-        let (names, sealed) = (self.node.names(), self.node.sealed_height());
-        let mut records = records_in_block(self.db, names, &point, sealed, messages, is_wanted);
+        let names = self.node.names();
+        let sealed = self.node.sealed_height();
+        let mut records =
+            records_in_block(self.db, names, &point, sealed, messages, |sender, record| {
+                self.filter.matches(sender, &record.topic)
+                    && !self.hide_if_of_program(&record.topic, &record.content)
+            });
         // A block orders messages by id, but readers expect each sender's records by number.
         records.sort_by_key(|record| (record.sender, record.number));
         records
@@ -214,8 +233,9 @@ impl<'a> RecordSearch<'a> {
     /// Whether a record is left out. If so, its topic is noted.
     fn hide_if_of_program(&self, topic: &str, content: &str) -> bool {
         let Some(hidden) = &self.hidden_program_topics else { return false };
-        let is_call = || is_topic_of_calls(topic) && (self.is_batch)(content);
-        if !self.is_of_known_program(topic) && !is_call() {
+        let is_of_program = self.is_of_known_program(topic)
+            || (is_topic_of_calls(topic) && (self.is_batch)(content));
+        if !is_of_program {
             return false;
         }
 
@@ -230,7 +250,10 @@ impl<'a> RecordSearch<'a> {
         let part = PageRequest { count: Some(RecordsDocument::DEFAULT_RECORD_COUNT), skip: 0 };
         let newest = self.search_backward(Height(1), Height(u64::MAX), part).records;
         let recent = scan::default_start_height(tip_height(self.db));
-        newest.first().and_then(|it| it.height).map_or(recent, |oldest| oldest.min(recent))
+        match newest.first().and_then(|record| record.height) {
+            Some(oldest) => oldest.min(recent),
+            None => recent,
+        }
     }
 
     fn page(
@@ -241,8 +264,10 @@ impl<'a> RecordSearch<'a> {
     ) -> RecordsDocument {
         let follow_from = searched.to.min(self.node.sealed_height()).next().max(searched.from);
         let older = self.index_selection.below(self.db, searched.from).map(|_| searched.from);
-        let hidden_topics =
-            self.hidden_program_topics.as_ref().map(|it| it.borrow().iter().cloned().collect());
+        let hidden_topics = self
+            .hidden_program_topics
+            .as_ref()
+            .map(|topics| topics.borrow().iter().cloned().collect());
         RecordsDocument {
             records,
             searched,

@@ -75,15 +75,18 @@ pub fn scan_chain(
     from: Option<Height>,
     mut visit: impl FnMut(Point, Vec<Tx>) -> bool,
 ) -> Searched {
-    let (tip, from) = (
-        tip_height(db),
-        from.unwrap_or_else(|| default_start_height(tip_height(db))).max(Height(1)),
-    );
-    let (mut to, mut budget) = (Height(from.0 - 1), ScanBudget::default());
-    let pruned_below = Some(Floor::of(db)).filter(|it| it.is_above(from)).map(|it| it.height);
+    let tip = tip_height(db);
+    let from = from.unwrap_or_else(|| default_start_height(tip_height(db))).max(Height(1));
+    let floor = Floor::of(db);
+    let pruned_below = floor.is_above(from).then_some(floor.height);
+
+    let mut to = Height(from.0 - 1);
+    let mut budget = ScanBudget::default();
     while to < tip && budget.has_remaining() {
         to = pruned::block_from(db, to.next()).map_or(tip, |block| block.height);
-        if budget.read_and_count_block(db, to).is_some_and(|(point, list)| !visit(point, list)) {
+        let Some((point, messages)) = budget.read_and_count_block(db, to) else { continue };
+        let goes_on = visit(point, messages);
+        if !goes_on {
             return Searched { from, to, next: None, pruned_below };
         }
     }
@@ -105,14 +108,18 @@ pub fn scan_message_ids(
     visit: &mut dyn FnMut(TxId, Height),
 ) -> (Height, Height) {
     let mut visit_block = |point: Point, list: Vec<Tx>| {
-        list.iter().for_each(|tx| visit(tx.id(), point.height));
+        for tx in &list {
+            visit(tx.id(), point.height);
+        }
         true
     };
     if from.is_some() {
         let searched = scan_chain(db, from, visit_block);
         return (searched.from, searched.to);
     }
-    let (mut lowest, mut budget) = (tip_height(db).next(), ScanBudget::new(true));
+
+    let mut lowest = tip_height(db).next();
+    let mut budget = ScanBudget::new(true);
     while lowest > Height(0) && budget.has_remaining() {
         lowest = Height(lowest.0 - 1);
         if let Some((point, list)) = budget.read_and_count_block(db, lowest) {
