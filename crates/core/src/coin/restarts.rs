@@ -303,10 +303,8 @@ impl Restarts {
             peer.void_restart.take_if(|voided| voided.checkpoint == checkpoint);
             return;
         }
-        if peer
-            .void_restart
-            .as_ref()
-            .is_some_and(|voided| voided.checkpoint.index <= checkpoint.index)
+        if let Some(voided) = &peer.void_restart
+            && voided.checkpoint.index <= checkpoint.index
         {
             return;
         }

@@ -121,9 +121,8 @@ impl TrustLists {
 
             TrustMessage::Want(digests) => {
                 let sent_before = ctx.out.count();
-                for signed in
-                    digests.iter().filter_map(|digest| self.get(digest)).take(self.stored.len())
-                {
+                let held = digests.iter().filter_map(|digest| self.get(digest));
+                for signed in held.take(self.stored.len()) {
                     send(ctx, vec![from], TrustMessage::List(Box::new(signed.clone())));
                 }
                 charge_member(ctx, peers, from, ctx.out.frame_bytes_from_output(sent_before));

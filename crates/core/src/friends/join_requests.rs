@@ -215,9 +215,8 @@ impl JoinRequests {
     /// Records why a request ends, unless it is over already.
     fn record_ending(&mut self, db: &mut Overlay, invited: &Invited, ending: JoinEndReason) {
         let JoinRequest { invitation, applicant, voucher, .. } = invited.request;
-        if self
-            .undecided_request(&applicant)
-            .is_some_and(|request| request.invitation == invitation)
+        if let Some(request) = self.undecided_request(&applicant)
+            && request.invitation == invitation
         {
             self.endings.add(db, applicant, ending, voucher.until());
         }

@@ -806,11 +806,10 @@ impl Peers {
     /// dropped but that is in the state of the round's anchor: it may be a juror of this round, so
     /// its blocks must still be accepted at once.
     pub(crate) fn is_member(&self, address: &Address, newest: &SealedState) -> bool {
-        newest.member(address).is_some()
-            || self
-                .round_plan
-                .as_ref()
-                .is_some_and(|(anchor, _)| anchor.state.member(address).is_some())
+        if newest.member(address).is_some() {
+            return true;
+        }
+        self.round_plan.as_ref().is_some_and(|(anchor, _)| anchor.state.member(address).is_some())
     }
 
     /// The IP addresses of registered masternodes. The driver needs them to limit connections that
@@ -834,10 +833,8 @@ impl Peers {
     /// keep the active members, since blocks and seals depend on them. Before all of these, a reader
     /// keeps the other readers.
     fn evict_if_over_limit(&mut self, ctx: &mut EventContext, new: PeerId) -> bool {
-        let Some(kind) = self.peers.get(&new).and_then(InboundKind::of) else {
-            // The connections that we have dialled have no limit here.
-            return self.peers.contains_key(&new);
-        };
+        let Some(peer) = self.peers.get(&new) else { return false };
+        let Some(kind) = InboundKind::of(peer) else { return true };
         let limit = match kind {
             InboundKind::Greeting => self.limits.greeting,
             InboundKind::Observer => self.limits.observers,

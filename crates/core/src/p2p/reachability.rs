@@ -331,9 +331,9 @@ impl Reachability {
     fn tally_observed_own_ips(&self, family: Family, peers: &Peers) -> BTreeMap<IpAddr, usize> {
         // At the other end of a relayed connection, a member sees only the relay.
         let members = || {
-            peers.masternodes().filter(|peer| {
-                peer.direct_endpoint().is_some_and(|endpoint| endpoint.family() == family)
-            })
+            peers
+                .masternodes()
+                .filter(|peer| peer.relayed.is_none() && peer.endpoint.family() == family)
         };
         let has_outside = members().any(|peer| is_public(peer.endpoint.ip));
 

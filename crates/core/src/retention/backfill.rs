@@ -370,8 +370,10 @@ impl Backfill {
             stored += 1;
         }
 
-        let is_valid =
-            if stored == blocks.len() { self.record_page(ctx, blocks, next) } else { false };
+        let mut is_valid = false;
+        if stored == blocks.len() {
+            is_valid = self.record_page(ctx, blocks, next);
+        }
         if is_valid {
             peers.rate(from, true, took_ms, self.answer_timeout_ms);
         } else {

@@ -69,8 +69,8 @@ impl SnapshottedBlockPruner {
 
             let messages = tables::body(db, &point).unwrap_or_default();
             // A long record counts as several.
-            read +=
-                1 + records(&messages).map(|record| 1 + record.content.len() / 1024).sum::<usize>();
+            let sizes = records(&messages).map(|record| 1 + record.content.len() / 1024);
+            read += 1 + sizes.sum::<usize>();
             if is_covered_by_snapshots(&self.snapshot_heights, point.height, &messages) {
                 delete(db, index, &point, &messages);
             }

@@ -192,9 +192,8 @@ impl Pass {
             let Some(point) = next else { return false };
             let messages = tables::body(db, &point).unwrap_or_default();
             // A long record counts as several.
-            read += 1 + calls::records(&messages)
-                .map(|record| 1 + record.content.len() / 1024)
-                .sum::<usize>();
+            let sizes = calls::records(&messages).map(|record| 1 + record.content.len() / 1024);
+            read += 1 + sizes.sum::<usize>();
             self.next_height = point.height.next();
 
             if messages.iter().any(|tx| is_needed(db, tx, point.height, &covered, own)) {

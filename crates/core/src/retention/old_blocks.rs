@@ -46,9 +46,8 @@ impl BlockReader {
             let (checkpoint, registry) = pruned::seal_and_registry(db, network, seal.index)?;
             let before = self.last_attached_seal.replace(checkpoint);
             block.named = Some(checkpoint);
-            block.registry = before
-                .is_none_or(|before| before.registry != checkpoint.registry)
-                .then_some(registry);
+            let is_new = before.is_none_or(|before| before.registry != checkpoint.registry);
+            block.registry = is_new.then_some(registry);
         }
         Some(())
     }

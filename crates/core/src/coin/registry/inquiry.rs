@@ -195,10 +195,8 @@ impl Inquiry {
 
     /// How many readers have sent a report lately, and how many there are.
     pub(crate) fn answering_readers(&self, now: Monotonic) -> (usize, usize) {
-        (
-            self.reports.values().filter(|received| now <= received.lifetime.end()).count(),
-            self.readers.len(),
-        )
+        let recent = self.reports.values().filter(|received| now <= received.lifetime.end());
+        (recent.count(), self.readers.len())
     }
 
     /// Our IPv4 address, as far as we know. `own` is the one that we would tell the members.

@@ -26,9 +26,8 @@ impl LargePayee {
         let all_weight = registry.iter().map(|entry| u64::from(entry.weight)).sum();
         let mut payees = BTreeMap::new();
         // The founders' entries in genesis have no reward address.
-        for &Registered { reward, weight, address, .. } in
-            registry.iter().filter(|entry| entry.since > 0)
-        {
+        let paid = registry.iter().filter(|entry| entry.since > 0);
+        for &Registered { reward, weight, address, .. } in paid {
             let new = LargePayee { reward, first_node: address, nodes: 0, weight: 0, all_weight };
             let payee = payees.entry(reward).or_insert(new);
             payee.nodes += 1;

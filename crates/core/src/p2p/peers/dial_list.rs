@@ -194,13 +194,8 @@ impl Peers {
         } else {
             let now = ctx.now.mono;
             self.failed_dial_count += 1;
-            self.dialler.on_dial_ended(
-                endpoint,
-                DialOutcome::Failed(why),
-                now,
-                None,
-                &mut self.rng,
-            );
+            let outcome = DialOutcome::Failed(why);
+            self.dialler.on_dial_ended(endpoint, outcome, now, None, &mut self.rng);
             if why == DialFailure::Handshake {
                 self.on_too_slow(now, Some(endpoint));
             }

@@ -540,12 +540,8 @@ impl Dialler {
             });
             let first = entries
                 .filter_map(|endpoint| {
-                    self.candidate(
-                        endpoint,
-                        None,
-                        self.entry_point_pace(&endpoint, connections),
-                        connections,
-                    )
+                    let pace = self.entry_point_pace(&endpoint, connections);
+                    self.candidate(endpoint, None, pace, connections)
                 })
                 .min_by_key(|candidate| candidate.due)?;
             if first.due > now {

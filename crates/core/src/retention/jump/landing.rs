@@ -29,11 +29,8 @@ impl VerifiedJump {
         adopted: &Anchor,
     ) -> Option<&Quorum> {
         let has_our_records = self.base.state().is_some_and(|state| {
-            adopted
-                .state
-                .writers
-                .iter()
-                .all(|writer| state.last_record(&writer.public_key) >= writer.last)
+            let mut writers = adopted.state.writers.iter();
+            writers.all(|writer| state.last_record(&writer.public_key) >= writer.last)
         });
         if has_our_records && self.base.matches_stored_seals(db, adopted.seal.index) {
             return None;

@@ -78,12 +78,12 @@ impl JumpTrigger {
         // Whether the peers that are ahead of us have the blocks that we lack.
         let mut is_pruned_somewhere = false;
         let mut is_held_somewhere = false;
-        for peer in
-            peers.ready().filter(|peer| JumpCause::Pruned.is_worth_a_jump_to(peer, sealed.index))
-        {
-            if peer
-                .has_blocks_from
-                .is_some_and(|floor| pruned::may_lack_block(floor, sealed.height))
+        for peer in peers.ready() {
+            if !JumpCause::Pruned.is_worth_a_jump_to(peer, sealed.index) {
+                continue;
+            }
+            if let Some(floor) = peer.has_blocks_from
+                && pruned::may_lack_block(floor, sealed.height)
             {
                 is_pruned_somewhere = true;
             } else {

@@ -137,10 +137,7 @@ impl Reader {
         changes: &RegistryChanges,
         sealed: &[Registered],
     ) -> Option<Vec<Registered>> {
-        let subscription = self
-            .subscription
-            .as_mut()
-            .filter(|subscription| subscription.wanted == Some(digest))?;
+        let subscription = self.subscription_for(digest)?;
         subscription.entries.take()?;
 
         let whole = changes.apply_to(sealed);
@@ -162,14 +159,16 @@ impl Reader {
         part: &[Registered],
         is_last: bool,
     ) -> Option<Vec<Registered>> {
-        let subscription = self
-            .subscription
-            .as_mut()
-            .filter(|subscription| subscription.wanted == Some(digest))?;
+        let subscription = self.subscription_for(digest)?;
         subscription.entries.as_mut()?.extend_from_slice(part);
         let whole =
             subscription.entries.take_if(|entries| is_last || entries.len() > REGISTRY_MAX)?;
         is_right(&whole, digest).then_some(whole)
+    }
+
+    /// The subscription, if the registry with this digest is the one that we want from it.
+    fn subscription_for(&mut self, digest: Hash) -> Option<&mut Subscription> {
+        self.subscription.as_mut().filter(|subscription| subscription.wanted == Some(digest))
     }
 
     pub(super) fn status(&self, present: Round, agreed: &BTreeMap<Round, Hash>) -> ReaderStatus {
