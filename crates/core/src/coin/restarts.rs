@@ -449,8 +449,8 @@ fn without_voided_checkpoints(lists: &TrustLists) -> Rc<Network> {
     Rc::new(network)
 }
 
-/// Whether `other` is a different checkpoint with the same or a later index that cannot follow `one`
-/// on a chain.
+/// Whether `other` is a different checkpoint with the same or a later index that cannot follow
+/// `one` on a chain.
 fn excludes(one: &Checkpoint, other: &Checkpoint) -> bool {
     let is_in_order =
         one.index < other.index && one.round < other.round && one.height < other.height;

@@ -682,9 +682,9 @@ impl Peers {
         Ok(())
     }
 
-    /// Whether a connection that we have dialled may replace the `old` one with the same key. It may
-    /// replace a relayed one. It may replace a detour only if it is neither relayed nor a detour
-    /// itself.
+    /// Whether a connection that we have dialled may replace the `old` one with the same key. It
+    /// may replace a relayed one. It may replace a detour only if it is neither relayed nor a
+    /// detour itself.
     fn may_replace(&self, new: &Peer, old: &Peer, key: &PublicKey) -> bool {
         if old.relayed.is_some() {
             return true;

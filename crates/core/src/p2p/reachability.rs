@@ -300,8 +300,8 @@ impl Reachability {
             && let Some(host) = &self.public
             && host.name().is_some()
         {
-            // A port that the operator has forwarded for IPv4 says nothing about IPv6, where nothing
-            // is translated.
+            // A port that the operator has forwarded for IPv4 says nothing about IPv6, where
+            // nothing is translated.
             host.port()
         } else {
             self.listen.port

@@ -138,8 +138,8 @@ impl Base {
     }
 }
 
-/// Whether `next` may come after `before` in a base. Only between two quick seals may others be left
-/// out.
+/// Whether `next` may come after `before` in a base. Only between two quick seals may others be
+/// left out.
 fn may_follow(before: &Checkpoint, next: &Checkpoint) -> bool {
     let is_run = before.is_quick() && next.is_quick() && before.index < next.index;
     (is_run || before.index.checked_add(1) == Some(next.index)) && before.may_precede(next)
@@ -308,7 +308,7 @@ pub(crate) fn store_seal(db: &mut Overlay, mut seal: Seal, genesis: Option<&Chec
         return;
     }
 
-    // The seal before this one, with the indexes of the seals that hold its registry and its voters.
+    // The seal before this one, with the indexes of the seals that hold its registry and voters.
     let before = match (tables::seal(db, index - 1), genesis) {
         (Some(stored), _) => Some((*stored.checkpoint(), stored.registry_at, stored.voters_at)),
         (None, Some(genesis)) if genesis.index + 1 == index => Some((*genesis, 0, 0)),

@@ -314,7 +314,7 @@ impl Peer {
         let possible = least - margin..=least + i128::from(round_trip) + margin;
         let mut offset = least + i128::from(round_trip / 2);
         if round_trip > USUAL_ROUND_TRIP_MS_MAX {
-            // The earlier measurement, or else our own clock, is the better guess if it is possible.
+            // We prefer the earlier measurement, or else our own clock, if this pong allows it.
             if let Some(earlier) = self.activity.clock_offset
                 && possible.contains(&earlier)
             {
