@@ -12,8 +12,6 @@ use crate::records::filter::{Filter, indexed_topics, is_program_topic};
 use crate::records::index::Selection;
 use crate::records::own_records;
 use crate::types::clock::Height;
-use crate::types::key::PublicKey;
-use crate::types::record::Record;
 
 /// The most hidden topics that an answer lists.
 const HIDDEN_TOPICS_MAX: usize = 16;
