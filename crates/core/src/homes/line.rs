@@ -109,7 +109,7 @@ impl HomeLine {
         line.tester = Tester::new(now.mono);
         if line.verdicts.ongoing(VerdictKind::LineDown).is_some() {
             line.tester.resume_outage();
-        } else if mark.is_some_and(|it| it.is_followed_by_power_cut(boot, now)) {
+        } else if mark.is_some_and(|mark| mark.is_followed_by_power_cut(boot, now)) {
             line.tester.doubt(now.mono);
         }
         line
@@ -145,28 +145,39 @@ impl HomeLine {
     /// A failed probe of a public target says nothing if it began before the first of these times.
     /// It counts if it ended before the second.
     pub fn probe_limits(&self, now: Now) -> (Timestamp, Timestamp) {
-        let date = |at: Option<Monotonic>| at.map_or(Timestamp(0), |at| now.wall_time_of(at));
-        (date(self.tester.void_until(now.mono)), date(self.tester.cleared_until(now.mono)))
+        let void_until = self.tester.void_until(now.mono);
+        let cleared_until = self.tester.cleared_until(now.mono);
+        (
+            void_until.map_or(Timestamp(0), |at| now.wall_time_of(at)),
+            cleared_until.map_or(Timestamp(0), |at| now.wall_time_of(at)),
+        )
     }
 
     /// Takes what the node observes now, and returns what the shell has to do.
     pub fn step(&mut self, now: Now, observed: &Observations) -> Effects {
         self.observe_members(now.mono, observed);
-        let lost_members_at = self.isolated_since.filter(|_| {
-            self.heard_at.is_some() || now.mono.since(self.started_at) >= FIRST_CONNECTION_MS
-        });
+
+        let is_first_connection_pending =
+            self.heard_at.is_none() && now.mono.since(self.started_at) < FIRST_CONNECTION_MS;
+        let lost_members_at = if is_first_connection_pending { None } else { self.isolated_since };
         let are_members_witness = lost_members_at.is_some()
             && self.are_members_at_home != Some(true)
             && !(self.tester.has_worked() && self.has_waited_for_members(now.mono));
         self.tester.observe(now, observed, &self.evidence, lost_members_at, are_members_witness);
-        self.undated_outage = self.tester.take_ended_outage().or(self.undated_outage);
+        if let Some(outage) = self.tester.take_ended_outage() {
+            self.undated_outage = Some(outage);
+        }
+
         let mut effects =
             Effects { starts_test: self.tester.start_test_if_due(now.mono), ..Effects::default() };
-        if observed.is_clock_right && self.record_downtime(now, observed) {
-            self.record_own_line(now);
-            self.record_unreachable(now, observed);
-            self.verdicts.prune(now.wall);
-            effects.mark = self.mark_if_due(now, observed);
+        if observed.is_clock_right {
+            let is_downtime_recorded = self.record_downtime(now, observed);
+            if is_downtime_recorded {
+                self.record_own_line(now);
+                self.record_unreachable(now, observed);
+                self.verdicts.prune(now.wall);
+                effects.mark = self.mark_if_due(now, observed);
+            }
         }
         if observed.is_among_friends && observed.is_clock_right {
             effects.frames = self.inform_friends(now, &observed.links);
@@ -208,27 +219,31 @@ impl HomeLine {
     /// Ends the run in order, and returns the mark that says so. If the time was never known, the
     /// old mark stays, and this run counts as part of the time before it.
     pub fn stop(&mut self, now: Now, is_clock_right: bool) -> Option<RunMark> {
-        is_clock_right.then(|| {
-            self.record_downtime(now, &Observations::default());
-            RunMark::stopped(now, self.boot)
-        })
+        if !is_clock_right {
+            return None;
+        }
+        self.record_downtime(now, &Observations::default());
+        Some(RunMark::stopped(now, self.boot))
     }
 
     fn observe_members(&mut self, now: Monotonic, observed: &Observations) {
         for link in &observed.links {
             self.heard_at = self.heard_at.max(Some(link.heard_at));
-            *self.are_members_at_home.get_or_insert(true) &= !link.is_remote;
+            let were_at_home = self.are_members_at_home.unwrap_or(true);
+            self.are_members_at_home = Some(were_at_home && !link.is_remote);
         }
-        if observed.expects_members && observed.links.iter().all(|it| it.is_silent) {
+        if observed.expects_members && observed.links.iter().all(|link| link.is_silent) {
             self.isolated_since.get_or_insert(now);
-        } else if self.isolated_since.take().is_some() {
+        } else if self.isolated_since.is_some() {
+            self.isolated_since = None;
             self.met_at = Some(now);
         }
     }
 
     fn has_waited_for_members(&self, now: Monotonic) -> bool {
-        let since = self.isolated_since.map(|since| since.max(self.tester.returned_at()));
-        since.is_some_and(|since| now.since(since) >= UNREACHABLE_AFTER_MS)
+        let Some(isolated_since) = self.isolated_since else { return false };
+        let waiting_since = isolated_since.max(self.tester.returned_at());
+        now.since(waiting_since) >= UNREACHABLE_AFTER_MS
     }
 
     /// Makes a verdict of the time before this run. Returns false while that waits for a friend,
@@ -237,9 +252,11 @@ impl HomeLine {
         let Some(downtime) = &self.downtime else { return true };
         let verdict = downtime.verdict(now, self.boot, self.started_at);
         self.has_lost_power = verdict.kind == VerdictKind::PowerOff;
-        let is_meeting = match self.is_isolated() {
-            true => self.state() == LineState::Down || !self.has_waited_for_members(now.mono),
-            false => now.mono.since(self.met_at.unwrap_or(self.started_at)) < EXCHANGE_MS / 2,
+
+        let is_meeting = if self.is_isolated() {
+            self.state() == LineState::Down || !self.has_waited_for_members(now.mono)
+        } else {
+            now.mono.since(self.met_at.unwrap_or(self.started_at)) < EXCHANGE_MS / 2
         };
         let may_get_witness = observed.is_among_friends
             && observed.expects_members
@@ -248,6 +265,7 @@ impl HomeLine {
         if self.has_lost_power && may_get_witness && !downtime.has_witness() {
             return false;
         }
+
         self.verdicts.end(VerdictKind::Moved, verdict.from);
         // Owners restart their board when the internet is down. That stays one outage.
         if verdict.duration_ms(now.wall) > ROUTER_BOOT_MS {
@@ -271,6 +289,7 @@ impl HomeLine {
         if let Some((_, until)) = ended {
             self.verdicts.end(VerdictKind::LineDown, now.wall_time_of(until));
         }
+
         if !self.is_isolated() {
             self.verdicts.end(VerdictKind::Moved, now.wall);
         } else if self.state() == LineState::Works {
@@ -280,7 +299,8 @@ impl HomeLine {
     }
 
     fn record_unreachable(&mut self, now: Now, observed: &Observations) {
-        for member in observed.links.iter().map(|it| &it.key).chain(&observed.no_longer_missed) {
+        for member in observed.links.iter().map(|link| &link.key).chain(&observed.no_longer_missed)
+        {
             self.verdicts.end_unreachable(member, now.wall);
         }
         if self.state() == LineState::Works && self.has_waited_for_members(now.mono) {
@@ -297,38 +317,50 @@ impl HomeLine {
         let is_due = self.last_mark.is_none_or(|(at, promised_ms)| {
             now.mono.since(at) >= promised_ms.min(mark.interval_ms())
         });
-        is_due.then(|| {
-            self.last_mark = Some((now.mono, mark.interval_ms()));
-            mark
-        })
+        if !is_due {
+            return None;
+        }
+        self.last_mark = Some((now.mono, mark.interval_ms()));
+        Some(mark)
     }
 
     /// Sends our report on each new connection, and on all when it has changed.
     fn inform_friends(&mut self, now: Now, links: &[MemberLink]) -> Vec<(PeerId, Vec<u8>)> {
         if !self.verdicts.finished().eq(&self.reported) {
             self.reported = self.verdicts.finished().copied().collect();
-            self.friends.iter_mut().for_each(|it| it.is_informed = false);
+            for friend in &mut self.friends {
+                friend.is_informed = false;
+            }
         }
+
         let mut frames = Vec::new();
         for link in links {
-            let is_new = self.friends.iter().all(|it| it.link.key != link.key);
+            let is_new = self.friends.iter().all(|friend| friend.link.key != link.key);
             if is_new && self.friends.len() < MEMBERS_MAX {
                 self.friends.push(Friend { link: *link, lost_at: None, is_informed: false });
             }
-            let friend = self.friends.iter_mut().find(|it| it.link.key == link.key);
+
             // For a moment a member can have two connections. The newer one counts.
-            let is_replaced = links.iter().any(|it| it.key == link.key && it.peer > link.peer);
-            let Some(friend) = friend.filter(|_| !is_replaced) else { continue };
+            let is_replaced =
+                links.iter().any(|other| other.key == link.key && other.peer > link.peer);
+            if is_replaced {
+                continue;
+            }
+            let Some(friend) = self.friends.iter_mut().find(|friend| friend.link.key == link.key)
+            else {
+                continue;
+            };
             if friend.link.peer != link.peer {
-                (friend.lost_at, friend.is_informed) = (Some(friend.link.heard_at), false);
+                friend.lost_at = Some(friend.link.heard_at);
+                friend.is_informed = false;
             }
             friend.link = *link;
-            if !std::mem::replace(&mut friend.is_informed, true) {
+
+            if !friend.is_informed {
+                friend.is_informed = true;
                 let lost_at = friend.lost_at.map(|at| now.wall_time_of(at));
-                frames.push((
-                    link.peer,
-                    codec::encode::<VerdictsFrame>(&(self.reported.clone(), lost_at)),
-                ));
+                let frame = codec::encode::<VerdictsFrame>(&(self.reported.clone(), lost_at));
+                frames.push((link.peer, frame));
             }
         }
         frames

@@ -115,7 +115,7 @@ impl Outages {
     ) -> Outages {
         let mut held = rows::load(db);
         let stored =
-            held.remove(&own_address).map(|it| (it.log, it.complete_until.max(newest_block)));
+            held.remove(&own_address).map(|own| (own.log, own.complete_until.max(newest_block)));
         Outages {
             own_address,
             recorder: OutageRecorder::new(stored, now),
@@ -131,20 +131,21 @@ impl Outages {
     /// Whether it is time for [`Outages::update`]. If it is too early, [`Outages::due`] says when
     /// to ask again.
     pub(crate) fn is_update_due(&mut self, now: Monotonic, peer_changes: u64) -> bool {
-        let Some((at, seen)) = self.last_update else { return true };
-        let is_due = self.recorder.due().is_some_and(|at| at <= now);
-        self.needs_update |=
-            is_due || seen != peer_changes || self.recorder.is_any_member_missing();
-        now >= at.plus(if self.needs_update {
-            UPDATE_INTERVAL_MIN_MS
-        } else {
-            IDLE_UPDATE_INTERVAL_MS
-        })
+        let Some((updated_at, seen_changes)) = self.last_update else { return true };
+        let is_recorder_due = self.recorder.due().is_some_and(|at| at <= now);
+        self.needs_update |= is_recorder_due
+            || seen_changes != peer_changes
+            || self.recorder.is_any_member_missing();
+
+        let interval_ms =
+            if self.needs_update { UPDATE_INTERVAL_MIN_MS } else { IDLE_UPDATE_INTERVAL_MS };
+        now >= updated_at.plus(interval_ms)
     }
 
     /// When to wake for the next update. While nothing changes, pings wake the node often enough.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        let earliest = self.last_update?.0.plus(UPDATE_INTERVAL_MIN_MS);
+        let (updated_at, _) = self.last_update?;
+        let earliest = updated_at.plus(UPDATE_INTERVAL_MIN_MS);
         if self.needs_update {
             Some(earliest)
         } else {
@@ -158,24 +159,30 @@ impl Outages {
         ctx: &mut EventContext,
         peer_changes: u64,
         connected: &[(PeerId, Address)],
-        sights: &Observations,
+        observations: &Observations,
         sealed_time: Timestamp,
     ) {
-        (self.last_update, self.needs_update) = (Some((ctx.now.mono, peer_changes)), false);
+        self.last_update = Some((ctx.now.mono, peer_changes));
+        self.needs_update = false;
+
         let before = self.recorder.log().clone();
         let horizon = retention_start(sealed_time);
-        self.recorder.update(ctx.now, sights, !connected.is_empty(), horizon);
+        self.recorder.update(ctx.now, observations, !connected.is_empty(), horizon);
         for (member, held) in &self.peer_logs {
             self.recorder.record_short_power_cut(member, &held.log);
         }
         self.own_writes.has_changes |= *self.recorder.log() != before;
         self.peer_logs.retain(|member, held| {
-            sights.contains_key(member) && held.complete_until(ctx.now.wall) >= horizon
+            observations.contains_key(member) && held.complete_until(ctx.now.wall) >= horizon
         });
+
+        // One write stores all logs, so it counts against only one of the two limits.
         let has_changed = self.own_writes.try_write(ctx.now.mono);
-        if has_changed || self.peer_writes.try_write(ctx.now.mono) {
+        let must_save = has_changed || self.peer_writes.try_write(ctx.now.mono);
+        if must_save {
             self.save(ctx);
         }
+
         self.offer_own_log(ctx, connected, has_changed);
         for (peer, member) in connected {
             self.request_offered_log(ctx, *peer, member);
@@ -202,29 +209,35 @@ impl Outages {
         match message {
             // A new member may learn of its admission before we do. Its offer waits until then.
             OutageMessage::Offer(digest) => {
-                (exchange.offered_log_digest, self.needs_update) = (Some(*digest), true)
+                exchange.offered_log_digest = Some(*digest);
+                self.needs_update = true;
             }
             OutageMessage::Want => {
-                if std::mem::take(&mut exchange.peer_may_request_log) {
+                if exchange.peer_may_request_log {
+                    exchange.peer_may_request_log = false;
                     send(ctx, vec![from], OutageMessage::Log(self.recorder.log().clone()));
                 }
             }
             OutageMessage::Log(log) => {
-                let is_wanted = std::mem::take(&mut exchange.has_requested_log) && has_room;
-                let Some(member) = member.filter(|_| is_wanted) else { return };
+                let is_wanted = exchange.has_requested_log && has_room;
+                exchange.has_requested_log = false;
+                if !is_wanted {
+                    return;
+                }
+                let Some(member) = member else { return };
+
                 let mut log = log.clone();
                 // The database keeps equal entries only once.
                 log.entries.sort();
                 log.entries.dedup();
-                self.peer_logs.insert(
-                    member,
-                    PeerOutageLog {
-                        log,
-                        complete_until: ctx.now.wall,
-                        live_connection: Some(from),
-                    },
-                );
-                (self.peer_writes.has_changes, self.needs_update) = (true, true);
+                let held = PeerOutageLog {
+                    log,
+                    complete_until: ctx.now.wall,
+                    live_connection: Some(from),
+                };
+                self.peer_logs.insert(member, held);
+                self.peer_writes.has_changes = true;
+                self.needs_update = true;
             }
         }
     }
@@ -232,9 +245,11 @@ impl Outages {
     /// Handles the end of a connection. `loss` is given if the peer was a member.
     pub(crate) fn on_disconnected(&mut self, peer: PeerId, loss: Option<LostConnection>) {
         self.exchanges.remove(&peer);
-        for held in self.peer_logs.values_mut().filter(|it| it.live_connection == Some(peer)) {
+        for held in self.peer_logs.values_mut().filter(|held| held.live_connection == Some(peer)) {
             held.live_connection = None;
-            held.complete_until = loss.map_or(held.complete_until, |loss| loss.heard_at);
+            if let Some(loss) = loss {
+                held.complete_until = loss.heard_at;
+            }
         }
         if let Some(loss) = loss {
             self.recorder.on_connection_lost(loss);
@@ -255,7 +270,7 @@ impl Outages {
         let others = self
             .peer_logs
             .iter()
-            .map(|(member, it)| (*member, &it.log, it.complete_until(now.wall)));
+            .map(|(member, held)| (*member, &held.log, held.complete_until(now.wall)));
         OutageLogReview::new(self.own_address, std::iter::once(own).chain(others), now.wall)
     }
 
@@ -270,7 +285,8 @@ impl Outages {
         for (peer, _) in to {
             let exchange = self.exchanges.entry(*peer).or_default();
             if has_changed || !exchange.has_offered {
-                (exchange.has_offered, exchange.peer_may_request_log) = (true, true);
+                exchange.has_offered = true;
+                exchange.peer_may_request_log = true;
                 peers.push(*peer);
             }
         }
@@ -282,18 +298,23 @@ impl Outages {
     /// Asks for the log that a member has offered, unless we hold it already.
     fn request_offered_log(&mut self, ctx: &mut EventContext, peer: PeerId, member: &Address) {
         let has_room = self.has_room_for(member);
+        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         // An offer that comes while we wait for the log stays until the log is here.
-        let Some(exchange) = self.exchanges.get_mut(&peer).filter(|it| !it.has_requested_log)
-        else {
+        if exchange.has_requested_log {
             return;
-        };
-        let Some(offer) = exchange.offered_log_digest.take().filter(|_| has_room) else { return };
-        match self.peer_logs.get_mut(member).filter(|held| digest(&held.log) == offer) {
-            Some(held) => held.live_connection = Some(peer),
-            None => {
-                exchange.has_requested_log = true;
-                send(ctx, vec![peer], OutageMessage::Want);
-            }
+        }
+        let Some(offer) = exchange.offered_log_digest.take() else { return };
+        if !has_room {
+            return;
+        }
+
+        if let Some(held) = self.peer_logs.get_mut(member)
+            && digest(&held.log) == offer
+        {
+            held.live_connection = Some(peer);
+        } else {
+            exchange.has_requested_log = true;
+            send(ctx, vec![peer], OutageMessage::Want);
         }
     }
 
@@ -303,8 +324,10 @@ impl Outages {
 
     fn save(&mut self, ctx: &mut EventContext) {
         let now = ctx.now.wall;
-        let others =
-            self.peer_logs.iter().map(|(member, it)| (*member, &it.log, it.complete_until(now)));
+        let others = self
+            .peer_logs
+            .iter()
+            .map(|(member, held)| (*member, &held.log, held.complete_until(now)));
         rows::save(&mut ctx.db, others.chain([(self.own_address, self.recorder.log(), now)]));
         self.peer_writes.has_changes = false;
     }

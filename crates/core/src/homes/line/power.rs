@@ -105,11 +105,13 @@ impl Downtime {
     pub(super) fn verdict(&self, now: Now, boot: Boot, started_at: Monotonic) -> LineVerdict {
         let mark = self.mark;
         let started = now.wall_time_of(started_at);
-        let (kind, to) = match mark.is_followed_by_power_cut(boot, now) {
+        let (kind, to) = if !mark.is_followed_by_power_cut(boot, now) {
+            (VerdictKind::Stopped, started)
+        } else if boot.time(now) > mark.at {
             // The power was back at the boot, however late the node was started.
-            true if boot.time(now) > mark.at => (VerdictKind::PowerOff, boot.time(now)),
-            true => (VerdictKind::PowerOff, started),
-            false => (VerdictKind::Stopped, started),
+            (VerdictKind::PowerOff, boot.time(now))
+        } else {
+            (VerdictKind::PowerOff, started)
         };
         let estimate = mark.at.plus(mark.interval_ms.min(to.since(mark.at)) / 2);
         LineVerdict { kind, from: self.heard_at.unwrap_or(estimate).min(to), to: Some(to) }

@@ -57,9 +57,9 @@ pub(super) struct Tester {
     proven_at: Option<Monotonic>,
     /// The first and the newest doubt that neither a proof nor a test has settled.
     doubts: Option<(Monotonic, Monotonic)>,
-    /// When the last test began that had too few witnesses.
+    /// The start of the last test that found too few witnesses to decide anything.
     undecided_at: Option<Monotonic>,
-    /// When the last test began that had enough silent witnesses.
+    /// The start of the last test that failed: enough witnesses were called, and all were silent.
     failed_at: Option<Monotonic>,
     down_since: Option<Monotonic>,
     /// When the line last came back, or else our start.
@@ -125,8 +125,13 @@ impl Tester {
 
     /// Until when the line may have been dead.
     pub(super) fn void_until(&self, now: Monotonic) -> Option<Monotonic> {
-        let returned = Some(self.returned_at).filter(|at| *at > self.started_at);
-        self.down_since.map(|_| now).or(returned)
+        if self.down_since.is_some() {
+            Some(now)
+        } else if self.returned_at > self.started_at {
+            Some(self.returned_at)
+        } else {
+            None
+        }
     }
 
     /// Until when the line is not to blame, as far as we can ever know.
@@ -150,9 +155,13 @@ impl Tester {
         are_members_witness: bool,
     ) {
         let had_route = self.has_route;
-        self.has_route = (observed.has_route || had_route.is_some()).then_some(observed.has_route);
+        if observed.has_route || had_route.is_some() {
+            self.has_route = Some(observed.has_route);
+        }
         let has_lost_route = self.has_route == Some(false);
-        (self.lost_members_at, self.are_members_witness) = (lost_members_at, are_members_witness);
+
+        self.lost_members_at = lost_members_at;
+        self.are_members_witness = are_members_witness;
         self.has_hosts = observed.host_count > 0;
         self.passive_witnesses = usize::from(!observed.is_clock_right && self.has_hosts)
             + usize::from(has_lost_route) * WITNESSES_NEEDED;
@@ -160,19 +169,28 @@ impl Tester {
         let possible = observed.host_count + usize::from(targets == 0) + self.passive_witnesses;
         self.can_decide = possible >= WITNESSES_NEEDED;
 
-        let date = |at: Timestamp| Monotonic(now.mono.0.saturating_sub(now.wall.since(at)));
-        let old_answer = std::mem::replace(&mut self.seen_answer, evidence.answered_at);
-        let answered = evidence.answered_at.filter(|at| Some(*at) != old_answer).map(date);
-        let heard = observed.links.iter().filter(|it| it.is_remote).map(|it| it.heard_at);
+        let new_answer = evidence.answered_at.filter(|at| Some(*at) != self.seen_answer);
+        self.seen_answer = evidence.answered_at;
+        let answered = new_answer.map(|at| monotonic_time_of(at, now));
+        let heard = observed.links.iter().filter(|link| link.is_remote).map(|link| link.heard_at);
         if let Some(at) = heard.chain(answered).max() {
             self.on_proof(at);
         }
-        // The two clocks are rounded apart, and a proof must be later than the failure by both.
-        let failed = evidence.doubt_at.filter(|_| self.can_decide).map(|at| date(at.plus(2)));
-        self.has_failed_probe = failed.is_some() || self.has_failed_probe && self.doubts.is_some();
-        let unplugged = (has_lost_route && had_route == Some(true)).then_some(now.mono);
-        for at in [failed, lost_members_at, unplugged].into_iter().flatten() {
+
+        if self.can_decide
+            && let Some(failed_at) = evidence.doubt_at
+        {
+            self.has_failed_probe = true;
+            // The two clocks are rounded apart, and a proof must be later than the failure by both.
+            self.doubt(monotonic_time_of(failed_at.plus(2), now));
+        } else if self.doubts.is_none() {
+            self.has_failed_probe = false;
+        }
+        if let Some(at) = lost_members_at {
             self.doubt(at);
+        }
+        if has_lost_route && had_route == Some(true) {
+            self.doubt(now.mono);
         }
     }
 
@@ -202,6 +220,7 @@ impl Tester {
         if self.proven_at >= Some(began) {
             return;
         }
+
         // A failed probe may be of one of the targets that were called.
         let targets_silent =
             targets.max(usize::from(self.has_failed_probe)) - usize::from(is_contact_a_target);
@@ -212,7 +231,9 @@ impl Tester {
             self.undecided_at = Some(began);
             return self.end_trouble(began);
         }
-        // One lost packet must not become an outage. Members are lost only after many.
+
+        // One lost packet must not become an outage, so it takes a second failed test. Lost members
+        // confirm the first, since a connection ends only after many lost packets.
         let is_confirmed = self.are_members_witness || self.is_failing();
         self.failed_at = Some(began);
         self.doubt(began);
@@ -246,7 +267,10 @@ impl Tester {
 
     /// Ends the outage, and the doubts that arose until `at`.
     fn end_trouble(&mut self, at: Monotonic) {
-        self.doubts = self.doubts.filter(|it| it.1 > at).map(|(_, newest)| (newest, newest));
+        self.doubts = match self.doubts {
+            Some((_, newest)) if newest > at => Some((newest, newest)),
+            _ => None,
+        };
         if self.is_failing() || self.down_since.is_some() {
             self.returned_at = at;
         }
@@ -254,4 +278,9 @@ impl Tester {
             self.ended_outage = Some((since, at));
         }
     }
+}
+
+/// The monotonic time at which the wall clock showed `at`.
+fn monotonic_time_of(at: Timestamp, now: Now) -> Monotonic {
+    Monotonic(now.mono.0.saturating_sub(now.wall.since(at)))
 }

@@ -93,6 +93,12 @@ impl LineVerdict {
     }
 }
 
+impl MemberVerdicts {
+    fn is_unreachable_now(&self) -> bool {
+        self.unreachable.iter().any(|verdict| verdict.to.is_none())
+    }
+}
+
 impl Verdicts {
     pub fn own(&self) -> &[LineVerdict] {
         &self.own
@@ -100,13 +106,12 @@ impl Verdicts {
 
     /// The other members about which there are verdicts.
     pub fn members(&self) -> impl Iterator<Item = &PublicKey> {
-        self.others.iter().map(|it| &it.key)
+        self.others.iter().map(|member| &member.key)
     }
 
     /// The members that are unreachable now.
     pub fn unreachable(&self) -> impl Iterator<Item = &PublicKey> {
-        let is_ongoing = |it: &&MemberVerdicts| it.unreachable.iter().any(|it| it.to.is_none());
-        self.others.iter().filter(is_ongoing).map(|it| &it.key)
+        self.others.iter().filter(|member| member.is_unreachable_now()).map(|member| &member.key)
     }
 
     /// Compares our verdicts about a member with its own. Where it has explained most of a time in
@@ -116,15 +121,17 @@ impl Verdicts {
             return Vec::new();
         };
         let mut all: Vec<LineVerdict> =
-            reported.iter().filter(|it| it.kind != Moved).copied().collect();
+            reported.iter().filter(|verdict| verdict.kind != Moved).copied().collect();
         for ours in unreachable {
-            let theirs = || reported.iter().filter(|it| it.overlap_ms(ours.from, ours.to) > 0);
-            let explained_ms = theirs()
-                .map(|it| it.with_router_boot().overlap_ms(ours.from, ours.to))
+            let mut theirs =
+                reported.iter().filter(|verdict| verdict.overlap_ms(ours.from, ours.to) > 0);
+            let explained_ms = theirs
+                .clone()
+                .map(|verdict| verdict.with_router_boot().overlap_ms(ours.from, ours.to))
                 .fold(0, u64::saturating_add);
             if ours.to.is_none_or(|to| explained_ms < to.since(ours.from) / 2) {
                 all.push(*ours);
-            } else if theirs().all(|it| it.kind == Moved) {
+            } else if theirs.all(|verdict| verdict.kind == Moved) {
                 all.push(LineVerdict { kind: Moved, ..*ours });
             }
         }
@@ -132,17 +139,16 @@ impl Verdicts {
     }
 
     /// The verdict that covers most of an outage. `member` is `None` for ourselves.
-    pub fn explain(&self, member: Option<&PublicKey>, it: &Outage) -> Option<VerdictKind> {
-        let fits = |verdict: &&LineVerdict| match it.cause {
-            OutageCause::Off => matches!(verdict.kind, PowerOff | Stopped),
-            OutageCause::Stopped => verdict.kind == Stopped,
-            OutageCause::CutOff => verdict.kind == LineDown,
-            _ => verdict.kind == Unreachable,
-        };
-        let ours = member.and_then(|it| self.find(it)).into_iter().flat_map(|it| &it.unreachable);
-        let overlap_ms = |verdict: &&LineVerdict| verdict.overlap_ms(it.from, it.to);
-        let best = self.said_by(member).iter().chain(ours).filter(fits).max_by_key(overlap_ms);
-        best.filter(|it| overlap_ms(it) > 0).map(|it| it.kind)
+    pub fn explain(&self, member: Option<&PublicKey>, outage: &Outage) -> Option<VerdictKind> {
+        let found_by_us =
+            member.and_then(|key| self.find(key)).into_iter().flat_map(|other| &other.unreachable);
+        let best = self
+            .said_by(member)
+            .iter()
+            .chain(found_by_us)
+            .filter(|verdict| can_explain(verdict.kind, outage.cause))
+            .max_by_key(|verdict| verdict.overlap_ms(outage.from, outage.to))?;
+        (best.overlap_ms(outage.from, outage.to) > 0).then_some(best.kind)
     }
 
     /// Where the logs cannot tell which of two members was out, takes the word of the other one.
@@ -152,11 +158,12 @@ impl Verdicts {
         said_at: &dyn Fn(&Address) -> &'a [LineVerdict],
     ) {
         for open in history.unattributed_outages() {
-            let is_cause = |it: &&LineVerdict| {
-                matches!(it.kind, LineDown | PowerOff) && it.overlap_ms(open.from, open.to) > 0
-            };
-            for cause in said_at(&open.other).iter().filter(is_cause) {
-                history.excuse_isolation(cause.from, cause.to);
+            for verdict in said_at(&open.other) {
+                if matches!(verdict.kind, LineDown | PowerOff)
+                    && verdict.overlap_ms(open.from, open.to) > 0
+                {
+                    history.excuse_isolation(verdict.from, verdict.to);
+                }
             }
         }
     }
@@ -164,56 +171,67 @@ impl Verdicts {
     /// Corrects what the logs of the core say about a member, which is `None` for ourselves.
     pub fn correct(&self, history: &mut History, member: Option<&PublicKey>) {
         let said = self.said_by(member);
-        for it in said {
-            let is_credible = || {
-                it.duration_ms(it.from) <= MOVE_MS_MAX
-                    || self.own.iter().any(|own| own.overlap_ms(it.from, it.to) > MOVE_MS_MAX / 2)
-            };
-            if it.kind == LineDown || it.kind == Moved && is_credible() {
-                history.excuse_isolation(it.from, it.to);
-            } else if let (PowerOff, Some(booted)) = (it.kind, it.to) {
+        for verdict in said {
+            if verdict.kind == LineDown || (verdict.kind == Moved && self.is_credible_move(verdict))
+            {
+                history.excuse_isolation(verdict.from, verdict.to);
+            } else if verdict.kind == PowerOff
+                && let Some(booted) = verdict.to
+            {
                 history.excuse_isolation(booted, Some(booted.plus(ROUTER_BOOT_MS)));
             }
         }
-        for it in said.iter().filter(|it| matches!(it.kind, PowerOff | Stopped)) {
-            history.date_downtime(it.from, it.to);
+        for verdict in said.iter().filter(|verdict| matches!(verdict.kind, PowerOff | Stopped)) {
+            history.date_downtime(verdict.from, verdict.to);
         }
-        for it in said.iter().filter(|it| it.kind == LineDown) {
-            history.add_dead_line(it.from, it.to);
+        for verdict in said.iter().filter(|verdict| verdict.kind == LineDown) {
+            history.add_dead_line(verdict.from, verdict.to);
         }
-        let compared = member.map(|it| self.compare(it)).unwrap_or_default();
-        for it in compared.iter().filter(|it| it.kind == Unreachable) {
-            history.add_unreachable(it.from, it.to);
+
+        let Some(member) = member else { return };
+        for verdict in self.compare(member).iter().filter(|verdict| verdict.kind == Unreachable) {
+            history.add_unreachable(verdict.from, verdict.to);
         }
+    }
+
+    /// Whether a member's `moved` is short, or we had trouble at the same time.
+    fn is_credible_move(&self, moved: &LineVerdict) -> bool {
+        moved.duration_ms(moved.from) <= MOVE_MS_MAX
+            || self.own.iter().any(|own| own.overlap_ms(moved.from, moved.to) > MOVE_MS_MAX / 2)
     }
 
     /// The verdicts of a member about itself. `member` is `None` for ourselves.
     pub fn said_by(&self, member: Option<&PublicKey>) -> &[LineVerdict] {
-        member.map_or(&self.own, |key| self.find(key).map_or(&[], |it| &it.reported))
+        let Some(key) = member else { return &self.own };
+        match self.find(key) {
+            Some(other) => &other.reported,
+            None => &[],
+        }
     }
 
     pub(super) fn ongoing(&self, kind: VerdictKind) -> Option<&LineVerdict> {
-        self.own.iter().find(|it| it.kind == kind && it.to.is_none())
+        self.own.iter().find(|verdict| verdict.kind == kind && verdict.to.is_none())
     }
 
     pub(super) fn finished(&self) -> impl Iterator<Item = &LineVerdict> {
-        self.own.iter().filter(|it| it.to.is_some())
+        self.own.iter().filter(|verdict| verdict.to.is_some())
     }
 
     /// When the newest of our own verdicts has ended.
     pub(super) fn last_end(&self) -> Timestamp {
-        self.own.iter().filter_map(|it| it.to).max().unwrap_or_default()
+        self.own.iter().filter_map(|verdict| verdict.to).max().unwrap_or_default()
     }
 
     /// Adds a verdict about ourselves. In a full list the commonest kind loses its oldest, so that
     /// a program that keeps crashing does not push out the power cuts.
     pub(super) fn add(&mut self, verdict: LineVerdict) {
         // If the mark could not be written, the next run finds the same downtime again.
-        self.own.retain(|it| (it.kind, it.from) != (verdict.kind, verdict.from));
+        self.own.retain(|own| (own.kind, own.from) != (verdict.kind, verdict.from));
         if self.own.len() >= OWN_VERDICTS_MAX {
-            let count = |kind: &VerdictKind| self.own.iter().filter(|it| it.kind == *kind).count();
-            let commonest = [PowerOff, LineDown, Stopped, Moved].into_iter().max_by_key(count);
-            let oldest = self.own.iter().position(|it| Some(it.kind) == commonest);
+            let commonest = [PowerOff, LineDown, Stopped, Moved]
+                .into_iter()
+                .max_by_key(|kind| self.own.iter().filter(|own| own.kind == *kind).count());
+            let oldest = self.own.iter().position(|own| Some(own.kind) == commonest);
             self.own.remove(oldest.unwrap_or(0));
         }
         self.own.push(verdict);
@@ -231,58 +249,82 @@ impl Verdicts {
 
     pub(super) fn begin_unreachable(&mut self, member: PublicKey, from: Timestamp) {
         let Some(MemberVerdicts { unreachable, .. }) = self.find_or_add(member) else { return };
-        if unreachable.iter().all(|it| it.to.is_some()) {
+        if unreachable.iter().all(|verdict| verdict.to.is_some()) {
             unreachable.push(LineVerdict { kind: Unreachable, from, to: None });
             unreachable.drain(..unreachable.len().saturating_sub(UNREACHABLE_PER_MEMBER_MAX));
         }
     }
 
     pub(super) fn end_unreachable(&mut self, member: &PublicKey, at: Timestamp) {
-        if let Some(it) = self.others.iter_mut().find(|it| it.key == *member) {
-            end_ongoing(&mut it.unreachable, Unreachable, at);
+        if let Some(other) = self.others.iter_mut().find(|other| other.key == *member) {
+            end_ongoing(&mut other.unreachable, Unreachable, at);
         }
     }
 
     pub(super) fn set_reported(&mut self, member: PublicKey, mut verdicts: Vec<LineVerdict>) {
-        verdicts.retain(|it| it.kind != Unreachable && it.to >= Some(it.from));
+        verdicts.retain(|verdict| verdict.kind != Unreachable && verdict.to >= Some(verdict.from));
         verdicts.truncate(OWN_VERDICTS_MAX);
-        if let Some(it) = (!verdicts.is_empty()).then(|| self.find_or_add(member)).flatten() {
-            it.reported = verdicts;
+        if verdicts.is_empty() {
+            return;
+        }
+        if let Some(other) = self.find_or_add(member) {
+            other.reported = verdicts;
         }
     }
 
     /// Forgets what had ended 90 days before our newest verdict. So age alone causes no write, and
     /// a clock that jumps ahead deletes nothing by itself.
     pub(super) fn prune(&mut self, now: Timestamp) {
-        let newest = self.own.last().map_or(Timestamp(0), |it| it.from.min(now));
-        let is_kept =
-            |it: &LineVerdict| it.to.is_none_or(|to| newest.since(to) <= OUTAGE_RETENTION_MS);
-        self.own.retain(is_kept);
-        self.others.retain(|it| it.reported.iter().chain(&it.unreachable).any(is_kept));
+        let newest = self.own.last().map_or(Timestamp(0), |verdict| verdict.from.min(now));
+        self.own.retain(|verdict| is_retained(verdict, newest));
+        self.others.retain(|other| {
+            other
+                .reported
+                .iter()
+                .chain(&other.unreachable)
+                .any(|verdict| is_retained(verdict, newest))
+        });
     }
 
     fn find(&self, member: &PublicKey) -> Option<&MemberVerdicts> {
-        self.others.iter().find(|it| it.key == *member)
+        self.others.iter().find(|other| other.key == *member)
     }
 
     /// In a full list, the oldest member that is not unreachable makes room.
     fn find_or_add(&mut self, key: PublicKey) -> Option<&mut MemberVerdicts> {
         if self.find(&key).is_none() {
             if self.others.len() >= MEMBERS_MAX {
-                let is_back = |it: &MemberVerdicts| it.unreachable.iter().all(|it| it.to.is_some());
-                self.others.remove(self.others.iter().position(is_back)?);
+                let oldest = self.others.iter().position(|other| !other.is_unreachable_now())?;
+                self.others.remove(oldest);
             }
             self.others.push(MemberVerdicts { key, reported: Vec::new(), unreachable: Vec::new() });
         }
-        self.others.iter_mut().find(|it| it.key == key)
+        self.others.iter_mut().find(|other| other.key == key)
     }
 }
 
+/// Whether a verdict of this kind can be the reason for an outage with this cause.
+fn can_explain(kind: VerdictKind, cause: OutageCause) -> bool {
+    match cause {
+        OutageCause::Off => matches!(kind, PowerOff | Stopped),
+        OutageCause::Stopped => kind == Stopped,
+        OutageCause::CutOff => kind == LineDown,
+        _ => kind == Unreachable,
+    }
+}
+
+/// Whether a verdict still lasts, or has ended no more than 90 days before `newest`.
+fn is_retained(verdict: &LineVerdict, newest: Timestamp) -> bool {
+    verdict.to.is_none_or(|to| newest.since(to) <= OUTAGE_RETENTION_MS)
+}
+
 fn end_ongoing(verdicts: &mut [LineVerdict], kind: VerdictKind, at: Timestamp) {
-    for it in verdicts.iter_mut().filter(|it| it.kind == kind && it.to.is_none()) {
-        it.to = Some(at.max(it.from));
-        if kind == LineDown && it.duration_ms(at) < DEAD_LINE_MS_MIN {
-            it.kind = Moved;
+    for verdict in
+        verdicts.iter_mut().filter(|verdict| verdict.kind == kind && verdict.to.is_none())
+    {
+        verdict.to = Some(at.max(verdict.from));
+        if kind == LineDown && verdict.duration_ms(at) < DEAD_LINE_MS_MIN {
+            verdict.kind = Moved;
         }
     }
 }
