@@ -16,8 +16,9 @@ impl History {
     pub fn excuse_isolation(&mut self, from: Timestamp, to: Option<Timestamp>) {
         for (whole, part) in self.overlapping(from, to) {
             if matches!(whole.value, CUT_OFF | OnlineState::Undecided(_)) {
-                let from = if part.from.since(whole.from) <= EDGE_MS { whole } else { part }.from;
-                let to = if whole.to.since(part.to) <= EDGE_MS { whole } else { part }.to;
+                let from =
+                    if part.from.since(whole.from) <= EDGE_MS { whole.from } else { part.from };
+                let to = if whole.to.since(part.to) <= EDGE_MS { whole.to } else { part.to };
                 self.states.set(from, to, OnlineState::Present);
             }
         }
@@ -48,7 +49,7 @@ impl History {
     /// known.
     pub fn add_unreachable(&mut self, from: Timestamp, to: Option<Timestamp>) {
         let spans = self.overlapping(from, to);
-        let is_listed = spans.iter().any(|(it, _)| matches!(it.value, OnlineState::Out(..)));
+        let is_listed = spans.iter().any(|(whole, _)| matches!(whole.value, OnlineState::Out(..)));
         let out = OnlineState::Out(OutageCause::Unknown, OutageReporter::Witnesses);
         for (whole, part) in spans {
             let is_open = matches!(whole.value, OnlineState::Unknown | OnlineState::Undecided(_));
@@ -69,7 +70,9 @@ impl History {
     ) -> Vec<(Span<OnlineState>, Span<OnlineState>)> {
         let to = to.unwrap_or(self.now);
         let spans = self.states.spans(self.known_since().unwrap_or(self.now), self.now).into_iter();
-        let pairs = spans.map(|it| (it, Span { from: it.from.max(from), to: it.to.min(to), ..it }));
+        let pairs = spans.map(|whole| {
+            (whole, Span { from: whole.from.max(from), to: whole.to.min(to), ..whole })
+        });
         pairs.filter(|(_, part)| part.from < part.to).collect()
     }
 }

@@ -92,6 +92,18 @@ pub(super) enum OutageReporter {
     OneWitness,
 }
 
+impl OnlineState {
+    /// Whether the member was either online or offline for certain.
+    fn is_known(self) -> bool {
+        matches!(self, OnlineState::Present | OnlineState::Out(..))
+    }
+
+    /// Whether the member was offline by the word of others, and not by its own.
+    pub(super) fn is_witnessed_outage(self) -> bool {
+        matches!(self, OnlineState::Out(_, OutageReporter::Witnesses | OutageReporter::OneWitness))
+    }
+}
+
 impl OutageCause {
     /// The name of this cause in JSON and CSV.
     pub fn name(self) -> &'static str {
@@ -124,18 +136,21 @@ impl History {
         let mut tally = Tally::default();
         let from = from.max(self.known_since().unwrap_or(self.now));
         for span in self.states.spans(from, to.min(self.now)) {
-            let (sum, is_outage) = match span.value {
-                OnlineState::Present => (&mut tally.present_ms, false),
+            let duration_ms = span.duration_ms();
+            match span.value {
+                OnlineState::Present => tally.present_ms += duration_ms,
                 OnlineState::Out(_, OutageReporter::OwnLog | OutageReporter::Witnesses) => {
-                    (&mut tally.out_ms, true)
+                    tally.out_ms += duration_ms;
+                    tally.has_outage = true;
                 }
-                OnlineState::Out(_, OutageReporter::OwnLogUndated) => (&mut tally.unknown_ms, true),
+                OnlineState::Out(_, OutageReporter::OwnLogUndated) => {
+                    tally.unknown_ms += duration_ms;
+                    tally.has_outage = true;
+                }
                 OnlineState::Out(_, OutageReporter::OneWitness)
                 | OnlineState::Undecided(_)
-                | OnlineState::Unknown => (&mut tally.unknown_ms, false),
-            };
-            *sum += span.duration_ms();
-            tally.has_outage |= is_outage;
+                | OnlineState::Unknown => tally.unknown_ms += duration_ms,
+            }
         }
         tally
     }
@@ -143,7 +158,7 @@ impl History {
     /// Keeps only the newest `most_ms` of presence before `until`. All other presence is unknown.
     pub(crate) fn limit_presence(&mut self, until: Timestamp, mut most_ms: u64) {
         let spans = self.states.spans(Timestamp(0), self.now);
-        for span in spans.iter().rev().filter(|it| it.value == OnlineState::Present) {
+        for span in spans.iter().rev().filter(|span| span.value == OnlineState::Present) {
             let to = until.clamp(span.from, span.to);
             let kept_ms = to.since(span.from).min(most_ms);
             most_ms -= kept_ms;
@@ -155,22 +170,16 @@ impl History {
     /// The member's outages, oldest first.
     pub fn outages(&self) -> Vec<Outage> {
         let spans = self.states.spans(Timestamp(0), self.now);
-        let is_seen = |it: &Span<OnlineState>| {
-            matches!(
-                it.value,
-                OnlineState::Out(_, OutageReporter::Witnesses | OutageReporter::OneWitness)
-            )
-        };
         let mut outages = Vec::new();
         let mut rest = &spans[..];
         while let Some(first) = rest.first() {
             // What a member says of itself is one outage. What others saw may come in parts, from
             // different witnesses.
             let mut count = 1;
-            while is_seen(first) {
+            while first.value.is_witnessed_outage() {
                 count += match &rest[count..] {
-                    [next, ..] if is_seen(next) => 1,
-                    [gap, next, ..] if is_short_gap(gap) && is_seen(next) => 2,
+                    [next, ..] if next.value.is_witnessed_outage() => 1,
+                    [gap, next, ..] if is_short_gap(gap) && next.value.is_witnessed_outage() => 2,
                     [gap] if is_short_gap(gap) => 1,
                     _ => break,
                 };
@@ -196,37 +205,38 @@ impl History {
 
     /// Merges consecutive spans into one outage. `None` if the member was not offline in the first.
     fn merge_into_outage(&self, spans: &[Span<OnlineState>]) -> Option<Outage> {
-        let (first, last) = (spans.first()?, spans.last()?);
+        let first = spans.first()?;
+        let last = spans.last()?;
         let OnlineState::Out(cause, source) = first.value else { return None };
-        let ms_from = |source: OutageReporter| -> u64 {
-            let is_from = |it: &&Span<OnlineState>| matches!(it.value, OnlineState::Out(_, it) if it == source);
-            spans.iter().filter(is_from).map(Span::duration_ms).sum()
-        };
-        let is_known =
-            |state: OnlineState| matches!(state, OnlineState::Present | OnlineState::Out(..));
         let is_own_word = matches!(source, OutageReporter::OwnLog | OutageReporter::OwnLogUndated);
         let to = self.time_if_past(last.to);
-        Some(Outage {
-            from: first.from,
-            to,
-            cause,
-            from_known: match source {
-                OutageReporter::OwnLog => true,
-                OutageReporter::OwnLogUndated => false,
-                OutageReporter::Witnesses | OutageReporter::OneWitness => {
-                    is_known(self.states.before(first.from))
-                }
-            },
-            to_known: is_own_word || to.is_none_or(|to| is_known(self.states.at(to))),
-            confirmed: is_own_word
-                || ms_from(OutageReporter::Witnesses) > 0
-                    && ms_from(OutageReporter::OneWitness) <= SINGLE_WITNESS_TOLERANCE_MS,
-        })
+
+        let from_known = match source {
+            OutageReporter::OwnLog => true,
+            OutageReporter::OwnLogUndated => false,
+            OutageReporter::Witnesses | OutageReporter::OneWitness => {
+                self.states.before(first.from).is_known()
+            }
+        };
+        let to_known = is_own_word || to.is_none_or(|to| self.states.at(to).is_known());
+        let confirmed = is_own_word
+            || (reported_ms(spans, OutageReporter::Witnesses) > 0
+                && reported_ms(spans, OutageReporter::OneWitness) <= SINGLE_WITNESS_TOLERANCE_MS);
+        Some(Outage { from: first.from, to, cause, from_known, to_known, confirmed })
     }
 
     fn time_if_past(&self, time: Timestamp) -> Option<Timestamp> {
         (time < self.now).then_some(time)
     }
+}
+
+/// For how long the member was offline in these spans by the word of `reporter`.
+fn reported_ms(spans: &[Span<OnlineState>], reporter: OutageReporter) -> u64 {
+    spans
+        .iter()
+        .filter(|span| matches!(span.value, OnlineState::Out(_, source) if source == reporter))
+        .map(Span::duration_ms)
+        .sum()
 }
 
 fn is_short_gap(span: &Span<OnlineState>) -> bool {

@@ -72,9 +72,9 @@ pub(super) struct OutageRecorder {
     phase: RecorderPhase,
     members: BTreeMap<Address, ObservedMember>,
     /// The observations of the last update.
-    last_sights: Option<Observations>,
+    last_observations: Option<Observations>,
     /// Those of them that are absences. Only an absence changes the log as time passes.
-    missing_sights: Vec<(Address, PresenceObservation)>,
+    missing_members: Vec<(Address, PresenceObservation)>,
     is_any_member_missing: bool,
     /// Recently lost connections, oldest first. There are at most [`LOST_CONNECTIONS_MAX`].
     losses: VecDeque<LostConnection>,
@@ -116,8 +116,8 @@ impl OutageRecorder {
             log: log.unwrap_or_default(),
             phase: RecorderPhase::Opened { at: now, ran_until },
             members: BTreeMap::new(),
-            last_sights: None,
-            missing_sights: Vec::new(),
+            last_observations: None,
+            missing_members: Vec::new(),
             is_any_member_missing: false,
             losses: VecDeque::new(),
             last_connected_at: Timestamp(0),
@@ -162,7 +162,7 @@ impl OutageRecorder {
     pub(crate) fn update(
         &mut self,
         now: Now,
-        sights: &Observations,
+        observations: &Observations,
         is_connected: bool,
         horizon: Timestamp,
     ) {
@@ -179,23 +179,25 @@ impl OutageRecorder {
                 at
             }
         };
-        (self.phase, self.due) = (RecorderPhase::Running { updated_at: now.wall }, None);
+        self.phase = RecorderPhase::Running { updated_at: now.wall };
+        self.due = None;
+
         let before = self.log.entries.len();
         if now.wall.since(updated_at) > UPDATE_GAP_MAX_MS {
             self.add(updated_at, Some(now.wall), OutageObservation::Unrecorded);
         }
-        self.update_own_connection(now, is_connected || sights.is_empty());
-        if self.last_sights.as_ref().is_some_and(|last| Rc::ptr_eq(last, sights)) {
-            for (member, sight) in self.missing_sights.clone() {
-                self.update_member(now, member, sight, is_connected);
+        self.update_own_connection(now, is_connected || observations.is_empty());
+        if self.last_observations.as_ref().is_some_and(|last| Rc::ptr_eq(last, observations)) {
+            for (member, observation) in self.missing_members.clone() {
+                self.update_member(now, member, observation, is_connected);
             }
         } else {
-            self.update_all_members(now, sights, is_connected, updated_at);
+            self.update_all_members(now, observations, is_connected, updated_at);
         }
 
         // Old entries go only when one is added, so that their age alone causes no write.
         if self.log.entries.len() != before {
-            self.prune(horizon, sights);
+            self.prune(horizon, observations);
         }
         self.compact();
     }
@@ -204,33 +206,36 @@ impl OutageRecorder {
     fn update_all_members(
         &mut self,
         now: Now,
-        sights: &Observations,
+        observations: &Observations,
         is_connected: bool,
         updated_at: Timestamp,
     ) {
-        let mut last_sights = self.last_sights.replace(sights.clone()).unwrap_or_default();
-        if !sights.keys().eq(last_sights.keys()) {
-            self.members.retain(|member, _| sights.contains_key(member));
-            last_sights = Observations::default();
+        let mut last_observations =
+            self.last_observations.replace(observations.clone()).unwrap_or_default();
+        if !observations.keys().eq(last_observations.keys()) {
+            self.members.retain(|member, _| observations.contains_key(member));
+            last_observations = Observations::default();
         }
 
-        self.missing_sights.clear();
-        let mut before = last_sights.values();
-        for (&member, &sight) in sights.iter() {
-            let is_missing = matches!(sight, PresenceObservation::Missing { .. });
+        self.missing_members.clear();
+        let mut before = last_observations.values();
+        for (&member, &observation) in observations.iter() {
+            let is_missing = matches!(observation, PresenceObservation::Missing { .. });
             if is_missing {
-                self.missing_sights.push((member, sight));
+                self.missing_members.push((member, observation));
             }
 
-            if before.next() != Some(&sight) || is_missing {
+            let has_changed = before.next() != Some(&observation);
+            if has_changed || is_missing {
                 self.members.entry(member).or_insert_with(|| ObservedMember {
                     missing_since: Some(updated_at),
                     ..ObservedMember::default()
                 });
-                self.update_member(now, member, sight, is_connected);
+                self.update_member(now, member, observation, is_connected);
             }
         }
-        self.is_any_member_missing = self.members.values().any(|it| it.missing_since.is_some());
+        self.is_any_member_missing =
+            self.members.values().any(|member| member.missing_since.is_some());
     }
 
     /// If the member's log shows a power cut that was too short for presence, records when we last
@@ -239,19 +244,21 @@ impl OutageRecorder {
         let starts = log
             .entries
             .iter()
-            .filter(|it| it.fact == OutageObservation::Off)
-            .filter_map(|it| it.to);
+            .filter(|entry| entry.fact == OutageObservation::Off)
+            .filter_map(|entry| entry.to);
         let Some(started) = starts.max() else { return };
         let losses = self.losses.iter().filter(|loss| loss.member == *member);
-        let last = losses.map(|loss| loss.heard_at).filter(|at| *at <= started).max();
-        let Some(heard_at) = last.filter(|at| started.since(*at) <= SHORT_POWER_CUT_MS) else {
+        let last_heard = losses.map(|loss| loss.heard_at).filter(|at| *at <= started).max();
+        let Some(heard_at) = last_heard else { return };
+        if started.since(heard_at) > SHORT_POWER_CUT_MS {
             return;
-        };
-        let is_recorded = |entry: &Entry| {
-            matches!(entry.fact, OutageObservation::Missed { member: it, .. } if it == *member)
-                && entry.to.is_none_or(|to| to > heard_at)
-        };
-        if !self.log.entries.iter().any(is_recorded) {
+        }
+
+        let is_recorded = self.log.entries.iter().any(|entry| {
+matches!(entry.fact, OutageObservation::Missed { member: missed, .. } if missed == *member)
+&& entry.to.is_none_or(|to| to > heard_at)
+});
+        if !is_recorded {
             let fact =
                 OutageObservation::Missed { member: *member, was_heard: true, said_goodbye: false };
             self.add(heard_at, Some(started.max(heard_at.plus(1))), fact);
@@ -268,7 +275,7 @@ impl OutageRecorder {
         present: Address,
     ) -> bool {
         use OutageObservation::{Missed, Unsure};
-        if !self.log.entries.iter().any(|it| it.fact.observed_member() == Some(former)) {
+        if !self.log.entries.iter().any(|entry| entry.fact.observed_member() == Some(former)) {
             return false;
         }
         self.close_entry(Some(former), now);
@@ -285,7 +292,8 @@ impl OutageRecorder {
     /// Records that the node shuts down cleanly. Returns false if it is not recording.
     pub(crate) fn record_shutdown(&mut self, now: Now) -> bool {
         let RecorderPhase::Running { updated_at } = self.phase else { return false };
-        (self.phase, self.due) = (RecorderPhase::Stopped { at: now.wall }, None);
+        self.phase = RecorderPhase::Stopped { at: now.wall };
+        self.due = None;
         self.close_entry(None, now.wall);
         if now.wall.since(updated_at) > UPDATE_GAP_MAX_MS {
             self.add(updated_at, Some(now.wall), OutageObservation::Unrecorded);
@@ -303,19 +311,18 @@ impl OutageRecorder {
             self.log.since = started;
             return;
         };
-        match self.ongoing_entry(None).filter(|entry| entry.fact == OutageObservation::Stopped) {
-            Some(stop) => {
-                if ran_until.since(stop.from) > UPDATE_GAP_MAX_MS {
-                    // Blocks came after the stop. So a release that keeps no log has run, or they
-                    // were imported.
-                    stop.fact = OutageObservation::Unrecorded;
-                }
-                self.close_entry(None, started);
+        if let Some(stop) = self.ongoing_entry(None)
+            && stop.fact == OutageObservation::Stopped
+        {
+            if ran_until.since(stop.from) > UPDATE_GAP_MAX_MS {
+                // Blocks came after the stop. So a release that keeps no log has run, or they were
+                // imported.
+                stop.fact = OutageObservation::Unrecorded;
             }
-            None => {
-                self.close_entry(None, ran_until);
-                self.add(ran_until, Some(started), OutageObservation::Off);
-            }
+            self.close_entry(None, started);
+        } else {
+            self.close_entry(None, ran_until);
+            self.add(ran_until, Some(started), OutageObservation::Off);
         }
     }
 
@@ -327,20 +334,23 @@ impl OutageRecorder {
         if self.ongoing_entry(None).is_some() {
             return;
         }
+
         // A dead connection stays open until it times out, so the time of its last frame is more
         // exact than that of our last update.
-        let heard_at = self.losses.iter().map(|loss| loss.heard_at).max();
-        let heard_at =
-            heard_at.filter(|at| self.last_connected_at.since(*at) <= SIMULTANEOUS_LOSS_WINDOW_MS);
-        let from = heard_at.unwrap_or(self.last_connected_at);
-        if let left @ 1.. = from.plus(ISOLATED_AFTER_MS).since(now.wall) {
-            return self.wake_at(now.mono.plus(left));
+        let from = match self.losses.iter().map(|loss| loss.heard_at).max() {
+            Some(at) if self.last_connected_at.since(at) <= SIMULTANEOUS_LOSS_WINDOW_MS => at,
+            _ => self.last_connected_at,
+        };
+        let left_ms = from.plus(ISOLATED_AFTER_MS).since(now.wall);
+        if left_ms > 0 {
+            return self.wake_at(now.mono.plus(left_ms));
         }
-        let is_last = |loss: &&LostConnection| {
+
+        let last_losses = self.losses.iter().filter(|loss| {
             loss.was_direct_and_not_evicted
                 && from.since(loss.heard_at) <= SIMULTANEOUS_LOSS_WINDOW_MS
-        };
-        let mut links: Vec<_> = self.losses.iter().filter(is_last).map(|it| it.member).collect();
+        });
+        let mut links: Vec<_> = last_losses.map(|loss| loss.member).collect();
         links.sort();
         links.dedup();
         links.truncate(LOST_LINKS_MAX);
@@ -351,14 +361,14 @@ impl OutageRecorder {
         &mut self,
         now: Now,
         address: Address,
-        sight: PresenceObservation,
+        observation: PresenceObservation,
         is_connected: bool,
     ) {
-        let has_entry = self.ongoing_entry(Some(address)).map(|entry| entry.fact.clone());
+        let recorded_fact = self.ongoing_entry(Some(address)).map(|entry| entry.fact.clone());
         let Some(member) = self.members.get_mut(&address) else { return };
-        let (since, said_goodbye, is_away) = match sight {
+        let (since, said_goodbye, is_away) = match observation {
             PresenceObservation::Online | PresenceObservation::NotMissed => {
-                let was_online = member.was_online || sight == PresenceObservation::Online;
+                let was_online = member.was_online || observation == PresenceObservation::Online;
                 *member = ObservedMember { was_online, ..ObservedMember::default() };
                 return self.close_entry(Some(address), now.wall);
             }
@@ -367,27 +377,33 @@ impl OutageRecorder {
                 (since, said_goodbye, is_away)
             }
         };
+
         // Presence may have begun to miss the member before it learnt when the last frame came.
-        let heard = self.losses.iter().filter(|loss| loss.member == address).map(|it| it.heard_at);
+        let heard =
+            self.losses.iter().filter(|loss| loss.member == address).map(|loss| loss.heard_at);
         let from = *member.missing_since.get_or_insert_with(|| heard.fold(since, Ord::max));
         if !is_connected && !said_goodbye {
             member.searching_since = None;
         }
         let wait_ms = if said_goodbye { MISSED_AFTER_GOODBYE_MS } else { SEARCH_UNSURE_AFTER_MS };
         let record_at = member.searching_since.get_or_insert(now.mono).plus(wait_ms);
-        let fact = match is_away || said_goodbye {
-            true => OutageObservation::Missed {
+
+        let fact = if is_away || said_goodbye {
+            OutageObservation::Missed {
                 member: address,
                 was_heard: member.was_online,
                 said_goodbye,
-            },
-            false => OutageObservation::Unsure { member: address },
+            }
+        } else {
+            OutageObservation::Unsure { member: address }
         };
-        match has_entry {
+        match recorded_fact {
             None if is_away || now.mono >= record_at => self.add(from, None, fact),
             None => self.wake_at(record_at),
             Some(OutageObservation::Unsure { .. }) => {
-                self.ongoing_entry(Some(address)).into_iter().for_each(|it| it.fact = fact.clone());
+                if let Some(entry) = self.ongoing_entry(Some(address)) {
+                    entry.fact = fact;
+                }
             }
             Some(_) => {}
         }
@@ -413,7 +429,8 @@ impl OutageRecorder {
         entries.dedup();
         while entries.len() > LOG_ENTRIES_MAX {
             let mut indexes: BTreeMap<Option<Address>, Vec<usize>> = BTreeMap::new();
-            for (index, entry) in entries.iter().enumerate().filter(|(_, it)| it.to.is_some()) {
+            for (index, entry) in entries.iter().enumerate().filter(|(_, entry)| entry.to.is_some())
+            {
                 indexes.entry(entry.fact.observed_member()).or_default().push(index);
             }
             match indexes.iter().max_by_key(|(_, indexes)| indexes.len()) {
@@ -421,9 +438,10 @@ impl OutageRecorder {
                     let second = entries.remove(indexes[1]);
                     let first = &mut entries[indexes[0]];
                     first.to = first.to.max(second.to);
-                    first.fact = subject.map_or(OutageObservation::Unrecorded, |member| {
-                        OutageObservation::Unsure { member }
-                    });
+                    first.fact = match *subject {
+                        Some(member) => OutageObservation::Unsure { member },
+                        None => OutageObservation::Unrecorded,
+                    };
                 }
                 _ => {
                     let oldest = entries.remove(0);
@@ -443,7 +461,7 @@ impl OutageRecorder {
         self.log
             .entries
             .iter_mut()
-            .find(|it| it.to.is_none() && it.fact.observed_member() == subject)
+            .find(|entry| entry.to.is_none() && entry.fact.observed_member() == subject)
     }
 
     fn close_entry(&mut self, subject: Option<Address>, at: Timestamp) {

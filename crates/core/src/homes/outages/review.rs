@@ -73,6 +73,12 @@ enum Testimony {
     Lost(OutageCause),
 }
 
+impl SelfReport<'_> {
+    fn admits_outage(self) -> bool {
+        matches!(self, SelfReport::Down(..) | SelfReport::Alone(_))
+    }
+}
+
 impl<'a> OutageLogReview<'a> {
     /// Takes each log with its writer and the time up to which it is complete.
     pub(super) fn new(
@@ -80,19 +86,17 @@ impl<'a> OutageLogReview<'a> {
         logs: impl Iterator<Item = (Address, &'a Log, Timestamp)>,
         now: Timestamp,
     ) -> OutageLogReview<'a> {
-        let writer = |log, complete_until| MemberLog {
-            log,
-            complete_until,
-            report: Timeline::new(SelfReport::Unknown),
-        };
-        let logs_by_writer = logs
-            .map(|(member, log, complete_until)| (member, writer(log, complete_until)))
-            .collect();
+        let mut logs_by_writer = BTreeMap::new();
+        for (member, log, complete_until) in logs {
+            let report = Timeline::new(SelfReport::Unknown);
+            logs_by_writer.insert(member, MemberLog { log, complete_until, report });
+        }
         let mut review = OutageLogReview { own_address, logs_by_writer, now };
+
         let reports: Vec<_> = review
             .logs_by_writer
             .iter()
-            .map(|(member, it)| review.self_report_timeline(member, it))
+            .map(|(member, writer)| review.self_report_timeline(member, writer))
             .collect();
         for (writer, report) in review.logs_by_writer.values_mut().zip(reports) {
             writer.report = report;
@@ -105,10 +109,11 @@ impl<'a> OutageLogReview<'a> {
     pub(crate) fn history(&self, member: &Address, joined: Timestamp) -> History {
         let witnesses = self.logs_by_writer.iter().filter(|(witness, _)| *witness != member);
         let testimonies: Vec<_> =
-            witnesses.map(|(it, writer)| (*it, writer.testimony_about(member))).collect();
+            witnesses.map(|(witness, writer)| (*witness, writer.testimony_about(member))).collect();
         let nothing = Timeline::new(SelfReport::Unknown);
         let report = self.logs_by_writer.get(member).map_or(&nothing, |writer| &writer.report);
-        let changes = testimonies.iter().flat_map(|(_, it)| it.change_times());
+
+        let changes = testimonies.iter().flat_map(|(_, testimony)| testimony.change_times());
         let changes = changes.chain(report.change_times()).chain([joined]);
         let mut states = Timeline::new(OnlineState::Unknown);
         for (from, to) in split_at_times(changes, retention_start(self.now), self.now) {
@@ -122,6 +127,7 @@ impl<'a> OutageLogReview<'a> {
             let is_too_early = state == OnlineState::Present && from < joined;
             states.set(from, to, if is_too_early { OnlineState::Unknown } else { state });
         }
+
         for span in report.spans(retention_start(self.now), self.now) {
             if let SelfReport::Alone(links) = span.value {
                 self.classify_isolation(member, links, span.from, span.to, &mut states);
@@ -154,10 +160,12 @@ impl<'a> OutageLogReview<'a> {
                 OutageObservation::Off => {
                     // Nobody heard the last moments of a member that was alone.
                     let was_alone = matches!(report.before(entry.from), SelfReport::Alone(_));
-                    let heard_at = self.last_heard(member, entry.from, to).filter(|_| !was_alone);
-                    let source =
-                        heard_at.map_or(OutageReporter::OwnLogUndated, |_| OutageReporter::OwnLog);
-                    let from = heard_at.unwrap_or(entry.from).max(entry.from);
+                    let heard_at =
+                        if was_alone { None } else { self.last_heard(member, entry.from, to) };
+                    let (from, source) = match heard_at {
+                        Some(heard_at) => (heard_at.max(entry.from), OutageReporter::OwnLog),
+                        None => (entry.from, OutageReporter::OwnLogUndated),
+                    };
                     // What the member saw between its last write and the power cut is lost.
                     report.set(entry.from, from, SelfReport::Unknown);
                     report.set(from, to, SelfReport::Down(OutageCause::Off, source));
@@ -167,12 +175,13 @@ impl<'a> OutageLogReview<'a> {
                 | OutageObservation::Unsure { .. } => {}
             }
         }
+
         // A process that was frozen finds its connections dead, and must not blame its uplink for
         // that.
-        for (entry, to) in
-            writer.entries().filter(|(it, _)| it.fact == OutageObservation::Unrecorded)
-        {
-            report.set(entry.from, to, SelfReport::Unknown);
+        for (entry, to) in writer.entries() {
+            if entry.fact == OutageObservation::Unrecorded {
+                report.set(entry.from, to, SelfReport::Unknown);
+            }
         }
         report
     }
@@ -187,7 +196,7 @@ impl<'a> OutageLogReview<'a> {
     ) -> Option<Timestamp> {
         let entries = self.logs_by_writer.values().flat_map(|witness| &witness.log.entries);
         let fitting = entries.filter(|entry| {
-            matches!(entry.fact, OutageObservation::Missed { member: it, was_heard: true, .. } if it == *member)
+matches!(entry.fact, OutageObservation::Missed { member: missed, was_heard: true, .. } if missed == *member)
                 && (ran <= entry.from.plus(PING_SKEW_MS) && entry.from < started)
                 && entry.to.is_none_or(|to| started <= to.plus(PING_SKEW_MS))
         });
@@ -210,21 +219,26 @@ impl<'a> OutageLogReview<'a> {
             Testimony::None | Testimony::Lost(_) if denies => return OnlineState::Present,
             Testimony::None | Testimony::Lost(_) => {}
         }
-        let (mut there, mut missing, mut lost, mut goodbyes) = (0, 0, 0, 0);
-        for testimony in testimonies.iter().map(|(_, it)| it.at(time)) {
+
+        let mut there = 0;
+        let mut missing = 0;
+        let mut lost = 0;
+        let mut has_said_goodbye = false;
+        for (_, timeline) in testimonies {
+            let testimony = timeline.at(time);
             match testimony {
                 Testimony::None => {}
                 Testimony::Online => there += 1,
                 Testimony::Missing(_) => missing += 1,
                 Testimony::Lost(_) => lost += 1,
             }
-            let is_goodbye = matches!(
+            has_said_goodbye |= matches!(
                 testimony,
                 Testimony::Missing(OutageCause::Stopped) | Testimony::Lost(OutageCause::Stopped)
             );
-            goodbyes += usize::from(is_goodbye);
         }
-        let cause = if goodbyes > 0 { OutageCause::Stopped } else { OutageCause::Unknown };
+
+        let cause = if has_said_goodbye { OutageCause::Stopped } else { OutageCause::Unknown };
         if missing >= 2 && missing > there {
             OnlineState::Out(cause, OutageReporter::Witnesses)
         } else if there > 0 {
@@ -255,9 +269,10 @@ impl<'a> OutageLogReview<'a> {
         for span in blames.spans(start, end) {
             // The logs disagree about the edges of what has happened to another member. That must
             // not become an outage of this one.
-            let is_substantial = match span.from == start && !links.is_empty() {
-                true => span.to == end || span.duration_ms() >= PING_SKEW_MS,
-                false => span.duration_ms() >= RECONNECT_GRACE_MS,
+            let is_substantial = if span.from == start && !links.is_empty() {
+                span.to == end || span.duration_ms() >= PING_SKEW_MS
+            } else {
+                span.duration_ms() >= RECONNECT_GRACE_MS
             };
             match span.value {
                 // Once the member's own connection is known to be down, the outage lasts until it
@@ -285,29 +300,46 @@ impl<'a> OutageLogReview<'a> {
     ) -> OnlineState {
         let cut_off = OnlineState::Out(OutageCause::CutOff, OutageReporter::OwnLog);
         let running = self.neighbours_not_down(member, links, time);
-        let others = || self.logs_by_writer.iter().filter(|(other, _)| *other != member);
-        let is_anybody_connected =
-            || others().any(|(_, it)| it.report.at(time) == SelfReport::Connected);
         match running[..] {
             [] if !links.is_empty() => OnlineState::Present,
             [link] if self.is_failed_hub(&link, time) => OnlineState::Present,
             [_, _, ..] => cut_off,
-            _ if is_anybody_connected() || self.is_failed_hub(member, time) => cut_off,
+            _ if self.is_any_other_connected(member, time) || self.is_failed_hub(member, time) => {
+                cut_off
+            }
             [link] => OnlineState::Undecided(link),
             [] => OnlineState::Unknown,
         }
     }
 
+    fn is_any_other_connected(&self, member: &Address, time: Timestamp) -> bool {
+        self.logs_by_writer.iter().any(|(other, writer)| {
+            other != member && writer.report.at(time) == SelfReport::Connected
+        })
+    }
+
     /// Whether `hub` is the likely cause of a shared outage: it has lost several direct connections
     /// and has none left, or it was the only connection of several other members.
     fn is_failed_hub(&self, hub: &Address, time: Timestamp) -> bool {
-        let lost_by = |member: &Address| match self.report_at(member, time) {
+        if self.report_at(hub, time) == SelfReport::Connected {
+            return false;
+        }
+        if self.lost_neighbours(hub, time).len() >= 2 {
+            return true;
+        }
+        let dependants = self
+            .logs_by_writer
+            .keys()
+            .filter(|member| self.lost_neighbours(member, time) == [*hub]);
+        dependants.count() >= 2
+    }
+
+    /// If a member was alone at this time: those of its lost links that may still have been running.
+    fn lost_neighbours(&self, member: &Address, time: Timestamp) -> Vec<Address> {
+        match self.report_at(member, time) {
             SelfReport::Alone(links) => self.neighbours_not_down(member, links, time),
             SelfReport::Unknown | SelfReport::Connected | SelfReport::Down(..) => Vec::new(),
-        };
-        let dependants = || self.logs_by_writer.keys().filter(|it| lost_by(it) == [*hub]).count();
-        self.report_at(hub, time) != SelfReport::Connected
-            && (lost_by(hub).len() >= 2 || dependants() >= 2)
+        }
     }
 
     /// Those of a member's links that are not known to have been down at this time.
@@ -317,20 +349,20 @@ impl<'a> OutageLogReview<'a> {
         links: &[Address],
         time: Timestamp,
     ) -> Vec<Address> {
-        let has_left = |link: &Address| {
-            let mut goodbyes = self
-                .logs_by_writer
-                .get(member)
-                .into_iter()
-                .flat_map(|it| it.absences_after_goodbye(link));
-            goodbyes.any(|(from, to)| from <= time.plus(PING_SKEW_MS) && time < to)
-        };
-        let is_running = |link: &&Address| match self.report_at(link, time) {
+        let running = links.iter().filter(|link| match self.report_at(link, time) {
             SelfReport::Down(..) => false,
-            SelfReport::Unknown => !has_left(link),
+            SelfReport::Unknown => !self.has_heard_goodbye(member, link, time),
             SelfReport::Connected | SelfReport::Alone(_) => true,
-        };
-        links.iter().filter(is_running).copied().collect()
+        });
+        running.copied().collect()
+    }
+
+    /// Whether the log of `witness` says that `member` was gone at this time, after a goodbye.
+    fn has_heard_goodbye(&self, witness: &Address, member: &Address, time: Timestamp) -> bool {
+        let Some(writer) = self.logs_by_writer.get(witness) else { return false };
+        writer
+            .absences_after_goodbye(member)
+            .any(|(from, to)| from <= time.plus(PING_SKEW_MS) && time < to)
     }
 
     fn report_at(&self, member: &Address, time: Timestamp) -> SelfReport<'a> {
@@ -351,7 +383,7 @@ impl<'a> MemberLog<'a> {
         member: &Address,
     ) -> impl Iterator<Item = (Timestamp, Timestamp)> {
         let goodbyes = self.entries().filter(move |(entry, _)| {
-            matches!(entry.fact, OutageObservation::Missed { member: it, said_goodbye: true, .. } if it == *member)
+matches!(entry.fact, OutageObservation::Missed { member: missed, said_goodbye: true, .. } if missed == *member)
         });
         goodbyes.map(|(entry, to)| (entry.from, to))
     }
@@ -361,7 +393,7 @@ impl<'a> MemberLog<'a> {
         let mut said = Timeline::new(Testimony::None);
         said.set(self.log.since, self.complete_until, Testimony::Online);
         for (entry, to) in
-            self.entries().filter(|(it, _)| it.fact.observed_member() == Some(*member))
+            self.entries().filter(|(entry, _)| entry.fact.observed_member() == Some(*member))
         {
             let testimony = match entry.fact {
                 OutageObservation::Missed { said_goodbye: true, .. } => {
@@ -372,6 +404,7 @@ impl<'a> MemberLog<'a> {
             };
             said.set(entry.from, to, testimony);
         }
+
         for Span { from, to, value } in self.report.spans(Timestamp(0), self.complete_until) {
             match value {
                 SelfReport::Connected => {}
@@ -390,14 +423,15 @@ impl<'a> MemberLog<'a> {
                 }
             }
         }
+
         // A witness that goes or comes back loses and finds the others one after another. They are
         // not away in between.
         for span in said.spans(Timestamp(0), self.complete_until) {
             let is_going =
                 span.to < self.complete_until && self.report.at(span.to) != SelfReport::Connected;
             let is_coming = self.report.before(span.from) != SelfReport::Connected;
-            let is_edge = is_going && span.duration_ms() < PING_SKEW_MS
-                || is_coming && span.duration_ms() < RECONNECT_GRACE_MS;
+            let is_edge = (is_going && span.duration_ms() < PING_SKEW_MS)
+                || (is_coming && span.duration_ms() < RECONNECT_GRACE_MS);
             if matches!(span.value, Testimony::Missing(_)) && is_edge {
                 said.set(span.from, span.to, Testimony::None);
             }
@@ -413,15 +447,12 @@ fn trim_outage_edges(
     report: &Timeline<SelfReport>,
     now: Timestamp,
 ) {
-    let admits = |report: SelfReport| matches!(report, SelfReport::Down(..) | SelfReport::Alone(_));
     for span in states.spans(Timestamp(0), now) {
-        let is_seen = matches!(
-            span.value,
-            OnlineState::Out(_, OutageReporter::Witnesses | OutageReporter::OneWitness)
-        );
-        let is_edge = admits(report.at(span.to)) && span.duration_ms() < PING_SKEW_MS
-            || admits(report.before(span.from)) && span.duration_ms() < RECONNECT_GRACE_MS;
-        if is_seen && is_edge {
+        let is_just_before =
+            report.at(span.to).admits_outage() && span.duration_ms() < PING_SKEW_MS;
+        let is_just_after =
+            report.before(span.from).admits_outage() && span.duration_ms() < RECONNECT_GRACE_MS;
+        if span.value.is_witnessed_outage() && (is_just_before || is_just_after) {
             states.set(span.from, span.to, OnlineState::Present);
         }
     }

@@ -39,11 +39,16 @@ pub(super) fn load(db: &dyn Reader) -> BTreeMap<Address, PeerOutageLog> {
     {
         let held = logs.entry(writer).or_default();
         match row {
-            Row::Span { since, until } => (held.log.since, held.complete_until) = (since, until),
+            Row::Span { since, until } => {
+                held.log.since = since;
+                held.complete_until = until;
+            }
             Row::Entry(entry) => held.log.entries.push(entry),
         }
     }
-    logs.values_mut().for_each(|held| held.log.entries.sort());
+    for held in logs.values_mut() {
+        held.log.entries.sort();
+    }
     logs
 }
 

@@ -25,7 +25,9 @@ impl<T: Copy + PartialEq> Timeline<T> {
     }
 
     pub(crate) fn at(&self, time: Timestamp) -> T {
-        self.steps[self.steps.partition_point(|(from, _)| *from <= time) - 1].1
+        let next = self.steps.partition_point(|(from, _)| *from <= time);
+        let (_, value) = self.steps[next - 1];
+        value
     }
 
     /// The value just before this time.
@@ -42,8 +44,9 @@ impl<T: Copy + PartialEq> Timeline<T> {
         let first = self.steps.partition_point(|(time, _)| *time < from);
         let end = self.steps.partition_point(|(time, _)| *time <= to);
         let continues = first > 0 && self.steps[first - 1].1 == value;
-        let new = [(!continues).then_some((from, value)), (after != value).then_some((to, after))];
-        self.steps.splice(first..end, new.into_iter().flatten());
+        let opening_step = (!continues).then_some((from, value));
+        let closing_step = (after != value).then_some((to, after));
+        self.steps.splice(first..end, opening_step.into_iter().chain(closing_step));
         debug_assert!(self.steps.is_sorted_by(|a, b| a.0 < b.0 && a.1 != b.1));
     }
 
