@@ -199,32 +199,36 @@ pub struct Away {
 impl Presence {
     /// Since when a member is away. `None` while it is online, or only missing.
     pub fn away(&self, member: &PublicKey) -> Option<Away> {
-        let absence = self.members.get(member)?.absence.filter(|absence| absence.is_away)?;
-        Some(Away { since: absence.last_online_at, is_leaving: absence.has_said_goodbye })
+        let absence = self.members.get(member)?.absence?;
+        absence.is_away.then(|| absence.to_away())
     }
 
     /// Since when a member has been missing. Unlike [`Presence::away`], this does not wait for the
     /// answer to a search.
     pub fn missing(&self, member: &PublicKey) -> Option<Away> {
-        let absence = self.members.get(member)?.absence?;
-        Some(Away { since: absence.last_online_at, is_leaving: absence.has_said_goodbye })
+        let absence = self.absence_of(member)?;
+        Some(absence.to_away())
     }
 
     /// Since when a member has been silent, if we hold back from calling it away only because our
     /// own connection may be down.
     pub fn suspected_away(&self, member: &PublicKey) -> Option<Away> {
-        let member = self.members.get(member).filter(|it| it.route == Some(Route::Direct))?;
-        let absence = member.absence.filter(|absence| absence.is_overdue && !absence.is_away)?;
-        Some(Away { since: absence.last_online_at, is_leaving: absence.has_said_goodbye })
+        let member = self.members.get(member)?;
+        let absence = member.absence?;
+        let is_suspected =
+            member.route == Some(Route::Direct) && absence.is_overdue && !absence.is_away;
+        is_suspected.then(|| absence.to_away())
     }
 
     /// Since when a member has not been up, as far as we can tell: it is away, has said goodbye, does
     /// not answer, or has sent no heartbeat.
     pub fn not_up_since(&self, member: &PublicKey) -> Option<Timestamp> {
-        let absence = self.members.get(member).and_then(|it| it.absence);
-        let absence =
-            absence.filter(|it| it.is_reported || it.has_said_goodbye || it.is_unanswered);
-        absence.map(|it| it.last_online_at).or(self.roll_call.unheard_since(member))
+        if let Some(absence) = self.absence_of(member)
+            && (absence.is_reported || absence.has_said_goodbye || absence.is_unanswered)
+        {
+            return Some(absence.last_online_at);
+        }
+        self.roll_call.unheard_since(member)
     }
 
     /// Whether a member is away, or has sent no heartbeat in a network too large to search for it.
@@ -235,10 +239,10 @@ impl Presence {
     /// Whether a member does not answer, and we cannot say that it is away: it may still answer, or
     /// we are cut off, or it is stranded.
     pub fn is_state_unknown(&self, member: &PublicKey) -> bool {
-        let absence = self.members.get(member).and_then(|member| member.absence);
-        absence.is_some_and(|it| {
-            (it.is_unanswered || it.is_reported) && !it.is_away && !it.has_said_goodbye
-        })
+        let Some(absence) = self.absence_of(member) else { return false };
+        (absence.is_unanswered || absence.is_reported)
+            && !absence.is_away
+            && !absence.has_said_goodbye
     }
 
     /// Whether a member's connection has ended so recently that it may be down, although it is not
@@ -251,12 +255,8 @@ impl Presence {
     /// Whether a silent member could not reach us even if it were running: we reached it only
     /// through others, and no open port is left.
     pub fn has_no_way_to_reach_us(&self, member: &PublicKey) -> bool {
-        let is_silent = self.is_state_unknown(member);
-        is_silent
-            && self
-                .members
-                .get(member)
-                .is_some_and(|it| it.has_no_way_to_reach_us(self.has_open_port))
+        let Some(known) = self.members.get(member) else { return false };
+        self.is_state_unknown(member) && known.has_no_way_to_reach_us(self.has_open_port)
     }
 
     /// When we last heard from a member, if we have been off or without any connection since.
@@ -266,14 +266,15 @@ impl Presence {
 
     /// Whether a missing member may be running without any way to get its messages to us.
     pub(crate) fn may_be_up_but_unreachable(&self, member: &PublicKey) -> bool {
-        let absence = self.members.get(member).and_then(|member| member.absence);
-        absence.is_some_and(|it| it.had_no_way_to_reach_us && !it.is_away)
+        self.absence_of(member)
+            .is_some_and(|absence| absence.had_no_way_to_reach_us && !absence.is_away)
     }
 
     /// Whether we are alone, and have lost a member that we reached directly. It is down if our own
     /// uplink works.
     pub(crate) fn is_down_unless_we_are(&self, member: &PublicKey) -> bool {
-        self.is_alone && self.members.get(member).is_some_and(|it| it.route == Some(Route::Direct))
+        self.is_alone
+            && self.members.get(member).is_some_and(|known| known.route == Some(Route::Direct))
     }
 
     /// For how long some member has been connected without a break.
@@ -283,7 +284,9 @@ impl Presence {
 
     /// Whether a life sign is the one that we hold of a member that is there. Each peer passes it on.
     pub(crate) fn is_repetition(&self, sign: &LifeSign) -> bool {
-        self.members.get(&sign.member).is_some_and(|it| it.is_there() && it.sign == Some(*sign))
+        self.members
+            .get(&sign.member)
+            .is_some_and(|member| member.is_there() && member.sign == Some(*sign))
     }
 
     /// Whether no other member is connected.
@@ -309,7 +312,8 @@ impl Presence {
     /// The members that we miss, or whose heartbeat is missing, each once. Nothing speaks against
     /// any other member, so a question about thousands need only look at these.
     pub fn doubtful(&self) -> impl Iterator<Item = &PublicKey> {
-        let missed = self.members.iter().filter(|(_, it)| it.absence.is_some()).map(|(key, _)| key);
+        let missed =
+            self.members.iter().filter(|(_, member)| member.absence.is_some()).map(|(key, _)| key);
         let only_missed = missed.filter(|key| self.roll_call.unheard_since(key).is_none());
         only_missed.chain(self.roll_call.unheard())
     }
@@ -327,16 +331,20 @@ impl Presence {
     /// Whether this node is cut off, or so many active members are away that the others cannot
     /// seal: a third of them, ignoring weights.
     pub fn is_split(&self, peers: &Peers, state: &SealedState) -> bool {
-        let is_away = |key: PublicKey| self.is_down(&key);
-        let away = || state.active().filter(|it| is_away(it.public_key)).count();
+        if self.own_uplink_down_since.is_some() {
+            return true;
+        }
         // A look at the dial list usually saves going through hundreds of members.
-        self.own_uplink_down_since.is_some()
-            || peers.dial_list().any(is_away) && 3 * away() >= state.active().count()
+        if !peers.dial_list().any(|key| self.is_down(&key)) {
+            return false;
+        }
+        let down = state.active().filter(|member| self.is_down(&member.public_key)).count();
+        3 * down >= state.active().count()
     }
 
     /// Whether a member has said that it can send messages to owners, and is not away.
     pub fn can_tell(&self, member: &PublicKey) -> bool {
-        self.members.get(member).is_some_and(|it| it.can_tell) && self.away(member).is_none()
+        self.members.get(member).is_some_and(|known| known.can_tell) && self.away(member).is_none()
     }
 
     /// Sets whether a client of this node can send messages to owners, and tells all members of a
@@ -377,15 +385,32 @@ impl Presence {
     /// Checks who is connected, searches for those who should be and are not, and reports who is
     /// away.
     pub fn tick(&mut self, ctx: &mut EventContext, peers: &Peers, state: &SealedState) {
-        let before = std::mem::replace(&mut self.ticked_at, ctx.now.mono);
-        if ctx.now.mono.since(before) > SUSPEND_DETECTION_GAP_MS {
+        let gap_ms = ctx.now.mono.since(self.ticked_at);
+        self.ticked_at = ctx.now.mono;
+        if gap_ms > SUSPEND_DETECTION_GAP_MS {
             // The process was suspended and could not receive answers, so restart the deadlines.
-            self.unconfirmed_absences_mut().for_each(|it| it.restart_deadlines(ctx.now.mono, 0));
+            for absence in self.unconfirmed_absences_mut() {
+                absence.restart_deadlines(ctx.now.mono, 0);
+            }
         }
         if ctx.now.mono < self.due(peers) {
             return;
         }
         self.last_peer_change_count = Some(peers.connection_changes());
+
+        let was_alone = self.is_alone;
+        self.note_connected_members(ctx, peers);
+        if was_alone && !self.is_alone {
+            self.restart_searches(ctx.now.mono, peers);
+        }
+        self.begin_absences(ctx.now, peers, state);
+        self.has_open_port = peers.reaches_open_port();
+        self.check_own_uplink(ctx.now, state);
+        self.check_missing_members(ctx, peers);
+    }
+
+    /// Marks each connected member as online, and notes whether there is any.
+    fn note_connected_members(&mut self, ctx: &mut EventContext, peers: &Peers) {
         let mut is_alone = true;
         for peer in peers.masternodes() {
             let Some(key) = peer.key else { continue };
@@ -405,32 +430,48 @@ impl Presence {
             self.mark_online(ctx, &key, at);
             self.roll_call.excuse(&key);
         }
-        self.connected_since = self.connected_since.or(Some(ctx.now.mono)).filter(|_| !is_alone);
-        if std::mem::replace(&mut self.is_alone, is_alone) && !is_alone {
-            // Our searches have reached nobody so far, and who was away may have come back
-            // unnoticed.
-            for member in self.members.values_mut() {
-                let is_unfounded = member.lost_at.is_none() && peers.is_large_network();
-                member
-                    .absence
-                    .take_if(|it| is_unfounded && !it.is_reported && !it.has_said_goodbye);
-                let Some(absence) = &mut member.absence else { continue };
-                absence.is_away = false;
-                member.last_heard_before_own_outage.get_or_insert(absence.last_online_at);
-                absence.restart_deadlines(ctx.now.mono, GRACE_BEFORE_SEARCH_MS);
-            }
+
+        self.is_alone = is_alone;
+        if is_alone {
+            self.connected_since = None;
+        } else {
+            self.connected_since.get_or_insert(ctx.now.mono);
         }
-        // Missing are members that should be connected and are not, and those that have said
-        // goodbye and are gone.
+    }
+
+    /// Gives each missing member new time to answer, once we are no longer alone. Our searches have
+    /// reached nobody so far, and a member that was away may have come back unnoticed.
+    fn restart_searches(&mut self, now: Monotonic, peers: &Peers) {
+        for member in self.members.values_mut() {
+            let Some(absence) = &mut member.absence else { continue };
+            let is_unfounded = member.lost_at.is_none() && peers.is_large_network();
+            if is_unfounded && !absence.is_reported && !absence.has_said_goodbye {
+                member.absence = None;
+                continue;
+            }
+            absence.is_away = false;
+            member.last_heard_before_own_outage.get_or_insert(absence.last_online_at);
+            absence.restart_deadlines(now, GRACE_BEFORE_SEARCH_MS);
+        }
+    }
+
+    /// Begins to miss the members that should be connected and are not, and those that have said
+    /// goodbye and are gone.
+    fn begin_absences(&mut self, now: Now, peers: &Peers, state: &SealedState) {
         let leaving = self.members.iter().filter(|(_, member)| member.has_said_goodbye());
-        let wanted = peers.wanted_members().filter(|_| is_alone || !peers.is_large_network());
-        let wanted = wanted.filter(|key| !peers.is_full(key)).filter(|key| {
-            peers.dial_list().any(|it| it == *key) || state.active().any(|it| it.public_key == *key)
-        });
-        let mut expected: Vec<PublicKey> = leaving.map(|(key, _)| *key).chain(wanted).collect();
+        let mut expected: Vec<PublicKey> = leaving.map(|(key, _)| *key).collect();
+        if self.is_alone || !peers.is_large_network() {
+            let wanted = peers.wanted_members().filter(|key| !peers.is_full(key));
+            expected.extend(wanted.filter(|key| {
+                peers.dial_list().any(|dialled| dialled == *key)
+                    || state.active().any(|member| member.public_key == *key)
+            }));
+        }
         // A newcomer is not active before its first block, but we miss it once we have met it.
         let neighbours = self.members.iter().filter(|(key, _)| peers.is_in_full_mesh(key, state));
-        expected.extend(neighbours.filter(|(_, it)| it.seen_at.is_some()).map(|(key, _)| *key));
+        expected
+            .extend(neighbours.filter(|(_, member)| member.seen_at.is_some()).map(|(key, _)| *key));
+
         for key in expected.iter().filter(|key| peers.member(key).is_none()) {
             let member = self.members.entry(*key).or_default();
             if member.route.is_none() && peers.has_trusted_endpoint(key) {
@@ -439,11 +480,8 @@ impl Presence {
             if member.seen_at.is_none() {
                 member.last_heard_before_own_outage = Some(Timestamp(0));
             }
-            member.begin_absence(ctx.now);
+            member.begin_absence(now);
         }
-        self.has_open_port = peers.reaches_open_port();
-        self.check_own_uplink(ctx.now, state);
-        self.check_missing_members(ctx, peers);
     }
 
     /// Notes when a member was last heard on a connection that has ended. That can be some seconds
@@ -464,7 +502,9 @@ impl Presence {
             self.due = Monotonic(0);
         }
         // `tick` may have missed the member already, earlier in this event.
-        if let Some(absence) = member.absence.as_mut().filter(|it| heard_at <= it.noticed_at) {
+        if let Some(absence) = &mut member.absence
+            && heard_at <= absence.noticed_at
+        {
             absence.last_online_at = heard_at;
         }
     }
@@ -475,7 +515,7 @@ impl Presence {
         if of_interest {
             self.members.entry(*key).or_default();
         }
-        let noticed_at = self.members.get(key).and_then(|it| it.absence).map(|it| it.noticed_at);
+        let noticed_at = self.absence_of(key).map(|absence| absence.noticed_at);
         self.mark_online(ctx, key, ctx.now.wall.max(noticed_at.unwrap_or_default()));
         self.roll_call.excuse(key);
     }
@@ -498,20 +538,34 @@ impl Presence {
         if !self.roll_call.update(now, (state, network), has_heartbeat) {
             return;
         }
-        let present = peers.masternodes().filter_map(|it| it.key).chain([peers.own_key()]);
-        present.for_each(|key| self.roll_call.excuse(&key));
+        let present = peers.masternodes().filter_map(|peer| peer.key).chain([peers.own_key()]);
+        for key in present {
+            self.roll_call.excuse(&key);
+        }
 
-        let is_missed = |key| self.members.get(key).is_some_and(|it| it.absence.is_some());
-        let unsought = self.roll_call.unheard().filter(|key| is_watched(key) && !is_missed(key));
-        for key in Vec::from_iter(unsought.take(ROLL_CALL_SEARCHES_MAX).copied()) {
+        let unsought: Vec<PublicKey> = self
+            .roll_call
+            .unheard()
+            .filter(|key| is_watched(key) && self.absence_of(key).is_none())
+            .take(ROLL_CALL_SEARCHES_MAX)
+            .copied()
+            .collect();
+        for key in unsought {
             self.members.entry(key).or_default().begin_absence(now);
             self.due = Monotonic(0);
         }
     }
 
+    fn absence_of(&self, member: &PublicKey) -> Option<Absence> {
+        self.members.get(member)?.absence
+    }
+
     /// The absences of the members that are not away yet.
     fn unconfirmed_absences_mut(&mut self) -> impl Iterator<Item = &mut Absence> {
-        self.members.values_mut().filter_map(|it| it.absence.as_mut()).filter(|it| !it.is_away)
+        self.members
+            .values_mut()
+            .filter_map(|member| member.absence.as_mut())
+            .filter(|absence| !absence.is_away)
     }
 
     /// Checks whether so many active members are missing at once that our own internet connection
@@ -527,22 +581,30 @@ impl Presence {
             self.own_uplink_down_since = None;
             return;
         }
-        let members = || state.active().filter_map(|it| self.members.get(&it.public_key));
-        // While the member with the open port restarts, it is no wonder that those behind it are
-        // silent.
-        let is_excused =
-            |it: &&MemberPresence| is_restarting && it.has_no_way_to_reach_us(self.has_open_port);
-        let missing = || {
-            let absences = members().filter(|it| !is_excused(it)).filter_map(|it| it.absence);
-            absences.filter(|it| it.is_unanswered && !it.is_away)
-        };
-        let away = members().filter(|it| it.absence.is_some_and(|it| it.is_away)).count();
+
+        let mut away = 0;
+        let mut missing = 0;
+        let mut first_noticed_at: Option<Timestamp> = None;
+        for member in state.active().filter_map(|active| self.members.get(&active.public_key)) {
+            let Some(absence) = member.absence else { continue };
+            // While the member with the open port restarts, it is no wonder that those behind it
+            // are silent.
+            let is_excused = is_restarting && member.has_no_way_to_reach_us(self.has_open_port);
+            if absence.is_away {
+                away += 1;
+            } else if absence.is_unanswered && !is_excused {
+                missing += 1;
+                if first_noticed_at.is_none_or(|first| absence.noticed_at < first) {
+                    first_noticed_at = Some(absence.noticed_at);
+                }
+            }
+        }
+
         let others = state.active().count().saturating_sub(1 + away);
-        let since = self.own_uplink_down_since.or(missing().map(|it| it.noticed_at).min());
+        let since = self.own_uplink_down_since.or(first_noticed_at);
         let is_long = since.is_some_and(|since| now.wall >= since.plus(ASSUME_CUT_OFF_MAX_MS));
-        let missing = missing().count();
-        let is_cut_off = missing >= 2 && (self.is_alone || 2 * missing > others && !is_long);
-        self.own_uplink_down_since = since.filter(|_| is_cut_off);
+        let is_cut_off = missing >= 2 && (self.is_alone || (2 * missing > others && !is_long));
+        self.own_uplink_down_since = if is_cut_off { since } else { None };
     }
 
     /// Searches for missing members, and reports those as away that have not answered in time.
@@ -553,9 +615,13 @@ impl Presence {
         let lacks_open_port = peers.is_large_network() && !peers.surely_reaches_open_port();
         for (key, member) in &mut self.members {
             let is_stranded = member.has_no_way_to_reach_us(self.has_open_port);
-            let Some(absence) = member.absence.as_mut().filter(|it| !it.is_away) else { continue };
+            let Some(absence) = &mut member.absence else { continue };
+            if absence.is_away {
+                continue;
+            }
             debug_assert!(absence.last_online_at <= absence.noticed_at);
             debug_assert!(absence.answer_deadline <= absence.counts_as_away_at);
+
             if is_stranded {
                 absence.had_no_way_to_reach_us = true;
                 // When a port is open again, the member needs time to find it. The next search
@@ -576,14 +642,15 @@ impl Presence {
                 absence.counts_as_away_at =
                     absence.counts_as_away_at.max(now.plus(SEARCH_TIMEOUT_MS));
             }
+
             if absence.counts_as_away_at <= now {
                 absence.is_away = true;
-                let (member, is_leaving) = (*key, absence.has_said_goodbye);
-                if !std::mem::replace(&mut absence.is_reported, true) {
+                if !absence.is_reported {
+                    absence.is_reported = true;
                     ctx.out.note(Note::MemberAway {
-                        member,
+                        member: *key,
                         since: absence.last_online_at,
-                        is_leaving,
+                        is_leaving: absence.has_said_goodbye,
                     });
                 }
                 continue;
@@ -597,12 +664,13 @@ impl Presence {
                 }
             }
             absence.is_overdue = absence.answer_deadline <= now;
-            let deadlines = [absence.answer_deadline, absence.counts_as_unanswered_at];
-            let next = deadlines.into_iter().filter(|at| *at > now);
-            self.due = next.fold(
-                self.due.min(absence.next_search_at).min(absence.counts_as_away_at),
-                Ord::min,
-            );
+
+            self.due = self.due.min(absence.next_search_at).min(absence.counts_as_away_at);
+            for deadline in [absence.answer_deadline, absence.counts_as_unanswered_at] {
+                if deadline > now {
+                    self.due = self.due.min(deadline);
+                }
+            }
         }
     }
 
@@ -627,7 +695,8 @@ impl Presence {
         let Some(absence) = member.absence.filter(|absence| at >= absence.noticed_at) else {
             return;
         };
-        (member.absence, member.searches_passed_on) = (None, 0);
+        member.absence = None;
+        member.searches_passed_on = 0;
         if absence.is_reported {
             ctx.out.note(Note::MemberBack { member: *key, since: absence.last_online_at });
         }
@@ -636,12 +705,11 @@ impl Presence {
     /// Returns our last life sign if it is still fresh, and otherwise signs a new one.
     fn life_sign(&mut self, now: Now, identity: Identity<'_>) -> LifeSign {
         let can_tell = self.can_notify_owners;
-        let is_new = |sign: &LifeSign| {
-            sign.can_tell == can_tell
-                && now.wall < sign.at.plus(LIFE_SIGN_INTERVAL_MIN_MS)
-                && sign.at <= now.wall
-        };
-        if let Some(sign) = self.own_life_sign.filter(is_new) {
+        if let Some(sign) = self.own_life_sign
+            && sign.can_tell == can_tell
+            && now.wall < sign.at.plus(LIFE_SIGN_INTERVAL_MIN_MS)
+            && sign.at <= now.wall
+        {
             return sign;
         }
         let sign = LifeSign::sign(identity, self.next_life_sign_time(now), false, can_tell);
@@ -661,14 +729,15 @@ impl Presence {
 
 impl MemberPresence {
     fn is_there(&self) -> bool {
+        if self.seen_at.is_none() {
+            return false;
+        }
+        let Some(absence) = self.absence else { return true };
         // A member that we know only by its life signs is missing again right after each of them.
-        let is_routine = |it: Absence| {
-            self.route == Some(Route::Gossip)
-                && !it.is_unanswered
-                && !it.has_said_goodbye
-                && !it.is_reported
-        };
-        self.seen_at.is_some() && self.absence.is_none_or(is_routine)
+        self.route == Some(Route::Gossip)
+            && !absence.is_unanswered
+            && !absence.has_said_goodbye
+            && !absence.is_reported
     }
 
     /// Whether the member has no way to reach us, even if it is running.
@@ -679,25 +748,27 @@ impl MemberPresence {
     /// Begins to miss the member, unless we do already.
     fn begin_absence(&mut self, now: Now) {
         let last_online_at = self.last_seen(now);
-        let absence = match self.sign.is_some_and(|sign| sign.is_leaving) {
-            true => Absence::after_goodbye(now),
-            false => Absence::new(now, GRACE_BEFORE_SEARCH_MS),
+        let absence = if self.sign.is_some_and(|sign| sign.is_leaving) {
+            Absence::after_goodbye(now)
+        } else {
+            Absence::new(now, GRACE_BEFORE_SEARCH_MS)
         };
         self.absence.get_or_insert(Absence { last_online_at, ..absence });
     }
 
     /// When an absence that we notice now has begun.
     fn last_seen(&self, now: Now) -> Timestamp {
-        let is_recent = |at: &Timestamp| *at <= now.wall && now.wall < at.plus(RECENTLY_HEARD_MS);
-        self.seen_at.filter(is_recent).unwrap_or(now.wall)
+        match self.seen_at {
+            Some(at) if at <= now.wall && now.wall < at.plus(RECENTLY_HEARD_MS) => at,
+            _ => now.wall,
+        }
     }
 
     /// Whether the last thing that we heard from the member is its goodbye.
     fn has_said_goodbye(&self) -> bool {
-        let is_last = |sign: &LifeSign| {
-            self.seen_at.is_none_or(|at| at < sign.at.plus(LIFE_SIGN_INTERVAL_MIN_MS))
-        };
-        self.sign.is_some_and(|sign| sign.is_leaving && is_last(&sign))
+        let Some(sign) = self.sign else { return false };
+        sign.is_leaving
+            && self.seen_at.is_none_or(|at| at < sign.at.plus(LIFE_SIGN_INTERVAL_MIN_MS))
     }
 }
 
@@ -726,12 +797,17 @@ impl Absence {
         Absence { has_said_goodbye: true, next_search_at: absence.counts_as_away_at, ..absence }
     }
 
+    fn to_away(self) -> Away {
+        Away { since: self.last_online_at, is_leaving: self.has_said_goodbye }
+    }
+
     /// Gives the member as much time as if it went missing now, since it had no chance to answer so
     /// far.
     fn restart_deadlines(&mut self, now: Monotonic, grace_ms: u64) {
         self.counts_as_unanswered_at =
             self.counts_as_unanswered_at.max(now.plus(grace_ms + SEARCH_UNANSWERED_AFTER_MS));
-        (self.is_unanswered, self.is_overdue) = (false, false);
+        self.is_unanswered = false;
+        self.is_overdue = false;
         self.postpone_deadlines(now.plus(grace_ms + SEARCH_TIMEOUT_MS));
     }
 

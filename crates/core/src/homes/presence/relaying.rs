@@ -55,6 +55,7 @@ impl Presence {
         if lost_at > ctx.now.wall.plus(AHEAD_MS) {
             return;
         }
+
         // An honest search begins `GRACE_BEFORE_SEARCH_MS` after the loss. A hostile one may name a
         // time for which the member cannot have a life sign yet.
         let lost_at = lost_at.min(Timestamp(ctx.now.wall.0.saturating_sub(GRACE_BEFORE_SEARCH_MS)));
@@ -62,23 +63,30 @@ impl Presence {
             return;
         }
         let member = self.members.entry(sought).or_default();
-        if let Some(sign) = member.sign.filter(|sign| sign.at >= lost_at) {
+        if let Some(sign) = member.sign
+            && sign.at >= lost_at
+        {
             return send(ctx, from, WatchMessage::LifeSign(sign));
         }
+
         let is_large = peers.is_large_network();
         let doublings =
             if is_large { member.searches_passed_on.saturating_sub(1).min(8) } else { 0 };
         let pause_ms = ((SEARCH_AGAIN_MS / 2) << doublings).min(SEARCH_PAUSE_MAX_MS);
         let is_again = member.searched_at.is_some_and(|at| ctx.now.mono < at.plus(pause_ms));
-        let counts = &mut self.search_counts_by_sender;
-        if is_again || !admit_search(counts, ctx.now.mono, searcher) {
+        if is_again {
             return;
         }
+        if !admit_search(&mut self.search_counts_by_sender, ctx.now.mono, searcher) {
+            return;
+        }
+
         member.searched_at = Some(ctx.now.mono);
         let search = WatchMessage::Search { member: sought, lost_at };
         if let Some(peer) = peers.member(&sought) {
             return send(ctx, peer, search);
         }
+
         member.searches_passed_on += 1;
         // A hostile member may send any time.
         let seen_at = member.seen_at.unwrap_or_default();
@@ -109,6 +117,7 @@ impl Presence {
         if sign.member == key.public() || !is_member {
             return true;
         }
+
         let member = self.members.entry(sign.member).or_default();
         // What a member says on its own connection is its latest word, whatever the clocks show.
         let connection = peers.member(&sign.member);
@@ -118,18 +127,19 @@ impl Presence {
         if sign.at > ctx.now.wall.plus(AHEAD_MS) {
             return true;
         }
+
         // A sign that we took while our own clock was ahead would block all later ones.
         member.sign.take_if(|held| held.at > ctx.now.wall.plus(AHEAD_MS));
-        let says_the_same =
-            |held: &LifeSign| (held.is_leaving, held.can_tell) == (sign.is_leaving, sign.can_tell);
         if let Some(held) = &member.sign {
-            let wait = match says_the_same(held) {
+            let wait_ms = if !say_the_same(held, sign) {
+                CHANGED_LIFE_SIGN_GAP_MIN_MS
+            } else if member.absence.is_some() || member.searched_at.is_some() {
                 // The answer to a search may follow the last life sign at once.
-                true if member.absence.is_some() || member.searched_at.is_some() => 1,
-                true => LIFE_SIGN_INTERVAL_MIN_MS,
-                false => CHANGED_LIFE_SIGN_GAP_MIN_MS,
+                1
+            } else {
+                LIFE_SIGN_INTERVAL_MIN_MS
             };
-            if sign.at < held.at.plus(wait) {
+            if sign.at < held.at.plus(wait_ms) {
                 // If the member's clock is ahead of ours, the sign that we hold already is the
                 // answer to our search.
                 if sign == held && !sign.is_leaving {
@@ -138,43 +148,53 @@ impl Presence {
                 return true;
             }
         }
+
         ctx.budget.spend(1);
         if !sign.is_signed(network, verifier) {
             return false;
         }
-        let is_sought =
-            member.searched_at.take().is_some_and(|at| ctx.now.mono < at.plus(SEARCH_TIMEOUT_MS));
+
+        let searched_at = member.searched_at.take();
+        let is_sought = searched_at.is_some_and(|at| ctx.now.mono < at.plus(SEARCH_TIMEOUT_MS));
         // A first life sign that only says "I am online" is no news. If it were, every greeting
         // would cross every connection of the network.
         let has_changed = match &member.sign {
-            Some(held) => !says_the_same(held),
+            Some(held) => !say_the_same(held, sign),
             None => sign.is_leaving || sign.can_tell,
         };
-        let is_back = !sign.is_leaving && member.absence.is_some_and(|it| sign.at >= it.noticed_at);
+        let is_back =
+            !sign.is_leaving && member.absence.is_some_and(|absence| sign.at >= absence.noticed_at);
         let is_news = member.absence.is_some() || has_changed;
-        let should_forward = is_sought
-            || is_back
-            || is_news
-                && member.forwarded_life_signs.increment(ctx.now.mono) <= FORWARDS_PER_MINUTE_MAX;
+        let should_forward = if is_sought || is_back {
+            true
+        } else if is_news {
+            let forwarded = member.forwarded_life_signs.increment(ctx.now.mono);
+            forwarded <= FORWARDS_PER_MINUTE_MAX
+        } else {
+            false
+        };
+
         member.sign = Some(*sign);
         if connection.is_none() {
             member.can_tell = sign.can_tell;
         }
         if !sign.is_leaving {
             if is_back && peers.member(&sign.member).is_none() {
-                (member.route, member.last_heard_before_own_outage) = (Some(Route::Gossip), None);
+                member.route = Some(Route::Gossip);
+                member.last_heard_before_own_outage = None;
             }
             self.mark_online(ctx, &sign.member, sign.at);
             if is_back {
                 self.roll_call.excuse(&sign.member);
             }
         } else if peers.member(&sign.member).is_none()
-            && !member.absence.is_some_and(|it| it.is_away)
+            && !member.absence.is_some_and(|absence| absence.is_away)
         {
             // A goodbye starts an absence only once the connection has ended.
             member.absence = Some(Absence::after_goodbye(ctx.now));
             self.due = Monotonic(0);
         }
+
         if should_forward {
             send_to_all(ctx, peers, Some(from), WatchMessage::LifeSign(*sign));
         }
@@ -182,6 +202,12 @@ impl Presence {
     }
 }
 
+/// Whether two life signs differ in nothing but their time.
+fn say_the_same(held: &LifeSign, new: &LifeSign) -> bool {
+    held.is_leaving == new.is_leaving && held.can_tell == new.can_tell
+}
+
+/// Counts a search against its sender's limit, and returns whether it is within that limit.
 fn admit_search(
     counts: &mut BTreeMap<PublicKey, MinuteCounter>,
     now: Monotonic,

@@ -46,19 +46,25 @@ impl RollCall {
         (state, network): (&SealedState, &Network),
         has_heartbeat: impl Fn(&PublicKey, Round) -> bool,
     ) -> bool {
+        if now.mono < self.next_check_at {
+            return false;
+        }
         let clock = &network.clock;
-        let at = clock.at(now.wall).filter(|_| now.mono >= self.next_check_at);
-        let Some((present, slot)) = at else { return false };
+        let Some((present, slot)) = clock.at(now.wall) else { return false };
         self.next_check_at = now.mono.plus(clock.slot_ms / CHECKS_PER_SLOT);
+
         let round = if slot >= ROLL_CALL_SLOT { present } else { present.previous() };
-        let is_new = self.round.replace(round) != Some(round);
+        let is_new = self.round != Some(round);
+        self.round = Some(round);
         let is_silent =
             |key: &PublicKey| !has_heartbeat(key, round) && !has_heartbeat(key, present);
         if is_new {
-            let expected = state.heard.iter().filter(|it| state.may_send(&it.address, network));
-            let silent = expected.filter(|it| is_silent(&it.public_key));
-            self.unheard =
-                silent.map(|it| (it.public_key, clock.end_of_forging(it.last_round))).collect();
+            let expected =
+                state.heard.iter().filter(|member| state.may_send(&member.address, network));
+            let silent = expected.filter(|member| is_silent(&member.public_key));
+            self.unheard = silent
+                .map(|member| (member.public_key, clock.end_of_forging(member.last_round)))
+                .collect();
         } else {
             self.unheard.retain(|key, _| is_silent(key));
         }
