@@ -133,6 +133,15 @@ pub struct Watchers {
     needs_to_dial: bool,
 }
 
+/// A message that the owner of a member should receive.
+struct DueNotice {
+    occasion: Occasion,
+    /// When it has happened.
+    at: Timestamp,
+    /// Whether the member had said goodbye.
+    is_leaving: bool,
+}
+
 impl Watched {
     fn notified_at(&self, occasion: Occasion) -> Timestamp {
         self.told.get(&occasion).map_or(Timestamp(0), |told| told.at)
@@ -158,7 +167,7 @@ impl Watched {
 
     /// Any board can write to such a contact, but few have a mail account.
     fn has_web_contact(&self) -> bool {
-        self.request.contact.as_ref().is_some_and(|it| it.web_host().is_some())
+        self.request.contact.as_ref().is_some_and(|contact| contact.web_host().is_some())
     }
 
     /// How many messages we have sent on the present day of the daily limit.
@@ -176,39 +185,46 @@ impl Watched {
     /// Replaces statements from a time when the clock was ahead with our own, dated now. They would
     /// count as the last word until that date. Returns whether there were any.
     fn redate_future_statements(&mut self, now: Timestamp, identity: Identity<'_>) -> bool {
-        let is_future = |told: &Told| told.at > now.plus(AHEAD_MS);
-        let last = self.last_notification().copied().filter(is_future);
+        let latest = now.plus(AHEAD_MS);
+        let last = self.last_notification().copied().filter(|told| told.at > latest);
         let count = self.told.len();
-        self.told.retain(|_, told| !is_future(told));
+        self.told.retain(|_, told| told.at <= latest);
         if let Some(Told { member, occasion, .. }) = last {
             self.told.insert(occasion, Told::sign(identity, member, occasion, now));
         }
         last.is_some() || self.told.len() < count
     }
 
-    /// The message that the owner should receive next, if any: what has happened, when, and whether
-    /// the member had said goodbye.
+    /// The message that the owner should receive next, if any.
     fn due_notice(
         &self,
         member: &PublicKey,
         presence: &Presence,
         now: Timestamp,
-    ) -> Option<(Occasion, Timestamp, bool)> {
+    ) -> Option<DueNotice> {
         let tested_at = self.request.tested_at;
         let is_asked = tested_at > self.notified_at(Occasion::Test) && tested_at <= now;
         if is_asked && now < tested_at.plus(TEST_ALERT_TIMEOUT_MS) {
-            return Some((Occasion::Test, tested_at, false));
+            return Some(DueNotice { occasion: Occasion::Test, at: tested_at, is_leaving: false });
         }
         if now < self.request.muted_until {
             return None;
         }
+
         if let Some(away) = presence.away(member).or_else(|| presence.suspected_away(member)) {
-            let is_news = !self.is_reported_away();
-            return is_news.then_some((Occasion::Away, away.since, away.is_leaving));
+            if self.is_reported_away() {
+                return None;
+            }
+            return Some(DueNotice {
+                occasion: Occasion::Away,
+                at: away.since,
+                is_leaving: away.is_leaving,
+            });
         }
-        let seen_at =
-            presence.surely_seen_at(member).filter(|at| *at > self.notified_at(Occasion::Away))?;
-        self.is_reported_away().then_some((Occasion::Back, seen_at, false))
+
+        let seen_at = presence.surely_seen_at(member)?;
+        let is_back = self.is_reported_away() && seen_at > self.notified_at(Occasion::Away);
+        is_back.then_some(DueNotice { occasion: Occasion::Back, at: seen_at, is_leaving: false })
     }
 }
 
@@ -270,19 +286,24 @@ impl Watchers {
     /// watches thousands, which would be too many for each poll.
     pub fn members_for_client(&self, now: Timestamp) -> impl Iterator<Item = &PublicKey> {
         let are_few = self.readers.is_none() || self.watched.len() <= OWNERS_ALWAYS_LISTED_MAX;
-        let has_news = move |member: &PublicKey, watched: &Watched| {
-            let is_our_alarm = watched.is_reported_away()
-                && watched.last_notification().is_some_and(|told| told.by == self.own_key);
-            let is_pending =
-                |occasion| self.alerts_pending_since.contains_key(&(*member, occasion));
-            is_our_alarm
-                || watched.sent_today(now) > 0
-                || self.has_failed_for(member)
-                || [Occasion::Away, Occasion::Back, Occasion::Test].into_iter().any(is_pending)
-        };
+        self.watched
+            .iter()
+            .filter(move |(member, watched)| {
+                are_few || self.has_news_for_client(member, watched, now)
+            })
+            .filter(|(_, watched)| watched.request.watchers.contains(&self.own_key))
+            .map(|(member, _)| member)
+    }
 
-        let ours = self.watched.iter().filter(move |(key, it)| are_few || has_news(key, it));
-        ours.filter(|(_, it)| it.request.watchers.contains(&self.own_key)).map(|(key, _)| key)
+    fn has_news_for_client(&self, member: &PublicKey, watched: &Watched, now: Timestamp) -> bool {
+        let is_our_alarm = watched.is_reported_away()
+            && watched.last_notification().is_some_and(|told| told.by == self.own_key);
+        is_our_alarm
+            || watched.sent_today(now) > 0
+            || self.has_failed_for(member)
+            || [Occasion::Away, Occasion::Back, Occasion::Test]
+                .into_iter()
+                .any(|occasion| self.alerts_pending_since.contains_key(&(*member, occasion)))
     }
 
     /// Whether we should search for a member whose heartbeat is missing. A reader that has raised
@@ -304,11 +325,10 @@ impl Watchers {
 
     /// Whether some owner should get a message. [`Watchers::call`] says when it is our turn.
     pub fn has_alerts_to_send(&self, presence: &Presence, now: Timestamp) -> bool {
-        let is_ours = |member: &PublicKey, it: &Watched| {
-            *member == self.own_key || it.request.watchers.contains(&self.own_key)
-        };
-        let mut ours = self.watched.iter().filter(|(member, it)| is_ours(member, it));
-        ours.any(|(member, it)| it.due_notice(member, presence, now).is_some())
+        let mut ours = self.watched.iter().filter(|(member, watched)| {
+            **member == self.own_key || watched.request.watchers.contains(&self.own_key)
+        });
+        ours.any(|(member, watched)| watched.due_notice(member, presence, now).is_some())
             || self.own_all_clear(now).is_some()
     }
 
@@ -373,6 +393,7 @@ impl Watchers {
         for (member, occasion) in &call.sent {
             self.record_alert_sent(ctx, *member, *occasion, presence, peers, identity);
         }
+
         if call.mute_until.is_some() || call.is_test {
             let own = self.watched.entry(self.own_key).or_default();
             own.request.muted_until = call.mute_until.unwrap_or(own.request.muted_until);
@@ -382,6 +403,7 @@ impl Watchers {
             ctx.db.put(Table::Watched, self.own_key.0.to_vec(), own);
             self.inform_watchers(ctx, peers);
         }
+
         if !call.can_tell {
             return Vec::new();
         }
@@ -394,8 +416,12 @@ impl Watchers {
 
     /// The test message to our own owner, if no other member can send it.
     fn own_test_notice(&self, presence: &Presence, now: Now) -> Option<Notice> {
-        let is_able = |key| self.can_alert_our_owner(key, presence, now.mono);
-        if self.own_request().watchers.iter().any(is_able) {
+        if self
+            .own_request()
+            .watchers
+            .iter()
+            .any(|key| self.can_alert_our_owner(key, presence, now.mono))
+        {
             return None;
         }
         // An attempt that must fail would be shown as a fault, also after the readers have taken over.
@@ -404,7 +430,7 @@ impl Watchers {
             return None;
         }
 
-        let (occasion, at, is_leaving) =
+        let DueNotice { occasion, at, is_leaving } =
             self.watched[&self.own_key].due_notice(&self.own_key, presence, now.wall)?;
         let notice = Notice { member: self.own_key, contact, occasion, at, is_leaving };
         (occasion == Occasion::Test).then_some(notice)
@@ -420,23 +446,35 @@ impl Watchers {
             && self.has_heard_of_alarm
             && own.is_reported_away()
             && now >= own.request.muted_until;
+        if !is_due {
+            return None;
+        }
 
-        let can_send = |to: &&Contact| self.capabilities_for(&self.own_key).reaches(to);
-        let contact = own.request.contact.as_ref().filter(|to| is_due && can_send(to))?.clone();
-        let (member, occasion) = (self.own_key, Occasion::Back);
-        Some(Notice { member, contact, occasion, at: now, is_leaving: false })
+        let contact = own.request.contact.as_ref()?;
+        if !self.capabilities_for(&self.own_key).reaches(contact) {
+            return None;
+        }
+        Some(Notice {
+            member: self.own_key,
+            contact: contact.clone(),
+            occasion: Occasion::Back,
+            at: now,
+            is_leaving: false,
+        })
     }
 
     /// The messages that our client should send now: those that are due, if it is our turn.
     fn notices_to_send(&mut self, ctx: &EventContext, presence: &Presence) -> Vec<Notice> {
         let now = ctx.now;
-        let (mut pending_since, mut notices) = (BTreeMap::new(), Vec::new());
+        let mut pending_since = BTreeMap::new();
+        let mut notices = Vec::new();
         for (member, watched) in &self.watched {
-            let is_ours = watched.request.watchers.contains(&self.own_key);
-            let Some(contact) = watched.request.contact.as_ref().filter(|_| is_ours) else {
+            if !watched.request.watchers.contains(&self.own_key) {
                 continue;
-            };
-            let Some((occasion, at, is_leaving)) = watched.due_notice(member, presence, now.wall)
+            }
+            let Some(contact) = &watched.request.contact else { continue };
+            let Some(DueNotice { occasion, at, is_leaving }) =
+                watched.due_notice(member, presence, now.wall)
             else {
                 continue;
             };
@@ -487,8 +525,13 @@ impl Watchers {
         let is_replaced = presence
             .last_heard_before_own_outage(member)
             .is_some_and(|at| Some(at) < called_away_at);
-        let is_there = |key: &PublicKey| presence.is_there(key) && presence.can_tell(key);
-        if is_replaced && watched.request.watchers.iter().any(is_there) {
+        if is_replaced
+            && watched
+                .request
+                .watchers
+                .iter()
+                .any(|key| presence.is_there(key) && presence.can_tell(key))
+        {
             wait_ms += EXTRA_WAIT_AFTER_RETURN_MS;
         }
 
@@ -507,10 +550,8 @@ impl Watchers {
         let Some(member) = peer.key else { return };
         let is_ours = request.contact.is_some() && request.watchers.contains(&self.own_key);
         if is_ours || self.watched.contains_key(&member) {
-            self.store_request(
-                member,
-                if is_ours { request.clone() } else { Entrusted::default() },
-            );
+            let request = if is_ours { request.clone() } else { Entrusted::default() };
+            self.store_request(member, request);
             self.note_self_reliance(peer);
         }
 
@@ -518,9 +559,10 @@ impl Watchers {
         let has_client = self.has_client(ctx.now.mono);
         let knows_answer = has_client || ctx.now.mono >= self.client_expected_by;
         if self.readers.is_some() && (is_ours || peer.is_visit) && knows_answer {
-            let sending = match has_client {
-                true => self.capabilities_for(&member),
-                false => Sending { mail: false, pages: false, has_failed: false },
+            let sending = if has_client {
+                self.capabilities_for(&member)
+            } else {
+                Sending { mail: false, pages: false, has_failed: false }
             };
             ctx.out.send(peer.id, Message::Sending(sending));
         }
@@ -534,7 +576,7 @@ impl Watchers {
 
         // A failure to reach the former contact says nothing about the new one.
         let is_new_contact = watched.request.contact != request.contact;
-        if let Some(report) = self.own_alert_channels.as_mut().filter(|_| is_new_contact) {
+        if is_new_contact && let Some(report) = &mut self.own_alert_channels {
             report.failed.retain(|key| *key != member);
         }
 
@@ -544,7 +586,8 @@ impl Watchers {
 
     /// Notes whether a watched member that has connected is watched by readers alone.
     fn note_self_reliance(&mut self, peer: &Peer) {
-        let Some((member, readers)) = peer.key.zip(self.readers.as_ref()) else { return };
+        let Some(member) = peer.key else { return };
+        let Some(readers) = &self.readers else { return };
         let request = self.request_of(&member);
         if request.is_some_and(|request| readers.are_all_readers(&request.watchers)) {
             self.self_reliant.insert(member);
@@ -579,7 +622,9 @@ impl Watchers {
 
         let own = self.watched.entry(self.own_key).or_default();
         own.request.watchers.retain(is_member);
-        self.readers.iter_mut().for_each(ReaderWatchers::on_seal);
+        if let Some(readers) = &mut self.readers {
+            readers.on_seal();
+        }
         left
     }
 
@@ -630,7 +675,8 @@ impl Watchers {
         }
 
         let has_client = self.has_client(ctx.now.mono);
-        if !has_client && self.client_expires_at.take().is_some() {
+        if !has_client && self.client_expires_at.is_some() {
+            self.client_expires_at = None;
             self.own_alert_channels = None;
         }
         has_client
@@ -644,11 +690,17 @@ impl Watchers {
         report: SendingReport,
         peers: &Peers,
     ) {
-        let members = || peers.masternodes().filter_map(|peer| Some((peer.id, peer.key?)));
         let is_first = self.own_alert_channels.is_none();
-        let before: Vec<Sending> = members().map(|(_, key)| self.capabilities_for(&key)).collect();
+        let members: Vec<_> = peers
+            .masternodes()
+            .filter_map(|peer| {
+                let key = peer.key?;
+                Some((peer.id, key, self.capabilities_for(&key)))
+            })
+            .collect();
+
         self.own_alert_channels = Some(report);
-        for ((peer, key), before) in members().zip(before) {
+        for (peer, key, before) in members {
             let sending = self.capabilities_for(&key);
             if is_first || sending != before {
                 ctx.out.send(peer, Message::Sending(sending));
@@ -665,7 +717,7 @@ impl Watchers {
 
     /// Whether our client's last message to the owner of a member has failed.
     fn has_failed_for(&self, member: &PublicKey) -> bool {
-        self.own_alert_channels.as_ref().is_some_and(|it| it.failed.contains(member))
+        self.own_alert_channels.as_ref().is_some_and(|report| report.failed.contains(member))
     }
 }
 

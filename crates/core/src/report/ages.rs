@@ -10,11 +10,11 @@ pub(super) const SEAL_OVERDUE_ROUNDS: u64 = 3;
 
 /// Rounds since the newest seal, not counting idle ones. `None` before the network's origin.
 pub fn seal_age(status: &Status) -> Option<u64> {
-    let age = status.round.and(status.seal.age_rounds)?;
-    let age = age.saturating_sub(idle_rounds_after(status, status.seal.round));
+    status.round?;
+    let age = status.seal.age_rounds?.saturating_sub(idle_rounds_after(status, status.seal.round));
     // With a pace a round is sealed after its end (§3), so that seal is not late in the first slot
     // of the next.
-    let has_pace = status.rules.as_ref().is_some_and(|it| it.pace_ms.is_some());
+    let has_pace = status.rules.as_ref().is_some_and(|rules| rules.pace_ms.is_some());
     let is_on_its_way = has_pace && age == 2 && status.slot == Some(Slot(0));
     Some(age - u64::from(is_on_its_way))
 }
@@ -34,15 +34,18 @@ pub fn idle_ms_until_next_beat(status: &Status) -> Option<u64> {
     let rounds = Beats::every(beats.beat_rounds).from(round).0 - round.0;
     // A node that is alone, has missed a beat, or lacks blocks does not know what the network does.
     let is_up_to_date = is_following(status) && seal_age(status)? <= 1;
+    if rounds == 0 || !is_up_to_date {
+        return None;
+    }
     let passed_ms = u64::from(slot.0) * status.slot_ms;
-    (rounds > 0 && is_up_to_date)
-        .then(|| rounds.saturating_mul(status.round_ms).saturating_sub(passed_ms))
+    Some(rounds.saturating_mul(status.round_ms).saturating_sub(passed_ms))
 }
 
 /// Rounds since our newest block, not counting idle ones. `None` before the first block.
 pub(super) fn tip_age_rounds(status: &Status) -> Option<u64> {
     let last = status.tip.round?;
-    Some(status.round?.0.saturating_sub(last.0).saturating_sub(idle_rounds_after(status, last)))
+    let age = status.round?.0.saturating_sub(last.0);
+    Some(age.saturating_sub(idle_rounds_after(status, last)))
 }
 
 /// How many rounds after `last` needed no block: those until the next beat, or until there was
@@ -50,5 +53,6 @@ pub(super) fn tip_age_rounds(status: &Status) -> Option<u64> {
 fn idle_rounds_after(status: &Status, last: Round) -> u64 {
     let Some(beats) = status.beats else { return 0 };
     let beat = Beats::every(beats.beat_rounds).from(last.next());
-    beats.waiting_since.map_or(beat, |since| since.min(beat)).0.saturating_sub(last.next().0)
+    let idle_until = beats.waiting_since.map_or(beat, |since| since.min(beat));
+    idle_until.0.saturating_sub(last.next().0)
 }

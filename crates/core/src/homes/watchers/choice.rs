@@ -43,11 +43,16 @@ impl Watchers {
     ) {
         let own = &mut self.watched.entry(self.own_key).or_default().request;
         let public = contact.clone().filter(Contact::is_public);
-        if let Some(readers) = self.readers.as_mut().filter(|_| own.contact != public) {
-            own.watchers.iter().for_each(|key| readers.forget_answer(key, ctx.now.mono));
+        if own.contact != public
+            && let Some(readers) = &mut self.readers
+        {
+            for watcher in &own.watchers {
+                readers.forget_answer(watcher, ctx.now.mono);
+            }
         }
 
-        (own.contact, self.owner_contact) = (public, contact);
+        own.contact = public;
+        self.owner_contact = contact;
         self.next_watcher_review = ctx.now.mono;
         self.inform_watchers(ctx, peers);
     }
@@ -84,7 +89,8 @@ impl Watchers {
         peers: &Peers,
     ) {
         self.note_exposure(ctx);
-        let (own, now) = (self.own_request().clone(), ctx.now.mono);
+        let own = self.own_request().clone();
+        let now = ctx.now.mono;
         let watchers = match &mut self.readers {
             Some(readers) => readers.choose(&own, presence, now),
             None => self.choose_friends(presence, peers, now),
@@ -94,8 +100,9 @@ impl Watchers {
         }
 
         if let Some(readers) = &mut self.readers {
-            let new = watchers.iter().filter(|key| !own.watchers.contains(key));
-            new.for_each(|key| readers.forget_answer(key, now));
+            for added in watchers.iter().filter(|key| !own.watchers.contains(key)) {
+                readers.forget_answer(added, now);
+            }
         }
         let concerned = own.watchers.iter().chain(&watchers).copied().collect();
         let row = self.watched.entry(self.own_key).or_default();
@@ -107,22 +114,24 @@ impl Watchers {
     /// Keeps the watchers that are not away, and adds connected members that can send messages.
     fn choose_friends(&self, presence: &Presence, peers: &Peers, now: Monotonic) -> Vec<PublicKey> {
         let own = self.own_request();
-        let is_kept = |key: &PublicKey| own.contact.is_some() && presence.away(key).is_none();
-        let mut watchers: Vec<PublicKey> = own.watchers.iter().copied().filter(is_kept).collect();
+        let mut watchers = own.watchers.clone();
+        watchers.retain(|key| own.contact.is_some() && presence.away(key).is_none());
 
-        let is_able = |key: &PublicKey| self.can_alert_our_owner(key, presence, now);
         let connected = peers.masternodes().filter_map(|peer| peer.key);
-        let mut new =
-            Vec::from_iter(connected.filter(|key| is_able(key) && !watchers.contains(key)));
+        let mut new: Vec<PublicKey> = connected
+            .filter(|key| self.can_alert_our_owner(key, presence, now) && !watchers.contains(key))
+            .collect();
         new.sort_by_key(|key| rank(&self.own_key, key));
         watchers.extend(new);
 
         // Watchers that cannot reach our owner any more are replaced by others that can. Relayed ones
         // come after the others, since they know nothing about us while the relay is down.
-        let is_relayed = |key: &PublicKey| {
-            peers.masternodes().any(|it| it.key == Some(*key) && it.relayed.is_some())
-        };
-        watchers.sort_by_key(|key| (!is_able(key), is_relayed(key)));
+        watchers.sort_by_key(|key| {
+            let is_unable = !self.can_alert_our_owner(key, presence, now);
+            let is_relayed =
+                peers.masternodes().any(|peer| peer.key == Some(*key) && peer.relayed.is_some());
+            (is_unable, is_relayed)
+        });
         watchers.truncate(WATCHERS_MAX);
         watchers
     }
@@ -154,13 +163,17 @@ impl Watchers {
     }
 
     fn inform(&mut self, ctx: &mut EventContext, peers: &Peers, mut members: BTreeSet<PublicKey>) {
-        if let Some(readers) = self.readers.as_mut().filter(|_| !members.is_empty()) {
+        if !members.is_empty()
+            && let Some(readers) = &mut self.readers
+        {
             readers.on_request_changed(ctx.now.mono);
             members.extend(readers.keys());
         }
 
         for member in members {
-            if let Some(peer) = peers.connection_with(&member).filter(|peer| peer.masternode) {
+            if let Some(peer) = peers.connection_with(&member)
+                && peer.masternode
+            {
                 self.send_request(ctx, peer);
             } else if !self.is_reader(&member) {
                 self.dial(member, ctx.now.mono);
@@ -170,7 +183,9 @@ impl Watchers {
 
     /// Connects with all our watchers as peers, so that they get our last words.
     pub(crate) fn dial_watchers(&mut self, now: Monotonic) {
-        self.own_request().watchers.clone().into_iter().for_each(|key| self.dial(key, now));
+        for watcher in self.own_request().watchers.clone() {
+            self.dial(watcher, now);
+        }
     }
 
     /// Friends dial each other anyway.
@@ -199,13 +214,16 @@ impl Watchers {
         let awaits_test = tested_at > own.notified_at(Occasion::Test)
             && (tested_at..tested_at.plus(TEST_VISIT_MS)).contains(&now.wall);
 
-        let testers = own.request.watchers.iter().filter(|_| awaits_test);
-        readers.to_visit(now.mono).chain(testers).copied().collect()
+        let mut to_visit: Vec<PublicKey> = readers.to_visit(now.mono).copied().collect();
+        if awaits_test {
+            to_visit.extend(&own.request.watchers);
+        }
+        to_visit
     }
 
     /// Whether another member is a reader of a coin's network.
     pub(crate) fn is_reader(&self, member: &PublicKey) -> bool {
-        self.readers.as_ref().is_some_and(|it| it.is_reader(member))
+        self.readers.as_ref().is_some_and(|readers| readers.is_reader(member))
     }
 
     /// The registered readers, without ourselves.
@@ -251,19 +269,23 @@ impl Watchers {
         presence: &Presence,
         now: Monotonic,
     ) -> bool {
-        let is_able = |key: &&PublicKey| {
-            presence.is_there(key) && self.can_alert_our_owner(key, presence, now)
-        };
-        let Some(sender) = self.own_request().watchers.iter().find(is_able) else { return false };
+        let sender = self
+            .own_request()
+            .watchers
+            .iter()
+            .find(|key| presence.is_there(key) && self.can_alert_our_owner(key, presence, now));
+        let Some(sender) = sender else { return false };
 
-        let of_reader = self.readers.as_ref().and_then(|all| all.answer_of(sender, presence, now));
+        let of_reader =
+            self.readers.as_ref().and_then(|readers| readers.answer_of(sender, presence, now));
         let sending = of_reader.or(self.member_alert_channels.get(sender).copied());
         contact.is_public() && sending.is_none_or(|sending| sending.has_channel_for(contact))
     }
 
     /// Sends our request to a reader that we visit, if that is due.
     pub(super) fn renew_request(&mut self, ctx: &mut EventContext, peer: &Peer) {
-        let (Some(key), Some(readers)) = (peer.key, &self.readers) else { return };
+        let Some(key) = peer.key else { return };
+        let Some(readers) = &self.readers else { return };
         if readers.needs_request(&key, self.own_request(), ctx.now.mono) {
             self.send_request(ctx, peer);
         }
@@ -274,7 +296,8 @@ impl Watchers {
         let Some(member) = peer.key else { return };
         let own = &self.watched[&self.own_key];
         let contact = own.request.contact.as_ref();
-        let may_learn = self.readers.as_ref().is_none_or(|it| it.may_learn(&member, contact));
+        let may_learn =
+            self.readers.as_ref().is_none_or(|readers| readers.may_learn(&member, contact));
         let is_watcher = may_learn && contact.is_some() && own.request.watchers.contains(&member);
         let request = if is_watcher { own.request.clone() } else { Entrusted::default() };
         send(ctx, peer.id, WatchMessage::Entrust(request));
@@ -282,15 +305,18 @@ impl Watchers {
         // An inherited watcher keeps the wishes that it has, and learns no new second contact.
         let is_coin = self.readers.is_some();
         if is_watcher && (!is_coin || self.is_reader(&member)) {
-            for message in self.wishes.iter().flat_map(|it| it.to_messages(is_coin)) {
+            for message in self.wishes.iter().flat_map(|wishes| wishes.to_messages(is_coin)) {
                 ctx.out.send(peer.id, message);
             }
         }
 
-        let is_own_and_recent =
-            |told: &&Told| told.by == self.own_key && ctx.now.wall < told.at.plus(DAY_MS);
-        let all_clear = own.last_notification().filter(is_own_and_recent);
-        if let Some(told) = all_clear.filter(|_| is_watcher && is_coin) {
+        // On a coin's network we send our own all-clear, and our watchers must hear of it.
+        if is_watcher
+            && is_coin
+            && let Some(told) = own.last_notification()
+            && told.by == self.own_key
+            && ctx.now.wall < told.at.plus(DAY_MS)
+        {
             send(ctx, peer.id, WatchMessage::Told(*told));
         }
 
@@ -307,9 +333,12 @@ impl Watchers {
         member: PublicKey,
         sending: Sending,
     ) {
-        match self.readers.as_mut().filter(|it| it.is_reader(&member)) {
-            Some(readers) => readers.on_answer(&member, sending, now),
-            None => drop(self.member_alert_channels.insert(member, sending)),
+        if let Some(readers) = &mut self.readers
+            && readers.is_reader(&member)
+        {
+            readers.on_answer(&member, sending, now);
+        } else {
+            self.member_alert_channels.insert(member, sending);
         }
     }
 
@@ -328,51 +357,73 @@ impl Watchers {
             Some(readers) if !readers.may_learn(member, Some(contact)) => false,
             Some(_) | None => {
                 presence.can_tell(member)
-                    && self.member_alert_channels.get(member).is_none_or(|it| it.reaches(contact))
+                    && self
+                        .member_alert_channels
+                        .get(member)
+                        .is_none_or(|sending| sending.reaches(contact))
             }
         }
     }
 
     /// Which watchers would notify our owner if this node went offline, for the status.
     pub(crate) fn status(&self, now: Now, presence: &Presence, names: Names<'_>) -> AlertStatus {
-        let called = |key: &PublicKey| {
-            let (address, name) = names.of(key);
-            title(name, &address)
-        };
         let own = self.own_request();
-        let is_able = |key: &&PublicKey| self.can_alert_our_owner(key, presence, now.mono);
 
         let answering: Vec<&PublicKey> = match &self.readers {
-            Some(it) => {
-                it.keys().filter(|key| it.answer_of(key, presence, now.mono).is_some()).collect()
-            }
+            Some(readers) => readers
+                .keys()
+                .filter(|key| readers.answer_of(key, presence, now.mono).is_some())
+                .collect(),
             None => {
                 self.member_alert_channels.keys().filter(|key| presence.can_tell(key)).collect()
             }
         };
-        let unable = answering.into_iter().filter(|key| own.contact.is_some() && !is_able(key));
+        let able =
+            own.watchers.iter().filter(|key| self.can_alert_our_owner(key, presence, now.mono));
+        let unable = answering.into_iter().filter(|key| {
+            own.contact.is_some() && !self.can_alert_our_owner(key, presence, now.mono)
+        });
 
         // A new contact would end the inherited watchers, so we ask for one only when they are gone.
         let has_only_readers = own.watchers.iter().all(|key| self.is_reader(key));
         let mut contacts = own.contact.iter().chain(self.second_contact());
+        let is_exposed =
+            has_only_readers && contacts.any(|contact| self.exposure.contains(contact));
 
         let is_sending = self.has_client(now.mono);
-        let reaches = |contact| self.capabilities_for(&self.own_key).reaches(contact);
-        let report = self.own_alert_channels.as_ref().filter(|_| is_sending);
+        let reaches_contact = is_sending
+            && self
+                .owner_contact
+                .as_ref()
+                .is_some_and(|contact| self.capabilities_for(&self.own_key).reaches(contact));
+        let error = match &self.own_alert_channels {
+            Some(report) if is_sending => report.error.clone(),
+            _ => None,
+        };
         let delegates = match &own.contact {
             Some(contact) => self.delegates_for(contact, presence, now.mono),
             None => Vec::new(),
         };
+
         AlertStatus {
             contact: self.owner_contact.clone(),
-            muted_until: Some(own.muted_until).filter(|until| *until > now.wall),
-            watchers: own.watchers.iter().filter(is_able).map(called).collect(),
-            cannot_send: unable.take(MEMBERS_IN_STATUS_MAX).map(called).collect(),
+            muted_until: (own.muted_until > now.wall).then_some(own.muted_until),
+            watchers: able.map(|key| title_of(key, &names)).collect(),
+            cannot_send: unable
+                .take(MEMBERS_IN_STATUS_MAX)
+                .map(|key| title_of(key, &names))
+                .collect(),
             is_sending,
-            reaches_contact: is_sending && self.owner_contact.as_ref().is_some_and(reaches),
-            delegates: delegates.iter().map(called).collect(),
-            error: report.and_then(|it| it.error.clone()),
-            is_exposed: has_only_readers && contacts.any(|it| self.exposure.contains(it)),
+            reaches_contact,
+            delegates: delegates.iter().map(|key| title_of(key, &names)).collect(),
+            error,
+            is_exposed,
         }
     }
+}
+
+/// What the status calls a member.
+fn title_of(member: &PublicKey, names: &Names<'_>) -> String {
+    let (address, name) = names.of(member);
+    title(name, &address)
 }

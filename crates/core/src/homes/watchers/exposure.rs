@@ -26,7 +26,11 @@ impl Exposure {
 
     /// A mail address is left out: it is no secret, and lets nobody read the owner's messages.
     pub(super) fn add(&mut self, db: &mut Overlay, contact: &Contact) {
-        if contact.web_host().is_some() && self.0.insert(row_key(contact)) {
+        if contact.web_host().is_none() {
+            return;
+        }
+        let is_new = self.0.insert(row_key(contact));
+        if is_new {
             db.put(Table::Watched, row_key(contact), &Watched::default());
         }
     }

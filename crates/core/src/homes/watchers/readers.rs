@@ -97,7 +97,7 @@ impl ReaderWatchers {
         named: impl Iterator<Item = PublicKey> + Clone,
         is_member: impl Fn(&PublicKey) -> bool,
     ) {
-        if self.named.as_ref().is_some_and(|it| it.iter().copied().eq(named.clone())) {
+        if self.named.as_ref().is_some_and(|known| known.iter().copied().eq(named.clone())) {
             return;
         }
         self.named = Some(named.clone().collect());
@@ -110,8 +110,11 @@ impl ReaderWatchers {
 
         let mut former = std::mem::take(&mut self.others);
         for key in keys {
-            let kept = former.iter().position(|it| it.key == key).map(|at| former.remove(at));
-            self.others.push(kept.unwrap_or_else(|| Reader::new(key, now)));
+            let reader = match former.iter().position(|reader| reader.key == key) {
+                Some(index) => former.remove(index),
+                None => Reader::new(key, now),
+            };
+            self.others.push(reader);
         }
 
         for reader in former {
@@ -147,7 +150,8 @@ impl ReaderWatchers {
     }
 
     pub(super) fn are_all_readers(&self, keys: &[PublicKey]) -> bool {
-        keys.iter().all(|key| self.is_reader(key) || self.is_reader_itself && *key == self.own_key)
+        keys.iter()
+            .all(|key| self.is_reader(key) || (self.is_reader_itself && *key == self.own_key))
     }
 
     /// Whether all these watchers wait for us to end an alarm about us.
@@ -158,17 +162,22 @@ impl ReaderWatchers {
     /// Whether a member may be given this contact: it is a reader, or has got the contact before.
     pub(super) fn may_learn(&self, member: &PublicKey, contact: Option<&Contact>) -> bool {
         self.is_reader(member)
-            || self.stored.watchers.contains(member) && self.stored.contact.as_ref() == contact
+            || (self.stored.watchers.contains(member) && self.stored.contact.as_ref() == contact)
     }
 
     /// Finds the inherited watchers, once after the start. Returns the contact that they have, if
     /// there are any.
     pub(super) fn find_inherited(&mut self) -> Option<Contact> {
-        if std::mem::replace(&mut self.is_reviewed, true) {
+        if self.is_reviewed {
             return None;
         }
+        self.is_reviewed = true;
+
         self.stored.watchers.retain(|key| self.others.iter().all(|reader| reader.key != *key));
-        self.stored.contact.clone().filter(|_| !self.stored.watchers.is_empty())
+        if self.stored.watchers.is_empty() {
+            return None;
+        }
+        self.stored.contact.clone()
     }
 
     /// The watchers that we should have now. `own` has the present ones.
@@ -180,8 +189,11 @@ impl ReaderWatchers {
     ) -> Vec<PublicKey> {
         let Some(contact) = &own.contact else { return Vec::new() };
         let is_listed = |key: &PublicKey| own.watchers.contains(key);
-        let is_able = |key: &PublicKey| self.can_alert(key, contact, presence, now);
-        let able: Vec<PublicKey> = self.keys().copied().filter(is_able).collect();
+        let able: Vec<PublicKey> = self
+            .keys()
+            .copied()
+            .filter(|key| self.can_alert(key, contact, presence, now))
+            .collect();
 
         let needed = CONFIRMATIONS_NEEDED.min(self.others.len()).max(1);
         let are_replaced = able.iter().filter(|key| is_listed(key)).count() >= needed;
@@ -191,19 +203,19 @@ impl ReaderWatchers {
         let mut readers: Vec<&Reader> = self.others.iter().collect();
         if self.stored.watchers.is_empty() {
             // A reader is replaced only by one that may do better.
-            let has_failed = |it: &Reader| {
-                !able.contains(&it.key)
-                    && (it.answer.is_some() || self.is_silent(it, presence, now))
-            };
-            readers.sort_by_key(|it| (has_failed(it), !is_listed(&it.key)));
+            readers.sort_by_key(|reader| {
+                let has_failed = !able.contains(&reader.key)
+                    && (reader.answer.is_some() || self.is_silent(reader, presence, now));
+                (has_failed, !is_listed(&reader.key))
+            });
             readers.truncate(WATCHERS_MAX);
         } else {
-            readers.retain(|it| able.contains(&it.key) || is_listed(&it.key));
-            readers.sort_by_key(|it| !able.contains(&it.key));
+            readers.retain(|reader| able.contains(&reader.key) || is_listed(&reader.key));
+            readers.sort_by_key(|reader| !able.contains(&reader.key));
             readers.truncate(CONFIRMATIONS_NEEDED);
         }
 
-        let chosen = self.keys().filter(|key| readers.iter().any(|it| it.key == **key));
+        let chosen = self.keys().filter(|key| readers.iter().any(|reader| reader.key == **key));
         chosen.chain(&self.stored.watchers).copied().take(WATCHERS_MAX).collect()
     }
 
@@ -215,7 +227,7 @@ impl ReaderWatchers {
         presence: &Presence,
         now: Monotonic,
     ) -> bool {
-        self.answer_of(key, presence, now).is_some_and(|it| it.reaches(contact))
+        self.answer_of(key, presence, now).is_some_and(|sending| sending.reaches(contact))
     }
 
     /// What a reader has said that it can send, unless it has been silent since.
@@ -225,7 +237,11 @@ impl ReaderWatchers {
         presence: &Presence,
         now: Monotonic,
     ) -> Option<Sending> {
-        self.find(key).filter(|reader| !self.is_silent(reader, presence, now))?.answer
+        let reader = self.find(key)?;
+        if self.is_silent(reader, presence, now) {
+            return None;
+        }
+        reader.answer
     }
 
     fn is_silent(&self, reader: &Reader, presence: &Presence, now: Monotonic) -> bool {
@@ -236,43 +252,52 @@ impl ReaderWatchers {
     /// Our request has changed, so all readers are visited.
     pub(super) fn on_request_changed(&mut self, now: Monotonic) {
         for reader in &mut self.others {
-            (reader.request, reader.visit_until) = (Handover::Unsent, now.plus(VISIT_MS_MAX));
+            reader.schedule_handover(now);
         }
     }
 
     /// Forgets the answer of a reader that has yet to learn the contact.
     pub(super) fn forget_answer(&mut self, key: &PublicKey, now: Monotonic) {
         if let Some(reader) = self.find_mut(key) {
-            (reader.answer, reader.answered_at) = (None, now);
+            reader.answer = None;
+            reader.answered_at = now;
         }
     }
 
     /// After a time without connections we visit the readers, to hear what our owner has been told.
     pub(super) fn track_isolation(&mut self, now: Monotonic, is_alone: bool) {
-        if std::mem::replace(&mut self.was_alone, is_alone) && !is_alone {
-            let unvisited = self.others.iter_mut().filter(|it| it.request == Handover::Confirmed);
-            for reader in unvisited.filter(|it| now.since(it.answered_at) > VISIT_MS_MAX) {
-                (reader.request, reader.visit_until) = (Handover::Unsent, now.plus(VISIT_MS_MAX));
+        let has_reconnected = self.was_alone && !is_alone;
+        self.was_alone = is_alone;
+        if !has_reconnected {
+            return;
+        }
+
+        for reader in &mut self.others {
+            if reader.request == Handover::Confirmed && now.since(reader.answered_at) > VISIT_MS_MAX
+            {
+                reader.schedule_handover(now);
             }
         }
     }
 
     /// The readers that we must visit now, since they lack our request.
     pub(super) fn to_visit(&self, now: Monotonic) -> impl Iterator<Item = &PublicKey> {
-        let lacking = self.others.iter().filter(|it| it.request != Handover::Confirmed);
-        lacking.filter(move |it| now < it.visit_until).map(|reader| &reader.key)
+        let lacking = self.others.iter().filter(|reader| reader.request != Handover::Confirmed);
+        lacking.filter(move |reader| now < reader.visit_until).map(|reader| &reader.key)
     }
 
     /// Whether a visit to this reader should carry our request. One that could not write to our
     /// contact is asked each time, since its sender may only have been restarting.
     pub(super) fn needs_request(&self, key: &PublicKey, own: &Entrusted, now: Monotonic) -> bool {
         let Some(reader) = self.find(key) else { return false };
-        let is_stale = |contact: &Contact| {
-            now.since(reader.answered_at) >= self.renewal_ms
-                || own.watchers.contains(key)
-                    && !reader.answer.is_some_and(|it| it.reaches(contact))
-        };
-        reader.request != Handover::Confirmed || own.contact.as_ref().is_some_and(is_stale)
+        if reader.request != Handover::Confirmed {
+            return true;
+        }
+        let Some(contact) = &own.contact else { return false };
+
+        let is_stale = now.since(reader.answered_at) >= self.renewal_ms;
+        let reaches_contact = reader.answer.is_some_and(|sending| sending.reaches(contact));
+        is_stale || (own.watchers.contains(key) && !reaches_contact)
     }
 
     pub(super) fn on_request_sent(&mut self, key: &PublicKey, version: Option<u32>) {
@@ -284,9 +309,10 @@ impl ReaderWatchers {
 
     /// A reader has said what it can send.
     pub(super) fn on_answer(&mut self, key: &PublicKey, answer: Sending, now: Monotonic) {
-        let Some(reader) = self.find_mut(key).filter(|it| it.request != Handover::Unsent) else {
+        let Some(reader) = self.find_mut(key) else { return };
+        if reader.request == Handover::Unsent {
             return;
-        };
+        }
         reader.request = Handover::Confirmed;
         reader.answer = Some(answer);
         reader.answered_at = now;
@@ -311,5 +337,11 @@ impl Reader {
             visit_until: Monotonic(0),
             version: None,
         }
+    }
+
+    /// Makes us visit the reader now, to hand over our request.
+    fn schedule_handover(&mut self, now: Monotonic) {
+        self.request = Handover::Unsent;
+        self.visit_until = now.plus(VISIT_MS_MAX);
     }
 }

@@ -54,10 +54,14 @@ impl Watchers {
         peers: &Peers,
         identity: Identity<'_>,
     ) {
-        let (now, is_own) = (ctx.now.wall, member == self.own_key);
+        let now = ctx.now.wall;
+        let is_own = member == self.own_key;
         let is_own_all_clear = is_own && occasion == Occasion::Back && self.readers.is_some();
         let is_for_us = !is_own || occasion == Occasion::Test || is_own_all_clear;
-        let Some(watched) = self.watched.get_mut(&member).filter(|_| is_for_us) else { return };
+        if !is_for_us {
+            return;
+        }
+        let Some(watched) = self.watched.get_mut(&member) else { return };
 
         watched.count_sent(now);
         let told = Told::sign(identity, member, occasion, now);
@@ -78,18 +82,18 @@ impl Watchers {
     /// it goes to all members.
     fn announce(&self, ctx: &mut EventContext, told: Told, presence: &Presence, peers: &Peers) {
         let watchers = &self.watched[&told.member].request.watchers;
-        let others = || watchers.iter().filter(|key| **key != self.own_key);
-        let is_connected = |key: &PublicKey| peers.connection_with(key).is_some();
-        let reaches_watchers = others().all(|key| is_connected(key) || presence.is_down(key));
+        let others = watchers.iter().filter(|key| **key != self.own_key);
+        let reaches_watchers =
+            others.clone().all(|key| peers.connection_with(key).is_some() || presence.is_down(key));
         let reaches_member = told.occasion == Occasion::Away
-            || is_connected(&told.member)
+            || peers.connection_with(&told.member).is_some()
             || self.self_reliant.contains(&told.member);
 
         let is_flooded = self.readers.is_none() || !reaches_watchers || !reaches_member;
         if is_flooded {
             send_to_all(ctx, peers, None, WatchMessage::Told(told));
         }
-        let concerned = others().chain([&told.member]).filter_map(|key| peers.connection_with(key));
+        let concerned = others.chain([&told.member]).filter_map(|key| peers.connection_with(key));
         for peer in concerned.filter(|peer| !is_flooded || peer.is_visit) {
             send(ctx, peer.id, WatchMessage::Told(told));
         }
@@ -100,26 +104,31 @@ impl Watchers {
     pub(super) fn repeat_statements(&self, ctx: &mut EventContext, peer: &Peer) {
         let Some(key) = peer.key else { return };
         let now = ctx.now.wall;
-        // A reader may return after days, and must not raise an open alarm again.
-        let is_current = |told: &&Told| {
-            now < told.at.plus(DAY_MS) || self.readers.is_some() && told.occasion == Occasion::Away
-        };
 
-        let own = self.watched.get(&key);
-        let test = own.and_then(|it| it.told.get(&Occasion::Test));
-        let test = test.filter(|told| now < told.at.plus(TEST_ALERT_TIMEOUT_MS));
-        let own = own.and_then(Watched::last_notification).filter(|told| told.by != key);
+        let mut statements = Vec::new();
+        if let Some(watched) = self.watched.get(&key) {
+            statements.extend(watched.last_notification().filter(|told| told.by != key));
+            let test = watched.told.get(&Occasion::Test);
+            statements.extend(test.filter(|told| now < told.at.plus(TEST_ALERT_TIMEOUT_MS)));
+        }
 
         // A visit must cost the same however many members we watch.
-        let others = self.watched.iter().take_while(|_| !peer.is_visit);
-        let others = others.filter(|(of, watched)| {
-            let is_concerned = self.readers.is_none() || watched.request.watchers.contains(&key);
-            is_concerned && ![self.own_key, key].contains(of)
-        });
-        let others = others.filter_map(|(_, watched)| watched.last_notification());
+        if !peer.is_visit {
+            for (member, watched) in &self.watched {
+                let is_concerned =
+                    self.readers.is_none() || watched.request.watchers.contains(&key);
+                if is_concerned && *member != self.own_key && *member != key {
+                    statements.extend(watched.last_notification());
+                }
+            }
+        }
 
-        let all = own.into_iter().chain(test).chain(others).filter(is_current);
-        for told in all.take(STATEMENTS_IN_GREETING_MAX) {
+        // A reader may return after days, and must not raise an open alarm again.
+        let current = statements.into_iter().filter(|told| {
+            now < told.at.plus(DAY_MS)
+                || (self.readers.is_some() && told.occasion == Occasion::Away)
+        });
+        for told in current.take(STATEMENTS_IN_GREETING_MAX) {
             send(ctx, peer.id, WatchMessage::Told(*told));
         }
     }
@@ -135,23 +144,26 @@ impl Watchers {
         (peers, (_, network, verifier)): (&Peers, Identity<'_>),
     ) -> bool {
         let now = ctx.now;
-        let is_member = |key: &PublicKey| state.member(&network.address_of(key)).is_some();
-        if !is_member(&told.by) || !is_member(&told.member) {
+        if state.member(&network.address_of(&told.by)).is_none()
+            || state.member(&network.address_of(&told.member)).is_none()
+        {
             return true;
         }
 
         let sender = peers.get(from);
-        let is_from_reader = sender.and_then(|it| it.key).is_some_and(|key| self.is_reader(&key));
+        let is_from_reader =
+            sender.and_then(|peer| peer.key).is_some_and(|key| self.is_reader(&key));
         let is_early = told.at > now.wall.plus(AHEAD_MS);
         self.has_heard_of_alarm |= is_from_reader && !is_early && self.is_own_alarm(told);
 
         // What a reader says about one of ours is addressed to us. So is a board's own all-clear.
         let is_ours = told.member == self.own_key || self.request_of(&told.member).is_some();
         let is_own_word = self.readers.is_some() && told.by == told.member;
-        let is_for_us_alone = is_from_reader && is_ours || is_own_word;
-        let is_skipped = match is_for_us_alone || is_early {
-            true => !self.is_news(told),
-            false => self.is_known_or_too_many(told, ctx),
+        let is_for_us_alone = (is_from_reader && is_ours) || is_own_word;
+        let is_skipped = if is_for_us_alone || is_early {
+            !self.is_news(told)
+        } else {
+            self.is_known_or_too_many(told, ctx)
         };
         if is_skipped {
             return true;
@@ -162,7 +174,8 @@ impl Watchers {
             return false;
         }
         if is_early {
-            let is_from_connected_reader = is_from_reader && sender.is_some_and(|it| !it.is_visit);
+            let is_from_connected_reader =
+                is_from_reader && sender.is_some_and(|peer| !peer.is_visit);
             let early =
                 EarlyStatement { told: *told, received_at: now.mono, is_from_connected_reader };
             self.early_statements.insert((told.member, told.occasion), early);
@@ -195,7 +208,9 @@ impl Watchers {
             if self.is_own_alarm(&early.told) {
                 // A reader may have ended the alarm since our visit, so we ask again.
                 self.has_heard_of_alarm |= early.is_from_connected_reader;
-                self.readers.iter_mut().for_each(|it| it.on_request_changed(now.mono));
+                if let Some(readers) = &mut self.readers {
+                    readers.on_request_changed(now.mono);
+                }
             }
         }
     }
