@@ -40,19 +40,22 @@ pub(super) fn cause_of_silence(facts: &Facts) -> Option<Reason> {
 
 /// Reports a node of a public network that has only IPv6, and knows no host that has it too.
 fn check_ipv6(Facts { status, holder, has_only_ipv6, .. }: &Facts) -> Option<Reason> {
-    let hosts = || status.unreached.iter().flat_map(|it| &it.tried).chain(&status.unreached_peers);
-    let are_all_ipv4 = hosts().any(|it| it.code == DialFailure::NoRoute.code())
-        && hosts().filter_map(|it| it.endpoint).all(|it| it.ip.is_ipv4());
+    let hosts =
+        status.unreached.iter().flat_map(|member| &member.tried).chain(&status.unreached_peers);
+    let are_all_ipv4 = hosts.clone().any(|host| host.code == DialFailure::NoRoute.code())
+        && hosts.filter_map(|host| host.endpoint).all(|endpoint| endpoint.ip.is_ipv4());
     let is_alone = status.peers.dialled + status.peers.accepted == 0;
+    let lacks_ipv4 = holder.is_some() && *has_only_ipv6 && is_alone && are_all_ipv4;
+
     let text = "this machine has only IPv6, and the members that it knows have only IPv4: give it \
         IPv4, or ask the network's maintainers for a host with IPv6, and set \
         peers = \"[ADDRESS]:PORT\" in hypernode.toml";
-    (holder.is_some() && *has_only_ipv6 && is_alone && are_all_ipv4)
-        .then(|| Reason::new("no_ipv4", text))
+    lacks_ipv4.then(|| Reason::new("no_ipv4", text))
 }
 
 pub(super) fn check_peers(facts: &Facts) -> Option<Reason> {
-    let (status, peers) = (&facts.status, facts.status.peers);
+    let status = &facts.status;
+    let peers = status.peers;
     let needed = peers.needed.min(peers.to_dial);
     // A node without any peer keeps the code `no_peers`, which updaters do not blame on a release.
     if facts.ports.are_scarce && peers.dial_list < needed.max(1) && !has_no_peers(status) {
@@ -69,14 +72,15 @@ pub(super) fn check_peers(facts: &Facts) -> Option<Reason> {
         return Some(Reason::new("no_peers", describe_no_peers(facts)));
     }
 
-    (status.masternode && peers.dial_list < needed).then(|| {
+    if status.masternode && peers.dial_list < needed {
         let text = format!(
             "{} of the members to dial are connected, and {needed} are needed to forge: slots will be missed; look at \
              line and firewall, `hypernode peers` says how connections ended",
             peers.dial_list
         );
-        Reason::new("few_peers", text)
-    })
+        return Some(Reason::new("few_peers", text));
+    }
+    None
 }
 
 /// Reports a member that is alone although it has nobody to dial. The dial list leaves out those
@@ -94,10 +98,8 @@ fn has_no_peers(status: &Status) -> bool {
     let peers = status.peers;
     // While the node fetches blocks, its registry is old: it may take today's masternodes for
     // observers. So count all peers.
-    let connected = match status.is_fetching() {
-        true => peers.dialled + peers.accepted,
-        false => peers.masternodes,
-    };
+    let connected =
+        if status.is_fetching() { peers.dialled + peers.accepted } else { peers.masternodes };
     // The only masternode of a network has nobody to dial, and needs nobody.
     let is_only_member = peers.to_dial == 0 && status.masternode;
     connected == 0 && !is_only_member
@@ -160,7 +162,9 @@ impl PortFacts {
         if !self.is_open_port_lost() {
             return Some(Reason::new("one_port", self.describe_few_open_ports()?));
         }
-        let (silent, stranded) = (self.silent.join(", "), self.stranded.join(", "));
+
+        let silent = self.silent.join(", ");
+        let stranded = self.stranded.join(", ");
         let text = format!(
             "there is no answer from {silent}, and so no open port is within reach. This node \
              cannot reach {stranded} without one, and does not know whether they run. With a second \

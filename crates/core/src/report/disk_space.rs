@@ -26,7 +26,8 @@ pub(crate) fn check(space: &SpaceFacts, is_public: bool) -> Vec<Reason> {
     }
 
     let is_news = space.refused_by_members != space.refused_here;
-    if let Some(records) = space.refused_by_members.as_ref().filter(|_| is_news).map(describe) {
+    if is_news && let Some(writers) = &space.refused_by_members {
+        let records = describe(writers);
         let names = space.short_of_space.join(", ");
         let request = if is_public { "" } else { "; ask there for more room" };
         let text = format!(

@@ -134,7 +134,10 @@ impl HolderStatus {
 
         let would_be_refused =
             transaction.as_ref().is_some_and(RegisterTransaction::would_be_refused);
-        let before_sending = match transaction.as_ref().map(|it| it.verdict.as_str()) {
+        let before_sending = match transaction
+            .as_ref()
+            .map(|transaction| transaction.verdict.as_str())
+        {
             _ if would_be_refused => {
                 Some("Do not send the transaction yet: a refused one still costs the fee.")
             }
@@ -195,11 +198,6 @@ impl HolderStatus {
     /// new version, and any stranger can send a row that is refused.
     pub(crate) fn reasons(&self) -> impl Iterator<Item = Reason> {
         let HolderStatus { registration, ledger, quorum, registry, .. } = self;
-        let at_stage =
-            |stages: &[Stage]| stages.contains(&registration.stage).then(|| registration.text());
-        let warning = |codes: &[&str]| {
-            self.warnings.iter().find(|it| codes.contains(&&*it.code)).map(Warning::text)
-        };
         // A network of three is always thin. That is no news while all its voters are there.
         let is_thin =
             quorum.state == QuorumState::Thin && quorum.heard_voters < Some(quorum.voters);
@@ -207,19 +205,35 @@ impl HolderStatus {
         let waiting = "the network is full, so this node earns nothing until a member leaves";
 
         let texts = [
-            ("registration_refused", at_stage(&[Stage::Refused])),
-            ("registration_ended", at_stage(&[Stage::Ending, Stage::Ended])),
-            ("registration_differs", warning(&["owner_differs", "reward_differs"])),
+            ("registration_refused", self.text_at_stage(&[Stage::Refused])),
+            ("registration_ended", self.text_at_stage(&[Stage::Ending, Stage::Ended])),
+            ("registration_differs", self.warning_text(&["owner_differs", "reward_differs"])),
             ("registry_full", is_waiting.then(|| waiting.to_owned())),
-            ("not_heard", warning(&["not_heard"])),
-            ("registration_moved", warning(&["ip_differs"])),
-            ("row_refused", warning(&["row_refused"])),
+            ("not_heard", self.warning_text(&["not_heard"])),
+            ("registration_moved", self.warning_text(&["ip_differs"])),
+            ("row_refused", self.warning_text(&["row_refused"])),
             ("ledger_stale", (ledger.fresh == Some(false)).then(|| ledger.message.clone())),
             ("registry_stuck", registry.stuck_text()),
             ("registry_differs", registry.difference_text().map(str::to_owned)),
             ("quorum_thin", (registration.voting && is_thin).then(|| quorum.message.clone())),
         ];
         texts.into_iter().filter_map(|(code, text)| Some(Reason::new(code, text?)))
+    }
+
+    /// The text of the registration, if it is at one of these stages.
+    fn text_at_stage(&self, stages: &[Stage]) -> Option<String> {
+        stages.contains(&self.registration.stage).then(|| self.registration.text())
+    }
+
+    /// The text of the first warning that has one of these codes.
+    fn warning_text(&self, codes: &[&str]) -> Option<String> {
+        let warning =
+            self.warnings.iter().find(|warning| codes.contains(&warning.code.as_str()))?;
+        Some(warning.text())
+    }
+
+    fn has_warning(&self, code: &str) -> bool {
+        self.warnings.iter().any(|warning| warning.code == code)
     }
 }
 
@@ -239,12 +253,14 @@ impl HolderInputs<'_> {
     /// Whether all places are taken, apart from `own` registrations of ours that no seal has. A
     /// board cannot ask its readers for that, and goes by the newest seal.
     fn is_full(&self, own: usize) -> bool {
-        let registry = &self.state.registry;
-        match self.status.ledger.as_ref().filter(|_| self.view_source() == AnswerSource::Ledger) {
-            Some(ledger) => ledger.registered as usize >= REGISTRY_MAX + own,
-            // The founders' entries in genesis give way to the first registry.
-            None => registry.len() >= REGISTRY_MAX && registry[0].since > 0,
+        if self.view_source() == AnswerSource::Ledger
+            && let Some(ledger) = &self.status.ledger
+        {
+            return ledger.registered as usize >= REGISTRY_MAX + own;
         }
+        // The founders' entries in genesis give way to the first registry.
+        let registry = &self.state.registry;
+        registry.len() >= REGISTRY_MAX && registry[0].since > 0
     }
 
     fn is_view_stale(&self) -> bool {
@@ -258,22 +274,25 @@ impl HolderInputs<'_> {
 
     /// The newest registration, if it has not ended.
     fn lasting_entry(&self, stage: Stage) -> Option<&Registered> {
-        let entries = [self.facts().and_then(|it| it.entry.as_ref()), self.sealed_entry()];
-        let newest = entries.into_iter().flatten().max_by_key(|entry| entry.since);
-        newest.filter(|_| matches!(stage, Stage::Seen | Stage::Counted | Stage::Active))
+        if !matches!(stage, Stage::Seen | Stage::Counted | Stage::Active) {
+            return None;
+        }
+        let entries = [self.facts().and_then(|facts| facts.entry.as_ref()), self.sealed_entry()];
+        entries.into_iter().flatten().max_by_key(|entry| entry.since)
     }
 
     /// An address as the wallet writes it. An entry may hold only a digest of that, so a text is
     /// taken only if it has this digest.
     fn text_of(&self, address: &PowAddress) -> String {
-        let reported = self.facts().into_iter().flat_map(|it| it.address_texts.iter().flatten());
+        let reported =
+            self.facts().into_iter().flat_map(|facts| facts.address_texts.iter().flatten());
         let mut texts = reported.chain(&self.intended.owner).chain(&self.intended.reward);
         if let Some(coin) = self.coin() {
-            let mut shown = texts.map(|it| coin.show(it).unwrap_or_else(|| it.clone()));
-            let text = shown.find(|it| coin.read(it) == Some(*address));
+            let mut shown = texts.map(|text| coin.show(text).unwrap_or_else(|| text.clone()));
+            let text = shown.find(|text| coin.read(text) == Some(*address));
             return text.unwrap_or_else(|| "(not known yet)".to_owned());
         }
-        let text = texts.find(|it| self.network.address_forms().read(it) == Some(*address));
+        let text = texts.find(|text| self.network.address_forms().read(text) == Some(*address));
         text.cloned().unwrap_or_else(|| address.to_string())
     }
 

@@ -8,23 +8,32 @@ use crate::types::checkpoint::Registered;
 impl HolderInputs<'_> {
     /// Adds to the answers what keeps the node from earning under `entry`, its registration.
     pub(super) fn explain_earnings(&self, answers: &mut HolderStatus, entry: Option<&Registered>) {
-        let Some(entry) = entry.filter(|_| self.network.has_strict_shares()) else { return };
-        let (registration, is_refused) = (&mut answers.registration, (self.is_refused)(entry));
+        if !self.network.has_strict_shares() {
+            return;
+        }
+        let Some(entry) = entry else { return };
+
+        let registration = &mut answers.registration;
+        let is_refused = (self.is_refused)(entry);
         if is_refused {
             let next = "It sends no heartbeats, because they would earn for another address.";
             "Registered for another address".clone_into(&mut registration.title);
-            (registration.next, registration.next_at) = (Some(next.to_owned()), None);
+            registration.next = Some(next.to_owned());
+            registration.next_at = None;
         } else if is_held_back(self.status) {
             if registration.stage == Stage::Active {
                 let next =
                     "It signs nothing at present, and so earns nothing. Its health says why.";
-                (registration.next, registration.next_at) = (Some(next.to_owned()), None);
+                registration.next = Some(next.to_owned());
+                registration.next_at = None;
             }
         } else if self.seals_until_vote.is_some() {
             let next = "It earns again once it may vote. Its health says when.";
-            (registration.next, registration.next_at) = (Some(next.to_owned()), None);
+            registration.next = Some(next.to_owned());
+            registration.next_at = None;
         } else if self.are_heartbeats_lost {
-            (registration.next, registration.next_at) = (None, None);
+            registration.next = None;
+            registration.next_at = None;
             answers.warnings.push(warning(
                 "not_heard",
                 "This node has earned nothing lately: its heartbeats came too late, or not at all.",
@@ -35,13 +44,15 @@ impl HolderInputs<'_> {
     }
 
     pub(super) fn why_no_earnings(&self, answers: &HolderStatus) -> Option<&'static str> {
-        let warns = |code: &str| answers.warnings.iter().any(|it| it.code == code);
         let registration = &answers.registration;
+        if answers.has_warning("owner_differs") || answers.has_warning("reward_differs") {
+            return Some("another address than you gave gets the rewards");
+        }
+        if registration.cause.as_deref() == Some("registry_full") {
+            return Some("it waits for a place");
+        }
+
         Some(match registration.stage {
-            _ if warns("owner_differs") || warns("reward_differs") => {
-                "another address than you gave gets the rewards"
-            }
-            _ if registration.cause.as_deref() == Some("registry_full") => "it waits for a place",
             Stage::NotSent | Stage::Refused => "it is not registered",
             Stage::Ended => "its registration has ended",
             Stage::Seen => "its registration does not count yet",
@@ -50,7 +61,7 @@ impl HolderInputs<'_> {
             }
             Stage::Counted => "it waits for a seal with its heartbeat",
             Stage::Active if is_held_back(self.status) => "it signs nothing",
-            Stage::Active if warns("not_heard") => "its heartbeats do not arrive",
+            Stage::Active if answers.has_warning("not_heard") => "its heartbeats do not arrive",
             Stage::Active if answers.quorum.state == QuorumState::Stalled => "seals have stopped",
             Stage::Active | Stage::Ending | Stage::Founder | Stage::Unknown => return None,
         })
@@ -75,12 +86,15 @@ fn advise_on_other_address(answers: &mut HolderStatus, is_refused: bool) {
         action += " If not, keep the node and its key for now, since seals need its vote.";
     }
 
-    let differs = |it: &Warning| matches!(&*it.code, "owner_differs" | "reward_differs");
-    for warning in answers.warnings.iter_mut().filter(|it| differs(it)) {
-        warning.action.clone_from(&action);
+    let mut has_other_address = false;
+    for warning in &mut answers.warnings {
+        if matches!(warning.code.as_str(), "owner_differs" | "reward_differs") {
+            warning.action.clone_from(&action);
+            has_other_address = true;
+        }
     }
 
-    if !is_vote_needed && answers.warnings.iter().any(differs) {
+    if has_other_address && !is_vote_needed {
         answers.warnings.push(warning(
             "new_key",
             "If somebody has copied your registration, this node needs a new key.",

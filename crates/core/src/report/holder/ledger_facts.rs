@@ -25,14 +25,14 @@ impl HolderInputs<'_> {
     pub(super) fn ledger_facts(&self) -> Option<LedgerFacts> {
         let report = &self.view.as_ref()?.report;
         let given = self.intended.owner.as_deref();
-        let owner = given.and_then(|it| self.network.read_given_address(it));
+        let owner = given.and_then(|text| self.network.read_given_address(text));
         if self.is_view_stale() || report.question.owner != owner {
             return None;
         }
 
         Some(LedgerFacts {
             entry: report.facts.entry,
-            ended: report.facts.ending.as_ref().map(|it| it.entry),
+            ended: report.facts.ending.as_ref().map(|ending| ending.entry),
             other_node: report.facts.other_node,
             balance: self.owner_balance(),
             block_ms: report.tip.block_ms,

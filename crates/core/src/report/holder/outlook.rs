@@ -70,26 +70,42 @@ pub enum QuorumState {
     Unknown,
 }
 
+impl LedgerFreshness {
+    fn without_tip(source: AnswerSource, fresh: Option<bool>, message: String) -> LedgerFreshness {
+        LedgerFreshness { source, height: None, mined_at: None, fresh, message }
+    }
+}
+
 impl HolderInputs<'_> {
     pub(super) fn is_seal_overdue(&self) -> bool {
         seal_age(self.status) >= Some(SEAL_OVERDUE_ROUNDS)
     }
 
+    /// With how many tickets a member takes part in the draw of the slots of this round.
+    fn tickets_of(&self, address: &Address, round: Round) -> u64 {
+        let state = self.state;
+        let is_drawn = state.active_at(address).is_some()
+            && !state.is_penalised(address, round)
+            && !state.is_void(address);
+        if !is_drawn {
+            return 0;
+        }
+        state.member(address).map_or(0, |entry| u64::from(entry.weight))
+    }
+
     pub(super) fn turn(&self) -> Turn {
         let HolderInputs { state, status, address, .. } = self;
-        let (clock, duties) = (&self.network.clock, &status.duties);
+        let clock = &self.network.clock;
+        let duties = &status.duties;
         let round = status.round.unwrap_or_default();
-        let tickets = |it: &Address| {
-            let draws = state.active_at(it).is_some() && !state.is_penalised(it, round);
-            let entry = state.member(it).filter(|_| draws && !state.is_void(it));
-            entry.map_or(0, |entry| u64::from(entry.weight))
-        };
-        let count_all = || state.active().map(|it| tickets(&it.address)).sum();
-        let all = *self.counts.tickets.get((self.seal, round), count_all);
+        let all_tickets = *self.counts.tickets.get((self.seal, round), || {
+            state.active().map(|member| self.tickets_of(&member.address, round)).sum()
+        });
+        let own_tickets = self.tickets_of(address, round);
         let every_ms =
-            (all * clock.round_ms()).checked_div(tickets(address) * u64::from(clock.slots));
+            (all_tickets * clock.round_ms()).checked_div(own_tickets * u64::from(clock.slots));
 
-        let next = duties.next.filter(|_| !self.is_catching_up() && !self.is_chain_full);
+        let next = if self.is_catching_up() || self.is_chain_full { None } else { duties.next };
         let mut message = match (next, every_ms) {
             (Some(next), _) => {
                 let wait_ms = next.starts_at.since(status.time).max(1_000);
@@ -109,34 +125,27 @@ impl HolderInputs<'_> {
 
         let last_block = duties.recent.iter().rfind(|duty| duty.forged.is_some());
         Turn {
-            at: next.map(|it| it.starts_at),
-            round: next.map(|it| it.round),
-            slot: next.map(|it| it.slot),
+            at: next.map(|duty| duty.starts_at),
+            round: next.map(|duty| duty.round),
+            slot: next.map(|duty| duty.slot),
             every_ms,
             last_block_at: last_block.map(|duty| clock.start_of(duty.round, duty.slot)),
-            blocks: state.figures.of(address).map_or(0, |it| it.blocks),
+            blocks: state.figures.of(address).map_or(0, |figures| figures.blocks),
             message,
         }
     }
 
     pub(super) fn ledger_freshness(&self) -> LedgerFreshness {
-        let now = self.status.time;
-        let without_tip = |source, fresh, message| LedgerFreshness {
-            source,
-            height: None,
-            mined_at: None,
-            fresh,
-            message,
-        };
-
         if let Some(message) = self.own_ledger_fault() {
-            return without_tip(AnswerSource::Ledger, Some(false), message);
+            return LedgerFreshness::without_tip(AnswerSource::Ledger, Some(false), message);
         }
 
         let (source, tip, fresh) = match (self.own_tip, &self.view) {
             (Some(tip), _) => (AnswerSource::Ledger, tip, self.is_own_ledger_fresh),
             (None, Some(view)) => (AnswerSource::Readers, view.report.tip, view.is_fresh),
-            (None, None) => return without_tip(AnswerSource::None, None, self.why_no_view()),
+            (None, None) => {
+                return LedgerFreshness::without_tip(AnswerSource::None, None, self.why_no_view());
+            }
         };
 
         let (whose, advice) = match source {
@@ -145,7 +154,7 @@ impl HolderInputs<'_> {
             }
             _ => ("The ledger", STALE_LEDGER_ADVICE),
         };
-        let (height, age) = (tip.height, tip.describe_age(now));
+        let age = tip.describe_age(self.status.time);
         let message = match fresh {
             Some(true) => format!("{whose} is fresh: {age}."),
             Some(false) => {
@@ -156,7 +165,7 @@ impl HolderInputs<'_> {
 
         LedgerFreshness {
             source,
-            height: Some(height),
+            height: Some(tip.height),
             mined_at: Some(tip.mined_at),
             fresh,
             message,
@@ -165,11 +174,12 @@ impl HolderInputs<'_> {
 
     /// Why neither our own ledger nor the readers tell us anything.
     pub(super) fn why_no_view(&self) -> String {
+        if self.own_ledger_fault().is_some() {
+            return "This node cannot read its ledger.".to_owned();
+        }
+
         let (answering, all) = self.answering_readers;
-        match self.status.ledger.as_ref().map(|it| it.state) {
-            _ if self.own_ledger_fault().is_some() => {
-                "This node cannot read its ledger.".to_owned()
-            }
+        match self.status.ledger.as_ref().map(|ledger| ledger.state) {
             Some(LedgerState::Reading | LedgerState::Fault) => {
                 "This node is still reading its ledger.".to_owned()
             }
@@ -181,16 +191,21 @@ impl HolderInputs<'_> {
     }
 
     fn own_ledger_fault(&self) -> Option<String> {
-        let ledger =
-            self.status.ledger.as_ref().filter(|it| it.code.as_deref() != Some("locked"))?;
-        let (why, action) = ledger.message.as_ref().zip(ledger.action.as_ref())?;
+        let ledger = self.status.ledger.as_ref()?;
+        if ledger.code.as_deref() == Some("locked") {
+            return None;
+        }
+        let why = ledger.message.as_ref()?;
+        let action = ledger.action.as_ref()?;
         Some(format!("The ledger cannot be read: {why}; {action}."))
     }
 
     pub(super) fn quorum_margin(&self) -> QuorumMargin {
-        let (status, voters) = (self.status, &self.state.voters);
+        let status = self.status;
+        let voters = &self.state.voters;
         let turnout = self.turnout();
-        let (weight, missing_weight) = (turnout.weight, turnout.missing_weight);
+        let weight = turnout.weight;
+        let missing_weight = turnout.missing_weight;
         let margin = |state, message: &str| QuorumMargin {
             state,
             weight,
@@ -206,8 +221,13 @@ impl HolderInputs<'_> {
         if is_alone || self.is_catching_up() || status.halt.is_some() {
             return margin(QuorumState::Unknown, "This node cannot see the voters at present.");
         }
-        let open = status.seal.open.as_ref().filter(|open| status.masternode && open.late);
-        if self.is_seal_overdue() || open.is_some_and(|it| it.voted_percent < it.needed_percent) {
+        let lacks_votes = status.masternode
+            && status
+                .seal
+                .open
+                .as_ref()
+                .is_some_and(|open| open.late && open.voted_percent < open.needed_percent);
+        if self.is_seal_overdue() || lacks_votes {
             let message = "No seals are arriving, so no shares are credited for now.";
             return margin(QuorumState::Stalled, message);
         }

@@ -6,7 +6,8 @@ use crate::contract::registry_status::{ReaderState, RegistrySource, RegistryStat
 impl RegistryStatus {
     /// Whom the node believes, and what those could do.
     pub fn trust_text(&self) -> String {
-        let (needed, all) = (self.readers_needed, self.readers.len());
+        let needed = self.readers_needed;
+        let all = self.readers.len();
         let mut text = match self.source {
             RegistrySource::Ledger => {
                 "Its own ledger tells this node who is registered.".to_owned()
@@ -26,7 +27,8 @@ impl RegistryStatus {
             ),
         };
         if self.restart_keys > 0 {
-            let (needed, all) = (self.restart_keys / 2 + 1, self.restart_keys);
+            let all = self.restart_keys;
+            let needed = all / 2 + 1;
             text += &format!(" {needed} of {all} restart keys can name new voters.");
         }
         text
@@ -64,7 +66,10 @@ impl RegistryStatus {
 
     /// What it means that others name another registry than ours, if they do.
     pub(super) fn difference_text(&self) -> Option<&'static str> {
-        self.differs.then_some(match self.source {
+        if !self.differs {
+            return None;
+        }
+        Some(match self.source {
             RegistrySource::Ledger => {
                 "The readers or the voters name other members than this node's ledger. Check \
                  that your PoW node is on the right chain. If it is, tell the network's \
