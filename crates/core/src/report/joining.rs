@@ -13,14 +13,16 @@ pub(crate) const NO_MEMBER: &str = "this node is no member, and signs nothing";
 
 /// Whether the node wants to join, and is not admitted yet.
 pub(crate) fn is_waiting(facts: &Facts) -> bool {
-    let is_out = facts.admission.as_ref().is_some_and(|it| it.stage != JoinStage::Admitted);
+    let is_out =
+        facts.admission.as_ref().is_some_and(|admission| admission.stage != JoinStage::Admitted);
     is_out && check(facts).is_some()
 }
 
 /// Describes how far this node's admission has come. `None` if it may be an observer on purpose, or
 /// if it has been dropped and has not asked again.
 pub(crate) fn check(facts: &Facts) -> Option<Reason> {
-    let (status, admission) = (&facts.status, facts.admission.as_ref()?);
+    let status = &facts.status;
+    let admission = facts.admission.as_ref()?;
     let is_refused = status.sync.refused;
     let is_former = status.standing == Some(Standing::Former);
     let votes = admission.votes_in_words();

@@ -45,16 +45,17 @@ pub fn judge(facts: &Facts) -> Verdict {
     reasons.extend(check_work(facts));
     reasons.extend(holder.iter().flat_map(|holder| holder.reasons()));
     reasons.extend(facts.ports.hint());
-    reasons.extend(connections::check_isolation(facts).map(|it| excuse_at_start(it, status)));
+    reasons
+        .extend(connections::check_isolation(facts).map(|reason| excuse_at_start(reason, status)));
     reasons.extend(disk_space::check(&facts.space, status.ledger.is_some()));
     reasons.extend_from_slice(&board.problems);
 
     if !facts.trust.is_reader {
         // Only the maintainers can renew a release, and they run the readers.
-        reasons.retain(|it| it.code != "release_expiring");
+        reasons.retain(|reason| reason.code != "release_expiring");
     }
     if restoring::is_key_waiting(facts) {
-        reasons.retain(|it| !it.kind().follows_from_restore);
+        reasons.retain(|reason| !reason.kind().follows_from_restore);
     }
     Verdict::new(reasons)
 }
@@ -62,8 +63,8 @@ pub fn judge(facts: &Facts) -> Verdict {
 /// Checks that the node is a member, signs, has peers, and sees rounds sealed.
 fn check_work(facts: &Facts) -> Vec<Reason> {
     let status = &facts.status;
-    let clock_wait = facts.calendar.and_then(|it| it.wait_for_clock(status));
-    let clock_fault = signing::check_clock(status).filter(|_| clock_wait.is_none());
+    let clock_wait = facts.calendar.and_then(|calendar| calendar.wait_for_clock(status));
+    let clock_fault = if clock_wait.is_none() { signing::check_clock(status) } else { None };
     let is_clock_wrong = clock_fault.is_some();
     // The founders have until the launch to start their nodes.
     let awaits_launch = clock_wait.is_some() && status.round.is_none();
@@ -82,15 +83,15 @@ fn check_work(facts: &Facts) -> Vec<Reason> {
     }
 
     let of_table = ReasonKind::all().iter().flat_map(|kind| kind.find(facts));
-    let excuse = |reason| excuse_at_start(reason, status);
     let mut reasons = Vec::from_iter(joining::check(facts));
-    reasons.extend(found.into_iter().flatten().chain(of_table).map(excuse));
+    let found = found.into_iter().flatten().chain(of_table);
+    reasons.extend(found.map(|reason| excuse_at_start(reason, status)));
 
-    let is_well = reasons.iter().all(|it| it.health == Health::Healthy);
-    if let Some(at) = reasons.iter().position(|it| it.code == "restart_voided") {
+    let is_well = reasons.iter().all(|reason| reason.health == Health::Healthy);
+    if let Some(at) = reasons.iter().position(|reason| reason.code == "restart_voided") {
         // Peers and seals are missing because of that, and the advice for them would not help.
         let mut cause = reasons.remove(at);
-        reasons.retain(|it| [Health::Healthy, Health::Halted].contains(&it.health));
+        reasons.retain(|reason| [Health::Healthy, Health::Halted].contains(&reason.health));
         if status.halt.is_some() {
             cause.health = Health::Halted;
         }
@@ -98,7 +99,7 @@ fn check_work(facts: &Facts) -> Vec<Reason> {
     } else if standing::has_lost_membership(status) {
         reasons.extend(standing::describe_loss(facts));
     } else if facts.lacks_quorum && is_well && !awaits_launch {
-        reasons.push(excuse(progress::too_few_voters(facts)));
+        reasons.push(excuse_at_start(progress::too_few_voters(facts), status));
     }
 
     progress::reduce_to_cause(facts, &mut reasons);

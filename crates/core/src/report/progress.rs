@@ -32,20 +32,24 @@ pub(super) fn reduce_to_cause(facts: &Facts, reasons: &mut Vec<Reason>) {
         return;
     }
 
-    let is_standstill = |reason: &Reason| STANDSTILLS.contains(&&*reason.code);
-    let health = reasons.iter().find(|it| is_standstill(it)).map(|it| it.health);
+    let health = reasons.iter().find(|reason| is_standstill(reason)).map(|reason| reason.health);
     if health.is_some() || facts.trust.division == Some(Division::Halted) {
-        reasons.retain(|it| !SYMPTOMS_OF_STANDSTILL.contains(&&*it.code));
+        reasons.retain(|reason| !SYMPTOMS_OF_STANDSTILL.contains(&&*reason.code));
     }
     let Some(health) = health else { return };
 
     // Voters that follow another restart are not away, so the division is the cause.
-    let division = reasons.iter_mut().find(|it| it.code == "trust_divided");
-    if let Some(division) = division.filter(|_| facts.trust.division.is_some()) {
+    if facts.trust.division.is_some()
+        && let Some(division) = reasons.iter_mut().find(|reason| reason.code == "trust_divided")
+    {
         division.health = health;
         division.text.insert_str(0, "no round can be sealed, because ");
-        reasons.retain(|it| !is_standstill(it));
+        reasons.retain(|reason| !is_standstill(reason));
     }
+}
+
+fn is_standstill(reason: &Reason) -> bool {
+    STANDSTILLS.contains(&reason.code.as_str())
 }
 
 /// What keeps blocks or seals from coming. Of two equally bad reasons, the first is shown as the
@@ -68,7 +72,8 @@ pub(super) fn check(facts: &Facts, is_clock_wrong: bool) -> [Option<Reason>; 2] 
         // them: a hostile member can keep us fetching blocks that never come, and that must
         // not hide that sealing has stopped.
         let are_seals_due = !is_clock_wrong && grows_without_seals(status);
-        return [Some(sync_reason(facts)), check_seal_progress(facts).filter(|_| are_seals_due)];
+        let sealing = if are_seals_due { check_seal_progress(facts) } else { None };
+        return [Some(sync_reason(facts)), sealing];
     }
 
     if is_clock_wrong {
@@ -78,19 +83,26 @@ pub(super) fn check(facts: &Facts, is_clock_wrong: bool) -> [Option<Reason>; 2] 
     let sealing = check_future_round_sealed(status)
         .or_else(|| check_future_round_prepared(status))
         .or_else(|| check_seal_progress(facts))
-        .or_else(|| status.beats?.lacks_voters.then(|| too_few_voters(facts)))
+        .or_else(|| check_idle_quorum(facts))
         .or_else(|| check_first_vote(facts));
 
     // Differing tips usually explain missing seals, and so come first. But a voter that has frozen
     // stays connected with its old tip, so missing votes explain differing tips.
-    let are_votes_missing = sealing.as_ref().is_some_and(|it| it.code == "votes_missing");
+    let are_votes_missing = sealing.as_ref().is_some_and(|reason| reason.code == "votes_missing");
     if are_votes_missing { [sealing, tips] } else { [tips, sealing] }
+}
+
+/// Reports that an idle network lacks the voters for its next seal.
+fn check_idle_quorum(facts: &Facts) -> Option<Reason> {
+    let beats = facts.status.beats?;
+    beats.lacks_voters.then(|| too_few_voters(facts))
 }
 
 /// Whether our newest block is recent, and our newest seal is several rounds older than that block.
 fn grows_without_seals(status: &Status) -> bool {
-    let ages = tip_age_rounds(status).zip(seal_age(status));
-    ages.is_some_and(|(tip, seal)| tip < SEAL_OVERDUE_ROUNDS && seal >= tip + SEAL_OVERDUE_ROUNDS)
+    let Some(tip_rounds) = tip_age_rounds(status) else { return false };
+    let Some(seal_rounds) = seal_age(status) else { return false };
+    tip_rounds < SEAL_OVERDUE_ROUNDS && seal_rounds >= tip_rounds + SEAL_OVERDUE_ROUNDS
 }
 
 fn sync_reason(facts: &Facts) -> Reason {
@@ -120,7 +132,11 @@ fn sync_reason(facts: &Facts) -> Reason {
 
 fn check_shared_tip(status: &Status) -> Option<Reason> {
     let peers = status.peers;
-    let apart_ms = peers.apart_ms.filter(|ms| *ms > TIPS_DIFFER_SLOTS_MAX * status.slot_ms)?;
+    let apart_ms = peers.apart_ms?;
+    if apart_ms <= TIPS_DIFFER_SLOTS_MAX * status.slot_ms {
+        return None;
+    }
+
     let text = format!(
         "{} of {} connected members have our newest block, for {} s: they follow another chain, or the line works in \
          one direction only; {}",
@@ -139,11 +155,18 @@ fn check_shared_tip(status: &Status) -> Option<Reason> {
 /// later round, so nobody forges until then. The seal looks recent, so no other check notices.
 fn check_future_round_sealed(status: &Status) -> Option<Reason> {
     // A quick seal does not show its round, but it is that of the tip if the tip is final.
-    let is_tip_final = status.seal.quick.is_some_and(|it| it.height == status.tip.point.height);
-    let sealed = status.tip.round.filter(|_| is_tip_final).unwrap_or(status.seal.round);
+    let is_tip_final =
+        status.seal.quick.is_some_and(|quick| quick.height == status.tip.point.height);
+    let sealed = match status.tip.round {
+        Some(tip_round) if is_tip_final => tip_round,
+        _ => status.seal.round,
+    };
     let now = status.round?;
-    let rounds = sealed.0.checked_sub(now.0).filter(|rounds| *rounds > 0)?;
-    let wait = words(rounds.saturating_mul(status.round_ms));
+    if sealed <= now {
+        return None;
+    }
+
+    let wait = words((sealed.0 - now.0).saturating_mul(status.round_ms));
     let text = format!(
         "round {sealed} is sealed, and the clock shows round {now}: no block can come for about {wait}; if the clock is behind, \
          set it; if it is right, clocks were ahead when that round was sealed: wait, or see \"after a clock that was ahead\" in \
@@ -156,7 +179,8 @@ fn check_future_round_sealed(status: &Status) -> Option<Reason> {
 /// before they sealed it. They must propose its checkpoint again and again, and cannot accept that
 /// checkpoint before the round is over (§3).
 fn check_future_round_prepared(status: &Status) -> Option<Reason> {
-    let (now, prepared) = (status.round?, status.seal.open.as_ref()?.prepared_round?);
+    let now = status.round?;
+    let prepared = status.seal.open.as_ref()?.prepared_round?;
     let rounds = prepared.0.checked_sub(now.0)?;
     // The present round is prepared in its seal slot as a matter of course, and a moment before
     // that if our clock is a little behind. In that case the round before it is sealed, and nothing
@@ -183,8 +207,11 @@ fn check_seal_progress(facts: &Facts) -> Option<Reason> {
     // Votes go to masternodes only, so an observer cannot say who is missing. A node that distrusts
     // its clock does not vote, and would count itself as missing.
     let can_count_votes = status.masternode && status.clock.distrust.is_none();
-    let open = seal.open.as_ref().filter(|open| can_count_votes && open.late);
-    if let Some(open) = open.filter(|open| open.voted_percent < open.needed_percent) {
+    if can_count_votes
+        && let Some(open) = &seal.open
+        && open.late
+        && open.voted_percent < open.needed_percent
+    {
         return Some(explain_lack_of_votes(open, facts));
     }
 
@@ -244,7 +271,7 @@ fn explain_lack_of_votes(open: &OpenSeal, facts: &Facts) -> Reason {
         None => "if this lasts, ask the missing voters' operators what `hypernode status` says",
     };
     let action = advise_on_own_vote(open, &facts.status).unwrap_or(action);
-    let away = name_away_voters(open).map(|it| format!("{it}; ")).unwrap_or_default();
+    let away = name_away_voters(open).map(|names| format!("{names}; ")).unwrap_or_default();
 
     let text = format!(
         "no round can be sealed: voters with {present_percent} % of the weight are running, but the votes of only \
@@ -272,7 +299,9 @@ fn check_first_seal(facts: &Facts) -> Option<Reason> {
     if status.seal.index > 0 {
         return None;
     }
-    if let Some(calendar) = facts.calendar.filter(|it| it.has_waited_for_first_seal(status)) {
+    if let Some(calendar) = facts.calendar
+        && calendar.has_waited_for_first_seal(status)
+    {
         return calendar.wait_for_first_seal(status);
     }
 
@@ -296,6 +325,9 @@ fn advise_on_own_vote(open: &OpenSeal, status: &Status) -> Option<&'static str> 
 /// Names the voters that are away. `None` if all are running.
 fn name_away_voters(open: &OpenSeal) -> Option<String> {
     let away_count = open.missing_count.saturating_sub(open.running_count) as usize;
+    if away_count == 0 {
+        return None;
+    }
     let named = open.missing_members().take(away_count);
     let names: Vec<String> = named.map(|(name, address)| title(name, address)).collect();
 
@@ -303,7 +335,7 @@ fn name_away_voters(open: &OpenSeal) -> Option<String> {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    (away_count > 0).then(|| format!("not heard: {}{more}", names.join(", ")))
+    Some(format!("not heard: {}{more}", names.join(", ")))
 }
 
 /// Which voters are away, and what to do about it.
@@ -320,14 +352,11 @@ fn describe_missing_voters(open: &OpenSeal, facts: &Facts) -> String {
             "tell their operators, or see `hypernode members gone --help` if they will never come back"
         }
     };
-    let among_strangers = match facts.trust.has_restart_keys {
-        true => {
-            "keep this node running: seals go on when they are back, or when the network's keepers \
-             run `hypernode network restart`"
-        }
-        false => {
-            "keep this node running: seals go on when they are back, or when the network's maintainers restart it"
-        }
+    let among_strangers = if facts.trust.has_restart_keys {
+        "keep this node running: seals go on when they are back, or when the network's keepers \
+         run `hypernode network restart`"
+    } else {
+        "keep this node running: seals go on when they are back, or when the network's maintainers restart it"
     };
     let action = status.by_network(among_friends, among_strangers);
 
@@ -359,8 +388,8 @@ fn votes_missing(facts: &Facts, text: &str) -> Reason {
 /// vote would pass its trial while the network is idle.
 fn check_first_vote(facts: &Facts) -> Option<Reason> {
     let status = &facts.status;
-    status.beats.filter(|beats| beats.awaits_vote && status.sign_state.proven)?;
-    if facts.seals_until_vote.is_some() {
+    let awaits_vote = status.beats.is_some_and(|beats| beats.awaits_vote);
+    if !awaits_vote || !status.sign_state.proven || facts.seals_until_vote.is_some() {
         return None;
     }
 
@@ -373,8 +402,10 @@ fn check_first_vote(facts: &Facts) -> Option<Reason> {
         }
         None => None,
     };
-    let overdue = "this node has not voted on a seal since its start: look at the other reasons, and at its log";
-    Some(
-        waiting.unwrap_or_else(|| Reason::new("first_vote", overdue).with_health(Health::Degraded)),
-    )
+    if waiting.is_some() {
+        return waiting;
+    }
+
+    let text = "this node has not voted on a seal since its start: look at the other reasons, and at its log";
+    Some(Reason::new("first_vote", text).with_health(Health::Degraded))
 }

@@ -62,7 +62,8 @@ pub fn is_for_maintainers(code: &str) -> bool {
 /// Why no seal can be expected at present, if that is so.
 pub fn why_no_seal(verdict: &Verdict) -> Option<&str> {
     let mut causes = ReasonKind::all().iter().filter(|kind| kind.stops_seals);
-    let reason = causes.find_map(|kind| verdict.reasons.iter().find(|it| it.code == kind.code));
+    let reason =
+        causes.find_map(|kind| verdict.reasons.iter().find(|reason| reason.code == kind.code));
     reason.map(|reason| reason.text.as_str())
 }
 

@@ -107,7 +107,10 @@ impl Stage {
 impl RegistrationStatus {
     /// The message, followed by what happens next.
     pub fn text(&self) -> String {
-        self.next.iter().fold(self.message.clone(), |text, next| format!("{text} {next}"))
+        match &self.next {
+            Some(next) => format!("{} {next}", self.message),
+            None => self.message.clone(),
+        }
     }
 
     fn with_next(self, next: impl Into<String>, next_at: Option<Timestamp>) -> Self {
@@ -121,10 +124,12 @@ impl RegistrationStatus {
 
 impl HolderInputs<'_> {
     pub(super) fn registration(&self) -> RegistrationStatus {
-        let mut answer = match self.sealed_entry() {
-            _ if self.state.is_void(&self.address) => self.voided(),
-            Some(sealed) => self.in_force(sealed),
-            None => self.not_in_force(),
+        let mut answer = if self.state.is_void(&self.address) {
+            self.voided()
+        } else if let Some(sealed) = self.sealed_entry() {
+            self.in_force(sealed)
+        } else {
+            self.not_in_force()
         };
 
         let is_by_seal = answer.source == AnswerSource::Seal;
@@ -140,9 +145,12 @@ impl HolderInputs<'_> {
 
     /// The answer while the newest seal has our registration.
     fn in_force(&self, sealed: &Registered) -> RegistrationStatus {
-        let view = self.view.as_ref().filter(|it| it.report.facts.entry.is_none());
-        if let Some(view) = view.filter(|it| it.report.tip.height >= sealed.since) {
-            let ending = view.report.facts.ending.as_ref().filter(|it| it.height >= sealed.since);
+        if let Some(view) = &self.view
+            && view.report.facts.entry.is_none()
+            && view.report.tip.height >= sealed.since
+        {
+            let ending =
+                view.report.facts.ending.as_ref().filter(|ending| ending.height >= sealed.since);
             if ending.is_some() || view.is_fresh == Some(true) {
                 return self.over(ending, Some(sealed));
             }
@@ -152,10 +160,11 @@ impl HolderInputs<'_> {
             Some(_) => self.active(sealed),
             None => self.counted(sealed),
         };
-        let (source, height) = (AnswerSource::Seal, Some(sealed.since));
-        let answer = RegistrationStatus { source, height, ..answer };
+        let answer =
+            RegistrationStatus { source: AnswerSource::Seal, height: Some(sealed.since), ..answer };
 
-        match self.facts().and_then(|it| it.entry).filter(|it| it.since > sealed.since) {
+        match self.facts().and_then(|facts| facts.entry).filter(|entry| entry.since > sealed.since)
+        {
             Some(Registered { since, weight, .. }) => answer.with_next(
                 format!("The registration in block {since}, with weight {weight}, replaces it."),
                 self.expected_seal(),
@@ -170,17 +179,23 @@ impl HolderInputs<'_> {
         // A member without a registration is a founder, whose entry has the height 0, or a voter
         // whose registration has ended and whose vote is still needed.
         let leaving = member.filter(|entry| entry.since > 0);
-        let is_founder =
-            self.network.founders.iter().any(|it| it.public_key == self.status.public_key);
+        let is_founder = self
+            .network
+            .founders
+            .iter()
+            .any(|founder| founder.public_key == self.status.public_key);
         let was_sealed =
-            leaving.is_some() || self.status.standing == Some(Standing::Former) && !is_founder;
+            leaving.is_some() || (self.status.standing == Some(Standing::Former) && !is_founder);
         let has_ended = was_sealed && !self.is_catching_up();
 
         let unknown = Facts::default();
         let facts = self.facts().unwrap_or(&unknown);
         if let Some(entry) = &facts.entry {
             // A ledger that is behind still shows the registration that a seal has ended.
-            let is_outdated = leaving.map_or(self.is_view_stale(), |it| entry.since <= it.since);
+            let is_outdated = match leaving {
+                Some(leaving) => entry.since <= leaving.since,
+                None => self.is_view_stale(),
+            };
             if has_ended && is_outdated {
                 return self.over(None, Some(entry));
             }
@@ -258,10 +273,10 @@ impl HolderInputs<'_> {
             "too_early" => "Send it again when the ledger has reached that block.",
             _ => "Send it again, exactly as this node shows it.",
         };
-        let next = match self.is_voter() {
-            true => &format!("{next} Keep the node running, since seals still need its vote."),
-            false => next,
-        };
+        let mut next = next.to_owned();
+        if self.is_voter() {
+            next += " Keep the node running, since seals still need its vote.";
+        }
 
         let answer = self.answer(Stage::Refused, self.describe_refusal(row), None);
         RegistrationStatus {
@@ -275,7 +290,7 @@ impl HolderInputs<'_> {
     /// Whether the row stands for a transaction whose collateral is one output, and no balance.
     fn needs_exact_output(&self, row: &RefusedRow) -> bool {
         self.coin().is_some()
-            || !self.network.registers_by_operation() && row.data.contains(",script=")
+            || (!self.network.registers_by_operation() && row.data.contains(",script="))
     }
 
     pub(super) fn describe_refusal(&self, row: &RefusedRow) -> String {
@@ -367,14 +382,18 @@ impl HolderInputs<'_> {
 
     /// Whether the newest seal is full of registrations that rank before this one.
     fn has_no_place(&self, entry: &Registered) -> bool {
-        let earlier = |it: &&Registered| (it.since, it.address) < (entry.since, entry.address);
-        self.state.registry.iter().filter(earlier).count() >= REGISTRY_MAX
+        let earlier = self
+            .state
+            .registry
+            .iter()
+            .filter(|other| (other.since, other.address) < (entry.since, entry.address));
+        earlier.count() >= REGISTRY_MAX
     }
 
     /// The answer for a registration that a seal has, while the node is not active.
     fn counted(&self, sealed: &Registered) -> RegistrationStatus {
         let figures = self.state.figures.of(&self.address);
-        let was_heard_before = figures.is_some_and(|it| it.rounds > 0);
+        let was_heard_before = figures.is_some_and(|figures| figures.rounds > 0);
         let message = if was_heard_before {
             "The registration counts, but the network has not heard this node lately."
         } else {
@@ -382,27 +401,27 @@ impl HolderInputs<'_> {
         };
         let answer = self.answer(Stage::Counted, message, Some(sealed));
 
-        let end_of = |round| self.network.clock.end_of_forging(round);
+        let clock = &self.network.clock;
         // Find the first round in which a heartbeat can be sealed. A newcomer has to wait for it.
-        let first = figures.map(|it| Round(it.since.0.saturating_add(NEWCOMER_ROUNDS)));
+        let first = figures.map(|figures| Round(figures.since.0.saturating_add(NEWCOMER_ROUNDS)));
         let round = first.unwrap_or_default().max(self.next_round_to_seal());
 
         let sign_state = &self.status.sign_state;
         if !sign_state.proven && sign_state.reason.is_none() {
             // A key that has never taken part need not listen to the end (`validator/newcomer.rs`).
             let is_newcomer = sign_state.protection == SignProtection::New
-                && figures.is_some_and(|it| it.rounds == 0)
+                && figures.is_some_and(|figures| figures.rounds == 0)
                 && !answer.voting;
             let ready_in = if is_newcomer { Some(round) } else { sign_state.ready_in };
             let next =
                 "It first makes sure that no other node uses its key, and then starts to earn.";
-            return answer.with_next(next, ready_in.map(end_of));
+            return answer.with_next(next, ready_in.map(|round| clock.end_of_forging(round)));
         }
         if is_held_back(self.status) {
             return answer.with_next("It signs nothing at present. Its health says why.", None);
         }
 
-        let at = (!self.is_seal_overdue()).then(|| end_of(round));
+        let at = (!self.is_seal_overdue()).then(|| clock.end_of_forging(round));
         answer.with_next("It earns shares and gets turns once a heartbeat is sealed.", at)
     }
 
@@ -422,13 +441,13 @@ impl HolderInputs<'_> {
 
     fn voided(&self) -> RegistrationStatus {
         let member = self.state.member(&self.address);
-        let listed = self.state.registry.iter().find(|it| it.address == self.address);
+        let listed = self.state.registry.iter().find(|entry| entry.address == self.address);
         let (stage, next) = match member {
             Some(_) => (Stage::Ending, "Seals still need its vote, so keep it running."),
             None => (Stage::Ended, "Only another vote of the members can undo that."),
         };
         let message = "The members have voted to void this node's registration.";
-        let answer = self.answer(stage, message, listed.or(member).filter(|it| it.since > 0));
+        let answer = self.answer(stage, message, listed.or(member).filter(|entry| entry.since > 0));
         let answer = answer.with_cause("voided").with_next(next, None);
         RegistrationStatus { source: AnswerSource::Seal, ..answer }
     }
@@ -466,7 +485,9 @@ impl HolderInputs<'_> {
         let Some(Ending { height, entry, cause }) = ending else {
             // A ledger that has neither the registration nor its end has rolled it back.
             let has_vanished = !self.is_view_stale()
-                && self.facts().is_some_and(|it| it.entry.is_none() && !it.has_forgotten_rows);
+                && self
+                    .facts()
+                    .is_some_and(|facts| facts.entry.is_none() && !facts.has_forgotten_rows);
             let answer = if self.sealed_entry().is_some() || has_vanished {
                 let message = "The ledger has rolled back the block with the registration.";
                 self.answer(stage, message, last).with_cause("rolled_back")
@@ -493,16 +514,17 @@ impl HolderInputs<'_> {
                 ("unregistered", "the owner unregistered it".to_owned(), None)
             }
             EndCause::Removed { reason } => {
-                let reason = reason.as_deref().map(|it| format!(", saying \"{}\"", plain(it)));
-                let why =
-                    format!("the network's controller removed it{}", reason.unwrap_or_default());
+                let mut why = "the network's controller removed it".to_owned();
+                if let Some(reason) = reason {
+                    why += &format!(", saying \"{}\"", plain(reason));
+                }
                 ("removed", why, None)
             }
         };
 
         let message = format!("The registration ended in block {height}: {why}.");
         let answer = self.answer(stage, message, Some(entry)).with_cause(code);
-        let next_at = self.sealed_entry().and(self.expected_seal());
+        let next_at = if self.sealed_entry().is_some() { self.expected_seal() } else { None };
         RegistrationStatus { height: Some(*height), missing, ..answer.with_next(next, next_at) }
     }
 
@@ -514,11 +536,15 @@ impl HolderInputs<'_> {
 
     /// About when a seal takes in the ledger's last change. `None` if that is overdue or held up.
     fn expected_seal(&self) -> Option<Timestamp> {
-        let (at, now) = (self.view.as_ref()?.report.sealed_at?, self.status.time);
+        let at = self.view.as_ref()?.report.sealed_at?;
         let is_held_up = self.is_view_stale() || self.is_seal_overdue();
         // One seal may keep the old registry, for example because its first proposer was away.
+        let is_overdue = self.status.time.since(at) >= 2 * self.status.round_ms;
+        if is_held_up || is_overdue {
+            return None;
+        }
         let next_seal = self.network.clock.end_of_forging(self.next_round_to_seal());
-        (!is_held_up && now.since(at) < 2 * self.status.round_ms).then(|| at.max(next_seal))
+        Some(at.max(next_seal))
     }
 
     /// The state before the first seal has round 0 as well, but that round is still open.
@@ -548,9 +574,12 @@ impl HolderInputs<'_> {
             data: None,
             voting: self.is_voter(),
             source: self.view_source(),
-            entry: entry.map(|&Registered { ip, port, weight, owner, reward, .. }| {
-                let [owner, reward] = [owner, reward].map(|it| self.text_of(&it));
-                RegisteredEntry { owner, reward, ip, port, weight }
+            entry: entry.map(|entry| RegisteredEntry {
+                owner: self.text_of(&entry.owner),
+                reward: self.text_of(&entry.reward),
+                ip: entry.ip,
+                port: entry.port,
+                weight: entry.weight,
             }),
         }
     }

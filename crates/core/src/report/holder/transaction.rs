@@ -96,20 +96,30 @@ impl Warning {
 
 impl HolderInputs<'_> {
     pub(super) fn register_transaction(&self) -> RegisterTransaction {
-        let (intended, program) = (self.intended, self.network.register_command());
+        let intended = self.intended;
+        let program = self.network.register_command();
         // We know the owner and the fee only where the coin's wallet sends the registration. On
         // other coins, the transaction itself decides both.
         let is_by_wallet = self.network.registers_by_operation();
 
         let endpoint = self.endpoint_to_register(None);
-        let ip = endpoint.map(|it| *it.ip());
+        let ip = endpoint.map(|endpoint| *endpoint.ip());
+        let ip_source = match ip {
+            None => None,
+            Some(ip) if self.is_left_out(ip) => None,
+            Some(_) if intended.ip.is_some() => Some("given"),
+            Some(_) => Some("peers"),
+        };
 
-        let reward = intended.reward.as_ref().filter(|_| is_by_wallet);
-        let option = reward.map(|it| format!(",reward={it}")).unwrap_or_default();
-        let data = endpoint.map(|it| format!("{it}:{}{option}", self.address));
+        let option = match &intended.reward {
+            Some(reward) if is_by_wallet => format!(",reward={reward}"),
+            _ => String::new(),
+        };
+        let data = endpoint.map(|endpoint| format!("{endpoint}:{}{option}", self.address));
 
-        let fee = data.as_deref().filter(|_| is_by_wallet).map(registration_fee);
-        let balance = self.owner_balance().filter(|_| is_by_wallet);
+        let from = if is_by_wallet { intended.owner.clone() } else { None };
+        let fee = if is_by_wallet { data.as_deref().map(registration_fee) } else { None };
+        let balance = if is_by_wallet { self.owner_balance() } else { None };
         let rules = Registry::of(self.network);
         let missing = balance.zip(fee).map(|(balance, fee)| {
             let weight = i128::from(rules.weight_of(balance).unwrap_or(1));
@@ -117,15 +127,13 @@ impl HolderInputs<'_> {
         });
 
         let transaction = RegisterTransaction {
-            from: intended.owner.clone().filter(|_| is_by_wallet),
+            from,
             operation: OrderKind::Register.operation().to_owned(),
             command: program.zip(data.as_ref()).map(|(program, data)| format!("{program} {data}")),
             data,
             ip,
-            port: endpoint.map_or(self.port, |it| it.port()),
-            ip_source: ip
-                .filter(|ip| !self.is_left_out(*ip))
-                .map(|_| if intended.ip.is_some() { "given" } else { "peers" }.to_owned()),
+            port: endpoint.map_or(self.port, |endpoint| endpoint.port()),
+            ip_source: ip_source.map(str::to_owned),
             collateral: self.network.collateral().to_string(),
             fee: fee.map(coins),
             balance: balance.map(coins),
@@ -150,25 +158,29 @@ impl HolderInputs<'_> {
         &self,
         present: Option<&Registered>,
     ) -> Option<SocketAddrV4> {
-        let at_own_port = |ip| SocketAddrV4::new(ip, self.port);
-        let registered = present.map(|it| SocketAddrV4::new(it.ip, it.port));
+        let registered = present.map(|entry| SocketAddrV4::new(entry.ip, entry.port));
         if !self.is_ip_a_hint() {
-            return registered.or(self.intended.ip.or(self.observed_ip).map(at_own_port));
+            let own_ip = self.intended.ip.or(self.observed_ip);
+            return registered.or(own_ip.map(|ip| SocketAddrV4::new(ip, self.port)));
         }
 
         Some(match self.intended.ip {
             Some(ip) if ip.is_unspecified() => NO_ENDPOINT,
-            Some(ip) => at_own_port(ip),
-            None => registered.filter(|it| self.is_in_network_file(*it)).unwrap_or(NO_ENDPOINT),
+            Some(ip) => SocketAddrV4::new(ip, self.port),
+            None => registered
+                .filter(|endpoint| self.is_in_network_file(*endpoint))
+                .unwrap_or(NO_ENDPOINT),
         })
     }
 
     /// Whether the maintainer has published this endpoint for our node, as a founder or a reader.
     fn is_in_network_file(&self, endpoint: SocketAddrV4) -> bool {
-        let founders = self.network.founders.iter().map(|it| (it.public_key, it.endpoint));
-        let readers = self.network.readers().iter().map(|it| (it.key, it.host.endpoint()));
+        let founders =
+            self.network.founders.iter().map(|founder| (founder.public_key, founder.endpoint));
+        let readers =
+            self.network.readers().iter().map(|reader| (reader.key, reader.host.endpoint()));
         let listed = Endpoint { ip: (*endpoint.ip()).into(), port: endpoint.port() };
-        founders.chain(readers).any(|it| it == (self.status.public_key, Some(listed)))
+        founders.chain(readers).any(|published| published == (self.status.public_key, Some(listed)))
     }
 
     pub(super) fn leave_transaction(&self, entry: &Registered) -> Option<LeaveTransaction> {
@@ -185,14 +197,16 @@ impl HolderInputs<'_> {
         transaction: Option<&RegisterTransaction>,
     ) -> Vec<Warning> {
         let Some(entry) = entry else {
-            let ip = transaction.and_then(|it| it.ip);
+            let ip = transaction.and_then(|transaction| transaction.ip);
             return Vec::from_iter(ip.and_then(|ip| self.warn_of_private_ip(ip)));
         };
 
         let mut warnings = Vec::new();
-        let differs = |given: &str, held| self.network.read_given_address(given) != Some(held);
-        let [owner, reward] = [entry.owner, entry.reward].map(|it| self.text_of(&it));
-        if let Some(given) = self.intended.owner.as_ref().filter(|it| differs(it, entry.owner)) {
+        let owner = self.text_of(&entry.owner);
+        let reward = self.text_of(&entry.reward);
+        if let Some(given) = &self.intended.owner
+            && self.network.read_given_address(given) != Some(entry.owner)
+        {
             let message = format!(
                 "This node is registered by {owner}, not by {given}, and its rewards go to {reward}."
             );
@@ -201,26 +215,33 @@ impl HolderInputs<'_> {
             warnings.push(Warning::new("owner_differs", message, action));
         }
 
-        if let Some(given) = self.intended.reward.as_ref().filter(|it| differs(it, entry.reward)) {
+        if let Some(given) = &self.intended.reward
+            && self.network.read_given_address(given) != Some(entry.reward)
+        {
             let message = format!("The rewards of this node go to {reward}, not to {given}.");
             let action = "To change that, end the registration and register again.";
             warnings.push(Warning::new("reward_differs", message, action));
         }
 
         let public_ip = self.observed_ip.filter(|ip| is_public((*ip).into()));
-        let has_moved = |ip: &Ipv4Addr| *ip != entry.ip && !self.is_ip_a_hint();
-        if let Some(ip) = public_ip.or(self.intended.ip).filter(has_moved) {
+        if let Some(ip) = public_ip.or(self.intended.ip)
+            && ip != entry.ip
+            && !self.is_ip_a_hint()
+        {
             let message = format!("This node is registered at {}, but is now at {ip}.", entry.ip);
             let action = "Members still find it, and it earns as before. Only newcomers dial the \
                           old IP. To change that, end the registration and register again.";
             warnings.push(Warning::new("ip_differs", message, action));
         }
 
-        let refusal = self.facts().and_then(|it| it.refusal.as_ref());
-        if let Some(row) = refusal.filter(|row| row.height >= entry.since) {
+        let refusal = self.facts().and_then(|facts| facts.refusal.as_ref());
+        if let Some(row) = refusal
+            && row.height >= entry.since
+        {
             let mut message = self.describe_refusal(row);
             let mut parts = row.data.split([':', ',']);
-            if let Some(node) = parts.find_map(|it| Address::parse(it, self.network.prefix()).ok())
+            if let Some(node) =
+                parts.find_map(|part| Address::parse(part, self.network.prefix()).ok())
             {
                 let which = if node == self.address { "this" } else { "another" };
                 message += &format!(" It was for {which} node, {node}.");
@@ -243,23 +264,25 @@ impl HolderInputs<'_> {
 
     pub(super) fn owner_balance(&self) -> Option<i128> {
         let owner: PowAddress = self.network.address_forms().read(self.intended.owner.as_ref()?)?;
-        let view = self.view.as_ref().filter(|it| it.is_balance_agreed)?;
+        let view = self.view.as_ref().filter(|view| view.is_balance_agreed)?;
         (view.report.question.owner == Some(owner)).then_some(view.report.balance)
     }
 
     /// A warning if the internet cannot reach the IP that is about to be registered.
     fn warn_of_private_ip(&self, ip: Ipv4Addr) -> Option<Warning> {
         // A network on one machine, such as a devnet, needs no public address.
-        let mut founders = self.network.founders.iter().filter_map(|it| it.endpoint);
-        let is_on_one_machine = ip.is_loopback() && founders.any(|it| it.ip.is_loopback());
+        let mut founders = self.network.founders.iter().filter_map(|founder| founder.endpoint);
+        let is_on_one_machine =
+            ip.is_loopback() && founders.any(|endpoint| endpoint.ip.is_loopback());
         if is_public(ip.into()) || is_on_one_machine || self.is_left_out(ip) {
             return None;
         }
 
         let message = format!("{ip} is a private address, which the internet cannot reach.");
-        let action = match self.is_ip_a_hint() {
-            true => "Leave the IP empty, since the network needs none.",
-            false => "Give the public IP that your router shows.",
+        let action = if self.is_ip_a_hint() {
+            "Leave the IP empty, since the network needs none."
+        } else {
+            "Give the public IP that your router shows."
         };
         Some(Warning::new("ip_private", message, action))
     }
@@ -296,21 +319,24 @@ impl HolderInputs<'_> {
             return ("unchecked", "It cannot be checked, because the ledger is stale.".to_owned());
         }
         let is_ip_checked = self.is_ip_a_hint() || report.question.ip == Some(ip);
-        if !is_ip_checked || is_by_wallet && balance.is_none() {
+        if !is_ip_checked || (is_by_wallet && balance.is_none()) {
             return ("unchecked", "It is being checked.".to_owned());
         }
 
-        let (first, newest) = (self.network.ledger.first_height, report.tip.height);
-        let refused = |code, why: String| (code, format!("It would be refused: {why}."));
+        let first = self.network.ledger.first_height;
+        let newest = report.tip.height;
         if newest < first.saturating_sub(1) {
             let why = format!("registrations count from block {first}, and the newest is {newest}");
-            return refused("too_early", why);
+            return refusal_verdict("too_early", &why);
         }
-        if let Some(other) = report.facts.other_node.filter(|_| is_by_wallet) {
-            return refused("sender_taken", format!("the owner has registered {other} already"));
+        if is_by_wallet && let Some(other) = report.facts.other_node {
+            return refusal_verdict(
+                "sender_taken",
+                &format!("the owner has registered {other} already"),
+            );
         }
         if report.facts.is_ip_taken {
-            return refused("ip_taken", format!("another member is registered at {ip}"));
+            return refusal_verdict("ip_taken", &format!("another member is registered at {ip}"));
         }
 
         // `weight` is what the balance covers after the fee, and `missing` what the fee or the
@@ -320,7 +346,7 @@ impl HolderInputs<'_> {
             (None, None) => ("ok", "Run the command where your wallet is.".to_owned()),
             (None, Some(missing)) => {
                 let why = format!("{missing} coins are missing for the collateral and the fee");
-                refused("no_collateral", why)
+                refusal_verdict("no_collateral", &why)
             }
             (Some(weight), None) => ("ok", format!("It would be accepted with weight {weight}.")),
             (Some(weight), Some(missing)) => {
@@ -329,4 +355,9 @@ impl HolderInputs<'_> {
             }
         }
     }
+}
+
+/// The code and the sentence for a transaction that the ledger would refuse.
+fn refusal_verdict(code: &'static str, why: &str) -> (&'static str, String) {
+    (code, format!("It would be refused: {why}."))
 }

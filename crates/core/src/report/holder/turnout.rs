@@ -60,7 +60,7 @@ impl HolderInputs<'_> {
     pub(super) fn turnout(&self) -> Rc<Turnout> {
         let HolderInputs { presence, status, .. } = self;
         let own = [status.public_key];
-        let not_voting = self.mute.iter().chain(&own).filter(|it| self.would_not_vote(it));
+        let not_voting = self.mute.iter().chain(&own).filter(|key| self.would_not_vote(key));
 
         let voided = self.voided_that_run();
         let exceptions = Exceptions {
@@ -74,7 +74,7 @@ impl HolderInputs<'_> {
 
     /// Those that were heard lately, and those that are back although no seal shows that yet.
     pub(super) fn running_voters(&self, turnout: &Turnout) -> RunningVoters {
-        let back = turnout.unheard.iter().filter(|it| (self.is_back)(&it.public_key));
+        let back = turnout.unheard.iter().filter(|voter| (self.is_back)(&voter.public_key));
         back.fold(turnout.heard, |sums, voter| self.add_running(sums, voter))
     }
 
@@ -82,7 +82,7 @@ impl HolderInputs<'_> {
     pub(crate) fn missing_voters(&self) -> Vec<Voter> {
         let heard = self.heard_lately(&self.voided_that_run());
         let voters = self.state.voters.iter().filter(|Voter { public_key: key, .. }| {
-            let runs = heard.contains(key) || !self.presence.is_down(key) && (self.is_back)(key);
+            let runs = heard.contains(key) || (!self.presence.is_down(key) && (self.is_back)(key));
             !runs || self.would_not_vote(key)
         });
         voters.copied().collect()
@@ -91,7 +91,7 @@ impl HolderInputs<'_> {
     fn voided_that_run(&self) -> Vec<PublicKey> {
         let HolderInputs { state, presence, .. } = self;
         let voided = state.voids.iter().filter_map(|address| {
-            let at = state.heard.binary_search_by(|it| it.address.cmp(address)).ok()?;
+            let at = state.heard.binary_search_by(|member| member.address.cmp(address)).ok()?;
             let key = state.heard[at].public_key;
             (*address == self.address || presence.is_there(&key)).then_some(key)
         });
@@ -99,18 +99,20 @@ impl HolderInputs<'_> {
     }
 
     fn count_turnout(&self, present: &BTreeSet<PublicKey>) -> Turnout {
-        let (state, is_present) = (self.state, |key: &PublicKey| present.contains(key));
+        let state = self.state;
         let (heard, mut unheard): (Vec<Voter>, Vec<Voter>) =
-            state.voters.iter().partition(|it| is_present(&it.public_key));
-        unheard.retain(|it| !self.presence.is_down(&it.public_key));
+            state.voters.iter().partition(|voter| present.contains(&voter.public_key));
+        unheard.retain(|voter| !self.presence.is_down(&voter.public_key));
 
         Turnout {
-            weight: state.voters.iter().map(|it| u64::from(it.weight)).sum(),
+            weight: state.voters.iter().map(|voter| u64::from(voter.weight)).sum(),
             heard: heard
                 .iter()
-                .fold(RunningVoters::default(), |sums, it| self.add_running(sums, it)),
+                .fold(RunningVoters::default(), |sums, voter| self.add_running(sums, voter)),
             unheard,
-            missing_weight: voters::missing_weight(self.network, state, &is_present),
+            missing_weight: voters::missing_weight(self.network, state, &|key: &PublicKey| {
+                present.contains(key)
+            }),
         }
     }
 
@@ -126,9 +128,10 @@ impl HolderInputs<'_> {
     }
 
     fn would_not_vote(&self, voter: &PublicKey) -> bool {
-        match *voter == self.status.public_key {
-            true => is_held_back(self.status) || self.seals_until_vote.is_some(),
-            false => self.mute.binary_search(voter).is_ok(),
+        if *voter == self.status.public_key {
+            is_held_back(self.status) || self.seals_until_vote.is_some()
+        } else {
+            self.mute.binary_search(voter).is_ok()
         }
     }
 
@@ -140,14 +143,16 @@ impl HolderInputs<'_> {
         let last_beat =
             Round(state.round.0 - state.round.0 % Beats::of(state, self.network).rounds());
         let since = last_beat.min(state.round.previous());
-        // Founders count as heard at genesis, whether or not they have ever run.
-        let has_run = |address| state.figures.of(address).is_some_and(|it| it.rounds > 0);
 
-        let heard = state.heard.iter().filter(|it| match state.is_void(&it.address) {
-            true => voided_that_run.contains(&it.public_key),
-            false => it.last_round >= since && has_run(&it.address),
+        let heard = state.heard.iter().filter(|member| {
+            if state.is_void(&member.address) {
+                return voided_that_run.contains(&member.public_key);
+            }
+            // Founders count as heard at genesis, whether or not they have ever run.
+            member.last_round >= since
+                && state.figures.of(&member.address).is_some_and(|figures| figures.rounds > 0)
         });
         // Among thousands, sorting them first is several times as fast as inserting each.
-        heard.map(|it| it.public_key).filter(|key| !presence.is_down(key)).collect()
+        heard.map(|member| member.public_key).filter(|key| !presence.is_down(key)).collect()
     }
 }
