@@ -19,7 +19,7 @@ const VOTE_NEEDED: &str = "nothing is sealed, and the network may need this node
 /// Whether a restored key does not sign yet, and nothing else is wrong with it.
 pub(super) fn is_key_waiting(Facts { status, board, restore, .. }: &Facts) -> bool {
     let has_other_trouble = status.standing == Some(Standing::Former)
-        || status.sign_state.reason.is_some_and(|it| it != UnprovenReason::Missing);
+        || status.sign_state.reason.is_some_and(|reason| reason != UnprovenReason::Missing);
     // If that takes long, the usual reasons say better what is wrong.
     let awaits_votes =
         board.is_named_by_cold_key && !status.masternode && status.uptime_ms <= PATIENCE_MS;
@@ -30,9 +30,10 @@ pub(super) fn is_key_waiting(Facts { status, board, restore, .. }: &Facts) -> bo
 pub(super) fn check(facts: &Facts) -> Option<Reason> {
     let status = &facts.status;
     let is_waiting = is_key_waiting(facts);
+    let stage = if is_waiting { facts.restore } else { None };
 
     // A step may be stuck if nothing ensures that it ends by itself.
-    let (text, may_be_stuck) = match facts.restore.filter(|_| is_waiting) {
+    let (text, may_be_stuck) = match stage {
         // The cold key has named this key, and the members have yet to vote for it.
         None if is_waiting => {
             ("the other boards let it in by themselves, which takes a few minutes", false)

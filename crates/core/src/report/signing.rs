@@ -17,10 +17,9 @@ pub fn why_unsigned(status: &Status) -> Option<String> {
     if !status.masternode {
         return None;
     }
-    let outdated = || check_version(status).filter(|_| is_software_outdated(status));
     let reason = check_halt(status)
         .or_else(|| check_sign_state(status))
-        .or_else(outdated)
+        .or_else(|| if is_software_outdated(status) { check_version(status) } else { None })
         .or_else(|| check_clock(status));
     reason.map(|reason| reason.text)
 }
@@ -57,7 +56,8 @@ pub(super) fn explain_halt(facts: &Facts) -> Option<Reason> {
 
 /// Says when a node earns again whose key has voted on seals of a chain that was given up.
 pub(super) fn vote_ahead(facts: &Facts) -> Option<String> {
-    let (seals, status) = (facts.seals_until_vote?, &facts.status);
+    let seals = facts.seals_until_vote?;
+    let status = &facts.status;
     let wait = words(seals.saturating_mul(status.round_ms));
     Some(format!(
         "this node has voted on seals that the network has given up, and must not vote twice. So \
@@ -86,12 +86,11 @@ pub(super) fn check_version(status: &Status) -> Option<Reason> {
         return Some(Reason::new("update_needed", text).with_health(Health::Healthy));
     };
 
-    let when = match is_software_outdated(status) {
-        true => "the node signs nothing and follows no blocks".to_owned(),
-        false => {
-            let left = words(since.since(status.time));
-            format!("it counts in {left}, and from then on the node signs nothing")
-        }
+    let when = if is_software_outdated(status) {
+        "the node signs nothing and follows no blocks".to_owned()
+    } else {
+        let left = words(since.since(status.time));
+        format!("it counts in {left}, and from then on the node signs nothing")
     };
     let text = format!(
         "the members have decided on a parameter that this version does not know: {when}; update hypernode, then the node \
@@ -166,8 +165,11 @@ fn clock_behind_ms(status: &Status, why: ClockDistrust) -> Option<u64> {
             false
         }
     };
-    let offset_ms = status.clock.peers_offset_ms.filter(|_| is_explained)?;
-    u64::try_from(offset_ms).ok().filter(|ms| *ms > status.slot_ms)
+    if !is_explained {
+        return None;
+    }
+    let behind_ms = u64::try_from(status.clock.peers_offset_ms?).ok()?;
+    (behind_ms > status.slot_ms).then_some(behind_ms)
 }
 
 /// Reports a clock that is behind. The node still signs, but its blocks come too late.

@@ -21,7 +21,10 @@ pub enum Leaving {
 impl Leaving {
     /// `None` unless the owner has asked to leave.
     pub fn of(facts: &Facts) -> Option<Leaving> {
-        match facts.status.standing.filter(|_| facts.board.has_asked_to_leave)? {
+        if !facts.board.has_asked_to_leave {
+            return None;
+        }
+        match facts.status.standing? {
             Standing::Observer => None,
             Standing::Member => Some(Leaving::Asked),
             Standing::StillNeeded => Some(Leaving::StillNeeded),
@@ -52,8 +55,11 @@ pub(super) fn has_lost_membership(status: &Status) -> bool {
 /// Why a node that was a member is not one any more. `None` if its owner wants that, or has
 /// registered it again.
 pub(super) fn describe_loss(facts: &Facts) -> Option<Reason> {
-    let (status, registration) = (&facts.status, facts.holder.as_ref().map(|it| &it.registration));
-    if facts.board.has_asked_to_leave || registration.is_some_and(|it| it.stage == Stage::Seen) {
+    let status = &facts.status;
+    let registration = facts.holder.as_ref().map(|holder| &holder.registration);
+    let is_registered_again =
+        registration.is_some_and(|registration| registration.stage == Stage::Seen);
+    if facts.board.has_asked_to_leave || is_registered_again {
         return None;
     }
 
@@ -83,10 +89,13 @@ pub(super) fn describe_loss(facts: &Facts) -> Option<Reason> {
             ),
         ),
     };
-    Some(Reason::new(code, registration.map_or(text, |it| it.text())))
+    match registration {
+        Some(registration) => Some(Reason::new(code, registration.text())),
+        None => Some(Reason::new(code, text)),
+    }
 }
 
 /// Whether the node was a member of a private network, and is refused blocks now.
 pub(super) fn is_dropped_and_refused(status: &Status) -> bool {
-    status.standing.is_some_and(|it| it.is_dropped_and_refused(status.sync.refused))
+    status.standing.is_some_and(|standing| standing.is_dropped_and_refused(status.sync.refused))
 }

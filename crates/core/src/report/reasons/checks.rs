@@ -18,9 +18,10 @@ pub(super) fn observer_hint(facts: &Facts) -> Option<String> {
         return None;
     }
 
-    let registration = facts.holder.as_ref().map(|it| &it.registration);
-    if let Some(registration) = registration.filter(|it| it.stage != Stage::Refused) {
-        return Some(registration.text());
+    if let Some(holder) = &facts.holder
+        && holder.registration.stage != Stage::Refused
+    {
+        return Some(holder.registration.text());
     }
     if joining::check(facts).is_some() {
         return Some(joining::NO_MEMBER.to_owned());
@@ -42,7 +43,11 @@ pub(super) fn applicants_hint(Facts { status, .. }: &Facts) -> Option<String> {
 }
 
 pub(super) fn upgrade_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    status.rules.as_ref()?.upgrade.as_ref().filter(|upgrade| upgrade.offered)?;
+    let upgrade = status.rules.as_ref()?.upgrade.as_ref()?;
+    if !upgrade.offered {
+        return None;
+    }
+
     let gain = match status.ledger {
         Some(_) => "seals no longer depend on forks coming together",
         None => {
@@ -56,13 +61,14 @@ pub(super) fn upgrade_hint(Facts { status, .. }: &Facts) -> Option<String> {
 }
 
 pub(super) fn leaving_voters_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    (!status.leaving.is_empty() && status.standing != Some(Standing::StillNeeded)).then(|| {
-        format!(
-            "no longer registered, but still needed for seals until enough other members run: {}{}",
-            status.leaving.join(", "),
-            status.by_network("; ask the owners to keep the nodes running", "")
-        )
-    })
+    if status.leaving.is_empty() || status.standing == Some(Standing::StillNeeded) {
+        return None;
+    }
+    Some(format!(
+        "no longer registered, but still needed for seals until enough other members run: {}{}",
+        status.leaving.join(", "),
+        status.by_network("; ask the owners to keep the nodes running", "")
+    ))
 }
 
 /// A hint on how to open our closed port. The node works without, by dialling others, but two such
@@ -88,7 +94,8 @@ pub(super) fn closed_port_hint(port: &PortStatus) -> Option<String> {
 }
 
 pub(super) fn disputed_address_hint(port: &PortStatus) -> Option<String> {
-    let (ip, other) = (port.endpoint.ip, port.also_seen_at?);
+    let ip = port.endpoint.ip;
+    let other = port.also_seen_at?;
     Some(format!(
         "members disagree on whether this node is at {ip} or at {other}; if that lasts, write its name or address into `public`"
     ))
@@ -125,11 +132,12 @@ pub(super) fn unconnected_jump_hint(Facts { status, .. }: &Facts) -> Option<Stri
 }
 
 pub(super) fn disk_space_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    let (kept, disk) = (status.kept.as_ref()?, status.disk?);
-    let left = disk
-        .full_at
-        .map(|at| at.since(status.time))
-        .filter(|ms| *ms <= DISK_FULL_WARNING_LEAD_MS)?;
+    let kept = status.kept.as_ref()?;
+    let disk = status.disk?;
+    let left = disk.full_at?.since(status.time);
+    if left > DISK_FULL_WARNING_LEAD_MS {
+        return None;
+    }
 
     let (what, remedy) = match disk.limit {
         DiskLimit::Disk => ("the disk", "make room, or move the database to a larger disk"),

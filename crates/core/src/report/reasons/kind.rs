@@ -115,19 +115,23 @@ impl Reason {
     /// The words for the owner. `is_public` says that the members are strangers to each other.
     pub fn explain(&self, is_public: bool) -> Explanation {
         let kind = self.kind();
-        if let Some(title) = kind.waiting_title.filter(|_| is_wait(self)) {
+        if is_wait(self)
+            && let Some(title) = kind.waiting_title
+        {
             // The reason's own text names the time.
             return Explanation { title, advice: None, link: None, kind: Attention::Progress };
         }
 
-        let starting = kind.starting_advice.filter(|_| self.health == Health::Starting);
-        let starting = starting.map(|advice| ("This board is starting", advice));
-        match starting.or(kind.public_words.filter(|_| is_public)) {
-            Some((title, advice)) => {
-                Explanation { title, advice: Some(advice), link: None, ..kind.words }
-            }
-            None => kind.words,
-        }
+        let (title, advice) = if self.health == Health::Starting
+            && let Some(advice) = kind.starting_advice
+        {
+            ("This board is starting", advice)
+        } else if is_public && let Some(public_words) = kind.public_words {
+            public_words
+        } else {
+            return kind.words;
+        };
+        Explanation { title, advice: Some(advice), link: None, ..kind.words }
     }
 
     /// Whether the owner gets an alert for this reason.

@@ -70,5 +70,8 @@ pub(super) const ROWS: &[ReasonKind] = &[
 
 /// A holder with a ledger sees it too, but only the maintainers can do something about it.
 fn reorganisation_hint(Facts { status, trust, reorganisation, .. }: &Facts) -> Option<String> {
-    reorganisation.filter(|_| trust.is_reader)?.describe_if_recent(status.time)
+    if !trust.is_reader {
+        return None;
+    }
+    reorganisation.as_ref()?.describe_if_recent(status.time)
 }

@@ -173,7 +173,7 @@ fn evidence_hint(Facts { status, .. }: &Facts) -> Option<String> {
     let offence = status
         .evidence
         .iter()
-        .find(|it| status.ledger.is_none() || it.offender == status.address)?;
+        .find(|offence| status.ledger.is_none() || offence.offender == status.address)?;
     let who = title(offence.offender_name, &offence.offender);
     Some(format!(
         "the key of {who} has contradicted itself. Its owner must make sure that no second board has it"
@@ -181,7 +181,8 @@ fn evidence_hint(Facts { status, .. }: &Facts) -> Option<String> {
 }
 
 fn seal_conflict_hint(Facts { status, .. }: &Facts) -> Option<String> {
-    let conflict = status.seal_conflicts.iter().find(|it| it.ruling != Ruling::Halts)?;
+    let conflict =
+        status.seal_conflicts.iter().find(|conflict| conflict.ruling != Ruling::Halts)?;
     Some(format!(
         "the voters have also certified another seal {}, which this node ignores",
         conflict.index
@@ -197,20 +198,23 @@ fn ban_hint(Facts { status, .. }: &Facts) -> Option<String> {
 fn clock_hint(Facts { status, .. }: &Facts) -> Option<String> {
     let clock = &status.clock;
     let offset_ms = clock.peers_offset_ms?.unsigned_abs();
-    (offset_ms > CLOCK_OFFSET_MS_MAX
+    let is_reported = offset_ms > CLOCK_OFFSET_MS_MAX
         && clock.distrust.is_none()
         && !clock.behind
-        && !clock.synchronised)
-        .then(|| format!("no server has set the clock, and it differs by {}", words(offset_ms)))
+        && !clock.synchronised;
+    if !is_reported {
+        return None;
+    }
+    Some(format!("no server has set the clock, and it differs by {}", words(offset_ms)))
 }
 
 fn unwatched_hint(Facts { status, .. }: &Facts) -> Option<String> {
     let alerts = status.alerts.as_ref()?;
     let text = "nobody would tell you when this board vanishes: others cannot send to your contact";
-    (alerts.contact.as_ref()?.is_public()
+    let is_unwatched = alerts.contact.as_ref()?.is_public()
         && alerts.watchers.is_empty()
-        && !alerts.cannot_send.is_empty())
-    .then(|| text.to_owned())
+        && !alerts.cannot_send.is_empty();
+    is_unwatched.then(|| text.to_owned())
 }
 
 fn exposed_contact_hint(Facts { status, .. }: &Facts) -> Option<String> {
@@ -234,8 +238,9 @@ fn outdated_members_hint(facts: &Facts) -> Option<String> {
     }
 
     let shown = outdated_members.iter().take(OUTDATED_MEMBERS_SHOWN_MAX);
-    let mut names =
-        Vec::from_iter(shown.map(|(name, it)| format!("{name} ({})", version::text(*it))));
+    let mut names = Vec::from_iter(
+        shown.map(|(name, release)| format!("{name} ({})", version::text(*release))),
+    );
     if outdated_members.len() > names.len() {
         names.push(format!("{} more", outdated_members.len() - names.len()));
     }
