@@ -40,19 +40,25 @@ pub enum Mapping {
 }
 
 /// Why a dial did not lead to a connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum DialFailure {
     /// The machine is there, and nothing listens on the port.
+    #[error("nothing listens there")]
     Refused,
     /// The connection attempt got no answer.
+    #[error("no answer: off, or its port is closed")]
     Silent,
     /// This machine has no route there, so no packet was sent.
+    #[error("this machine has no route there")]
     NoRoute,
     /// This machine has no socket left, so no packet was sent.
+    #[error("this machine cannot open another connection")]
     Busy,
     /// A node of another network or of another version of the protocol answered.
+    #[error("it has another network or another version of the protocol")]
     Incompatible,
     /// Something accepted the connection and did not finish the handshake.
+    #[error("it did not finish the handshake")]
     Handshake,
 }
 
@@ -67,21 +73,6 @@ impl DialFailure {
             DialFailure::Incompatible => "incompatible",
             DialFailure::Handshake => "handshake",
         }
-    }
-}
-
-impl fmt::Display for DialFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            DialFailure::Refused => "nothing listens there",
-            DialFailure::Silent => "no answer: off, or its port is closed",
-            DialFailure::NoRoute => "this machine has no route there",
-            DialFailure::Busy => "this machine cannot open another connection",
-            DialFailure::Incompatible => {
-                "it has another network or another version of the protocol"
-            }
-            DialFailure::Handshake => "it did not finish the handshake",
-        })
     }
 }
 

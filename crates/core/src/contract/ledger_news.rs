@@ -1,8 +1,6 @@
 //! What the reader of the PoW ledger tells the core: new blocks, blocks that are gone, or why the
 //! ledger cannot be read. Each such fault comes with what the operator can do.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 use crate::types::hash::Hash;
@@ -24,19 +22,24 @@ pub enum LedgerNews {
 }
 
 /// Why a ledger cannot be read.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(tag = "code", content = "detail", rename_all = "snake_case")]
 pub enum LedgerFault {
     /// There is no file, or it may not be opened.
+    #[error("it cannot be opened: {0}")]
     Missing(String),
     /// The file is a database, but not that of a ledger. The text says what it lacks.
+    #[error("{}", describe_foreign(.0))]
     Foreign(String),
     /// Another process has locked the database.
+    #[error("it is locked")]
     Locked,
     /// The file is not a database, or it is broken.
+    #[error("it is damaged: {0}")]
     Damaged(String),
     /// The rows are not in the order of their heights, and there is no index by which they could be
     /// read in order.
+    #[error("its rows are out of order, and no index on their heights helps")]
     Disordered,
 }
 
@@ -78,17 +81,7 @@ impl LedgerFault {
     }
 }
 
-impl fmt::Display for LedgerFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            LedgerFault::Missing(why) => write!(f, "it cannot be opened: {why}"),
-            LedgerFault::Foreign(why) if why == COMPRESSED => f.write_str(why),
-            LedgerFault::Foreign(why) => write!(f, "it is no PoW ledger: {why}"),
-            LedgerFault::Locked => f.write_str("it is locked"),
-            LedgerFault::Damaged(why) => write!(f, "it is damaged: {why}"),
-            LedgerFault::Disordered => {
-                f.write_str("its rows are out of order, and no index on their heights helps")
-            }
-        }
-    }
+/// A compressed ledger is a PoW ledger, so its text stands alone.
+fn describe_foreign(why: &str) -> String {
+    if why == COMPRESSED { why.to_owned() } else { format!("it is no PoW ledger: {why}") }
 }

@@ -71,8 +71,8 @@ impl MissingRecords {
     /// Sums up the stored and the expected records of all writers.
     pub(crate) fn progress(&self) -> Fetching {
         Fetching {
-            have: self.writers.iter().map(|it| it.have).sum(),
-            all: self.writers.iter().map(|it| it.all).sum(),
+            have: self.writers.iter().map(|writer| writer.have).sum(),
+            all: self.writers.iter().map(|writer| writer.all).sum(),
         }
     }
 }
@@ -122,28 +122,34 @@ pub fn is_readable(key: &[u8], value: &[u8]) -> bool {
     fn parses_as<T: Serialize + DeserializeOwned>(value: &[u8]) -> bool {
         tables::parse::<T>(value).is_some()
     }
-    let has_kind = |kind: RowKind| kind.strip_prefix(key).is_some();
-    match () {
-        () if has_kind(RowKind::DailyRegistry) => parses_as::<Hash>(value),
-        () if has_kind(RowKind::BackfillProgress) => parses_as::<BackfillProgress>(value),
-        () if has_kind(RowKind::Floor) => parses_as::<Floor>(value),
-        () if has_kind(RowKind::MissingRecords) => parses_as::<MissingRecords>(value),
-        () if has_kind(RowKind::Holders) => parses_as::<Vec<PublicKey>>(value),
-        () if has_kind(RowKind::Snapshot) => {
-            parses_as::<super::snapshot_row::AgreedSnapshot>(value)
-        }
-        () if has_kind(RowKind::Link) => parses_as::<SignedSeal>(value),
-        () if has_kind(RowKind::Registry) => parses_as::<Vec<Registered>>(value),
-        () if has_kind(RowKind::NamedCheckpoint) => parses_as::<Checkpoint>(value),
-        () if has_kind(RowKind::PruneProgress) => parses_as::<PruneProgress>(value),
-        () if has_kind(RowKind::Restart) => parses_as::<Restart>(value),
-        () => parses_as::<Height>(value),
+
+    /// A kind of row, and the check of its values.
+    type Parser = (RowKind, fn(&[u8]) -> bool);
+    const PARSERS: [Parser; 11] = [
+        (RowKind::DailyRegistry, parses_as::<Hash>),
+        (RowKind::BackfillProgress, parses_as::<BackfillProgress>),
+        (RowKind::Floor, parses_as::<Floor>),
+        (RowKind::MissingRecords, parses_as::<MissingRecords>),
+        (RowKind::Holders, parses_as::<Vec<PublicKey>>),
+        (RowKind::Snapshot, parses_as::<super::snapshot_row::AgreedSnapshot>),
+        (RowKind::Link, parses_as::<SignedSeal>),
+        (RowKind::Registry, parses_as::<Vec<Registered>>),
+        (RowKind::NamedCheckpoint, parses_as::<Checkpoint>),
+        (RowKind::PruneProgress, parses_as::<PruneProgress>),
+        (RowKind::Restart, parses_as::<Restart>),
+    ];
+
+    match PARSERS.iter().find(|(kind, _)| kind.strip_prefix(key).is_some()) {
+        Some((_, parses)) => parses(value),
+        // All other rows hold one number.
+        None => parses_as::<Height>(value),
     }
 }
 
 /// The floor that a row of `Table::OwnRecords` holds, if it is that row.
 pub fn floor_in(key: &[u8], value: &[u8]) -> Option<Floor> {
-    RowKind::Floor.strip_prefix(key).and_then(|_| tables::parse(value))
+    RowKind::Floor.strip_prefix(key)?;
+    tables::parse(value)
 }
 
 /// While older records are being fetched: up to which height some may be missing, and how many of
@@ -154,13 +160,21 @@ pub fn missing_records(db: &dyn Reader) -> Option<(Height, Fetching)> {
 
 /// The records that are missing, unless this node has evicted them.
 pub(crate) fn records_to_fetch(db: &dyn Reader) -> Option<MissingRecords> {
-    get(db, RowKind::MissingRecords, &[]).filter(|_| records_evicted_below(db).is_none())
+    let missing = get(db, RowKind::MissingRecords, &[])?;
+    if records_evicted_below(db).is_some() {
+        return None;
+    }
+    Some(missing)
 }
 
 /// The height below which this node has evicted records because its disk is too small.
 pub fn records_evicted_below(db: &dyn Reader) -> Option<Height> {
+    let height = get(db, RowKind::EvictedBelow, &[])?;
     // Release 0.3.0 fetches the records again, and leaves this row behind.
-    get(db, RowKind::EvictedBelow, &[]).filter(|_| !has_all_records(db))
+    if has_all_records(db) {
+        return None;
+    }
+    Some(height)
 }
 
 /// Turns evicted records into missing ones, which are then fetched.
@@ -182,21 +196,28 @@ pub fn block_from(db: &dyn Reader, from: Height) -> Option<Point> {
 
 /// The highest height below `limit` whose block is stored.
 pub fn height_below(db: &dyn Reader, limit: Height) -> Option<Height> {
-    let first =
-        |from: u64| block_from(db, Height(from)).map(|it| it.height).filter(|it| *it < limit);
-    if let Some(found) = first(limit.0.checked_sub(1)?) {
+    let highest = limit.0.checked_sub(1)?;
+    if let Some(found) = first_height_in(db, highest, limit) {
         return Some(found);
     }
+
     // `Reader` cannot iterate backwards, so use a binary search.
-    let (mut found, mut high) = (first(0)?, limit.0 - 1);
+    let mut found = first_height_in(db, 0, limit)?;
+    let mut high = highest;
     while found.0 + 1 < high {
         let middle = found.0.midpoint(high);
-        match first(middle) {
+        match first_height_in(db, middle, limit) {
             Some(higher) => found = higher,
             None => high = middle,
         }
     }
     Some(found)
+}
+
+/// The lowest height from `from` on and below `limit` whose block is stored.
+fn first_height_in(db: &dyn Reader, from: u64, limit: Height) -> Option<Height> {
+    let block = block_from(db, Height(from))?;
+    (block.height < limit).then_some(block.height)
 }
 
 /// The header of the best chain at a height.
@@ -211,22 +232,31 @@ pub(crate) fn seal_and_registry(
     network: &Network,
     index: u64,
 ) -> Option<(Checkpoint, Vec<Registered>)> {
-    let genesis = || Anchor::genesis(network);
     if index == 0 {
-        let genesis = genesis();
+        let genesis = Anchor::genesis(network);
         return Some((genesis.checkpoint, genesis.state.registry.to_vec()));
     }
-    let whole = tables::seal(db, index).and_then(|stored| {
-        let registry = match stored.registry_at {
-            0 => genesis().state.registry.to_vec(),
-            at => tables::seal(db, at)?.seal.registry?,
-        };
-        Some((*stored.checkpoint(), registry))
-    });
-    whole.or_else(|| {
-        let checkpoint: Checkpoint = get(db, RowKind::NamedCheckpoint, &index.to_be_bytes())?;
-        Some((checkpoint, get(db, RowKind::Registry, &checkpoint.registry.0)?))
-    })
+    if let Some(found) = unpruned_seal_and_registry(db, network, index) {
+        return Some(found);
+    }
+
+    let checkpoint: Checkpoint = get(db, RowKind::NamedCheckpoint, &index.to_be_bytes())?;
+    let registry = get(db, RowKind::Registry, &checkpoint.registry.0)?;
+    Some((checkpoint, registry))
+}
+
+/// A seal and the registry after it, if the table of seals still has both.
+fn unpruned_seal_and_registry(
+    db: &dyn Reader,
+    network: &Network,
+    index: u64,
+) -> Option<(Checkpoint, Vec<Registered>)> {
+    let stored = tables::seal(db, index)?;
+    let registry = match stored.registry_at {
+        0 => Anchor::genesis(network).state.registry.to_vec(),
+        at => tables::seal(db, at)?.seal.registry?,
+    };
+    Some((*stored.checkpoint(), registry))
 }
 
 /// Keeps a registry by its digest, unless it is kept already.
@@ -244,22 +274,24 @@ pub(crate) fn daily_figure_rounds(db: &dyn Reader, round: Round) -> impl Iterato
 
 /// The registry that was in force at the daily copy of the members' figures in this round.
 pub(crate) fn registry_of_day(db: &dyn Reader, round: Round) -> Option<Vec<Registered>> {
-    get(db, RowKind::Registry, &get::<Hash>(db, RowKind::DailyRegistry, &round.0.to_be_bytes())?.0)
+    let digest: Hash = get(db, RowKind::DailyRegistry, &round.0.to_be_bytes())?;
+    get(db, RowKind::Registry, &digest.0)
 }
 
 /// Whether blocks of this round may be missing because it is at or below the pruning floor.
 pub fn is_round_below(db: &dyn Reader, round: Round) -> bool {
-    let floor = Some(Floor::of(db)).filter(|floor| floor.is_above(Height(0)));
-    floor
-        .and_then(|floor| header_at(db, floor.height))
-        .is_some_and(|it| round <= it.header.header.round)
+    let floor = Floor::of(db);
+    if !floor.is_above(Height(0)) {
+        return false;
+    }
+    header_at(db, floor.height).is_some_and(|stored| round <= stored.header.header.round)
 }
 
 /// Whether readings of the figures may be missing around a round. A node that has jumped never gets
 /// those that it skipped.
 pub fn may_lack_readings(db: &dyn Reader, round: Round) -> bool {
     let floor = Floor::of(db);
-    is_round_below(db, round) || floor.is_weight_borrowed && floor.height == Height(0)
+    is_round_below(db, round) || (floor.is_weight_borrowed && floor.height == Height(0))
 }
 
 /// Whether two rounds are further apart than two daily readings can be. Then a jump has left out

@@ -35,8 +35,8 @@ impl Snapshot {
 
 /// Whether a topic has the form `program:space`. Only records with such topics can be pruned.
 pub fn is_topic_of_calls(topic: &str) -> bool {
-    let has_both = topic.split_once(':').is_some_and(|it| !it.0.is_empty() && !it.1.is_empty());
-    has_both && !topic.contains('/') && is_topic_of_rules_2(topic)
+    let Some((program, space)) = topic.split_once(':') else { return false };
+    !program.is_empty() && !space.is_empty() && !topic.contains('/') && is_topic_of_rules_2(topic)
 }
 
 /// The height below which some records of a topic are pruned, or 0 if all are stored.
@@ -46,7 +46,7 @@ pub fn calls_gone_below(db: &dyn Reader, topic: &str) -> Height {
 
 /// The snapshots of a topic that enough members hold, the newest first.
 pub fn snapshots<'a>(db: &'a dyn Reader, topic: &'a str) -> impl Iterator<Item = Snapshot> + 'a {
-    agreed_snapshots(db, topic).map(|it| it.snapshot)
+    agreed_snapshots(db, topic).map(|agreed| agreed.snapshot)
 }
 
 pub(crate) fn agreed_snapshots<'a>(
@@ -58,15 +58,21 @@ pub(crate) fn agreed_snapshots<'a>(
         RowKind::Snapshot,
         &snapshot_row_key(topic, Height(u64::MAX)),
     );
-    rows.map(|(_, agreed)| agreed).take_while(move |it| it.snapshot.topic == topic)
+    rows.map(|(_, agreed)| agreed).take_while(move |agreed| agreed.snapshot.topic == topic)
 }
 
 /// For each topic, the newest snapshot that enough members hold.
 pub(crate) fn newest_per_topic(db: &dyn Reader) -> impl Iterator<Item = Snapshot> + '_ {
-    let first = |from: &[u8]| {
-        Some(pruned::rows::<AgreedSnapshot>(db, RowKind::Snapshot, from).next()?.1.snapshot)
-    };
-    std::iter::successors(first(&[]), move |it| first(&[it.topic.as_bytes(), &[1]].concat()))
+    std::iter::successors(first_snapshot_from(db, &[]), move |previous| {
+        // In each key a 0 follows the topic, so a 1 skips all snapshots of this topic.
+        let next_topic = [previous.topic.as_bytes(), &[1]].concat();
+        first_snapshot_from(db, &next_topic)
+    })
+}
+
+fn first_snapshot_from(db: &dyn Reader, key: &[u8]) -> Option<Snapshot> {
+    let (_, agreed) = pruned::rows::<AgreedSnapshot>(db, RowKind::Snapshot, key).next()?;
+    Some(agreed.snapshot)
 }
 
 /// The row key of an agreed snapshot. The height is inverted so that the newest sorts first.

@@ -14,7 +14,8 @@ impl Status {
     /// Whether the node is fetching blocks that others have. The newest block does not count for
     /// the first slot, while it is on its way.
     pub(super) fn is_fetching(&self) -> bool {
-        let (sync, next) = (&self.sync, self.tip.point.height.0 + 1);
+        let sync = &self.sync;
+        let next = self.tip.point.height.0 + 1;
         sync.behind && (sync.target.is_some_and(|to| to > next) || sync.still_ms >= self.slot_ms)
     }
 

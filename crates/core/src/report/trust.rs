@@ -12,7 +12,8 @@ pub const OLDER_FORM_FLAWS: &str = "a key can earn and vote without a node, a so
     earn twice, and each board needs its own IPv4 address";
 
 pub(super) fn division(facts: &Facts) -> Option<String> {
-    let (trust, number) = (&facts.trust, facts.trust.number);
+    let trust = &facts.trust;
+    let number = trust.number;
     let is_sealing = seal_age(&facts.status) < Some(SEAL_OVERDUE_ROUNDS);
 
     let what = match trust.division {
@@ -39,9 +40,10 @@ pub(super) fn left_behind(Facts { trust, .. }: &Facts) -> Option<String> {
         return None;
     }
 
-    let caution = match trust.is_reader {
-        true => " This node is a reader, so ask the keepers first: they may want its chain.",
-        false => "",
+    let caution = if trust.is_reader {
+        " This node is a reader, so ask the keepers first: they may want its chain."
+    } else {
+        ""
     };
     Some(format!(
         "after a restart by its keepers, the network goes on without the newest seals of this node. \

@@ -68,8 +68,11 @@ impl PastTurn {
 
     /// Why the turn has failed, in words. `None` if it has not.
     pub fn cause(&self) -> Option<String> {
+        if !self.has_failed() {
+            return None;
+        }
+
         let text = match (self.outage, self.why) {
-            _ if !self.has_failed() => return None,
             (Some(VerdictKind::PowerOff), _) => "there was a power cut",
             (Some(VerdictKind::LineDown), _) => "the internet was down",
             (Some(VerdictKind::Stopped), None) => "the node stopped or started then",
@@ -84,16 +87,23 @@ impl PastTurn {
     /// Adds the cause from this home's verdicts about itself. A verdict counts only if it fits the
     /// node's own reason: a dead line does not explain a halt.
     pub(crate) fn explained(self, verdicts: &[LineVerdict], slot_ms: u64) -> PastTurn {
+        let from = self.starts_at;
+        let to = Some(from.plus(slot_ms));
+        let cause = verdicts
+            .iter()
+            .filter(|verdict| self.may_be_caused_by(verdict.kind))
+            .filter(|verdict| verdict.with_router_boot().overlap_ms(from, to) > 0)
+            .max_by_key(|verdict| verdict.overlap_ms(from, to));
+        PastTurn { outage: cause.map(|verdict| verdict.kind), ..self }
+    }
+
+    fn may_be_caused_by(&self, trouble: VerdictKind) -> bool {
         use MissReason::{Behind, Clock, NotRunning, Peers, TipsDiffer};
-        let fits = |it: &&LineVerdict| match self.why {
+        match self.why {
             None | Some(NotRunning | Behind | Peers | TipsDiffer) => self.has_failed(),
-            Some(Clock(_)) => it.kind == VerdictKind::PowerOff,
+            Some(Clock(_)) => trouble == VerdictKind::PowerOff,
             Some(_) => false,
-        };
-        let overlap_ms =
-            |it: &LineVerdict| it.overlap_ms(self.starts_at, Some(self.starts_at.plus(slot_ms)));
-        let near = verdicts.iter().filter(fits).filter(|it| overlap_ms(&it.with_router_boot()) > 0);
-        PastTurn { outage: near.max_by_key(|it| overlap_ms(it)).map(|it| it.kind), ..self }
+        }
     }
 
     /// The turn in the form that knows only forged and missed. There, a lost block is a slot that
@@ -101,7 +111,8 @@ impl PastTurn {
     pub fn to_duty(&self) -> Duty {
         let counts = matches!(self.outcome, TurnOutcome::Forged | TurnOutcome::Pending);
         let lost = (self.outcome == TurnOutcome::Lost).then_some(MissReason::TipsDiffer);
-        let (forged, missed) = (self.hash.filter(|_| counts), self.why.or(lost));
+        let forged = if counts { self.hash } else { None };
+        let missed = self.why.or(lost);
         Duty { round: self.round, slot: self.slot, forged, missed }
     }
 }

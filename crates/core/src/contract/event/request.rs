@@ -103,9 +103,10 @@ impl IdempotencyKey {
 
 impl From<Hash> for IdempotencyKey {
     fn from(hash: Hash) -> IdempotencyKey {
-        match hash.0.ends_with(EXPIRY_TAG) {
-            true => IdempotencyKey::expiring(hash),
-            false => IdempotencyKey::Lasting(hash),
+        if hash.0.ends_with(EXPIRY_TAG) {
+            IdempotencyKey::expiring(hash)
+        } else {
+            IdempotencyKey::Lasting(hash)
         }
     }
 }
