@@ -469,8 +469,12 @@ impl StoredSeal {
 impl<'a> Overlay<'a> {
     /// An overlay over the database, with nothing written yet.
     pub fn new(reader: &'a dyn Reader) -> Overlay<'a> {
-        let (batch, reads, bodies) = Default::default();
-        Overlay { reader, batch, reads, bodies }
+        Overlay {
+            reader,
+            batch: Batch::default(),
+            reads: Cell::default(),
+            bodies: RefCell::default(),
+        }
     }
 
     /// Writes a value.
@@ -512,12 +516,12 @@ impl<'a> Overlay<'a> {
     /// an event.
     pub(crate) fn body(&self, point: &Point) -> Option<Rc<BlockBody>> {
         let key = point_key(point);
-        let known = self.bodies.borrow().get(&key).cloned();
-        known.or_else(|| {
-            let read = Rc::new(BlockBody::from(body(self, point)?));
-            self.bodies.borrow_mut().insert(key, read.clone());
-            Some(read)
-        })
+        if let Some(known) = self.bodies.borrow().get(&key) {
+            return Some(known.clone());
+        }
+        let read = Rc::new(BlockBody::from(body(self, point)?));
+        self.bodies.borrow_mut().insert(key, read.clone());
+        Some(read)
     }
 
     /// Returns how much was read since the last call, and resets the count.
@@ -539,11 +543,12 @@ impl<'a> Overlay<'a> {
 
 impl Reader for Overlay<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
-        let written = match self.batch.0.is_empty() {
-            true => None,
-            false => self.batch.0.get(&(table, key.to_vec())),
+        let written =
+            if self.batch.is_empty() { None } else { self.batch.0.get(&(table, key.to_vec())) };
+        let value = match written {
+            Some(value) => value.clone(),
+            None => self.reader.get(table, key),
         };
-        let value = written.cloned().unwrap_or_else(|| self.reader.get(table, key));
         self.count_read(value.as_ref());
         value
     }
@@ -551,19 +556,21 @@ impl Reader for Overlay<'_> {
     fn next(&self, table: Table, from: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
         let mut from = from.to_vec();
         loop {
-            let below = self.reader.next(table, &from);
-            self.count_read(below.as_ref().map(|(_, value)| value));
-            let above = self
-                .batch
-                .0
-                .range((table, from.clone())..)
-                .next()
-                .filter(|((of, _), _)| *of == table);
-            match (below, above) {
-                (below, None) => return below,
-                (Some(below), Some(((_, key), _))) if below.0 < *key => return Some(below),
-                (_, Some(((_, key), Some(value)))) => return Some((key.clone(), value.clone())),
-                (_, Some(((_, key), None))) => {
+            let stored = self.reader.next(table, &from);
+            self.count_read(stored.as_ref().map(|(_, value)| value));
+
+            let written = self.batch.0.range((table, from.clone())..).next();
+            let Some(((_, key), value)) = written.filter(|((of, _), _)| *of == table) else {
+                return stored;
+            };
+            if stored.as_ref().is_some_and(|(stored_key, _)| stored_key < key) {
+                return stored;
+            }
+
+            match value {
+                Some(value) => return Some((key.clone(), value.clone())),
+                // This event has deleted the key, so go on after it.
+                None => {
                     from = key.clone();
                     from.push(0);
                 }
@@ -612,22 +619,30 @@ pub(crate) fn round_seals(db: &dyn Reader, mut from: u64) -> impl Iterator<Item 
 
 /// The index of the last round seal at or before `index`. After pruning it may be any missing seal.
 pub fn round_seal_up_to(db: &dyn Reader, index: u64) -> u64 {
-    let quick = checkpoint(db, index).filter(Checkpoint::is_quick);
-    quick.map_or(index, |it| end_of_quick_seals(db, &it, u64::checked_sub).saturating_sub(1))
+    match checkpoint(db, index) {
+        Some(found) if found.is_quick() => {
+            end_of_quick_seals(db, &found, u64::checked_sub).saturating_sub(1)
+        }
+        _ => index,
+    }
 }
 
 /// Finds the first or last index of the quick seals of one round. `go` gives the direction. There
 /// can be thousands of them, all consecutive, so this is an exponential search (§19).
 fn end_of_quick_seals(db: &dyn Reader, quick: &Checkpoint, go: fn(u64, u64) -> Option<u64>) -> u64 {
-    let is_in_run = |index: &u64| {
-        checkpoint(db, *index).is_some_and(|it| it.is_quick() && it.round == quick.round)
-    };
-    let (mut end, mut step) = (quick.index, 1);
+    let mut end = quick.index;
+    let mut step: u64 = 1;
     while step > 0 {
-        (end, step) = match go(end, step).filter(is_in_run) {
-            Some(further) => (further, step.saturating_mul(2)),
-            None => (end, step / 2),
-        };
+        if let Some(further) = go(end, step)
+            && let Some(found) = checkpoint(db, further)
+            && found.is_quick()
+            && found.round == quick.round
+        {
+            end = further;
+            step = step.saturating_mul(2);
+        } else {
+            step /= 2;
+        }
     }
     end
 }

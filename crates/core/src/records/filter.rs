@@ -47,10 +47,10 @@ pub fn is_program_topic(topic: &str) -> bool {
 pub fn indexed_topics(db: &dyn Reader) -> Option<Vec<String>> {
     // The keys of all topics begin with the empty topic's term, less its terminating zero.
     let start = IndexTerm::topic("").0.len() - 1;
-    let text = |IndexTerm(key): IndexTerm| {
-        String::from_utf8_lossy(&key[start..key.len() - 1]).into_owned()
-    };
-    Some(topics_with_prefix(db, "")?.into_iter().map(text).collect())
+    let topics = topics_with_prefix(db, "")?
+        .into_iter()
+        .map(|IndexTerm(key)| String::from_utf8_lossy(&key[start..key.len() - 1]).into_owned());
+    Some(topics.collect())
 }
 
 impl Filter {
@@ -64,17 +64,16 @@ impl Filter {
     /// The index terms of this filter, in groups. A block with a matching record has at least one
     /// term of each group.
     pub(super) fn terms(&self, db: &dyn Reader) -> Vec<Vec<IndexTerm>> {
-        let by_topic = match (&self.topic, &self.prefix) {
-            (Some(topic), _) => Some(vec![IndexTerm::topic(topic)]),
-            (None, Some(prefix)) if prefix.ends_with('/') => Some(vec![IndexTerm::folder(prefix)]),
-            (None, Some(prefix)) => topics_with_prefix(db, prefix)
-                .or_else(|| Some(vec![IndexTerm::folder(&prefix[..=prefix.rfind('/')?])])),
-            (None, None) => None,
-        };
-        by_topic
-            .into_iter()
-            .chain(self.sender.map(|sender| vec![IndexTerm::sender(&sender)]))
-            .collect()
+        let mut groups = Vec::new();
+        if let Some(topic) = &self.topic {
+            groups.push(vec![IndexTerm::topic(topic)]);
+        } else if let Some(prefix) = &self.prefix {
+            groups.extend(terms_for_prefix(db, prefix));
+        }
+        if let Some(sender) = &self.sender {
+            groups.push(vec![IndexTerm::sender(sender)]);
+        }
+        groups
     }
 }
 
@@ -108,8 +107,8 @@ impl IndexTerm {
     /// were undone, and are deleted.
     pub(super) fn add_block(&self, db: &mut Overlay, height: Height) {
         let before = self.last_block_below(db, height);
-        while let Some((stale, _)) =
-            self.first_row_from(db, height).filter(|(at, _)| *at != SENTINEL_HEIGHT)
+        while let Some((stale, _)) = self.first_row_from(db, height)
+            && stale != SENTINEL_HEIGHT
         {
             db.delete(Table::OwnRecords, self.key(stale));
         }
@@ -118,10 +117,10 @@ impl IndexTerm {
     }
 
     pub(super) fn remove_block(&self, db: &mut Overlay, height: Height) {
-        let Some((_, before)) = self.first_row_from(db, height).filter(|(at, _)| *at == height)
-        else {
+        let Some((found, before)) = self.first_row_from(db, height) else { return };
+        if found != height {
             return;
-        };
+        }
         db.delete(Table::OwnRecords, self.key(height));
         if let Some((next, _)) = self.first_row_from(db, height) {
             db.put(Table::OwnRecords, self.key(next), &before);
@@ -130,16 +129,14 @@ impl IndexTerm {
 
     /// The lowest block of the list from a height on.
     pub(super) fn first_block_from(&self, db: &dyn Reader, from: Height) -> Option<Height> {
-        self.first_row_from(db, from)
-            .map(|(height, _)| height)
-            .filter(|height| *height != SENTINEL_HEIGHT)
+        let (height, _) = self.first_row_from(db, from)?;
+        (height != SENTINEL_HEIGHT).then_some(height)
     }
 
     /// The highest block of the list below a height.
     pub(super) fn last_block_below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
-        self.first_row_from(db, limit)
-            .map(|(_, before)| before)
-            .filter(|it| (Height(1)..limit).contains(it))
+        let (_, before) = self.first_row_from(db, limit)?;
+        (Height(1)..limit).contains(&before).then_some(before)
     }
 
     /// The first row from a height on: its height, and that of the row before.
@@ -154,13 +151,29 @@ impl IndexTerm {
     }
 }
 
+/// Terms of which each record with this prefix has one. `None` if the index cannot narrow the
+/// search.
+fn terms_for_prefix(db: &dyn Reader, prefix: &str) -> Option<Vec<IndexTerm>> {
+    if prefix.ends_with('/') {
+        return Some(vec![IndexTerm::folder(prefix)]);
+    }
+    if let Some(topics) = topics_with_prefix(db, prefix) {
+        return Some(topics);
+    }
+    // Too many topics match, so take the folder that holds them all.
+    let last_slash = prefix.rfind('/')?;
+    Some(vec![IndexTerm::folder(&prefix[..=last_slash])])
+}
+
 /// The terms of all topics with a prefix. `None` if there are too many.
 fn topics_with_prefix(db: &dyn Reader, prefix: &str) -> Option<Vec<IndexTerm>> {
     let IndexTerm(mut start) = IndexTerm::topic(prefix);
     start.pop();
-    let (mut terms, mut from) = (Vec::new(), start.clone());
-    while let Some((mut key, _)) =
-        db.next(Table::OwnRecords, &from).filter(|(key, _)| key.starts_with(&start))
+
+    let mut terms = Vec::new();
+    let mut from = start.clone();
+    while let Some((mut key, _)) = db.next(Table::OwnRecords, &from)
+        && key.starts_with(&start)
     {
         if terms.len() == TOPICS_PER_PREFIX_MAX {
             return None;

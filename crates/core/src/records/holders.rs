@@ -10,7 +10,6 @@ use crate::contract::pruned;
 use crate::contract::snapshot::{self, AgreedSnapshot, Snapshot};
 use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::rules::quorum::is_two_thirds;
-use crate::types::checkpoint::Registered;
 use crate::types::codec;
 use crate::types::hash::hash;
 use crate::types::key::PublicKey;
@@ -26,10 +25,15 @@ pub(crate) fn count_snapshot_holders(
     messages: &[Tx],
 ) {
     // On a ledger network old registries are not kept.
-    for message in messages.iter().filter(|_| network.source == Source::Members) {
-        let Body::Record(record) = &message.body else { continue };
-        let said = (record.topic == snapshot::TOPIC).then(|| Snapshot::parse(&record.content));
-        if let Some(snapshot) = said.flatten().filter(|it| it.height <= point.height) {
+    if network.source != Source::Members {
+        return;
+    }
+    for message in messages {
+        if let Body::Record(record) = &message.body
+            && record.topic == snapshot::TOPIC
+            && let Some(snapshot) = Snapshot::parse(&record.content)
+            && snapshot.height <= point.height
+        {
             add_holder(db, network, point, message.sender, snapshot);
         }
     }
@@ -41,11 +45,17 @@ fn add_holder(
     point: &Point,
     holder: PublicKey,
     snapshot: Snapshot,
-) -> Option<()> {
+) {
     let key = snapshot::snapshot_row_key(&snapshot.topic, snapshot.height);
-    db.get(Table::OwnRecords, &RowKind::Snapshot.key(&key)).is_none().then_some(())?;
-    let header = tables::header(db, point)?.header.header;
-    let (_, registry) = pruned::seal_and_registry(db, network, header.seal.index)?;
+    let is_agreed = db.get(Table::OwnRecords, &RowKind::Snapshot.key(&key)).is_some();
+    if is_agreed {
+        return;
+    }
+    let Some(stored) = tables::header(db, point) else { return };
+    let header = stored.header.header;
+    let Some((_, registry)) = pruned::seal_and_registry(db, network, header.seal.index) else {
+        return;
+    };
 
     let digest = hash("snapshot", &[&codec::encode(&snapshot)]).0;
     let mut holders: Vec<PublicKey> =
@@ -54,14 +64,14 @@ fn add_holder(
         holders.push(holder);
     }
 
-    let addresses: BTreeSet<_> = holders.iter().map(|it| network.address_of(it)).collect();
-    let weight = |it: &Registered| u64::from(it.weight);
-    let held = registry.iter().filter(|it| addresses.contains(&it.address)).map(weight).sum();
-    if is_two_thirds(held, registry.iter().map(weight).sum()) {
+    let addresses: BTreeSet<_> = holders.iter().map(|holder| network.address_of(holder)).collect();
+    let holding = registry.iter().filter(|member| addresses.contains(&member.address));
+    let held_weight = holding.map(|member| u64::from(member.weight)).sum();
+    let total_weight = registry.iter().map(|member| u64::from(member.weight)).sum();
+    if is_two_thirds(held_weight, total_weight) {
         db.delete(Table::OwnRecords, RowKind::Holders.key(&digest));
         pruned::put(db, RowKind::Snapshot, &key, &AgreedSnapshot { snapshot, since: header.round });
     } else {
         pruned::put(db, RowKind::Holders, &digest, &holders);
     }
-    Some(())
 }

@@ -70,10 +70,12 @@ impl RecordIndex {
 
     /// If records of a filter from a height on may be evicted, the height from which none is.
     pub fn evicted_below(&self, db: &dyn Reader, filter: &Filter, from: Height) -> Option<Height> {
-        pruned::records_evicted_below(db).filter(|below| {
-            !filter.topic.as_deref().is_some_and(is_program_topic)
-                && self.select(db, filter).at_or_above(db, from) < *below
-        })
+        let below = pruned::records_evicted_below(db)?;
+        if filter.topic.as_deref().is_some_and(is_program_topic) {
+            return None;
+        }
+        let first_match = self.select(db, filter).at_or_above(db, from);
+        (first_match < below).then_some(below)
     }
 
     /// Whether a block that a round seal covers has a record of this topic.
@@ -84,16 +86,16 @@ impl RecordIndex {
     /// Reads from the database how far the index has come.
     pub(crate) fn open(db: &dyn Reader) -> RecordIndex {
         let persisted_height = pruned::get(db, RowKind::Indexed, &[]).unwrap_or_default();
-        let last_block_with_records =
-            db.last(Table::OwnRecords).and_then(|(key, _)| height_from_key(&key));
-        let (last_block_with_records, next_step) =
-            (last_block_with_records.unwrap_or_default(), Monotonic(0));
+        let last_block_with_records = db
+            .last(Table::OwnRecords)
+            .and_then(|(key, _)| height_from_key(&key))
+            .unwrap_or_default();
         RecordIndex {
             indexed_height: persisted_height,
             persisted_height,
             last_block_with_records,
             record_count: None,
-            next_step,
+            next_step: Monotonic(0),
             is_paused: false,
         }
     }
@@ -105,8 +107,8 @@ impl RecordIndex {
 
     /// When to index the next blocks. `None` if the index is complete or paused.
     pub(crate) fn due(&self, sealed: &Anchor) -> Option<Monotonic> {
-        (!self.is_paused && self.indexed_height != sealed.checkpoint.height)
-            .then_some(self.next_step)
+        let has_work = !self.is_paused && self.indexed_height != sealed.checkpoint.height;
+        has_work.then_some(self.next_step)
     }
 
     /// Pauses or resumes indexing. The index grows only at its end, so it must wait while older
@@ -127,7 +129,8 @@ impl RecordIndex {
             return;
         }
 
-        let (end, newest) = (sealed.checkpoint.height, self.last_block_with_records);
+        let end = sealed.checkpoint.height;
+        let newest = self.last_block_with_records;
         let records = sealed.state.writers.iter().map(|writer| writer.last).sum();
         if self.indexed_height > end {
             self.truncate(db, end);
@@ -150,21 +153,26 @@ impl RecordIndex {
     fn index_next_blocks(&mut self, db: &mut Overlay, network: &Network, end: Height) {
         let mut read = 0;
         for _ in 0..BLOCKS_PER_STEP_MAX {
-            let Some(point) =
-                pruned::block_from(db, self.indexed_height.next()).filter(|it| it.height <= end)
-            else {
+            let next = pruned::block_from(db, self.indexed_height.next());
+            let Some(point) = next.filter(|block| block.height <= end) else {
                 self.indexed_height = end;
                 return;
             };
-            let (height, messages) = (point.height, tables::body(db, &point).unwrap_or_default());
+
+            let height = point.height;
+            let messages = tables::body(db, &point).unwrap_or_default();
             let terms = terms_of(&messages);
             holders::count_snapshot_holders(db, network, &point, &messages);
             if !terms.is_empty() {
-                terms.iter().for_each(|term| term.add_block(db, height));
+                for term in &terms {
+                    term.add_block(db, height);
+                }
                 db.put(Table::OwnRecords, key_of(height), &self.last_block_with_records);
                 self.last_block_with_records = height;
             }
-            (self.indexed_height, read) = (height, read + messages.len());
+
+            self.indexed_height = height;
+            read += messages.len();
             if read >= MESSAGES_PER_STEP_MAX {
                 return;
             }
@@ -176,7 +184,9 @@ impl RecordIndex {
         if db.get(Table::OwnRecords, &key_of(height)).is_none() {
             return;
         }
-        terms_of(messages).iter().for_each(|term| term.remove_block(db, height));
+        for term in terms_of(messages) {
+            term.remove_block(db, height);
+        }
         let before = previous_indexed(db, height);
         db.delete(Table::OwnRecords, key_of(height));
         match db.next(Table::OwnRecords, &key_of(height)) {
@@ -197,9 +207,13 @@ impl RecordIndex {
 
     /// The lowest height from `from` on whose block may hold records.
     pub fn at_or_above(&self, db: &dyn Reader, from: Height) -> Height {
-        let next = (from <= self.indexed_height).then(|| db.next(Table::OwnRecords, &key_of(from)));
-        let next = next.flatten().and_then(|(key, _)| height_from_key(&key));
-        next.unwrap_or_else(|| self.unindexed_from(db, from))
+        if from <= self.indexed_height
+            && let Some((key, _)) = db.next(Table::OwnRecords, &key_of(from))
+            && let Some(height) = height_from_key(&key)
+        {
+            return height;
+        }
+        self.unindexed_from(db, from)
     }
 
     /// The first block from a height on that is above the index. Pruned heights are skipped.
@@ -222,8 +236,10 @@ impl RecordIndex {
 
     /// The highest block below `limit`, if it is above the index.
     fn unindexed_below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
-        let is_above = limit > self.indexed_height.next();
-        is_above.then(|| pruned::height_below(db, limit))?.filter(|it| *it > self.indexed_height)
+        if limit <= self.indexed_height.next() {
+            return None;
+        }
+        pruned::height_below(db, limit).filter(|height| *height > self.indexed_height)
     }
 }
 
@@ -234,11 +250,13 @@ impl Selection {
         if self.terms.is_empty() || from >= beyond {
             return self.index.at_or_above(db, from);
         }
-        let step = |at, group: &[IndexTerm]| {
-            group.iter().filter_map(|it| it.first_block_from(db, at)).min()
-        };
-        let found = self.nearest_in_all_groups(from, step).filter(|found| *found < beyond);
-        found.unwrap_or_else(|| self.index.unindexed_from(db, beyond))
+        let found = self.nearest_in_all_groups(from, |at, group| {
+            group.iter().filter_map(|term| term.first_block_from(db, at)).min()
+        });
+        match found {
+            Some(height) if height < beyond => height,
+            _ => self.index.unindexed_from(db, beyond),
+        }
     }
 
     /// The highest height below `limit` whose block may hold matching records.
@@ -247,10 +265,10 @@ impl Selection {
             return self.index.below(db, limit);
         }
         let limit = limit.min(self.index.indexed_height.next());
-        let step = |at: Height, group: &[IndexTerm]| {
-            group.iter().filter_map(|it| it.last_block_below(db, at.next())).max()
-        };
-        self.nearest_in_all_groups(Height(limit.0.checked_sub(1)?), step)
+        let highest = Height(limit.0.checked_sub(1)?);
+        self.nearest_in_all_groups(highest, |at, group| {
+            group.iter().filter_map(|term| term.last_block_below(db, at.next())).max()
+        })
     }
 
     /// Finds the nearest height that is listed in every group of terms, giving up after
@@ -262,7 +280,9 @@ impl Selection {
     ) -> Option<Height> {
         for _ in 0..INTERSECTION_STEPS_MAX {
             let before = at;
-            at = self.terms.iter().try_fold(at, |at, group| step(at, group))?;
+            for group in &self.terms {
+                at = step(at, group)?;
+            }
             if at == before || self.terms.len() == 1 {
                 break;
             }
@@ -291,8 +311,13 @@ fn height_from_key(key: &[u8]) -> Option<Height> {
 
 /// The height of the indexed block before this one, or 0 if there is none.
 fn previous_indexed(db: &dyn Reader, height: Height) -> Height {
-    let value = db.get(Table::OwnRecords, &key_of(height));
-    value.and_then(|value| tables::parse(&value)).filter(|it| *it < height).unwrap_or_default()
+    if let Some(value) = db.get(Table::OwnRecords, &key_of(height))
+        && let Some(previous) = tables::parse::<Height>(&value)
+        && previous < height
+    {
+        return previous;
+    }
+    Height(0)
 }
 
 #[cfg(test)]
