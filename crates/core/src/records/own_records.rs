@@ -104,6 +104,12 @@ impl OrderedRecord {
         matches!(self.key, Some(IdempotencyKey::Expiring(_)))
     }
 
+    /// Whether this is an expiring write whose time is over. A clock that was set back must not
+    /// make it live longer.
+    fn has_expired(&self, now: Timestamp) -> bool {
+        self.is_expiring() && now.0.abs_diff(self.at.0) > IdempotencyKey::EXPIRY_MS
+    }
+
     /// The bytes that the record will take in a block, or 0 once a seal covers it.
     fn unsealed_bytes(&self) -> u64 {
         self.text.as_ref().map_or(0, |(topic, content)| size(topic, content))
@@ -141,26 +147,24 @@ fn key_of(number: u64) -> Vec<u8> {
 impl OwnRecords {
     /// Reads our records from the database.
     pub fn open(db: &dyn Reader) -> OwnRecords {
-        let stored = tables::entries(db, Table::Outbox, Vec::new());
-        let records: BTreeMap<u64, OrderedRecord> = stored
-            .filter_map(|(key, value)| {
-                Some((u64::from_be_bytes(key.try_into().ok()?), tables::parse(&value)?))
-            })
-            .collect();
+        let stored = tables::entries(db, Table::Outbox, Vec::new()).filter_map(|(key, value)| {
+            let number = u64::from_be_bytes(key.try_into().ok()?);
+            Some((number, tables::parse::<OrderedRecord>(&value)?))
+        });
 
-        let (recovered_from_chain, records): (BTreeMap<_, _>, BTreeMap<_, _>) =
-            records.into_iter().partition(|(_, it)| it.text.is_none() && it.key.is_none());
-        let recovered_from_chain = recovered_from_chain
-            .into_iter()
-            .map(|(number, it)| (number, (it.digest, it.at)))
-            .collect();
+        let mut records = BTreeMap::new();
+        let mut recovered_from_chain = BTreeMap::new();
+        for (number, record) in stored {
+            if record.text.is_none() && record.key.is_none() {
+                recovered_from_chain.insert(number, (record.digest, record.at));
+            } else {
+                records.insert(number, record);
+            }
+        }
 
         let numbers_by_idempotency_key =
-            records.iter().filter_map(|(number, record)| Some((record.key?, *number)));
-        let (numbers_by_idempotency_key, unsealed_bytes) = (
-            numbers_by_idempotency_key.collect(),
-            records.values().map(OrderedRecord::unsealed_bytes).sum(),
-        );
+            records.iter().filter_map(|(number, record)| Some((record.key?, *number))).collect();
+        let unsealed_bytes = records.values().map(OrderedRecord::unsealed_bytes).sum();
         OwnRecords {
             numbers_by_idempotency_key,
             records,
@@ -201,13 +205,13 @@ impl OwnRecords {
     /// The numbers of recovered records that an earlier try of this write may have made.
     pub(crate) fn possible_duplicates_of(&self, order: &WriteOrder) -> Vec<u64> {
         let wanted = digest(&order.topic, &order.content);
-        let newest = |is_same: bool, most: usize| {
-            let all = self.recovered_from_chain.iter().rev();
-            let alike = all.filter(move |(_, (digest, _))| (*digest == wanted) == is_same);
-            alike.map(|(number, _)| *number).take(most)
-        };
-        newest(true, SAME_TEXT_CANDIDATES_MAX)
-            .chain(newest(false, OTHER_TEXT_CANDIDATES_MAX))
+        let newest_first = self.recovered_from_chain.iter().rev();
+        let same_text = newest_first.clone().filter(|(_, (digest, _))| *digest == wanted);
+        let other_text = newest_first.filter(|(_, (digest, _))| *digest != wanted);
+        same_text
+            .take(SAME_TEXT_CANDIDATES_MAX)
+            .chain(other_text.take(OTHER_TEXT_CANDIDATES_MAX))
+            .map(|(number, _)| *number)
             .collect()
     }
 
@@ -225,8 +229,9 @@ impl OwnRecords {
         if let Some(copy) = self.number_of(&key) {
             self.remove(ctx, copy);
         }
-        let (text, key) = (Some((record.topic, record.content)), Some(key));
-        self.put(ctx, record.number, OrderedRecord { text, digest, key, at, is_displaced: false });
+        let text = Some((record.topic, record.content));
+        let restored = OrderedRecord { text, digest, key: Some(key), at, is_displaced: false };
+        self.put(ctx, record.number, restored);
     }
 
     /// The idempotency key with which a record was submitted.
@@ -276,7 +281,8 @@ impl OwnRecords {
         }
 
         for (Record { number, topic, content }, key) in new {
-            let (digest, at) = (digest(&topic, &content), ctx.now.wall);
+            let digest = digest(&topic, &content);
+            let at = ctx.now.wall;
             let text = Some((topic, content));
             self.put(ctx, number, OrderedRecord { text, digest, key, at, is_displaced: false });
         }
@@ -330,14 +336,10 @@ impl OwnRecords {
         number: u64,
         now: Timestamp,
     ) -> (Record, Option<IdempotencyKey>) {
-        // A clock that was set back must not make a write live longer.
-        let has_expired = |record: &OrderedRecord| {
-            record.is_expiring() && now.0.abs_diff(record.at.0) > IdempotencyKey::EXPIRY_MS
-        };
-        match self.records.get(&number).is_some_and(has_expired) {
-            true => (Record { number, topic: String::new(), content: String::new() }, None),
-            false => (self.record(number), self.idempotency_key(number)),
+        if self.records.get(&number).is_some_and(|record| record.has_expired(now)) {
+            return (Record { number, topic: String::new(), content: String::new() }, None);
         }
+        (self.record(number), self.idempotency_key(number))
     }
 
     /// Registers our own records in a block that has joined the best chain. `at` is the block's
@@ -374,8 +376,8 @@ impl OwnRecords {
         number: u64,
         is_displaced: bool,
     ) {
-        if let Some(ordered) =
-            self.records.get(&number).filter(|it| it.is_displaced != is_displaced)
+        if let Some(ordered) = self.records.get(&number)
+            && ordered.is_displaced != is_displaced
         {
             let ordered = OrderedRecord { is_displaced, ..ordered.clone() };
             self.put(ctx, number, ordered);
@@ -441,14 +443,10 @@ impl OwnRecords {
         for number in covered {
             let record = &self.records[&number];
             let is_displaced = record.is_displaced && record.text.is_some();
-            // The winner is the record that the chain has under the number of a displaced write.
-            // An empty one only fills the number, and has nothing to recover.
-            let winner = own_public_key.filter(|_| is_displaced).and_then(|own_public_key| {
-                let Body::Record(winner) = find_in_chain(ctx, own_public_key, number)?.body else {
-                    return None;
-                };
-                (!winner.content.is_empty()).then_some(winner)
-            });
+            let winner = match own_public_key {
+                Some(own) if is_displaced => find_winner(ctx, own, number),
+                _ => None,
+            };
 
             // A displaced write gives up its number. An expiring write is never renumbered. We keep
             // its row, so that a retry cannot submit it again, unless the winner must be stored there.
@@ -494,8 +492,9 @@ impl OwnRecords {
             self.first_unsealed_number = self.first_unsealed_number.min(number);
         }
         self.unsealed_bytes += record.unsealed_bytes();
-        self.unsealed_bytes -=
-            self.records.insert(number, record).map_or(0, |it| it.unsealed_bytes());
+        if let Some(replaced) = self.records.insert(number, record) {
+            self.unsealed_bytes -= replaced.unsealed_bytes();
+        }
         self.last_fully_sent_at = None;
     }
 
@@ -513,8 +512,8 @@ impl OwnRecords {
 
 /// Whether only its signature in the chain can show that a write repeats this record of ours.
 pub(crate) fn is_known_only_from_chain(db: &dyn Reader, number: u64) -> bool {
-    let stored = db.get(Table::Outbox, &key_of(number));
-    stored.and_then(|it| tables::parse::<OrderedRecord>(&it)).is_some_and(|it| it.key.is_none())
+    let Some(stored) = db.get(Table::Outbox, &key_of(number)) else { return false };
+    tables::parse::<OrderedRecord>(&stored).is_some_and(|record| record.key.is_none())
 }
 
 /// The height of the block that holds the record of ours with this number, unless it was undone
@@ -529,6 +528,13 @@ pub(crate) fn find_in_chain(ctx: &EventContext, own: &PublicKey, number: u64) ->
     let body = ctx.db.body(&Point { height, hash: tables::main_hash(&ctx.db, height)? })?;
     let wanted = TxKey::Record { sender: *own, number };
     body.messages.iter().find(|tx| tx.key() == wanted).cloned()
+}
+
+/// The record that the chain has under the number of a displaced write. `None` if it is empty: then
+/// it only fills the number, and has nothing to recover.
+fn find_winner(ctx: &EventContext, own: &PublicKey, number: u64) -> Option<Record> {
+    let Body::Record(winner) = find_in_chain(ctx, own, number)?.body else { return None };
+    (!winner.content.is_empty()).then_some(winner)
 }
 
 #[cfg(test)]

@@ -29,7 +29,7 @@ pub fn prove(
     let header = tables::header(db, &point)?.header;
     let mut messages = tables::body(db, &point)?;
     let ids: Vec<TxId> = messages.iter().map(Tx::id).collect();
-    let at = ids.iter().position(|it| it == id)?;
+    let at = ids.iter().position(|candidate| candidate == id)?;
     let leaves: Vec<Hash> = ids.iter().map(message_leaf).collect();
     let message: Tx = messages.swap_remove(at);
 
@@ -55,15 +55,18 @@ pub(crate) fn first_seal_covering(
     height: Height,
     last: u64,
 ) -> Option<Checkpoint> {
-    let (mut low, mut high) = (1, last);
+    let mut low: u64 = 1;
+    let mut high = last;
     while low < high {
         let middle = low.midpoint(high);
-        match tables::first_checkpoint_from(db, middle)?.height >= height {
-            true => high = middle,
-            false => low = middle + 1,
+        if tables::first_checkpoint_from(db, middle)?.height >= height {
+            high = middle;
+        } else {
+            low = middle + 1;
         }
     }
-    tables::first_checkpoint_from(db, low).filter(|it| it.height >= height && it.index <= last)
+    tables::first_checkpoint_from(db, low)
+        .filter(|seal| seal.height >= height && seal.index <= last)
 }
 
 /// The entry of a member in the registry of a seal, if it has a name there.

@@ -31,7 +31,8 @@ impl Recovery {
     }
 
     pub(crate) fn begin(&mut self, db: &mut Overlay) {
-        if !std::mem::replace(&mut self.is_running, true) {
+        if !self.is_running {
+            self.is_running = true;
             pruned::put(db, RowKind::LostRecords, &[], &0_u64);
         }
     }

@@ -65,20 +65,22 @@ impl StoredBytes {
                 }
             } else if let Some(lowest) = self.lowest_counted {
                 let below = index.below(db, lowest);
-                self.old_bytes_counted += below.map_or(0, |height| self.count_block(db, height));
+                if let Some(height) = below {
+                    self.old_bytes_counted += self.count_block(db, height);
+                }
                 self.old_blocks_counted += 1;
                 let goes_on = self.old_bytes_counted < LOOKBACK_BYTES_MAX
                     && self.old_blocks_counted < LOOKBACK_BLOCKS_MAX;
-                self.lowest_counted = below.filter(|_| goes_on);
+                self.lowest_counted = if goes_on { below } else { None };
             }
         }
     }
 
     /// Adds a block's records to their writers' counts, and returns their total size.
     fn count_block(&mut self, db: &dyn Reader, height: Height) -> u64 {
-        let block = pruned::block_from(db, height).filter(|it| it.height == height);
+        let block = pruned::block_from(db, height).filter(|block| block.height == height);
         let mut total = 0;
-        for tx in block.and_then(|it| tables::body(db, &it)).unwrap_or_default() {
+        for tx in block.and_then(|block| tables::body(db, &block)).unwrap_or_default() {
             let Body::Record(record) = &tx.body else { continue };
             let bytes = own_records::size(&record.topic, &record.content);
             *self.by_writer.entry(tx.sender).or_default() += bytes;
