@@ -199,7 +199,7 @@ pub struct Away {
 impl Presence {
     /// Since when a member is away. `None` while it is online, or only missing.
     pub fn away(&self, member: &PublicKey) -> Option<Away> {
-        let absence = self.members.get(member)?.absence?;
+        let absence = self.absence_of(member)?;
         absence.is_away.then(|| absence.to_away())
     }
 
@@ -469,8 +469,8 @@ impl Presence {
         }
         // A newcomer is not active before its first block, but we miss it once we have met it.
         let neighbours = self.members.iter().filter(|(key, _)| peers.is_in_full_mesh(key, state));
-        expected
-            .extend(neighbours.filter(|(_, member)| member.seen_at.is_some()).map(|(key, _)| *key));
+        let met = neighbours.filter(|(_, member)| member.seen_at.is_some());
+        expected.extend(met.map(|(key, _)| *key));
 
         for key in expected.iter().filter(|key| peers.member(key).is_none()) {
             let member = self.members.entry(*key).or_default();

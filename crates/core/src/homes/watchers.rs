@@ -416,12 +416,8 @@ impl Watchers {
 
     /// The test message to our own owner, if no other member can send it.
     fn own_test_notice(&self, presence: &Presence, now: Now) -> Option<Notice> {
-        if self
-            .own_request()
-            .watchers
-            .iter()
-            .any(|key| self.can_alert_our_owner(key, presence, now.mono))
-        {
+        let watchers = &self.own_request().watchers;
+        if watchers.iter().any(|key| self.can_alert_our_owner(key, presence, now.mono)) {
             return None;
         }
         // An attempt that must fail would be shown as a fault, also after the readers have taken over.
@@ -525,12 +521,9 @@ impl Watchers {
         let is_replaced = presence
             .last_heard_before_own_outage(member)
             .is_some_and(|at| Some(at) < called_away_at);
+        let watchers = &watched.request.watchers;
         if is_replaced
-            && watched
-                .request
-                .watchers
-                .iter()
-                .any(|key| presence.is_there(key) && presence.can_tell(key))
+            && watchers.iter().any(|key| presence.is_there(key) && presence.can_tell(key))
         {
             wait_ms += EXTRA_WAIT_AFTER_RETURN_MS;
         }

@@ -10,6 +10,7 @@ pub(super) const SEAL_OVERDUE_ROUNDS: u64 = 3;
 
 /// Rounds since the newest seal, not counting idle ones. `None` before the network's origin.
 pub fn seal_age(status: &Status) -> Option<u64> {
+    // Before the origin there is no round.
     status.round?;
     let age = status.seal.age_rounds?.saturating_sub(idle_rounds_after(status, status.seal.round));
     // With a pace a round is sealed after its end (§3), so that seal is not late in the first slot

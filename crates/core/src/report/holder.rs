@@ -134,10 +134,8 @@ impl HolderStatus {
 
         let would_be_refused =
             transaction.as_ref().is_some_and(RegisterTransaction::would_be_refused);
-        let before_sending = match transaction
-            .as_ref()
-            .map(|transaction| transaction.verdict.as_str())
-        {
+        let verdict = transaction.as_ref().map(|transaction| transaction.verdict.as_str());
+        let before_sending = match verdict {
             _ if would_be_refused => {
                 Some("Do not send the transaction yet: a refused one still costs the fee.")
             }

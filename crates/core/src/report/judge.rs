@@ -45,8 +45,8 @@ pub fn judge(facts: &Facts) -> Verdict {
     reasons.extend(check_work(facts));
     reasons.extend(holder.iter().flat_map(|holder| holder.reasons()));
     reasons.extend(facts.ports.hint());
-    reasons
-        .extend(connections::check_isolation(facts).map(|reason| excuse_at_start(reason, status)));
+    let isolation = connections::check_isolation(facts);
+    reasons.extend(isolation.map(|reason| excuse_at_start(reason, status)));
     reasons.extend(disk_space::check(&facts.space, status.ledger.is_some()));
     reasons.extend_from_slice(&board.problems);
 

@@ -34,7 +34,7 @@ pub(super) fn reduce_to_cause(facts: &Facts, reasons: &mut Vec<Reason>) {
 
     let health = reasons.iter().find(|reason| is_standstill(reason)).map(|reason| reason.health);
     if health.is_some() || facts.trust.division == Some(Division::Halted) {
-        reasons.retain(|reason| !SYMPTOMS_OF_STANDSTILL.contains(&&*reason.code));
+        reasons.retain(|reason| !SYMPTOMS_OF_STANDSTILL.contains(&reason.code.as_str()));
     }
     let Some(health) = health else { return };
 

@@ -278,11 +278,8 @@ impl Verdicts {
         let newest = self.own.last().map_or(Timestamp(0), |verdict| verdict.from.min(now));
         self.own.retain(|verdict| is_retained(verdict, newest));
         self.others.retain(|other| {
-            other
-                .reported
-                .iter()
-                .chain(&other.unreachable)
-                .any(|verdict| is_retained(verdict, newest))
+            let mut verdicts = other.reported.iter().chain(&other.unreachable);
+            verdicts.any(|verdict| is_retained(verdict, newest))
         });
     }
 

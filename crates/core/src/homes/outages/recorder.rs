@@ -255,9 +255,12 @@ impl OutageRecorder {
         }
 
         let is_recorded = self.log.entries.iter().any(|entry| {
-matches!(entry.fact, OutageObservation::Missed { member: missed, .. } if missed == *member)
-&& entry.to.is_none_or(|to| to > heard_at)
-});
+            let is_about_member = matches!(
+                entry.fact,
+                OutageObservation::Missed { member: missed, .. } if missed == *member
+            );
+            is_about_member && entry.to.is_none_or(|to| to > heard_at)
+        });
         if !is_recorded {
             let fact =
                 OutageObservation::Missed { member: *member, was_heard: true, said_goodbye: false };

@@ -196,8 +196,14 @@ impl<'a> OutageLogReview<'a> {
     ) -> Option<Timestamp> {
         let entries = self.logs_by_writer.values().flat_map(|witness| &witness.log.entries);
         let fitting = entries.filter(|entry| {
-matches!(entry.fact, OutageObservation::Missed { member: missed, was_heard: true, .. } if missed == *member)
-                && (ran <= entry.from.plus(PING_SKEW_MS) && entry.from < started)
+            let was_heard = matches!(
+                entry.fact,
+                OutageObservation::Missed { member: missed, was_heard: true, .. }
+                    if missed == *member
+            );
+            was_heard
+                && ran <= entry.from.plus(PING_SKEW_MS)
+                && entry.from < started
                 && entry.to.is_none_or(|to| started <= to.plus(PING_SKEW_MS))
         });
         fitting.map(|entry| entry.from).max()
@@ -383,7 +389,11 @@ impl<'a> MemberLog<'a> {
         member: &Address,
     ) -> impl Iterator<Item = (Timestamp, Timestamp)> {
         let goodbyes = self.entries().filter(move |(entry, _)| {
-matches!(entry.fact, OutageObservation::Missed { member: missed, said_goodbye: true, .. } if missed == *member)
+            matches!(
+                entry.fact,
+                OutageObservation::Missed { member: missed, said_goodbye: true, .. }
+                    if missed == *member
+            )
         });
         goodbyes.map(|(entry, to)| (entry.from, to))
     }

@@ -105,26 +105,21 @@ impl Watchers {
         let Some(key) = peer.key else { return };
         let now = ctx.now.wall;
 
-        let mut statements = Vec::new();
-        if let Some(watched) = self.watched.get(&key) {
-            statements.extend(watched.last_notification().filter(|told| told.by != key));
-            let test = watched.told.get(&Occasion::Test);
-            statements.extend(test.filter(|told| now < told.at.plus(TEST_ALERT_TIMEOUT_MS)));
-        }
+        let watched = self.watched.get(&key);
+        let own = watched.and_then(Watched::last_notification).filter(|told| told.by != key);
+        let test = watched.and_then(|watched| watched.told.get(&Occasion::Test));
+        let test = test.filter(|told| now < told.at.plus(TEST_ALERT_TIMEOUT_MS));
 
         // A visit must cost the same however many members we watch.
-        if !peer.is_visit {
-            for (member, watched) in &self.watched {
-                let is_concerned =
-                    self.readers.is_none() || watched.request.watchers.contains(&key);
-                if is_concerned && *member != self.own_key && *member != key {
-                    statements.extend(watched.last_notification());
-                }
-            }
-        }
+        let others_max = if peer.is_visit { 0 } else { self.watched.len() };
+        let others = self.watched.iter().take(others_max).filter(|(member, watched)| {
+            let is_concerned = self.readers.is_none() || watched.request.watchers.contains(&key);
+            is_concerned && **member != self.own_key && **member != key
+        });
+        let others = others.filter_map(|(_, watched)| watched.last_notification());
 
         // A reader may return after days, and must not raise an open alarm again.
-        let current = statements.into_iter().filter(|told| {
+        let current = own.into_iter().chain(test).chain(others).filter(|told| {
             now < told.at.plus(DAY_MS)
                 || (self.readers.is_some() && told.occasion == Occasion::Away)
         });

@@ -221,12 +221,9 @@ impl HolderInputs<'_> {
         if is_alone || self.is_catching_up() || status.halt.is_some() {
             return margin(QuorumState::Unknown, "This node cannot see the voters at present.");
         }
+        let open = status.seal.open.as_ref();
         let lacks_votes = status.masternode
-            && status
-                .seal
-                .open
-                .as_ref()
-                .is_some_and(|open| open.late && open.voted_percent < open.needed_percent);
+            && open.is_some_and(|open| open.late && open.voted_percent < open.needed_percent);
         if self.is_seal_overdue() || lacks_votes {
             let message = "No seals are arriving, so no shares are credited for now.";
             return margin(QuorumState::Stalled, message);
