@@ -17,7 +17,7 @@ use crate::types::key::PublicKey;
 use crate::types::message::preferences::OwnerWishes;
 use crate::types::name::title;
 use crate::types::network::Network;
-use crate::types::watch::{Entrusted, Occasion, Sending, Told, WATCHERS_MAX, WatchMessage};
+use crate::types::watch::{Entrusted, Occasion, Sending, WATCHERS_MAX, WatchMessage};
 
 /// For how long we dial a member that has to hear from us. Its port may be closed.
 const DIAL_MS_MAX: u64 = 60 * 60_000;
