@@ -116,7 +116,8 @@ impl Backup {
         let (inner, _) = rest.split_once(END).ok_or(BackupError::Damaged)?;
         let (format, body) = inner.split_once(char::is_whitespace).ok_or(BackupError::Damaged)?;
         if format != FORMAT {
-            return Err(format.parse::<u8>().map_or(BackupError::Damaged, |_| BackupError::Newer));
+            let is_number = format.parse::<u8>().is_ok();
+            return Err(if is_number { BackupError::Newer } else { BackupError::Damaged });
         }
         let digits: String = body.chars().filter(char::is_ascii_alphanumeric).collect();
         Backup::from_json(&decrypt(&digits, password)?).ok_or(BackupError::Newer)
@@ -153,17 +154,22 @@ fn encrypt(mut bytes: Vec<u8>, password: &str, salt: Salt) -> Vec<u8> {
 
 fn decrypt(digits: &str, password: &str) -> Result<Vec<u8>, BackupError> {
     let all = hex::decode(digits).map_err(|_| BackupError::Damaged)?;
-    let intact = all.split_last_chunk().filter(|(rest, sum)| hash("backup", &[rest]).0 == **sum);
-    let (salt, rest) =
-        intact.and_then(|it| it.0.split_first_chunk()).ok_or(BackupError::Damaged)?;
+    let (checked, checksum) = all.split_last_chunk().ok_or(BackupError::Damaged)?;
+    if hash("backup", &[checked]).0 != *checksum {
+        return Err(BackupError::Damaged);
+    }
+    let (salt, rest) = checked.split_first_chunk().ok_or(BackupError::Damaged)?;
     let (encrypted, tag) = rest.split_last_chunk::<16>().ok_or(BackupError::Damaged)?;
-    let open = |form: &String| {
-        let (cipher, mut bytes) = (cipher(form, salt), encrypted.to_vec());
+
+    for form in unicode_forms(password) {
+        let cipher = cipher(&form, salt);
+        let mut bytes = encrypted.to_vec();
         let buffer = bytes.as_mut_slice().into();
-        cipher.decrypt_inout_detached(&Nonce::default(), &[], buffer, tag.into()).ok()?;
-        Some(bytes)
-    };
-    unicode_forms(password).iter().find_map(open).ok_or(BackupError::WrongPassword)
+        if cipher.decrypt_inout_detached(&Nonce::default(), &[], buffer, tag.into()).is_ok() {
+            return Ok(bytes);
+        }
+    }
+    Err(BackupError::WrongPassword)
 }
 
 #[cfg(test)]

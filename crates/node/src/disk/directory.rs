@@ -1,6 +1,5 @@
 //! Creates private directories, replaces files atomically, and locks out other processes.
 
-use std::fmt;
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, FileExt};
@@ -20,12 +19,10 @@ pub fn make(dir: &Path) -> io::Result<()> {
     let above = folder_of(dir);
     make(above)?;
     match DirBuilder::new().mode(0o700).create(dir) {
+        Ok(()) => file_permissions::give_name(dir),
         // Another process has created it meanwhile.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && dir.is_dir() => {}
-        made => {
-            made?;
-            file_permissions::give_name(dir);
-        }
+        Err(error) => return Err(error),
     }
     sync(above)
 }
@@ -55,11 +52,13 @@ const LOCK_TRIES: u32 = 10;
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Why a lock could not be acquired.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum LockError {
     /// Another process holds the lock. `by` is its process id, if known.
+    #[error("in use by {}", describe_holder(*by))]
     Held { by: Option<u32> },
     /// The file cannot be made or locked.
+    #[error("cannot be locked: {0}")]
     Io(io::Error),
 }
 
@@ -118,17 +117,12 @@ fn read_holder_pid(file: &File) -> Option<u32> {
     text.trim().parse().ok()
 }
 
-impl fmt::Display for LockError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            LockError::Held { by: Some(process) } => write!(f, "in use by process {process}"),
-            LockError::Held { by: None } => f.write_str("in use by another process"),
-            LockError::Io(error) => write!(f, "cannot be locked: {error}"),
-        }
+fn describe_holder(pid: Option<u32>) -> String {
+    match pid {
+        Some(pid) => format!("process {pid}"),
+        None => "another process".to_owned(),
     }
 }
-
-impl std::error::Error for LockError {}
 
 #[cfg(test)]
 mod tests {

@@ -33,7 +33,7 @@ impl Draft {
         let draft = names
             .prefix(DRAFT_NAME_PREFIX)
             .rand_bytes(NAME_RANDOM_CHARS)
-            .make_in(folder, |it| options.open(it))?;
+            .make_in(folder, |draft_path| options.open(draft_path))?;
         // If the file system has no locks, `delete_abandoned` deletes nothing either.
         let _ = draft.as_file().try_lock();
         file_permissions::give(draft.as_file(), path);
@@ -42,7 +42,8 @@ impl Draft {
 
     /// Creates an empty file beside `path`, with the owner and the mode of the file `model`.
     pub fn with_permissions_of(path: &Path, model: &Path) -> io::Result<Draft> {
-        let (model, mut draft) = (fs::metadata(model)?, Draft::create_beside(path)?);
+        let model = fs::metadata(model)?;
+        let mut draft = Draft::create_beside(path)?;
         // Only root may give a file away, and only then does the node's user depend on it.
         let _ = fchown(&*draft.file(), Some(model.uid()), Some(model.gid()));
         draft.file().set_permissions(model.permissions())?;
@@ -81,22 +82,26 @@ pub fn move_aside(path: &Path, wanted: &Path) -> io::Result<PathBuf> {
     let mut name = wanted.to_owned();
     for number in 2.. {
         match fs::symlink_metadata(&name) {
+            Ok(_) => {}
             Err(error) if error.kind() == ErrorKind::NotFound => break,
-            found => found?,
-        };
+            Err(error) => return Err(error),
+        }
         name = wanted.to_owned();
         name.as_mut_os_string().push(format!(".{number}"));
     }
-    fs::rename(path, &name).map(|()| name)
+    fs::rename(path, &name)?;
+    Ok(name)
+}
+
+fn is_draft(entry: &fs::DirEntry) -> bool {
+    let name = entry.file_name();
+    name.len() == DRAFT_NAME_PREFIX.len() + NAME_RANDOM_CHARS
+        && name.as_encoded_bytes().starts_with(DRAFT_NAME_PREFIX.as_bytes())
 }
 
 fn delete_abandoned(folder: &Path) {
-    let is_draft = |entry: &fs::DirEntry| {
-        let name = entry.file_name();
-        name.len() == DRAFT_NAME_PREFIX.len() + NAME_RANDOM_CHARS
-            && name.as_encoded_bytes().starts_with(DRAFT_NAME_PREFIX.as_bytes())
-    };
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten().filter(is_draft) {
+    let Ok(entries) = fs::read_dir(folder) else { return };
+    for entry in entries.flatten().filter(is_draft) {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = rustix::fs::open(entry.path(), flags, Mode::empty());
         if file.is_ok_and(|file| File::from(file).try_lock().is_ok()) {

@@ -21,8 +21,7 @@ pub enum DiskState {
 impl DiskState {
     /// Writes one page in this directory. If that is missing or not ours, the disk is not to blame.
     pub fn probe(dir: &Path) -> DiskState {
-        let write = |mut file: File| file.write_all(&[1; 4096]).and_then(|()| file.sync_all());
-        let Err(error) = tempfile::tempfile_in(dir).and_then(write) else {
+        let Err(error) = write_test_page(dir) else {
             return DiskState::Writable;
         };
         match error.kind() {
@@ -32,6 +31,12 @@ impl DiskState {
             _ => DiskState::Writable,
         }
     }
+}
+
+fn write_test_page(dir: &Path) -> io::Result<()> {
+    let mut file = tempfile::tempfile_in(dir)?;
+    file.write_all(&[1; 4096])?;
+    file.sync_all()
 }
 
 /// Whether the card cannot deliver a block, or the file system has found one corrupt. ext4 says the
@@ -64,7 +69,8 @@ pub fn read_small(path: &Path) -> io::Result<Vec<u8>> {
 /// Reads to the end of `source`, but at most `bytes_max` bytes.
 pub fn read_up_to(source: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    source.take(bytes_max).read_to_end(&mut bytes).map(|_| bytes)
+    source.take(bytes_max).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 /// Turns the error for a missing file into `None`.
@@ -93,5 +99,5 @@ pub(super) fn read_with_metadata(path: &Path) -> io::Result<Option<(Vec<u8>, Met
 /// Whether the disk of this directory refuses all writes. Only an attempt tells, since ext4 does not
 /// always change the flags of its mount after an error.
 pub(crate) fn is_read_only(dir: &Path) -> bool {
-    tempfile::tempfile_in(dir).is_err_and(|it| it.kind() == ErrorKind::ReadOnlyFilesystem)
+    tempfile::tempfile_in(dir).is_err_and(|error| error.kind() == ErrorKind::ReadOnlyFilesystem)
 }

@@ -112,8 +112,7 @@ pub fn restore_owner_bits(path: &Path, bits: u32) {
 pub fn stranger(dir: &Path) -> Option<PathBuf> {
     let owner = fs::metadata(dir).ok()?.uid();
     let files = fs::read_dir(dir).ok()?.flatten();
-    let has_other_owner = |path: &PathBuf| {
+    files.map(|entry| entry.path()).find(|path| {
         fs::symlink_metadata(path).is_ok_and(|found| found.is_file() && found.uid() != owner)
-    };
-    files.map(|entry| entry.path()).find(has_other_owner)
+    })
 }

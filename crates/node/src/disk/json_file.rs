@@ -38,10 +38,10 @@ pub(crate) fn replace(path: &Path, value: &impl Serialize) -> io::Result<()> {
 /// a new file, the old one is overwritten.
 pub(crate) fn write_even_if_full(file: SmallFile<'_>, value: &impl Serialize) -> io::Result<()> {
     directory::make(directory::folder_of(file.path))?;
-    file.write(&serde_json::to_vec_pretty(value)?).or_else(|error| match error.kind() {
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+    match file.write(&serde_json::to_vec_pretty(value)?) {
+        Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {
             file.overwrite(serde_json::to_vec(value)?).map_err(|_| error)
         }
-        _ => Err(error),
-    })
+        result => result,
+    }
 }

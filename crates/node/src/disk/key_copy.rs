@@ -77,21 +77,22 @@ impl KeyFiles {
     /// Makes both files hold the key with which a node runs, as far as it may. Returns true if it
     /// rewrites the key file.
     pub(crate) fn maintain(&self, key: &SecretKey) -> io::Result<bool> {
-        let copied = self.read_copy()?.filter(|(it, _)| it.public() == key.public());
+        let copied = self.read_copy()?.filter(|(copy, _)| copy.public() == key.public());
         let has_copy = copied.is_some();
         let state = match copied {
             Some((_, state)) => state,
             None => self.compare(key)?,
         };
         let is_intact = matches!(state, KeyFileState::Intact | KeyFileState::Exposed);
-        if !has_copy || is_intact && !self.second_copy()?.is_up_to_date(key.to_pem().as_bytes()) {
+        if !has_copy || (is_intact && !self.second_copy()?.is_up_to_date(key.to_pem().as_bytes())) {
             self.write_copy(key, state)?;
         }
         if state != KeyFileState::Damaged {
             return Ok(false);
         }
-        let (path, damaged) =
-            (fs::canonicalize(&self.key)?, read_small(&self.key).unwrap_or_default());
+
+        let path = fs::canonicalize(&self.key)?;
+        let damaged = read_small(&self.key).unwrap_or_default();
         directory::replace(&path, |file| file.write_all(key.to_pem().as_bytes()))?;
         self.write_copy(key, KeyFileState::Intact)?;
         directory::replace(&self.sign_dir.join(REMAINS_FILE), |file| file.write_all(&damaged))?;
@@ -116,8 +117,7 @@ impl KeyFiles {
 
     /// A key that its owner keeps on another disk, such as a stick, is not copied from there.
     pub fn may_be_copied(&self) -> bool {
-        let device = |path: &Path| fs::metadata(path).map(|it| it.dev()).ok();
-        device(&self.key) == device(&self.sign_dir)
+        device_of(&self.key) == device_of(&self.sign_dir)
     }
 
     fn second_copy(&self) -> io::Result<SecondCopy> {
@@ -135,6 +135,10 @@ impl KeyFiles {
             &fs::metadata(original)?,
         )
     }
+}
+
+fn device_of(path: &Path) -> Option<u64> {
+    fs::metadata(path).ok().map(|metadata| metadata.dev())
 }
 
 fn parse(bytes: Vec<u8>) -> Option<SecretKey> {

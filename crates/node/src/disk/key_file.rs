@@ -1,7 +1,7 @@
 //! The key file of a node: reads the secret key, and refuses a file that others may read or write.
 
 use std::fs::File;
-use std::io::{self};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -29,23 +29,31 @@ pub enum KeyError {
 
 /// Reads a key file; refused when anybody but its owner has rights to it.
 pub fn read_key(path: &Path) -> Result<SecretKey, KeyError> {
-    let failed = |error: io::Error| match error.kind() {
-        io::ErrorKind::NotFound => KeyError::Missing { path: path.to_owned() },
-        _ => KeyError::Io { path: path.to_owned(), error },
-    };
-    let file = File::open(path).map_err(failed)?;
+    let file = File::open(path).map_err(|error| KeyError::from_io(path, error))?;
     // Check the open file, since the path may name another file a moment later.
-    let mode = file.metadata().map_err(failed)?.mode() & 0o7777;
+    let metadata = file.metadata().map_err(|error| KeyError::from_io(path, error))?;
+    let mode = metadata.mode() & 0o7777;
     if mode & 0o077 != 0 {
         return Err(KeyError::Wide { path: path.to_owned(), mode });
     }
-    let bytes = read_up_to(file, KEY_FILE_BYTES_MAX).map_err(failed)?;
-    stored_text::decode(&bytes)
-        .map_or(Err(PemError::Damaged), |text| SecretKey::from_pem(&text))
-        .map_err(|error| KeyError::Format { path: path.to_owned(), error })
+
+    let bytes =
+        read_up_to(file, KEY_FILE_BYTES_MAX).map_err(|error| KeyError::from_io(path, error))?;
+    let key = match stored_text::decode(&bytes) {
+        Some(text) => SecretKey::from_pem(&text),
+        None => Err(PemError::Damaged),
+    };
+    key.map_err(|error| KeyError::Format { path: path.to_owned(), error })
 }
 
 impl KeyError {
+    fn from_io(path: &Path, error: io::Error) -> KeyError {
+        match error.kind() {
+            io::ErrorKind::NotFound => KeyError::Missing { path: path.to_owned() },
+            _ => KeyError::Io { path: path.to_owned(), error },
+        }
+    }
+
     /// The exit code of a command that needs the key.
     pub fn exit_code(&self) -> u8 {
         match self {

@@ -38,10 +38,13 @@ impl LastRecordFile {
 
     /// Stores the number if it has changed. A failure is logged, and does not stop the node.
     pub(crate) fn set(&mut self, number: u64) {
-        if std::mem::replace(&mut self.number, number) == number {
+        if self.number == number {
             return;
         }
-        if let Some(error) = self.write().err().filter(|_| !self.has_warned) {
+        self.number = number;
+        if let Err(error) = self.write()
+            && !self.has_warned
+        {
             self.has_warned = true;
             let path = self.path.display();
             log::warn!("cannot write {path}, so a restored database may go unnoticed: {error}");

@@ -87,11 +87,14 @@ impl LedgerFile {
             let rest = format!("ORDER BY rowid DESC LIMIT {BLOCK_ROWS_MAX}");
             let mut statement = prepare_row_query(connection, &rest)?;
             let mut rows = statement.query([]).map_err(to_fault)?;
-            let (mut times, mut height) = (BTreeMap::new(), 0);
+            let mut times = BTreeMap::new();
+            let mut height = 0;
             while times.len() < LedgerTip::SAMPLE_BLOCKS {
                 let Some(row) = next_block_row(&mut rows)? else { break };
                 height = row.height.unsigned_abs().max(height);
-                times.extend(row.mined_at().map(|at| (row.height, at)));
+                if let Some(mined_at) = row.mined_at() {
+                    times.insert(row.height, mined_at);
+                }
             }
             Ok(LedgerTip::new(height, times.into_values().rev()))
         })
@@ -155,15 +158,17 @@ fn refuse_compressed(connection: &Connection) -> Result<(), LedgerFault> {
         "SELECT 1 FROM (SELECT address FROM transactions WHERE block_height > 0 \
          ORDER BY block_height LIMIT {ROWS_PER_READ}) WHERE address IN ('{first}', '{second}')"
     );
-    query_integer(connection, &sql, [])?.map_or(Ok(()), |_| Err(LedgerFault::compressed()))
+    if query_integer(connection, &sql, [])?.is_some() {
+        return Err(LedgerFault::compressed());
+    }
+    Ok(())
 }
 
 /// Classifies an SQLite error. Its text may quote the file, so control characters are escaped.
 fn to_fault(error: rusqlite::Error) -> LedgerFault {
-    let shown = |text: &str| text.escape_debug().to_string();
     // No such table, or no such column.
     if let rusqlite::Error::SqlInputError { msg, .. } = &error {
-        return LedgerFault::Foreign(shown(msg));
+        return LedgerFault::Foreign(escape(msg));
     }
     match error.sqlite_error_code() {
         Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => LedgerFault::Locked,
@@ -176,9 +181,13 @@ fn to_fault(error: rusqlite::Error) -> LedgerFault {
             "an address, an amount or a hash in it has more than {} KiB",
             access::ROW_BYTES_MAX / 1024
         )),
-        Some(ErrorCode::Unknown) => LedgerFault::Foreign(shown(&error.to_string())),
-        _ => LedgerFault::Damaged(shown(&error.to_string())),
+        Some(ErrorCode::Unknown) => LedgerFault::Foreign(escape(&error.to_string())),
+        _ => LedgerFault::Damaged(escape(&error.to_string())),
     }
+}
+
+fn escape(text: &str) -> String {
+    text.escape_debug().to_string()
 }
 
 fn prepare_row_query<'a>(
@@ -201,11 +210,6 @@ fn read_in_file_order(
     tip: Option<PowBlockRef>,
     until: Instant,
 ) -> Result<ReadResult, LedgerFault> {
-    let anew = || ReadResult {
-        news: LedgerNews::Anew,
-        next_read_order: Some(ReadOrder::Height { width: HEIGHTS_PER_QUERY_INITIAL }),
-    };
-
     if let Some(tip) = tip
         && block_ending_at(connection, tip.last_row)?.is_none_or(|found| found.id != tip.id)
     {
@@ -247,7 +251,10 @@ fn read_in_file_order(
             }
             if highest.is_some_and(|highest| height <= highest) {
                 // The file is not in the order of the chain, so all of it is read again by height.
-                return Ok(anew());
+                return Ok(ReadResult {
+                    news: LedgerNews::Anew,
+                    next_read_order: Some(ReadOrder::Height { width: HEIGHTS_PER_QUERY_INITIAL }),
+                });
             }
             highest = Some(height);
             blocks.extend(gather.finish());
@@ -273,9 +280,9 @@ fn to_read_result(tip: Option<PowBlockRef>, blocks: Vec<PowBlock>, end: bool) ->
 }
 
 /// Counts a row without a height, and fails if there are too many in a row.
-fn count_heightless_row(stray: &mut usize) -> Result<(), LedgerFault> {
-    *stray += 1;
-    if *stray > HEIGHTLESS_ROWS_MAX {
+fn count_heightless_row(count: &mut usize) -> Result<(), LedgerFault> {
+    *count += 1;
+    if *count > HEIGHTLESS_ROWS_MAX {
         let what = format!("more than {HEIGHTLESS_ROWS_MAX} rows in a row have no height");
         return Err(LedgerFault::Damaged(what));
     }
@@ -289,10 +296,11 @@ fn block_ending_at(
 ) -> Result<Option<PowBlock>, LedgerFault> {
     let mut statement = prepare_row_query(connection, "WHERE rowid <= ?1 ORDER BY rowid DESC")?;
     let mut rows = statement.query(params![last_row]).map_err(to_fault)?;
-    let (mut of_block, mut stray): (Vec<ParsedRow>, usize) = (Vec::new(), 0);
+    let mut of_block: Vec<ParsedRow> = Vec::new();
+    let mut heightless_rows = 0;
     while let Some(row) = rows.next().map_err(to_fault)? {
         let Some(raw) = ParsedRow::read(row).map_err(to_fault)? else {
-            count_heightless_row(&mut stray)?;
+            count_heightless_row(&mut heightless_rows)?;
             continue;
         };
         let height = raw.height.unsigned_abs();
@@ -306,7 +314,9 @@ fn block_ending_at(
     }
 
     let mut gather = BlockBuilder::default();
-    of_block.into_iter().rev().try_for_each(|raw| gather.push(raw))?;
+    for raw in of_block.into_iter().rev() {
+        gather.push(raw)?;
+    }
     Ok(gather.finish())
 }
 
@@ -390,8 +400,8 @@ fn next_height(connection: &Connection, from: u64) -> Result<Option<u64>, Ledger
                  WHERE block_height BETWEEN -9223372036854775807 AND -?1 \
                  AND typeof(block_height) = 'integer' ORDER BY block_height DESC LIMIT 1";
     let Ok(from) = i64::try_from(from) else { return Ok(None) };
-    let (above, below) =
-        (query_integer(connection, above, [from])?, query_integer(connection, below, [from])?);
+    let above = query_integer(connection, above, [from])?;
+    let below = query_integer(connection, below, [from])?;
     Ok(above.into_iter().chain(below).map(i64::unsigned_abs).min())
 }
 

@@ -4,8 +4,8 @@
 //! and lock the ledger's owner out. So we use these files only while the owner has them, and else
 //! read the main file as one that nobody changes.
 
-use std::fs::{self, File, Metadata};
-use std::io::{self};
+use std::fs::{self, File};
+use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -32,8 +32,17 @@ pub(crate) struct LedgerOpener {
     last_device_and_inode: Option<(u64, u64)>,
 }
 
-/// The inode, size and modification time of the ledger and of its write-ahead log.
-pub(crate) type ChangeStamp = [Option<(u64, u64, i64, i64)>; 2];
+/// The state of the ledger's file and of its write-ahead log. `None` stands for a missing file.
+pub(crate) type ChangeStamp = [Option<FileStamp>; 2];
+
+/// The part of a file's metadata that changes when the file is written or replaced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FileStamp {
+    inode: u64,
+    bytes: u64,
+    modified_seconds: i64,
+    modified_nanoseconds: i64,
+}
 
 impl LedgerOpener {
     pub(crate) fn new(path: &Path) -> LedgerOpener {
@@ -70,7 +79,7 @@ impl LedgerOpener {
         // all rows, and is opened as immutable, so that SQLite creates no log.
         let before = change_stamp(&path);
         let [_, wal_stamp] = before;
-        let is_at_rest = is_wal && wal_stamp.is_none_or(|(_, bytes, ..)| bytes == 0);
+        let is_at_rest = is_wal && wal_stamp.is_none_or(|wal| wal.bytes == 0);
         if is_wal && !is_at_rest {
             check_wal_readable(&path)?;
         }
@@ -117,19 +126,31 @@ fn is_wal(file: &mut File) -> io::Result<bool> {
 }
 
 fn change_stamp(ledger: &Path) -> ChangeStamp {
-    let of = |it: Metadata| (it.ino(), it.len(), it.mtime(), it.mtime_nsec());
-    [ledger.to_owned(), suffixed(ledger, "-wal")].map(|path| fs::metadata(path).ok().map(of))
+    [file_stamp(ledger), file_stamp(&suffixed(ledger, "-wal"))]
+}
+
+fn file_stamp(path: &Path) -> Option<FileStamp> {
+    let metadata = fs::metadata(path).ok()?;
+    Some(FileStamp {
+        inode: metadata.ino(),
+        bytes: metadata.len(),
+        modified_seconds: metadata.mtime(),
+        modified_nanoseconds: metadata.mtime_nsec(),
+    })
 }
 
 /// Checks that we may read the files `-wal` and `-shm`, which the newest blocks need.
 fn check_wal_readable(ledger: &Path) -> Result<(), LedgerFault> {
-    ["-wal", "-shm"].into_iter().try_for_each(|suffix| {
-        rustix::fs::access(suffixed(ledger, suffix), rustix::fs::Access::READ_OK).map_err(|error| {
-            missing_ledger_fault(format!(
+    for suffix in ["-wal", "-shm"] {
+        if let Err(error) =
+            rustix::fs::access(suffixed(ledger, suffix), rustix::fs::Access::READ_OK)
+        {
+            return Err(missing_ledger_fault(format!(
                 "it is in WAL mode, and needs its file {suffix}, which a running PoW node has: {error}"
-            ))
-        })
-    })
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn open(path: &Path, is_at_rest: bool) -> Result<Connection, LedgerFault> {

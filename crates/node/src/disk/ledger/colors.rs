@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::contract::ledger_news::LedgerFault;
-use rusqlite::Connection;
 use rusqlite::limits::Limit;
+use rusqlite::{Connection, Row};
 
 use super::access::ChangeStamp;
 use super::{LedgerFile, refuse_compressed, to_fault};
@@ -60,10 +60,13 @@ fn read_newest_lists(
     let mut statement = connection.prepare(sql)?;
     let mut rows = statement.query([controller])?;
     while let Some(row) = rows.next()? {
-        let text = |at: usize| -> rusqlite::Result<String> {
-            Ok(String::from_utf8_lossy(row.get_ref(at)?.as_bytes()?).into_owned())
-        };
-        colors.insert(text(0)?, text(1)?.trim().split(',').map(str::to_owned).collect());
+        let color = read_text(row, 0)?;
+        let list = read_text(row, 1)?;
+        colors.insert(color, list.trim().split(',').map(str::to_owned).collect());
     }
     Ok(colors)
+}
+
+fn read_text(row: &Row<'_>, column: usize) -> rusqlite::Result<String> {
+    Ok(String::from_utf8_lossy(row.get_ref(column)?.as_bytes()?).into_owned())
 }

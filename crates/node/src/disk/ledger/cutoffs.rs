@@ -18,6 +18,15 @@ struct MinedRow {
     at: Timestamp,
 }
 
+impl MinedRow {
+    /// Whether the block was mined early enough to count for the cut-off.
+    fn is_in_time_for(&self, cutoff: &RegistryCutoff) -> bool {
+        let mut trial = cutoff.clone();
+        trial.observe(self.height, Some(self.at));
+        !trial.is_settled()
+    }
+}
+
 impl LedgerFile {
     /// The cut-off height of each of these rounds. The ledger must have a block after all of them.
     pub(crate) fn find_cutoff_heights(
@@ -29,12 +38,13 @@ impl LedgerFile {
             let last_row = last_row_id(connection)?;
             let mut rows_from = prepare_row_query(connection, "WHERE rowid >= ?1 ORDER BY rowid")?;
 
-            let find = |round: &Round| {
+            let mut heights = Vec::new();
+            for round in rounds {
                 let mut cutoff = RegistryCutoff::new(network, *round);
                 search(&mut rows_from, last_row, &mut cutoff)?;
-                Ok(cutoff.height(&network.ledger))
-            };
-            rounds.iter().map(find).collect()
+                heights.push(cutoff.height(&network.ledger));
+            }
+            Ok(heights)
         })
     }
 }
@@ -45,25 +55,20 @@ fn search(
     last_row: i64,
     cutoff: &mut RegistryCutoff,
 ) -> Result<(), LedgerFault> {
-    let (mut low, mut high) = (0, last_row);
+    let mut low = 0;
+    let mut high = last_row;
     while low <= high {
         let middle = low + (high - low) / 2;
-        let is_in_time = |row: &MinedRow| {
-            let mut trial = cutoff.clone();
-            trial.observe(row.height, Some(row.at));
-            !trial.is_settled()
-        };
-
-        match find_mined_row(rows_from, middle, high)?.filter(is_in_time) {
-            Some(row) if row.row_id < high => {
-                cutoff.observe(row.height, Some(row.at));
-                low = row.row_id + 1;
-            }
-            Some(last) => {
-                cutoff.observe(last.height, Some(last.at));
+        if let Some(row) = find_mined_row(rows_from, middle, high)?
+            && row.is_in_time_for(cutoff)
+        {
+            cutoff.observe(row.height, Some(row.at));
+            if row.row_id >= high {
                 break;
             }
-            None => high = middle - 1,
+            low = row.row_id + 1;
+        } else {
+            high = middle - 1;
         }
     }
     Ok(())
@@ -76,7 +81,9 @@ fn find_mined_row(
     last: i64,
 ) -> Result<Option<MinedRow>, LedgerFault> {
     let mut rows = rows_from.query(params![first]).map_err(to_fault)?;
-    while let Some(row) = next_block_row(&mut rows)?.filter(|it| it.row_id <= last) {
+    while let Some(row) = next_block_row(&mut rows)?
+        && row.row_id <= last
+    {
         if let Some(at) = row.mined_at() {
             return Ok(Some(MinedRow {
                 row_id: row.row_id,
