@@ -164,7 +164,8 @@ impl Store {
     pub fn open(dir: &Path, network_id: Hash, map_bytes: u64) -> Result<Store, StoreError> {
         let dir = dir.join("chain");
         directory::make(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
-        let lock = Lock::acquire(&dir.join("lock")).map_err(|e| StoreError::lock(&dir, e))?;
+        let lock =
+            Lock::acquire(&dir.join("lock")).map_err(|error| StoreError::lock(&dir, error))?;
         make::create_if_missing(&dir, MAP_SPARE_BYTES)?;
         // The remains of an import only waste space, so a failure is ignored.
         let _ = replacement::delete_unfinished(&dir);
@@ -223,7 +224,8 @@ impl Store {
     pub(crate) fn set_second_journal_copy(&mut self, is_wanted: bool) {
         if self.has_second_journal_copy != is_wanted {
             // The next write takes the present journal in, and begins a new one.
-            (self.has_second_journal_copy, self.journal) = (is_wanted, None);
+            self.has_second_journal_copy = is_wanted;
+            self.journal = None;
         }
     }
 
@@ -234,11 +236,10 @@ impl Store {
 
     /// Whether another process reads the database. Also frees the pages of readers that died.
     pub(crate) fn has_other_reader(&self) -> bool {
-        self.require_open().is_ok_and(|open| {
-            // If it fails, the file grows until the next call.
-            let _ = open.env.clear_stale_readers();
-            make::run_if_no_readers(&open.file, || ()).is_none()
-        })
+        let Ok(open) = self.require_open() else { return false };
+        // If it fails, the file grows until the next call.
+        let _ = open.env.clear_stale_readers();
+        make::run_if_no_readers(&open.file, || ()).is_none()
     }
 
     /// Lowers the map's size limit, so that a test can fill it.
@@ -262,30 +263,31 @@ impl Store {
     pub fn append(&mut self, batch: &Batch) -> Result<(), StoreError> {
         let changes = self.changes_of(batch)?;
         let fits = self.journal_used_bytes() + changes.memory_bytes() <= JOURNAL_BYTES;
-        match &mut self.journal {
-            _ if !fits || self.is_short_of_space || self.is_journal_unavailable => {
-                self.commit(changes)
-            }
-            None => self.begin_journal(changes),
-            Some(_) if changes.is_empty() => Ok(()),
-            Some(journal) => {
-                journal.append(&changes).map_err(|it| StoreError::io(&self.dir, "write", it))?;
-                self.journaled.extend(changes);
-                self.pending_sign_state_mirror = None;
-                Ok(())
-            }
+        if !fits || self.is_short_of_space || self.is_journal_unavailable {
+            return self.commit(changes);
         }
+        let Some(journal) = &mut self.journal else { return self.begin_journal(changes) };
+        if changes.is_empty() {
+            return Ok(());
+        }
+
+        journal.append(&changes).map_err(|error| StoreError::io(&self.dir, "write", error))?;
+        self.journaled.extend(changes);
+        self.pending_sign_state_mirror = None;
+        Ok(())
     }
 
     /// Returns when all appended batches are on disk. A journal that is half full is taken in now,
     /// while the caller waits for the disk anyway.
     pub fn flush(&mut self) -> Result<(), StoreError> {
         let has_room = self.journal_used_bytes() < JOURNAL_BYTES / 2;
-        match self.journal.as_mut().filter(|_| has_room) {
-            Some(_) if self.journaled.is_empty() => Ok(()),
-            Some(journal) => journal.flush().map_err(|it| StoreError::io(&self.dir, "write", it)),
-            None => self.take_in_journal(),
+        if self.journaled.is_empty() {
+            return Ok(());
         }
+        if has_room && let Some(journal) = &mut self.journal {
+            return journal.flush().map_err(|error| StoreError::io(&self.dir, "write", error));
+        }
+        self.take_in_journal()
     }
 
     /// Moves all appended batches from the journal into LMDB; on disk when this returns.
@@ -306,10 +308,16 @@ impl Store {
     /// Opens the database again, as after a start, without letting go of the directory. LMDB
     /// refuses everything once the last step of a write has failed.
     pub fn recover(&mut self) -> Result<(), StoreError> {
-        (self.journal, self.is_journal_unavailable) = (None, false);
+        self.journal = None;
+        self.is_journal_unavailable = false;
         self.open_environment()?;
-        // Without the journal's changes, reads would be wrong and a commit would lose them.
-        self.replay_journal().inspect_err(|_| self.open = None)
+
+        let replayed = self.replay_journal();
+        if replayed.is_err() {
+            // Without the journal's changes, reads would be wrong and a commit would lose them.
+            self.open = None;
+        }
+        replayed
     }
 
     /// Takes the journal in, closes the database and marks it as cleanly closed. Dropping does none
@@ -323,9 +331,10 @@ impl Store {
 
     /// The changes of a batch, with the mirror of the sign state if that waits.
     fn changes_of(&self, batch: &Batch) -> Result<Changes, StoreError> {
-        // This fails only if the core has made a key too long, or left the height out of one.
-        let refused = || StoreError::from_lmdb(&self.dir, "write", MdbError::BadValSize.into());
-        let mut changes = Changes::from_batch(batch).ok_or_else(refused)?;
+        let Some(mut changes) = Changes::from_batch(batch) else {
+            // This happens only if the core has made a key too long, or left the height out of one.
+            return Err(StoreError::from_lmdb(&self.dir, "write", MdbError::BadValSize.into()));
+        };
         if let Some(mirror) = &self.pending_sign_state_mirror {
             changes.set_metadata(SIGN_STATE_MIRROR_KEY, Some(mirror));
         }
@@ -374,7 +383,12 @@ impl Store {
                 self.is_journal_unavailable = true;
             }
         }
-        self.commit(changes).inspect_err(|_| self.journal = None)
+
+        let committed = self.commit(changes);
+        if committed.is_err() {
+            self.journal = None;
+        }
+        committed
     }
 
     /// How full the journal is, in its file or in memory.
@@ -386,8 +400,11 @@ impl Store {
     fn replay_journal(&mut self) -> Result<(), StoreError> {
         let open = self.require_open()?;
         let journaled = open.replay_journal(&self.dir, &open.begin_read(&self.dir)?)?;
-        let damage = open.find_journal_damage(&self.dir)?.inspect(|it| it.report(&self.dir));
-        (self.journaled, self.journal_damage) = (journaled, damage.or(self.journal_damage));
+        if let Some(damage) = open.find_journal_damage(&self.dir)? {
+            damage.report(&self.dir);
+            self.journal_damage = Some(damage);
+        }
+        self.journaled = journaled;
         Ok(())
     }
 
@@ -410,12 +427,14 @@ impl Store {
             return Err(StoreError::MapFull { dir: self.dir.clone(), bytes: self.map_bytes });
         }
         self.map_bytes = self.map_bytes.saturating_mul(2).min(most);
-        self.open_environment().map(|_| ())
+        self.open_environment()?;
+        Ok(())
     }
 
     fn require_open(&self) -> Result<&OpenStore, StoreError> {
-        let closed = || io::Error::other("it is closed since an error");
-        self.open.as_ref().ok_or_else(|| StoreError::io(&self.dir, "use", closed()))
+        self.open.as_ref().ok_or_else(|| {
+            StoreError::io(&self.dir, "use", io::Error::other("it is closed since an error"))
+        })
     }
 }
 
@@ -453,8 +472,13 @@ impl OpenStore {
     }
 
     fn begin_read(&self, dir: &Path) -> Result<ReadTxn, StoreError> {
-        let txn = self.kept_txn.take().map_or_else(|| self.env.clone().static_read_txn(), Ok);
-        txn.map_err(|error| StoreError::from_lmdb(dir, "read", error))
+        if let Some(txn) = self.kept_txn.take() {
+            return Ok(txn);
+        }
+        self.env
+            .clone()
+            .static_read_txn()
+            .map_err(|error| StoreError::from_lmdb(dir, "read", error))
     }
 
     /// Reads the changes that the journal in `dir` holds for the database as `txn` sees it.
@@ -480,9 +504,19 @@ impl OpenStore {
         dir: &Path,
         txn: &RoTxn<'_, WithoutTls>,
     ) -> Result<Option<JournalId>, StoreError> {
-        let salt = self.tree.get(txn, &layout::metadata_key(JOURNAL_SALT_KEY));
-        let salt = salt.map_err(|error| StoreError::from_lmdb(dir, "read", error))?;
+        let salt = self.get_metadata(dir, txn, JOURNAL_SALT_KEY)?;
         Ok(salt.map(|salt| JournalId::new(salt, txn.id())))
+    }
+
+    /// Reads one of the store's metadata records from LMDB, whatever the journal holds.
+    fn get_metadata<'txn>(
+        &self,
+        dir: &Path,
+        txn: &'txn RoTxn<'_, AnyTls>,
+        name: &str,
+    ) -> Result<Option<&'txn [u8]>, StoreError> {
+        let value = self.tree.get(txn, &layout::metadata_key(name));
+        value.map_err(|error| StoreError::from_lmdb(dir, "read", error))
     }
 
     /// Bytes of the file that LMDB may have pages in.
@@ -494,7 +528,8 @@ impl OpenStore {
     /// Pads a truncated file with zeros up to its last page. Reading a mapped page beyond the end
     /// of the file kills the process, while a page of zeros only gives an error.
     fn pad_truncated_file(&self) -> io::Result<()> {
-        let (used, length) = (self.used_bytes(), self.file.metadata()?.len());
+        let used = self.used_bytes();
+        let length = self.file.metadata()?.len();
         if length < used {
             // Drop a partial page, which LMDB would take as valid, but keep the two meta pages.
             let whole = length - length % self.page_bytes;
@@ -507,7 +542,8 @@ impl OpenStore {
     /// Preallocates zeros after the last page. Growing the file on each write would cost twice the
     /// write's bytes in the file system's journal, and would fail as soon as the disk is full.
     fn preallocate(&self) -> io::Result<()> {
-        let (used, length) = (self.used_bytes(), self.file.metadata()?.len());
+        let used = self.used_bytes();
+        let length = self.file.metadata()?.len();
         if length < used.saturating_add(PREALLOCATED_MIN_BYTES) {
             let start = length.max(used);
             for at in (start..start.saturating_add(PREALLOCATE_BYTES)).step_by(ZEROS.len()) {
@@ -523,10 +559,10 @@ impl OpenStore {
         let mut txn = self.env.write_txn().map_err(failed)?;
         let clean = layout::metadata_key(CLEAN_SHUTDOWN_KEY);
         let was_clean = if self.tree.is_empty(&txn).map_err(failed)? {
-            let mut put =
-                |name, value: &[u8]| self.tree.put(&mut txn, &layout::metadata_key(name), value);
-            put(FORMAT_KEY, &FORMAT.to_be_bytes()).map_err(failed)?;
-            put(NETWORK_ID_KEY, &network_id.0).map_err(failed)?;
+            let format_key = layout::metadata_key(FORMAT_KEY);
+            self.tree.put(&mut txn, &format_key, &FORMAT.to_be_bytes()).map_err(failed)?;
+            let network_key = layout::metadata_key(NETWORK_ID_KEY);
+            self.tree.put(&mut txn, &network_key, &network_id.0).map_err(failed)?;
             true
         } else {
             self.check_metadata(dir, &txn, network_id)?;
@@ -545,13 +581,8 @@ impl OpenStore {
         txn: &RoTxn<'_, AnyTls>,
         network_id: Hash,
     ) -> Result<(), StoreError> {
-        let mark = |name| {
-            let value = self.tree.get(txn, &layout::metadata_key(name));
-            value.map_err(|error| StoreError::from_lmdb(dir, "read", error))
-        };
-
-        let format = mark(FORMAT_KEY)?.and_then(|bytes| bytes.try_into().ok());
-        match format.map(u32::from_be_bytes) {
+        let format = self.get_metadata(dir, txn, FORMAT_KEY)?;
+        match format.and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes) {
             Some(FORMAT) => {}
             Some(found) if found > FORMAT => {
                 return Err(StoreError::NewerFormat { dir: dir.to_path_buf(), found });
@@ -564,7 +595,8 @@ impl OpenStore {
             None => return Err(StoreError::damaged(dir, "it has no record of its format")),
         }
 
-        match mark(NETWORK_ID_KEY)?.and_then(|bytes| bytes.try_into().ok()).map(Hash) {
+        let network = self.get_metadata(dir, txn, NETWORK_ID_KEY)?;
+        match network.and_then(|bytes| bytes.try_into().ok()).map(Hash) {
             Some(found) if found == network_id => Ok(()),
             Some(found) => Err(StoreError::OtherNetwork { dir: dir.to_path_buf(), found }),
             None => Err(StoreError::damaged(dir, "it has no record of its network")),
@@ -588,7 +620,8 @@ impl OpenStore {
 
         // LMDB skips a commit that changes nothing. The journal would then keep its id, and its old
         // entries would still count. So in that case the salt is written even if it is the same.
-        let may_be_skipped = !self.apply(&mut txn, journaled)? && !journaled.is_empty();
+        let has_changed = self.apply(&mut txn, journaled)?;
+        let may_be_skipped = !has_changed && !journaled.is_empty();
         self.apply(&mut txn, changes)?;
 
         let key = layout::metadata_key(JOURNAL_SALT_KEY);
@@ -625,12 +658,13 @@ impl OpenStore {
 /// LMDB leaves its descriptor of the data file open across `exec`, and heed does not say which one
 /// that is. Our children could write through it, and would keep a deleted database on the disk.
 fn close_on_exec(data: &File) {
-    let identity = |file: fs::Metadata| (file.dev(), file.ino());
-    let Ok(own) = data.metadata().map(identity) else { return };
-    for entry in fs::read_dir("/proc/self/fd").into_iter().flatten().flatten() {
-        let number = entry.file_name().to_str().and_then(|it| it.parse().ok());
-        if let Some(number) =
-            number.filter(|_| fs::metadata(entry.path()).map(identity).ok() == Some(own))
+    let Ok(own) = data.metadata() else { return };
+    let Ok(descriptors) = fs::read_dir("/proc/self/fd") else { return };
+    for entry in descriptors.flatten() {
+        if let Some(name) = entry.file_name().to_str()
+            && let Ok(number) = name.parse()
+            && let Ok(target) = fs::metadata(entry.path())
+            && (target.dev(), target.ino()) == (own.dev(), own.ino())
         {
             // SAFETY: only the store that is being opened has this file open, and keeps it so.
             let _ = fcntl_setfd(unsafe { BorrowedFd::borrow_raw(number) }, FdFlags::CLOEXEC);

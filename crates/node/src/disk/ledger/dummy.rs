@@ -70,14 +70,19 @@ impl DummyLedger {
         if path.exists() {
             return Err(DummyError::Exists);
         }
-        let begin = || {
-            let mut ledger = DummyLedger { connection: Connection::open(path)? };
-            ledger.connection.execute_batch(SCHEMA_SQL)?;
-            ledger.mine("miner", at)?;
-            Ok(ledger)
-        };
-        // A half-made file would make the next attempt fail with `Exists`.
-        begin().inspect_err(|_| drop(std::fs::remove_file(path)))
+        let created = DummyLedger::initialize(path, at);
+        if created.is_err() {
+            // A half-made file would make the next attempt fail with `Exists`.
+            let _ = std::fs::remove_file(path);
+        }
+        created
+    }
+
+    fn initialize(path: &Path, at: Timestamp) -> Result<DummyLedger, DummyError> {
+        let mut ledger = DummyLedger { connection: Connection::open(path)? };
+        ledger.connection.execute_batch(SCHEMA_SQL)?;
+        ledger.mine("miner", at)?;
+        Ok(ledger)
     }
 
     /// Opens an existing dummy ledger.
@@ -112,7 +117,8 @@ impl DummyLedger {
     pub fn send(&self, sent: &Sent) -> Result<(), DummyError> {
         let Sent { sender, recipient, amount, fee, operation, data } = sent;
         let sql = "INSERT INTO waiting VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
-        let (amount, fee) = (coins(*amount), coins(*fee));
+        let amount = coins(*amount);
+        let fee = coins(*fee);
         self.connection.execute(sql, params![sender, recipient, amount, fee, operation, data])?;
         Ok(())
     }
@@ -130,12 +136,14 @@ impl DummyLedger {
             reason = "a time in milliseconds has less than 53 bits"
         )]
         let time = (at.0 / 10) as f64 / 100.0;
+
         let row = "INSERT INTO transactions VALUES (?1, ?2, ?3, ?4, ?5, '', '', ?6, 0, ?7, '', '')";
         // Bismuth writes in the order of the signed heights, so a mirror row comes first.
         if height % PAYOUT_INTERVAL_BLOCKS == 0 {
             let whom = "Hypernode Payouts";
             write.execute(row, params![-height, time, whom, whom, PAYOUT_COINS, block, 0])?;
         }
+
         let sql = "INSERT INTO transactions SELECT ?1, ?2, address, recipient, amount, '', '', ?3, fee, 0, \
                    operation, openfield FROM waiting ORDER BY rowid";
         write.execute(sql, params![height, time, block])?;

@@ -108,21 +108,23 @@ impl ParsedRow {
             None
         };
 
-        let address = |column| -> rusqlite::Result<Option<PowAddress>> {
-            Ok(row.get_ref(column)?.as_str().ok().and_then(|text| AddressForms::All.read(text)))
-        };
         let content = PowRow {
-            sender: address(column::SENDER)?,
-            recipient: address(column::RECIPIENT)?,
+            sender: read_address(row, column::SENDER)?,
+            recipient: read_address(row, column::RECIPIENT)?,
             sent: amount + fee,
             received: amount + reward,
             order,
         };
 
         let sender = row.get_ref(column::SENDER)?.as_str();
-        let is_compressed_sum = sender.is_ok_and(|it| COMPRESSED_ROW_SENDERS.contains(&it));
+        let is_compressed_sum = sender.is_ok_and(|sender| COMPRESSED_ROW_SENDERS.contains(&sender));
         Ok(Some(ParsedRow { row_id, height, content, parse_error, mined, is_compressed_sum }))
     }
+}
+
+fn read_address(row: &Row<'_>, column: usize) -> rusqlite::Result<Option<PowAddress>> {
+    let Ok(text) = row.get_ref(column)?.as_str() else { return Ok(None) };
+    Ok(AddressForms::All.read(text))
 }
 
 fn lossy_text(cell: ValueRef<'_>) -> String {
@@ -164,12 +166,14 @@ impl BlockBuilder {
         let mut rows = std::mem::replace(&mut self.rows, next);
         rows.sort_unstable_by_key(|raw| raw.row_id);
         let last_row = rows.last().map_or(0, |raw| raw.row_id);
+
         let mut bytes = Vec::with_capacity(rows.len() * HASHED_BYTES_PER_ROW);
         bytes.extend(height.to_be_bytes());
         for raw in &rows {
             append_block_hash_input(raw, &mut bytes);
         }
         let id = hash("ledger-block", &[&bytes]);
+
         let mined_at = rows.iter().find_map(|raw| raw.mined.as_ref()).and_then(|mined| mined.at);
         let damage = rows.iter_mut().find_map(|raw| raw.parse_error.take());
         let rows = rows.into_iter().map(|raw| raw.content).collect();
@@ -182,25 +186,27 @@ fn append_block_hash_input(raw: &ParsedRow, bytes: &mut Vec<u8>) {
     let PowRow { sender, recipient, sent, received, order } = &raw.content;
     // Leave out `Bis1` addresses, so that ids match those of nodes that do not know them. The
     // ledger's own hash covers them.
-    for address in [sender, recipient].map(|address| address.filter(|it| !it.is_digest())) {
+    for address in [sender, recipient].map(|address| address.filter(|address| !address.is_digest()))
+    {
         bytes.push(u8::from(address.is_some()));
         bytes.extend(address.iter().flat_map(|address| address.0));
     }
     bytes.extend(sent.to_be_bytes());
     bytes.extend(received.to_be_bytes());
-    let mut text = |text: &str| {
-        bytes.extend((text.len() as u64).to_be_bytes());
-        bytes.extend(text.as_bytes());
-    };
     if let Some(order) = order {
-        text(order.kind.operation());
-        text(&order.sender);
-        text(&order.data);
+        append_text(order.kind.operation(), bytes);
+        append_text(&order.sender, bytes);
+        append_text(&order.data, bytes);
     }
     if let Some(mined) = &raw.mined {
-        text(&mined.hash);
+        append_text(&mined.hash, bytes);
         let at = mined.at.map_or(u64::MAX, |at| at.0);
         bytes.extend(at.to_be_bytes());
     }
     bytes.extend(raw.height.to_be_bytes());
+}
+
+fn append_text(text: &str, bytes: &mut Vec<u8>) {
+    bytes.extend((text.len() as u64).to_be_bytes());
+    bytes.extend(text.as_bytes());
 }

@@ -21,8 +21,8 @@ const COMPUTING_OPCODES: [&str; 3] = ["VOpen", "Function", "PureFunc"];
 
 /// Has SQLite refuse views on this connection, also when the schema changes later.
 pub(crate) fn refuse_views(connection: &Connection) -> Result<(), LedgerFault> {
-    let set = connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_VIEW, false);
-    set.map(|_| ()).map_err(to_fault)
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_VIEW, false).map_err(to_fault)?;
+    Ok(())
 }
 
 /// Checks that all columns that we read are stored data. It also fails if the table or a column is

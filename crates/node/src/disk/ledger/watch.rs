@@ -87,11 +87,15 @@ impl Watch {
     }
 
     fn read_summary(&self) -> Option<Vec<u8>> {
-        let read = |file| read_up_to(file, SUMMARY_BYTES_MAX as u64);
-        if_found(File::open(&self.summary_path).and_then(read)).unwrap_or_else(|error| {
-            log::warn!("the ledger is read anew: {}: {error}", self.summary_path.display());
-            None
-        })
+        let read = File::open(&self.summary_path)
+            .and_then(|file| read_up_to(file, SUMMARY_BYTES_MAX as u64));
+        match if_found(read) {
+            Ok(summary) => summary,
+            Err(error) => {
+                log::warn!("the ledger is read anew: {}: {error}", self.summary_path.display());
+                None
+            }
+        }
     }
 
     /// Saves the follower's state for the next start. This blocks for 100 ms or more, so call it

@@ -29,9 +29,12 @@ impl Changes {
     pub(super) fn from_batch(batch: &Batch) -> Option<Changes> {
         let mut changes = Changes::default();
         for ((table, key), value) in &batch.0 {
-            let tree_key = TableLayout::for_table(*table).tree_key(key);
-            let tree_key = tree_key.filter(|it| it.len() <= TREE_KEY_BYTES_MAX)?;
-            changes.set(tree_key, value.as_ref().map(|it| value::add_checksum(*table, key, it)));
+            let tree_key = TableLayout::for_table(*table).tree_key(key)?;
+            if tree_key.len() > TREE_KEY_BYTES_MAX {
+                return None;
+            }
+            let stored = value.as_ref().map(|value| value::add_checksum(*table, key, value));
+            changes.set(tree_key, stored);
         }
         Some(changes)
     }
@@ -52,7 +55,9 @@ impl Changes {
 
     /// Adds changes that were made after these.
     pub(super) fn extend(&mut self, later: Changes) {
-        later.rows.into_iter().for_each(|(tree_key, stored)| self.set(tree_key, stored));
+        for (tree_key, stored) in later.rows {
+            self.set(tree_key, stored);
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -79,11 +79,17 @@ pub fn inspect(
     let _lock =
         Lock::acquire_to_read(&dir.join("lock")).map_err(|error| StoreError::lock(&dir, error))?;
     let file = File::open(dir.join(super::DATA_FILE)).map_err(failed)?;
-    let id = raw::read_metadata(&dir).map_err(failed)?.journal;
-    let journaled = id.map(|id| journal::replay(&dir, id)).transpose().map_err(failed)?;
-    let mut found = inspect_file(&file, &journaled.unwrap_or_default(), network, depth, progress)
-        .map_err(failed)?;
-    if let Some(damage) = id.map_or(Ok(None), |id| JournalDamage::find(&dir, id)).map_err(failed)? {
+
+    let journal_id = raw::read_metadata(&dir).map_err(failed)?.journal;
+    let journaled = match journal_id {
+        Some(id) => journal::replay(&dir, id).map_err(failed)?,
+        None => Changes::default(),
+    };
+
+    let mut found = inspect_file(&file, &journaled, network, depth, progress).map_err(failed)?;
+    if let Some(id) = journal_id
+        && let Some(damage) = JournalDamage::find(&dir, id).map_err(failed)?
+    {
         found.flaws.add(journal::JOURNAL_FILE, None, damage.describe());
     }
     Ok(found)
@@ -106,10 +112,9 @@ fn inspect_file(
         }
     };
 
-    let bytes = |pages: usize| pages as u64 * meta.page_bytes as u64;
-    found.page_bytes = bytes(1);
+    found.page_bytes = meta.page_bytes as u64;
     found.map_bytes = meta.map_bytes as u64;
-    found.used_bytes = bytes(meta.last_page + 1);
+    found.used_bytes = (meta.last_page + 1) as u64 * found.page_bytes;
 
     let mut flaws = Flaws::default();
     let mut walk = PageWalk::new(file, meta, progress)?;
@@ -129,9 +134,9 @@ fn inspect_file(
             return;
         };
 
-        let extent = found.tables.entry(table).or_default();
-        extent.entries += 1;
-        extent.bytes += (tree_key.len() + stored.len()) as u64;
+        let size = found.tables.entry(table).or_default();
+        size.entries += 1;
+        size.bytes += (tree_key.len() + stored.len()) as u64;
 
         // Records come in key order, so the last height and the last seal are the newest.
         match (table, key.as_slice().try_into().map(u64::from_be_bytes)) {
@@ -151,11 +156,12 @@ fn inspect_file(
     if depth == Depth::Records {
         review.finish(&mut flaws);
     }
-    found.free_bytes = bytes(walk.check_free_pages(&mut flaws)?);
+    let free_pages = walk.check_free_pages(&mut flaws)?;
+    found.free_bytes = free_pages as u64 * found.page_bytes;
     check_metadata(&marks, network, &mut flaws);
 
     found.network = stored_network_id(&marks);
-    found.is_clean = marks.get(CLEAN_SHUTDOWN_KEY.as_bytes()).is_some_and(|mark| mark == &[1]);
+    found.is_clean = metadata_value(&marks, CLEAN_SHUTDOWN_KEY) == Some(&[1]);
     found.sealed = parse::<StoredSeal>(&newest_seal).map(|stored| {
         let checkpoint = stored.checkpoint();
         (checkpoint.index, checkpoint.height.0)
@@ -180,20 +186,26 @@ fn visit_with_journal(
             visit(tree_key, stored, flaws);
         }
     })?;
-    written.for_each(|(tree_key, stored)| visit(tree_key, stored, flaws));
+    for (tree_key, stored) in written {
+        visit(tree_key, stored, flaws);
+    }
     Ok(())
 }
 
+fn metadata_value<'a>(marks: &'a BTreeMap<Vec<u8>, Vec<u8>>, name: &str) -> Option<&'a [u8]> {
+    marks.get(name.as_bytes()).map(Vec::as_slice)
+}
+
 fn stored_network_id(marks: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Hash> {
-    marks.get(NETWORK_ID_KEY.as_bytes())?.as_slice().try_into().ok().map(Hash)
+    metadata_value(marks, NETWORK_ID_KEY)?.try_into().ok().map(Hash)
 }
 
 /// Checks the metadata records: format, network, clean flag and mirror of the sign state.
 fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, flaws: &mut Flaws) {
     let mut add = |name: &str, why: &str| flaws.add(METADATA_TABLE_NAME, Some(name.into()), why);
-    let mark = |name: &str| marks.get(name.as_bytes()).map(Vec::as_slice);
 
-    match mark(FORMAT_KEY).and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes) {
+    let format = metadata_value(marks, FORMAT_KEY);
+    match format.and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes) {
         Some(FORMAT) => {}
         Some(found) => {
             let why =
@@ -212,10 +224,12 @@ fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, fla
         (Some(_), _) => {}
     }
 
-    if !matches!(mark(CLEAN_SHUTDOWN_KEY), Some([0 | 1])) {
+    if !matches!(metadata_value(marks, CLEAN_SHUTDOWN_KEY), Some([0 | 1])) {
         add(CLEAN_SHUTDOWN_KEY, "it is neither yes nor no");
     }
-    if mark(SIGN_STATE_MIRROR_KEY).is_some_and(|bytes| !sign_state_mirror::is_whole(bytes)) {
+    if let Some(mirror) = metadata_value(marks, SIGN_STATE_MIRROR_KEY)
+        && !sign_state_mirror::is_whole(mirror)
+    {
         add(SIGN_STATE_MIRROR_KEY, "it is damaged");
     }
 
