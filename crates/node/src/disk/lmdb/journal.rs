@@ -41,6 +41,7 @@ use hypernode_core::types::hash::hash;
 use self::damage::FlushMark;
 use super::ZEROS;
 use super::changes::Changes;
+use crate::disk::file_io::if_found;
 use crate::disk::{directory, file_permissions};
 use crate::host::{crash, random};
 
@@ -110,15 +111,14 @@ impl Journal {
 
         file.sync_all()?;
         directory::sync(dir)?;
-        let (previous, flush_mark) = Default::default();
         Ok(Journal {
             file,
             salt,
             end: JOURNAL_BYTES,
             last_entry_end: 0,
-            previous,
+            previous: Checksum::default(),
             copies,
-            flush_mark,
+            flush_mark: FlushMark::default(),
         })
     }
 
@@ -129,8 +129,10 @@ impl Journal {
     /// Begins again at the start of the file, after LMDB has committed all entries.
     pub(super) fn restart(&mut self, transaction: usize) {
         let id = JournalId::new(&self.salt, transaction);
-        (self.end, self.last_entry_end) = (0, 0);
-        (self.previous, self.flush_mark) = (id.0, FlushMark::new(id));
+        self.end = 0;
+        self.last_entry_end = 0;
+        self.previous = id.0;
+        self.flush_mark = FlushMark::new(id);
     }
 
     /// How much of the file is used.
@@ -149,15 +151,19 @@ impl Journal {
             entry.extend_from_slice(&stored.map_or(DELETED, encode_length));
             entry.extend_from_slice(stored.unwrap_or_default());
         }
+
         let (header, rows) = entry.split_at_mut(HEADER_BYTES);
         let sum = entry_checksum(&self.previous, rows);
         header[..LENGTH_BYTES].copy_from_slice(&encode_length(rows));
         header[LENGTH_BYTES..].copy_from_slice(&sum);
         debug_assert!(self.end + entry.len() <= JOURNAL_BYTES);
+
         crash::point();
         let end = self.end + entry.len();
         self.write_with_flush_mark(entry)?;
-        (self.end, self.last_entry_end, self.previous) = (end, end, sum);
+        self.end = end;
+        self.last_entry_end = end;
+        self.previous = sum;
         Ok(())
     }
 
@@ -175,23 +181,28 @@ impl Journal {
     fn write_with_flush_mark(&self, mut bytes: Vec<u8>) -> io::Result<()> {
         bytes.extend(self.flush_mark.encode());
         bytes.truncate(JOURNAL_BYTES - self.end);
-        let write = |copy: &usize| self.file.write_all_at(&bytes, (copy + self.end) as u64);
-        self.copies.iter().try_for_each(write)
+        for copy in self.copies {
+            self.file.write_all_at(&bytes, (copy + self.end) as u64)?;
+        }
+        Ok(())
     }
 }
 
 /// Reads the changes that the journal in `dir` holds for the database with this id. A missing file
 /// holds none.
 pub(super) fn replay(dir: &Path, id: JournalId) -> io::Result<Changes> {
-    match File::open(dir.join(JOURNAL_FILE)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Changes::default()),
-        file => Ok(replay_copies(&file?, &COPY_OFFSETS, id)?.0),
-    }
+    let Some(file) = if_found(File::open(dir.join(JOURNAL_FILE)))? else {
+        return Ok(Changes::default());
+    };
+    let (changes, _) = replay_copies(&file, &COPY_OFFSETS, id)?;
+    Ok(changes)
 }
 
 /// Returns the changes that these copies hold together, and where their last entry ends.
 fn replay_copies(file: &File, copies: &[usize], id: JournalId) -> io::Result<(Changes, usize)> {
-    let (mut changes, mut end, mut previous) = (Changes::default(), 0_usize, id.0);
+    let mut changes = Changes::default();
+    let mut end: usize = 0;
+    let mut previous = id.0;
     loop {
         // The next entry follows directly, or on a new page if there was a flush in between.
         let entry = match read_entry_from_any(file, copies, end, &previous)? {
@@ -200,7 +211,8 @@ fn replay_copies(file: &File, copies: &[usize], id: JournalId) -> io::Result<(Ch
         };
         let Some(entry) = entry else { return Ok((changes, end)) };
         changes.extend(entry.changes);
-        (end, previous) = (entry.end, entry.checksum);
+        end = entry.end;
+        previous = entry.checksum;
     }
 }
 
@@ -239,11 +251,14 @@ fn read_entry(
 ) -> io::Result<Option<Entry>> {
     let Some(header) = read_bytes(file, copy, at, HEADER_BYTES)? else { return Ok(None) };
     let (length, stored_checksum) = header.split_first_chunk().expect("a header has a length");
-    let (start, length) = (at + HEADER_BYTES, decode_length(*length));
+    let length = decode_length(*length);
+    let start = at + HEADER_BYTES;
     let Some(rows) = read_bytes(file, copy, start, length)? else { return Ok(None) };
     let checksum = entry_checksum(previous, &rows);
-    let changes = (checksum == stored_checksum).then(|| decode_rows(&rows)).flatten();
-    Ok(changes.map(|changes| Entry { changes, checksum, end: start + length }))
+    if checksum != stored_checksum {
+        return Ok(None);
+    }
+    Ok(decode_rows(&rows).map(|changes| Entry { changes, checksum, end: start + length }))
 }
 
 /// Reads `length` bytes at `at`. `None` if they reach beyond the journal or the end of its file.
@@ -253,8 +268,9 @@ fn read_bytes(file: &File, copy: usize, at: usize, length: usize) -> io::Result<
     }
     let mut bytes = vec![0; length];
     match file.read_exact_at(&mut bytes, (copy + at) as u64) {
+        Ok(()) => Ok(Some(bytes)),
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(None),
-        read => read.map(|()| Some(bytes)),
+        Err(error) => Err(error),
     }
 }
 

@@ -133,9 +133,12 @@ impl TableLayout {
         let mut height = [0; HEIGHT_BYTES];
         height.copy_from_slice(&found[1..=HEIGHT_BYTES]);
         let next = if kind < ours { Some(height) } else { next_height(height) };
-        next.map_or(SearchStep::End, |height| {
-            SearchStep::Seek([&[CHAIN_PREFIX], height.as_slice(), &[ours]].concat())
-        })
+        match next {
+            Some(height) => {
+                SearchStep::Seek([&[CHAIN_PREFIX], height.as_slice(), &[ours]].concat())
+            }
+            None => SearchStep::End,
+        }
     }
 
     /// Decides how a backward search continues when it meets the tree key `found`.

@@ -20,29 +20,36 @@ const READER_TABLE_BYTES: usize = 8192;
 /// has left.
 pub(crate) fn create_if_missing(dir: &Path, map_bytes: u64) -> Result<(), StoreError> {
     let failed = |error| StoreError::io(dir, "make", error);
-    let (data, draft) = (dir.join(DATA_FILE), dir.join(DRAFT_DIR));
+    let data = dir.join(DATA_FILE);
+    let draft = dir.join(DRAFT_DIR);
     remove_draft(&draft).map_err(failed)?;
     if if_found(fs::metadata(&data)).map_err(failed)?.is_some_and(|file| file.len() > 0) {
         return Ok(());
     }
+
     directory::make(&draft).map_err(failed)?;
     // Keep only the file, so that the environment is closed before the file is moved.
     let file = OpenStore::open(&draft, map_bytes)?.file;
     file_permissions::give(&file, &data);
-    let flushed = file.sync_all();
+    file.sync_all().map_err(failed)?;
     drop(file);
-    let moved = flushed.and_then(|()| fs::rename(draft.join(DATA_FILE), data));
-    moved.and_then(|()| directory::sync(dir)).and_then(|()| remove_draft(&draft)).map_err(failed)
+
+    fs::rename(draft.join(DATA_FILE), data).map_err(failed)?;
+    directory::sync(dir).map_err(failed)?;
+    remove_draft(&draft).map_err(failed)
 }
 
 /// Fills the table of readers with zeros, unless another process uses it. LMDB writes it through a
 /// memory map, so on a full disk a sparse file would kill the process with SIGBUS.
 pub(crate) fn clear_reader_table(dir: &Path) -> io::Result<()> {
-    let clear = || open_reader_table(dir)?.write_all_at(&ZEROS[..READER_TABLE_BYTES], 0);
     match File::open(dir.join(DATA_FILE)) {
-        Ok(data) => run_if_no_readers(&data, clear).unwrap_or(Ok(())),
-        Err(_) => clear(),
+        Ok(data) => run_if_no_readers(&data, || zero_reader_table(dir)).unwrap_or(Ok(())),
+        Err(_) => zero_reader_table(dir),
     }
+}
+
+fn zero_reader_table(dir: &Path) -> io::Result<()> {
+    open_reader_table(dir)?.write_all_at(&ZEROS[..READER_TABLE_BYTES], 0)
 }
 
 /// Opens the table of readers. A new one belongs to the node's user.
@@ -65,5 +72,6 @@ fn remove_draft(draft: &Path) -> io::Result<()> {
     for name in [DATA_FILE, READERS_FILE] {
         if_found(fs::remove_file(draft.join(name)))?;
     }
-    if_found(fs::remove_dir(draft)).map(drop)
+    if_found(fs::remove_dir(draft))?;
+    Ok(())
 }

@@ -120,9 +120,10 @@ pub(super) fn read_newest_meta(file: &File) -> PageResult<MetaPage> {
     if first.page_bytes != second.page_bytes {
         return corrupt("the two pages of metadata name different sizes of pages");
     }
-    let (newer, older, number) = match first.transaction_id < second.transaction_id {
-        true => (second, first, 1),
-        false => (first, second, 0),
+    let (newer, older, number) = if first.transaction_id < second.transaction_id {
+        (second, first, 1)
+    } else {
+        (first, second, 0)
     };
     // The meta pages are written in turn. Before the first write, both have transaction 0.
     let in_turn = newer.transaction_id.checked_sub(1) == Some(older.transaction_id)
@@ -186,15 +187,15 @@ fn read_meta(file: &File, number: usize, at: usize) -> PageResult<MetaPage> {
 }
 
 fn parse_tree_descriptor(bytes: &[u8]) -> TreeDescriptor {
-    let word = |number: usize| word_at(bytes, 8 + number * WORD_BYTES);
+    const WORDS_AT: usize = 8;
     TreeDescriptor {
         flags: u16_at(bytes, 4),
         depth: u16_at(bytes, 6),
-        branch_pages: word(0),
-        leaf_pages: word(1),
-        overflow_pages: word(2),
-        entries: word(3),
-        page: word(4),
+        branch_pages: word_at(bytes, WORDS_AT),
+        leaf_pages: word_at(bytes, WORDS_AT + WORD_BYTES),
+        overflow_pages: word_at(bytes, WORDS_AT + 2 * WORD_BYTES),
+        entries: word_at(bytes, WORDS_AT + 3 * WORD_BYTES),
+        page: word_at(bytes, WORDS_AT + 4 * WORD_BYTES),
     }
 }
 
@@ -228,7 +229,8 @@ impl Page {
             return corrupt(format!("it is no {kind} of this number"));
         }
 
-        let (lower, upper) = (page.free_space_start(), page.free_space_end());
+        let lower = page.free_space_start();
+        let upper = page.free_space_end();
         if lower < PAGE_HEADER_BYTES || lower % 2 != 0 || lower > upper || upper > meta.page_bytes {
             return corrupt("its bounds are not those of a page");
         }
@@ -255,14 +257,16 @@ impl Page {
 
         // A node begins with four 16-bit numbers. In a leaf, `low` and `high` are the size of the
         // value. In a branch they are the child's page number, and `flags` holds its top bits.
-        let part = |place: usize| usize::from(u16_at(&self.bytes, at + 2 * place));
-        let (low, high, flags, key_bytes) = (part(0), part(1), part(2), part(3));
+        let low = usize::from(u16_at(&self.bytes, at));
+        let high = usize::from(u16_at(&self.bytes, at + 2));
+        let flags = usize::from(u16_at(&self.bytes, at + 4));
+        let key_bytes = usize::from(u16_at(&self.bytes, at + 6));
+
         let start = at + NODE_HEADER_BYTES;
-        let Some(key) =
-            self.bytes.get(start..start + key_bytes).filter(|_| key_bytes <= KEY_BYTES_MAX)
-        else {
+        if key_bytes > KEY_BYTES_MAX || start + key_bytes > self.bytes.len() {
             return corrupt(format!("the key of node {number} is too long"));
-        };
+        }
+        let key = &self.bytes[start..start + key_bytes];
 
         if self.kind == PageKind::Branch {
             // On a 32-bit machine, page numbers have no top bits.

@@ -33,16 +33,22 @@ pub fn read_metadata(dir: &Path) -> io::Result<StoreMetadata> {
     let Some(meta) = unless_corrupt(pages::read_newest_meta(&file))? else {
         return Ok(StoreMetadata::default());
     };
-    let read = |name| {
-        unless_corrupt(find_value(&file, &meta, &layout::metadata_key(name))).map(Option::flatten)
-    };
 
+    let format = find_metadata(&file, &meta, FORMAT_KEY)?;
+    let network = find_metadata(&file, &meta, NETWORK_ID_KEY)?;
+    let sign_state_mirror = find_metadata(&file, &meta, SIGN_STATE_MIRROR_KEY)?;
+    let salt = find_metadata(&file, &meta, JOURNAL_SALT_KEY)?;
     Ok(StoreMetadata {
-        format: read(FORMAT_KEY)?.and_then(|it| it.try_into().ok()).map(u32::from_be_bytes),
-        network: read(NETWORK_ID_KEY)?.and_then(|it| it.try_into().ok()).map(Hash),
-        sign_state_mirror: read(SIGN_STATE_MIRROR_KEY)?.unwrap_or_default(),
-        journal: read(JOURNAL_SALT_KEY)?.map(|salt| JournalId::new(&salt, meta.transaction_id)),
+        format: format.and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes),
+        network: network.and_then(|bytes| bytes.try_into().ok()).map(Hash),
+        sign_state_mirror: sign_state_mirror.unwrap_or_default(),
+        journal: salt.map(|salt| JournalId::new(&salt, meta.transaction_id)),
     })
+}
+
+fn find_metadata(file: &File, meta: &MetaPage, name: &str) -> io::Result<Option<Vec<u8>>> {
+    let found = find_value(file, meta, &layout::metadata_key(name));
+    Ok(unless_corrupt(found)?.flatten())
 }
 
 fn unless_corrupt<T>(result: Result<T, PageError>) -> io::Result<Option<T>> {
@@ -76,7 +82,9 @@ fn find_value(file: &File, meta: &MetaPage, key: &[u8]) -> Result<Option<Vec<u8>
     let leaf = Page::read(file, meta, number, PageKind::Leaf)?;
     for at in 0..leaf.node_count() {
         let node = leaf.node(at)?;
-        if let (true, PageNodeValue::Inline(value)) = (node.key == key, node.value) {
+        if node.key == key
+            && let PageNodeValue::Inline(value) = node.value
+        {
             return Ok(Some(value.to_vec()));
         }
     }
@@ -95,20 +103,28 @@ pub fn visit_rows(
         PageError::Io(error) => error,
         PageError::Corrupt(why) => io::Error::other(why),
     })?;
+
     let mut shown = None;
-    let mut count = |done: usize, all: usize| {
+    let mut report_progress = |done: usize, all: usize| {
         let percent = done.saturating_mul(100) / all.max(1);
-        if shown.replace(percent) != Some(percent) {
+        if shown != Some(percent) {
+            shown = Some(percent);
             progress(percent);
         }
     };
-    let (mut flaws, mut visited) = (Flaws::default(), Ok(()));
-    PageWalk::new(&file, meta, &mut count)?.visit_records(&mut flaws, &mut |key, value, _| {
-        if visited.is_ok() {
-            visited = visit(key, value);
-        }
-    })?;
-    visited.map(|()| flaws)
+
+    let mut flaws = Flaws::default();
+    let mut visited = Ok(());
+    PageWalk::new(&file, meta, &mut report_progress)?.visit_records(
+        &mut flaws,
+        &mut |key, value, _| {
+            if visited.is_ok() {
+                visited = visit(key, value);
+            }
+        },
+    )?;
+    visited?;
+    Ok(flaws)
 }
 
 #[cfg(test)]

@@ -38,7 +38,9 @@ impl<'a> StoreReader<'a> {
 
     /// Ends the reading. After an error, discard everything that was derived from its reads.
     pub fn finish(self) -> Result<(), StoreError> {
-        self.failure.into_inner().map_or(Ok(()), Err)?;
+        if let Some(failure) = self.failure.into_inner() {
+            return Err(failure);
+        }
         if let Some(TreeView { txn, keep_in: Some(kept), .. }) = self.view {
             kept.keep(txn);
         }
@@ -48,7 +50,8 @@ impl<'a> StoreReader<'a> {
     /// Reads one of the store's metadata records, and ends the transaction.
     pub(super) fn into_metadata(self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
         let value = self.read(|view| Ok(view.get(&layout::metadata_key(name))?.map(Vec::from)));
-        self.finish().map(|()| value)
+        self.finish()?;
+        Ok(value)
     }
 
     /// Whether `finish` would fail.
@@ -60,14 +63,13 @@ impl<'a> StoreReader<'a> {
         &self,
         get: impl FnOnce(&TreeView<'_>) -> Result<Option<T>, ReadError>,
     ) -> Option<T> {
-        get(self.view.as_ref()?).unwrap_or_else(|error| {
-            let failure = match error {
-                ReadError::Heed(error) => StoreError::from_lmdb(self.dir, "read", error),
-                damage => StoreError::damaged(self.dir, damage.to_string()),
-            };
-            self.failure.borrow_mut().get_or_insert(failure);
-            None
-        })
+        let failure = match get(self.view.as_ref()?) {
+            Ok(found) => return found,
+            Err(ReadError::Heed(error)) => StoreError::from_lmdb(self.dir, "read", error),
+            Err(damage) => StoreError::damaged(self.dir, damage.to_string()),
+        };
+        self.failure.borrow_mut().get_or_insert(failure);
+        None
     }
 }
 
@@ -76,16 +78,17 @@ impl Reader for StoreReader<'_> {
         let tree_key = TableLayout::for_table(table).tree_key(key)?;
         self.read(|view| {
             let Some(stored) = view.get(&tree_key)? else { return Ok(None) };
-            Ok(Some(verified_entry(table, key.to_vec(), stored)?.1))
+            let (_, value) = verified_entry(table, key.to_vec(), stored)?;
+            Ok(Some(value))
         })
     }
 
     fn next(&self, table: Table, from: &[u8]) -> Option<Entry> {
-        self.read(|read| read.next(table, from))
+        self.read(|view| view.next(table, from))
     }
 
     fn last(&self, table: Table) -> Option<Entry> {
-        self.read(|read| read.last(table))
+        self.read(|view| view.last(table))
     }
 
     fn snapshot_part(&self, part: &SnapshotPart) -> Option<Vec<u8>> {
@@ -162,7 +165,8 @@ impl TreeView<'_> {
     /// The first row at or after a tree key. It has no value if the journal has deleted it.
     fn first_from(&self, tree_key: &[u8]) -> heed::Result<Option<Change<'_>>> {
         let committed = self.tree.get_greater_than_or_equal_to(&self.txn, tree_key)?;
-        let rows = [self.journaled.first_from(tree_key), committed.map(|(k, v)| (k, Some(v)))];
+        let committed = committed.map(|(key, stored)| (key, Some(stored)));
+        let rows = [self.journaled.first_from(tree_key), committed];
         // Of equal keys `min_by_key` takes the first, which is the journal's.
         Ok(rows.into_iter().flatten().min_by_key(|(key, _)| *key))
     }
@@ -170,7 +174,8 @@ impl TreeView<'_> {
     /// The last row before a tree key. It has no value if the journal has deleted it.
     fn last_before(&self, tree_key: &[u8]) -> heed::Result<Option<Change<'_>>> {
         let committed = self.tree.get_lower_than(&self.txn, tree_key)?;
-        let rows = [committed.map(|(k, v)| (k, Some(v))), self.journaled.last_before(tree_key)];
+        let committed = committed.map(|(key, stored)| (key, Some(stored)));
+        let rows = [committed, self.journaled.last_before(tree_key)];
         // Of equal keys `max_by_key` takes the last, which is the journal's.
         Ok(rows.into_iter().flatten().max_by_key(|(key, _)| *key))
     }

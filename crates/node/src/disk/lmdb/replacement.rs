@@ -36,7 +36,8 @@ impl ReplacementDatabase {
     ) -> Result<ReplacementDatabase, StoreError> {
         let dir = dir.join("chain");
         directory::make(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
-        let lock = Lock::acquire(&dir.join("lock")).map_err(|e| StoreError::lock(&dir, e))?;
+        let lock =
+            Lock::acquire(&dir.join("lock")).map_err(|error| StoreError::lock(&dir, error))?;
         delete_unfinished(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
         let staging = StagingGuard { dir, _lock: lock };
         Ok(ReplacementDatabase {
@@ -48,19 +49,23 @@ impl ReplacementDatabase {
     /// Replaces the node's database. With `keep_old`, keeps the old file and returns its path.
     pub(crate) fn finish(self, keep_old: bool) -> Result<Option<PathBuf>, StoreError> {
         let ReplacementDatabase { store, staging } = self;
-        let (new, dir) = (store.dir.join(DATA_FILE), &staging.dir);
+        let new = store.dir.join(DATA_FILE);
         store.close()?;
-        let replace = || {
-            let kept = keep_old.then(|| keep_old_database(dir)).transpose()?;
-            // A reader of the old file may still use the table of readers, so do not reuse it.
-            if_found(fs::remove_file(dir.join(make::READERS_FILE)))?;
-            crash::point();
-            fs::rename(new, dir.join(DATA_FILE))?;
-            crash::point();
-            directory::sync(dir).map(|()| kept)
-        };
-        replace().map_err(|error| StoreError::io(dir, "replace", error))
+        replace_data_file(&staging.dir, &new, keep_old)
+            .map_err(|error| StoreError::io(&staging.dir, "replace", error))
     }
+}
+
+/// Moves the file `new` into the place of the database in `dir`. Returns where the old one is kept.
+fn replace_data_file(dir: &Path, new: &Path, keep_old: bool) -> io::Result<Option<PathBuf>> {
+    let kept = if keep_old { Some(keep_old_database(dir)?) } else { None };
+    // A reader of the old file may still use the table of readers, so do not reuse it.
+    if_found(fs::remove_file(dir.join(make::READERS_FILE)))?;
+    crash::point();
+    fs::rename(new, dir.join(DATA_FILE))?;
+    crash::point();
+    directory::sync(dir)?;
+    Ok(kept)
 }
 
 impl Drop for StagingGuard {
@@ -78,16 +83,23 @@ pub(super) fn delete_unfinished(dir: &Path) -> io::Result<()> {
 
 /// Gives the old file a second name, so that there is a database at every moment.
 fn keep_old_database(dir: &Path) -> io::Result<PathBuf> {
-    let names = [REPLACED_DATABASE_FILE.to_owned()]
-        .into_iter()
-        .chain((2..).map(|it| format!("{REPLACED_DATABASE_FILE}.{it}")));
-    let free = names.map(|name| dir.join(name)).find(|it| it.symlink_metadata().is_err());
-    let (data, name) = (dir.join(DATA_FILE), free.expect("there are more names than files"));
-    if raw::read_metadata(dir).is_ok_and(|it| it.journal.is_some()) {
+    let mut name = dir.join(REPLACED_DATABASE_FILE);
+    let mut number = 1;
+    while name.symlink_metadata().is_ok() {
+        number += 1;
+        name = dir.join(format!("{REPLACED_DATABASE_FILE}.{number}"));
+    }
+
+    if raw::read_metadata(dir).is_ok_and(|metadata| metadata.journal.is_some()) {
         // The node was not stopped in order, so its newest writes are only in the journal.
         let mut copy = name.clone().into_os_string();
         copy.push(".journal");
         if_found(fs::copy(dir.join(JOURNAL_FILE), copy))?;
     }
-    fs::hard_link(&data, &name).or_else(|_| fs::rename(&data, &name)).map(|()| name)
+
+    let data = dir.join(DATA_FILE);
+    if fs::hard_link(&data, &name).is_err() {
+        fs::rename(&data, &name)?;
+    }
+    Ok(name)
 }

@@ -32,8 +32,6 @@ use hypernode_core::types::tx::Tx;
 use super::value;
 use super::walk::Flaws;
 
-const UNREADABLE: &str = "it cannot be read";
-
 /// Checks records in key order, and remembers what later records must match.
 #[derive(Debug, Default)]
 pub(super) struct RecordChecker {
@@ -73,7 +71,37 @@ struct SealSummary {
     state_hash: Hash,
 }
 
-type CheckResult = Result<(), String>;
+/// What is wrong with one record.
+#[derive(Debug, thiserror::Error)]
+enum RecordError {
+    #[error("it is not what was written: its checksum differs")]
+    BadChecksum,
+    #[error("it cannot be read")]
+    Unreadable,
+    /// The key lacks the form of its table's keys. The text says what it should be.
+    #[error("its key is no {0}")]
+    MalformedKey(&'static str),
+    #[error("its key has no height")]
+    KeyWithoutHeight,
+    #[error("its key is that of another record")]
+    WrongKey,
+    #[error("its hash or height is that of another header")]
+    WrongHeader,
+    #[error("its registry is not the one that it names")]
+    WrongRegistry,
+    #[error("its voters are not those that it names")]
+    WrongVoters,
+    #[error("it is below the seal before it")]
+    BelowPreviousSeal,
+    #[error("it names other seals for its registry or voters than there are")]
+    WrongSealReferences,
+    #[error("there is no seal for it")]
+    StateWithoutSeal,
+    #[error("it is not the state that its seal names")]
+    WrongState,
+}
+
+type CheckResult = Result<(), RecordError>;
 
 impl RecordChecker {
     pub(super) fn set_network(&mut self, network: Option<Hash>) {
@@ -83,11 +111,11 @@ impl RecordChecker {
     /// Checks one record, and adds what is wrong with it to `flaws`.
     pub(super) fn check(&mut self, table: Table, key: &[u8], stored: &[u8], flaws: &mut Flaws) {
         let result = match value::strip_checksum(table, key, stored) {
-            None => Err("it is not what was written: its checksum differs".to_owned()),
+            None => Err(RecordError::BadChecksum),
             Some(value) => self.check_value(table, key, value, flaws),
         };
-        if let Err(why) = result {
-            flaws.add(table.name(), Some(describe_key(table, key)), why);
+        if let Err(error) = result {
+            flaws.add(table.name(), Some(describe_key(table, key)), error.to_string());
         }
     }
 
@@ -97,13 +125,13 @@ impl RecordChecker {
         let tip = self.tip.map_or(0, |tip| tip.height.0);
         let mut expected = 1;
         for &SealSummary { index, height, .. } in &self.seals {
-            let mut add =
-                |why: String| flaws.add(Table::Seals.name(), Some(format!("index {index}")), why);
-            if index > expected.max(self.pruning_floor.seal) {
-                add(format!("seal {} is missing before it", expected.max(self.pruning_floor.seal)));
+            let next_required = self.pruning_floor.seal.max(expected);
+            if index > next_required {
+                add_seal_flaw(flaws, index, format!("seal {next_required} is missing before it"));
             }
             if index <= self.last_seal_with_state && height > tip {
-                add(format!("its block is at height {height}, the chain ends at {tip}"));
+                let why = format!("its block is at height {height}, the chain ends at {tip}");
+                add_seal_flaw(flaws, index, why);
             }
             expected = index + 1;
         }
@@ -118,8 +146,8 @@ impl RecordChecker {
     ) -> CheckResult {
         match table {
             Table::Headers | Table::Bodies | Table::Main => {
-                let height = key.first_chunk().map(|height| u64::from_be_bytes(*height));
-                let height = height.ok_or("its key has no height")?;
+                let height = key.first_chunk().ok_or(RecordError::KeyWithoutHeight)?;
+                let height = u64::from_be_bytes(*height);
                 if height != self.height {
                     self.finish_height(flaws);
                     self.height = height;
@@ -134,7 +162,7 @@ impl RecordChecker {
             }
             Table::Duties => {
                 let _: DutyRecord = decode(value)?;
-                let (round, slot) = parse_duty_key(key).ok_or("its key is no slot")?;
+                let (round, slot) = parse_duty_key(key).ok_or(RecordError::MalformedKey("slot"))?;
                 check_key(duty_key(round, slot), key)
             }
             Table::Prepared => {
@@ -157,8 +185,13 @@ impl RecordChecker {
             }
             Table::Outbox => decode::<OrderedRecord>(value).map(|_| ()),
             Table::OwnRecords => {
-                self.pruning_floor = pruned::floor_in(key, value).unwrap_or(self.pruning_floor);
-                pruned::is_readable(key, value).then_some(()).ok_or_else(|| UNREADABLE.to_owned())
+                if let Some(floor) = pruned::floor_in(key, value) {
+                    self.pruning_floor = floor;
+                }
+                if !pruned::is_readable(key, value) {
+                    return Err(RecordError::Unreadable);
+                }
+                Ok(())
             }
             Table::Watched => decode::<Watched>(value).map(|_| ()),
             Table::Figures => decode::<Figures>(value).map(|_| ()),
@@ -173,7 +206,7 @@ impl RecordChecker {
             return check_key(self.height.to_be_bytes().to_vec(), key);
         }
 
-        let point = parse_point_key(key).ok_or("its key is no height and hash")?;
+        let point = parse_point_key(key).ok_or(RecordError::MalformedKey("height and hash"))?;
         if table == Table::Bodies {
             let messages: Vec<Tx> = decode(value)?;
             let ids: Vec<TxId> = messages.iter().map(Tx::id).collect();
@@ -184,7 +217,7 @@ impl RecordChecker {
         let stored: StoredHeader = decode(value)?;
         let header = &stored.header.header;
         if point_key(&stored.header.point()) != key {
-            return Err("its hash or height is that of another header".to_owned());
+            return Err(RecordError::WrongHeader);
         }
         let links = HeaderLinks { previous: header.previous, messages_root: header.messages_root };
         self.headers.insert(point.hash, links);
@@ -218,34 +251,36 @@ impl RecordChecker {
         if let Some(registry) = &stored.seal.registry {
             self.last_seal_with_registry = index;
             if registry_digest(registry) != checkpoint.registry {
-                return Err("its registry is not the one that it names".to_owned());
+                return Err(RecordError::WrongRegistry);
             }
         }
         if let Some(voters) = &stored.seal.voters {
             self.last_seal_with_voters = index;
             if voters_digest(voters) != checkpoint.voters {
-                return Err("its voters are not those that it names".to_owned());
+                return Err(RecordError::WrongVoters);
             }
         }
 
         if is_lower {
-            return Err("it is below the seal before it".to_owned());
+            return Err(RecordError::BelowPreviousSeal);
         }
-        if (stored.registry_at, stored.voters_at)
-            != (self.last_seal_with_registry, self.last_seal_with_voters)
+        if stored.registry_at != self.last_seal_with_registry
+            || stored.voters_at != self.last_seal_with_voters
         {
-            return Err("it names other seals for its registry or voters than there are".to_owned());
+            return Err(RecordError::WrongSealReferences);
         }
         Ok(())
     }
 
     fn check_state(&mut self, key: &[u8], value: &[u8]) -> CheckResult {
         let state: SealedState = decode(value)?;
-        let index = key.try_into().map(u64::from_be_bytes).map_err(|_| "its key is no index")?;
-        let at = self.seals.binary_search_by_key(&index, |seal| seal.index).ok();
-        let seal = at.and_then(|at| self.seals.get(at)).ok_or("there is no seal for it")?;
-        if state.digest() != seal.state_hash {
-            return Err("it is not the state that its seal names".to_owned());
+        let index = key.try_into().map_err(|_| RecordError::MalformedKey("index"))?;
+        let index = u64::from_be_bytes(index);
+        let Ok(at) = self.seals.binary_search_by_key(&index, |seal| seal.index) else {
+            return Err(RecordError::StateWithoutSeal);
+        };
+        if state.digest() != self.seals[at].state_hash {
+            return Err(RecordError::WrongState);
         }
         self.last_seal_with_state = index;
         Ok(())
@@ -256,9 +291,9 @@ impl RecordChecker {
     fn finish_height(&mut self, flaws: &mut Flaws) {
         let headers = std::mem::take(&mut self.headers);
         let bodies = std::mem::take(&mut self.bodies);
-        let at = |hash: BlockHash| Point { height: Height(self.height), hash };
+        let height = Height(self.height);
 
-        let may_be_pruned = self.pruning_floor.is_above(Height(self.height));
+        let may_be_pruned = self.pruning_floor.is_above(height);
         for (hash, links) in &headers {
             let why = match bodies.get(hash) {
                 // Below the pruning floor, only the blocks of the best chain must be complete.
@@ -267,30 +302,41 @@ impl RecordChecker {
                 Some(root) if *root != links.messages_root => "not the messages of its header",
                 Some(_) => continue,
             };
-            let key = describe_key(Table::Bodies, &point_key(&at(*hash)));
+            let key = describe_key(Table::Bodies, &point_key(&Point { height, hash: *hash }));
             flaws.add(Table::Bodies.name(), Some(key), why);
         }
 
         let Some(hash) = self.main.take() else { return };
-        let point = at(hash);
-        let key = || Some(describe_key(Table::Main, &point.height.0.to_be_bytes()));
-        let mut add = |why: &str| flaws.add(Table::Main.name(), key(), why);
-
-        // The best chain may have gaps below the pruning floor. After a gap the parent is unknown.
-        let genesis = self.network.map(|network| genesis_of(&network));
-        let after_tip = self.tip.map_or(1, |tip| tip.height.0 + 1);
-        let next_required = after_tip.max(self.pruning_floor.height.0);
-        let parent = self.tip.or(genesis).filter(|_| self.height == after_tip);
-        if self.height > next_required {
-            add(&format!("height {next_required} is missing before it"));
-        } else if !headers.contains_key(&hash) {
-            add("its header is missing");
-        } else if parent.is_some_and(|parent| parent.hash != headers[&hash].previous) {
-            add("its parent is not the block before it");
+        if let Some(why) = self.find_broken_link(headers.get(&hash)) {
+            let key = describe_key(Table::Main, &self.height.to_be_bytes());
+            flaws.add(Table::Main.name(), Some(key), why);
         }
 
+        let point = Point { height, hash };
         self.tip = Some(point);
         self.compare_with_seals(point, flaws);
+    }
+
+    /// Says why the best chain's block at the current height does not continue from `tip`, if it
+    /// does not. `header` is that block's, if the database has it.
+    fn find_broken_link(&self, header: Option<&HeaderLinks>) -> Option<String> {
+        // The best chain may have gaps below the pruning floor.
+        let after_tip = self.tip.map_or(1, |tip| tip.height.0 + 1);
+        let next_required = after_tip.max(self.pruning_floor.height.0);
+        if self.height > next_required {
+            return Some(format!("height {next_required} is missing before it"));
+        }
+        let Some(header) = header else { return Some("its header is missing".to_owned()) };
+
+        // After a gap the parent is unknown.
+        let genesis = self.network.map(|network| genesis_of(&network));
+        if self.height == after_tip
+            && let Some(parent) = self.tip.or(genesis)
+            && parent.hash != header.previous
+        {
+            return Some("its parent is not the block before it".to_owned());
+        }
+        None
     }
 
     fn compare_with_seals(&mut self, point: Point, flaws: &mut Flaws) {
@@ -299,27 +345,33 @@ impl RecordChecker {
                 break;
             }
             if seal.height == point.height.0 && seal.block != point.hash {
-                let key = format!("index {}", seal.index);
                 let why = format!("it seals another block than that of height {}", seal.height);
-                flaws.add(Table::Seals.name(), Some(key), why);
+                add_seal_flaw(flaws, seal.index, why);
             }
             self.seals_compared += 1;
         }
     }
 }
 
-fn decode<T: serde::Serialize + serde::de::DeserializeOwned>(value: &[u8]) -> Result<T, String> {
-    parse(value).ok_or_else(|| UNREADABLE.to_owned())
+fn add_seal_flaw(flaws: &mut Flaws, index: u64, why: String) {
+    flaws.add(Table::Seals.name(), Some(format!("index {index}")), why);
+}
+
+fn decode<T: serde::Serialize + serde::de::DeserializeOwned>(
+    value: &[u8],
+) -> Result<T, RecordError> {
+    parse(value).ok_or(RecordError::Unreadable)
 }
 
 fn check_key(expected: Vec<u8>, key: &[u8]) -> CheckResult {
-    if expected == key { Ok(()) } else { Err("its key is that of another record".to_owned()) }
+    if expected == key { Ok(()) } else { Err(RecordError::WrongKey) }
 }
 
 /// Describes a key for a message, such as "height 7".
 fn describe_key(table: Table, key: &[u8]) -> String {
     let Some((number, rest)) = key.split_first_chunk() else { return hex::encode(key) };
-    let (number, rest) = (u64::from_be_bytes(*number), hex::encode(rest));
+    let number = u64::from_be_bytes(*number);
+    let rest = hex::encode(rest);
     match table {
         Table::Main => format!("height {number}"),
         Table::History => format!("height {number}, level {rest}"),

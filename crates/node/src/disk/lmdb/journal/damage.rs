@@ -43,16 +43,17 @@ impl JournalDamage {
             return Ok(Some(JournalDamage::Truncated));
         }
         let file = File::open(dir.join(JOURNAL_FILE))?;
-        let flushed = COPY_OFFSETS.map(|copy| FlushMark::new(id).search(&file, copy));
-        let reaches =
-            |copies: &[usize], end| replay_copies(&file, copies, id).is_ok_and(|it| it.1 >= end);
-        if !reaches(&COPY_OFFSETS, flushed[0].max(flushed[1])) {
+        let [flushed_in_first, flushed_in_second] =
+            COPY_OFFSETS.map(|copy| FlushMark::new(id).search(&file, copy));
+        let flushed = flushed_in_first.max(flushed_in_second);
+        if !replay_reaches(&file, &COPY_OFFSETS, id, flushed) {
             return Ok(Some(JournalDamage::EntriesLost));
         }
+
         // The first copy is always written, and the second one was if it has a mark.
-        let are_both_whole = reaches(&COPY_OFFSETS[..1], flushed[0].max(flushed[1]))
-            && reaches(&COPY_OFFSETS[1..], flushed[1]);
-        Ok((!are_both_whole).then_some(JournalDamage::OneCopy))
+        let are_both_whole = replay_reaches(&file, &COPY_OFFSETS[..1], id, flushed)
+            && replay_reaches(&file, &COPY_OFFSETS[1..], id, flushed_in_second);
+        if are_both_whole { Ok(None) } else { Ok(Some(JournalDamage::OneCopy)) }
     }
 
     /// What has happened to the journal, and what that means for the writes in it.
@@ -121,13 +122,26 @@ impl FlushMark {
         // Most of the file has usually never been written.
         let last_used = bytes.chunks(PAGE_BYTES).rposition(|page| page != [0; PAGE_BYTES]);
         bytes.truncate(last_used.map_or(0, |page| (page + 1) * PAGE_BYTES + FLUSH_MARK_BYTES));
-        let decode = |found: &[u8]| {
-            let flushed_bytes = decode_length(*found.strip_prefix(&self.tag)?.first_chunk()?);
-            (FlushMark { flushed_bytes, ..self }.encode() == found).then_some(flushed_bytes)
-        };
-        let starts_alike = |found: &&[u8]| found[0] == self.tag[0];
-        bytes.windows(FLUSH_MARK_BYTES).filter(starts_alike).filter_map(decode).max().unwrap_or(0)
+
+        bytes
+            .windows(FLUSH_MARK_BYTES)
+            .filter(|window| window[0] == self.tag[0])
+            .filter_map(|window| self.decode(window))
+            .max()
+            .unwrap_or(0)
     }
+
+    /// The flushed bytes that `stored` names, if it is an intact mark with our tag.
+    fn decode(self, stored: &[u8]) -> Option<usize> {
+        let flushed_bytes = decode_length(*stored.strip_prefix(&self.tag)?.first_chunk()?);
+        let expected = FlushMark { flushed_bytes, ..self }.encode();
+        (expected == stored).then_some(flushed_bytes)
+    }
+}
+
+/// Whether these copies together can be replayed at least up to `position`.
+fn replay_reaches(file: &File, copies: &[usize], id: JournalId, position: usize) -> bool {
+    replay_copies(file, copies, id).is_ok_and(|(_, end)| end >= position)
 }
 
 /// Whether the card cannot deliver some page of the journal in `dir`.
@@ -163,5 +177,5 @@ fn read_what_is_left(dir: &Path) -> io::Result<(Vec<u8>, bool)> {
 
 /// Whether the file has its full length. It always has while a database holds its salt.
 fn is_file_whole(dir: &Path) -> bool {
-    fs::metadata(dir.join(JOURNAL_FILE)).is_ok_and(|it| it.len() >= JOURNAL_BYTES as u64)
+    fs::metadata(dir.join(JOURNAL_FILE)).is_ok_and(|file| file.len() >= JOURNAL_BYTES as u64)
 }
