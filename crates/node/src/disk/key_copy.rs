@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use hypernode_core::types::key::SecretKey;
 
 use super::file_io::{default_unless_shortage, read_small, read_with_metadata};
+use super::mount::device_of;
 use super::small_file::SecondCopy;
 use super::{directory, stored_text};
 use crate::settings::Settings;
@@ -135,10 +136,6 @@ impl KeyFiles {
             &fs::metadata(original)?,
         )
     }
-}
-
-fn device_of(path: &Path) -> Option<u64> {
-    fs::metadata(path).ok().map(|metadata| metadata.dev())
 }
 
 fn parse(bytes: Vec<u8>) -> Option<SecretKey> {

@@ -68,8 +68,9 @@ impl LoginFile {
     /// Whether a password was ever set, or a claim opened. A bad card can lose this file, so any
     /// sign that the board has had an owner counts too.
     pub fn exists(&self) -> bool {
-        let has_existed = |name| SmallFile::at(&self.path.with_file_name(name)).has_left_traces();
-        SIGNS_OF_AN_OWNER.into_iter().any(has_existed)
+        SIGNS_OF_AN_OWNER
+            .into_iter()
+            .any(|name| SmallFile::at(&self.path.with_file_name(name)).has_left_traces())
     }
 
     /// Whether this file was ever damaged beyond repair. It may have held a password.
@@ -81,7 +82,7 @@ impl LoginFile {
     /// the password and outdates that backup.
     pub(crate) fn new_record(&self, password_hash: String) -> LoginRecord {
         let last = self.path.parent().and_then(|data_dir| LastBackup::read(data_dir).ok());
-        let earlier_backup = last.and_then(|it| it.made_at);
+        let earlier_backup = last.and_then(|backup| backup.made_at);
         LoginRecord { password_hash: Some(password_hash), earlier_backup, ..LoginRecord::default() }
     }
 

@@ -11,11 +11,11 @@
 //! `data-disk`.
 
 use std::ffi::OsStr;
+use std::fs;
 use std::io::Write;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::{fmt, fs};
 
 use hypernode_core::types::hash::hash;
 
@@ -27,7 +27,12 @@ use super::file_io::{if_found, read_small};
 const MOUNT_POINT_FILE: &str = "data-disk";
 
 /// The disk with the database is not there.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the disk with the database is not mounted at {} (as {} notes)",
+    mount_point.display(),
+    mount_point_file.display()
+)]
 pub struct Unmounted {
     /// Where the disk was mounted.
     mount_point: PathBuf,
@@ -40,15 +45,15 @@ pub fn check(sign_dir: &Path, data_dir: &Path) -> Result<(), Unmounted> {
     let mount_point_file = sign_dir.join(MOUNT_POINT_FILE);
     // Without a note, or with one that cannot be read, nothing is known.
     let Ok(text) = read_small(&mount_point_file) else { return Ok(()) };
-    let mut lines = text.split(|byte| *byte == b'\n').map(OsStr::from_bytes).map(Path::new);
+    let first_line = text.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    let point = Path::new(OsStr::from_bytes(first_line));
+
     // A damaged note would name a place at which nothing is ever mounted.
-    let is_intact = |point| [lines_of(point, data_dir), note_of(point, data_dir)].contains(&text);
-    match lines.next() {
-        Some(point) if is_intact(point) && !is_mounted(point) => {
-            Err(Unmounted { mount_point: point.to_owned(), mount_point_file })
-        }
-        _ => Ok(()),
+    let is_intact = text == lines_of(point, data_dir) || text == note_of(point, data_dir);
+    if is_intact && !is_mounted(point) {
+        return Err(Unmounted { mount_point: point.to_owned(), mount_point_file });
     }
+    Ok(())
 }
 
 /// Notes where the disk of the database is mounted; no note is kept when that is the disk of the
@@ -71,7 +76,7 @@ pub fn remember(sign_dir: &Path, data_dir: &Path) {
 }
 
 fn lines_of(mount_point: &Path, data_dir: &Path) -> Vec<u8> {
-    [mount_point, data_dir].map(|it| [it.as_os_str().as_bytes(), b"\n"].concat()).concat()
+    [mount_point, data_dir].map(|path| [path.as_os_str().as_bytes(), b"\n"].concat()).concat()
 }
 
 fn note_of(mount_point: &Path, data_dir: &Path) -> Vec<u8> {
@@ -88,21 +93,16 @@ pub(crate) fn mount_point(path: &Path) -> Option<PathBuf> {
 
 /// Whether a directory is of another file system than the one above it.
 pub(crate) fn is_mounted(path: &Path) -> bool {
-    let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
-    let (Some(here), Some(above)) = (device(path), path.parent().and_then(device)) else {
+    let (Some(here), Some(above)) = (device_of(path), path.parent().and_then(device_of)) else {
         return false;
     };
     here != above
 }
 
-impl fmt::Display for Unmounted {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (point, note) = (self.mount_point.display(), self.mount_point_file.display());
-        write!(f, "the disk with the database is not mounted at {point} (as {note} notes)")
-    }
+/// The device that holds a file or directory, if that can be read.
+pub(super) fn device_of(path: &Path) -> Option<u64> {
+    fs::metadata(path).ok().map(|metadata| metadata.dev())
 }
-
-impl std::error::Error for Unmounted {}
 
 #[cfg(test)]
 mod tests {

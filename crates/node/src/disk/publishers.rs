@@ -67,8 +67,8 @@ impl Publishers {
         let Listed { source, keys, names } =
             read_listed(if is_trusted { trusted } else { packaged }).unwrap_or_default();
         let mut names = names.into_iter();
-        let signers =
-            Vec::from_iter(keys.into_iter().map(|key| Publisher { name: names.next(), key }));
+        let signers: Vec<Publisher> =
+            keys.into_iter().map(|key| Publisher { name: names.next(), key }).collect();
 
         let state = if is_trusted {
             PublishersState::Trusted
@@ -85,7 +85,7 @@ impl Publishers {
     /// The address of the releases, if a browser can open it and it holds no login.
     pub(crate) fn web_address(&self) -> Option<&str> {
         let url = self.source.trim().trim_end_matches('/');
-        let is_web = ["https://", "http://"].iter().any(|it| url.starts_with(it));
+        let is_web = ["https://", "http://"].iter().any(|scheme| url.starts_with(scheme));
         (is_web && !url.contains(['@', '?'])).then_some(url)
     }
 }
@@ -100,7 +100,10 @@ pub fn is_secret_key(key: &str) -> bool {
 fn read_listed(path: &Path) -> Option<Listed> {
     let bytes = read_up_to(File::open(path).ok()?, FILE_BYTES_MAX).ok()?;
     let listed: Listed = toml::from_str(&stored_text::decode(&bytes)?).ok()?;
-    (!listed.keys.iter().any(|it| is_secret_key(it))).then_some(listed)
+    if listed.keys.iter().any(|key| is_secret_key(key)) {
+        return None;
+    }
+    Some(listed)
 }
 
 #[cfg(test)]

@@ -31,17 +31,20 @@ impl Repair {
     /// Leaves the note. A failure only costs the alert, so it does not stop the repair.
     pub fn note(self, data_dir: &Path) {
         let path = self.path(data_dir);
-        let _ = directory::make(directory::folder_of(&path))
-            .and_then(|()| directory::replace(&path, |_| Ok(())));
+        if directory::make(directory::folder_of(&path)).is_ok() {
+            let _ = directory::replace(&path, |_| Ok(()));
+        }
     }
 
     pub(crate) fn path(self, data_dir: &Path) -> PathBuf {
-        data_dir.join("repaired").join(self.name_and_text().0)
+        let (name, _) = self.name_and_text();
+        data_dir.join("repaired").join(name)
     }
 
     /// What the owner is told, without a full stop.
     pub fn describe(self) -> &'static str {
-        self.name_and_text().1
+        let (_, text) = self.name_and_text();
+        text
     }
 
     fn name_and_text(self) -> (&'static str, &'static str) {

@@ -9,7 +9,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_rewards::book::PayoutBook;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::backup_file::{Backup, CarriedMonitor, LockedColdKey};
 use super::json_file;
@@ -65,7 +65,7 @@ pub struct Unpacked {
 
 /// Takes a backup apart. `way` is `None` if the node begins a new network.
 pub fn unpack(backup: Backup, way: Option<Return>) -> Unpacked {
-    let last = way.map(|_| LastBackup::of(&backup)).unwrap_or_default();
+    let last = if way.is_some() { LastBackup::of(&backup) } else { LastBackup::default() };
     let Backup {
         seal,
         monitors,
@@ -105,18 +105,24 @@ impl LastBackup {
         let Backup { monitors, settings, others, network, key, cold_key, .. } = backup;
         // A setting that an update adds must not make the backup look old. The mailbox's
         // members only follow the list of members, and a change that is under way passes.
-        let (mut chosen, defaults) = (json!(settings), json!(SavedSettings::default()));
+        let mut chosen = json!(settings);
+        let defaults = json!(SavedSettings::default());
         if let Some(all) = chosen.as_object_mut() {
             all.retain(|key, value| defaults[key] != *value);
             all.remove("mailbox_members");
             all.remove("change");
         }
-        let keys = json!([key, cold_key.as_ref().map(|it| it.public_key)]);
+
+        let keys = json!([key, cold_key.as_ref().map(|locked| locked.public_key)]);
         let parts = [json!(monitors), chosen, json!(others), json!(network), keys];
-        let digest = |part: &Value| hash("backup part", &[part.to_string().as_bytes()]);
-        let digests = parts.iter().map(digest).collect();
-        let (made_at, cold_key) = (Some(backup.made_at), cold_key.clone());
-        LastBackup { made_at, digests, cold_key, has_other_password: false }
+        let digests =
+            parts.iter().map(|part| hash("backup part", &[part.to_string().as_bytes()])).collect();
+        LastBackup {
+            made_at: Some(backup.made_at),
+            digests,
+            cold_key: cold_key.clone(),
+            has_other_password: false,
+        }
     }
 
     /// The parts in which a backup of today would differ from this one.
@@ -136,8 +142,9 @@ impl LastBackup {
 }
 
 fn write_or_delete<T: Serialize + Default + PartialEq>(path: &Path, value: &T) -> io::Result<()> {
-    match *value == T::default() {
-        true => SmallFile::at(path).delete(),
-        false => json_file::write(path, value),
+    if *value == T::default() {
+        SmallFile::at(path).delete()
+    } else {
+        json_file::write(path, value)
     }
 }

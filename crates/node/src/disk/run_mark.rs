@@ -37,6 +37,16 @@ pub struct RunMark {
     pub commands: u32,
 }
 
+impl RunMark {
+    /// A mark counts as one of this boot unless both ids are known, and differ.
+    fn is_of_this_boot(&self) -> bool {
+        match (&self.boot, boot_id()) {
+            (Some(then), Some(now)) => *then == now,
+            _ => true,
+        }
+    }
+}
+
 /// The file with a [`RunMark`]. Most errors are ignored, since a node must start without it too.
 #[derive(Debug, Clone)]
 pub struct RunMarkFile(PathBuf);
@@ -50,11 +60,8 @@ impl RunMarkFile {
 
     /// A mark of an earlier boot counts as none.
     pub fn read(&self) -> RunMark {
-        let found = read_with_metadata(&self.0).ok().flatten();
-        let mark = found.and_then(|(bytes, _)| json_file::parse::<RunMark>(&bytes));
-        let is_of_this_boot =
-            |it: &RunMark| it.boot.as_ref().zip(boot_id()).is_none_or(|(then, now)| *then == now);
-        mark.filter(is_of_this_boot).unwrap_or_default()
+        let Ok(Some((bytes, _))) = read_with_metadata(&self.0) else { return RunMark::default() };
+        json_file::parse(&bytes).filter(RunMark::is_of_this_boot).unwrap_or_default()
     }
 
     pub fn folder(&self) -> &Path {
@@ -68,7 +75,7 @@ impl RunMarkFile {
     /// Fails unless the next process can read the new count.
     pub fn count_repair(&self) -> io::Result<()> {
         let count = self.read().repairs.saturating_add(1);
-        self.try_update(|it| it.repairs = count)?;
+        self.try_update(|mark| mark.repairs = count)?;
         if self.read().repairs == count { Ok(()) } else { Err(io::Error::other("it is not kept")) }
     }
 
@@ -85,11 +92,13 @@ impl RunMarkFile {
     /// Lets a panic in the first minute count as an early death. A signal counts only in the first
     /// second, since a crash cannot be told from an owner's `kill`.
     pub fn count_early_panic(&self) {
-        let (file, deaths, started_at) = (self.clone(), self.read().early_deaths, uptime_ms());
+        let file = self.clone();
+        let deaths = self.read().early_deaths;
+        let started_at = uptime_ms();
         let next_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
             if uptime_ms() < started_at + EARLY_PANIC_MS {
-                file.update(|it| it.early_deaths = deaths);
+                file.update(|mark| mark.early_deaths = deaths);
             }
             next_hook(panic);
         }));

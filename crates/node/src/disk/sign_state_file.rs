@@ -118,10 +118,11 @@ impl SignStateFile {
     /// Renames a damaged file, to make room for a new one. Returns its new name.
     pub fn put_aside(dir: &Path) -> Result<PathBuf, SignStateError> {
         let path = dir.join(FILE);
-        let io = |doing| SignStateError::io(&path, doing);
         let _lock = take_lock(&path, &dir.join(LOCK_FILE))?;
-        let aside = draft::move_aside(&path, &path.with_extension("damaged"));
-        aside.and_then(|aside| directory::sync(dir).map(|()| aside)).map_err(io("put aside"))
+        let aside = draft::move_aside(&path, &path.with_extension("damaged"))
+            .map_err(SignStateError::io(&path, "put aside"))?;
+        directory::sync(dir).map_err(SignStateError::io(&path, "put aside"))?;
+        Ok(aside)
     }
 
     /// Makes an empty file that is *waiting* from its first moment, for a key whose file was put aside.
@@ -172,7 +173,7 @@ impl SignStateFile {
         let lock = take_lock(&path, &lock_path)?;
         // Another process may have made the file before we got the lock.
         let is_still_missing = !path.try_exists().map_err(io("open"))?;
-        if let Some(protection) = if_missing.filter(|_| is_still_missing) {
+        if is_still_missing && let Some(protection) = if_missing {
             let protection = if was_used {
                 ProtectionState::Unproven(UnprovenReason::Missing)
             } else {
@@ -184,9 +185,8 @@ impl SignStateFile {
         }
 
         if first_start.exists() {
-            fs::remove_file(&first_start)
-                .and_then(|()| directory::sync(dir))
-                .map_err(io("make"))?;
+            fs::remove_file(&first_start).map_err(io("make"))?;
+            directory::sync(dir).map_err(io("make"))?;
         }
 
         let bytes = read_pages(&path).map_err(io("open"))?;
@@ -213,9 +213,9 @@ impl SignStateFile {
         }
         content.file = Some(here);
 
-        let guard = SignStateFile { path, file, content, _lock: lock };
-        guard.repair(&bytes)?;
-        Ok(guard)
+        let opened = SignStateFile { path, file, content, _lock: lock };
+        opened.repair(&bytes)?;
+        Ok(opened)
     }
 
     /// What the key has signed, and whether this is known to be everything.
@@ -250,10 +250,8 @@ impl SignStateFile {
         let offset = u64::try_from(copy * PAGE_BYTES).expect("two pages");
         // We overwrite the file in place and its length stays the same. So a full disk does no
         // harm, and it is enough to flush the data without the metadata.
-        self.file
-            .write_all_at(page, offset)
-            .and_then(|()| self.file.sync_data())
-            .map_err(SignStateError::io(&self.path, "write"))
+        self.file.write_all_at(page, offset).map_err(SignStateError::io(&self.path, "write"))?;
+        self.file.sync_data().map_err(SignStateError::io(&self.path, "write"))
     }
 
     /// Makes both copies whole and equal again after an interrupted write.
@@ -285,10 +283,11 @@ fn read_pages(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     for offset in (0..file.metadata()?.len()).step_by(PAGE_BYTES).take(PAGE_COPIES + 1) {
         file.seek(SeekFrom::Start(offset))?;
-        bytes.extend(match read_up_to(&file, PAGE_BYTES as u64) {
+        let page = match read_up_to(&file, PAGE_BYTES as u64) {
             Err(error) if is_bad_block(&error) => vec![0; PAGE_BYTES],
             read => read?,
-        });
+        };
+        bytes.extend(page);
     }
     Ok(bytes)
 }
@@ -303,9 +302,8 @@ fn create(path: &Path, content: Content) -> io::Result<()> {
 
 /// Decodes the bytes of a sign-state file, and returns its newest intact page.
 pub fn newest(path: &Path, bytes: &[u8]) -> Result<Content, SignStateError> {
-    let damaged = |what| SignStateError::Damaged { path: path.to_path_buf(), what };
     if bytes.len() != FILE_BYTES {
-        return Err(damaged("it has not its length"));
+        return Err(SignStateError::damaged(path, "it has not its length"));
     }
 
     let mut newest: Option<Content> = None;
@@ -319,19 +317,19 @@ pub fn newest(path: &Path, bytes: &[u8]) -> Result<Content, SignStateError> {
         };
         match newest {
             Some(other) if !are_consistent(&other, &content) => {
-                return Err(damaged("its two copies contradict each other"));
+                return Err(SignStateError::damaged(path, "its two copies contradict each other"));
             }
             Some(other) if other.sequence >= content.sequence => {}
             Some(_) | None => newest = Some(content),
         }
     }
-    newest.ok_or_else(|| damaged("neither of its two copies is whole"))
+    newest.ok_or_else(|| SignStateError::damaged(path, "neither of its two copies is whole"))
 }
 
 /// Whether one file can hold these two contents: they have the same owner, and differ only if one
 /// is newer.
 fn are_consistent(one: &Content, other: &Content) -> bool {
-    let same_owner = (one.network_id, one.public_key) == (other.network_id, other.public_key);
+    let same_owner = one.network_id == other.network_id && one.public_key == other.public_key;
     same_owner && (one.sequence != other.sequence || one.state == other.state)
 }
 

@@ -39,20 +39,20 @@ impl ReadOnlyStore {
     /// Opens the database in `<dir>/chain`, which must be of this network.
     pub fn open(dir: &Path, network_id: Hash) -> Result<ReadOnlyStore, StoreError> {
         let dir = dir.join("chain");
-        let io = |error| StoreError::io(&dir, "read", error);
-        let heed = |error| StoreError::from_lmdb(&dir, "read", error);
+        let io_failed = |error| StoreError::io(&dir, "read", error);
+        let lmdb_failed = |error| StoreError::from_lmdb(&dir, "read", error);
 
-        let file = File::open(dir.join(DATA_FILE)).map_err(io)?;
-        file.lock_shared().map_err(io)?;
+        let file = File::open(dir.join(DATA_FILE)).map_err(io_failed)?;
+        file.lock_shared().map_err(io_failed)?;
         // On a read-only medium LMDB reads without its table of readers, so a node would not know
         // which pages we read. Then we take the directory's lock, which keeps a node from writing.
         let lock = match make::open_reader_table(&dir) {
             Ok(_) => None,
-            Err(error) => Lock::acquire_to_read(&dir.join("lock")).map_err(|_| io(error))?,
+            Err(error) => Lock::acquire_to_read(&dir.join("lock")).map_err(|_| io_failed(error))?,
         };
 
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
-        let length = file.metadata().map_err(io)?.len();
+        let length = file.metadata().map_err(io_failed)?.len();
         let map_bytes =
             length.saturating_add(GROWTH_BYTES_MAX).min(MAP_MAX_BYTES + PRUNING_HEADROOM_BYTES);
         if let Ok(bytes) = usize::try_from(map_bytes.next_multiple_of(MAP_ALIGNMENT_BYTES)) {
@@ -61,22 +61,22 @@ impl ReadOnlyStore {
         // SAFETY: the flag only forbids writing. A node that writes meanwhile does so through LMDB,
         // which leaves alone the pages of the readers in its table; and our lock keeps the node
         // from clearing that table.
-        let env = unsafe { options.flags(EnvFlags::READ_ONLY).open(&dir) }.map_err(heed)?;
+        let env = unsafe { options.flags(EnvFlags::READ_ONLY).open(&dir) }.map_err(lmdb_failed)?;
 
-        let txn = env.read_txn().map_err(heed)?;
+        let txn = env.read_txn().map_err(lmdb_failed)?;
         let opened = env.open_databases_and_commit(txn, |opener, txn| {
             opener.open_database(txn, None).map(CommitOrAbort::<_, ()>::Commit)
         });
-        let tree: Option<Tree> = opened.map_err(heed)?.unwrap_commit();
+        let tree: Option<Tree> = opened.map_err(lmdb_failed)?.unwrap_commit();
         let tree = tree.ok_or_else(|| StoreError::damaged(&dir, "it has no tree"))?;
         let page_bytes = u64::from(env.unnamed_database_stat().page_size);
 
         let open = OpenStore { kept_txn: KeptTxn::default(), env, tree, page_bytes, file };
-        if open.used_bytes() > open.file.metadata().map_err(io)?.len() {
+        if open.used_bytes() > open.file.metadata().map_err(io_failed)?.len() {
             return Err(StoreError::damaged(&dir, "its file is cut off"));
         }
 
-        let txn = open.env.read_txn().map_err(heed)?;
+        let txn = open.env.read_txn().map_err(lmdb_failed)?;
         open.check_metadata(&dir, &txn, network_id)?;
         let transaction = txn.id();
         drop(txn);
@@ -84,7 +84,7 @@ impl ReadOnlyStore {
         let damage = open.find_journal_damage(&dir)?;
         // After a commit the node overwrites the journal, which would look like damage.
         let has_committed = open.begin_read(&dir)?.id() != transaction;
-        if let Some(damage) = damage.filter(|_| !has_committed) {
+        if !has_committed && let Some(damage) = damage {
             log::warn!("the journal in {}: {}", dir.display(), damage.describe());
         }
 

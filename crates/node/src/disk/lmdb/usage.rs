@@ -32,16 +32,19 @@ impl Store {
     /// Measures the database and its disk.
     pub(crate) fn usage(&self) -> Result<DiskUsage, StoreError> {
         let open = self.require_open()?;
-        let failed = |error| StoreError::io(&self.dir, "measure", error);
         let txn = open.begin_read(&self.dir)?;
         let tree = open.tree.stat(&txn);
         let tree = tree.map_err(|error| StoreError::from_lmdb(&self.dir, "measure", error))?;
         open.kept_txn.keep(txn);
-        let disk = rustix::fs::fstatvfs(&open.file).map_err(|error| failed(error.into()))?;
+
+        let disk = rustix::fs::fstatvfs(&open.file)
+            .map_err(|error| StoreError::io(&self.dir, "measure", error.into()))?;
+        let file =
+            open.file.metadata().map_err(|error| StoreError::io(&self.dir, "measure", error))?;
         let pages = tree.branch_pages + tree.leaf_pages + tree.overflow_pages;
         Ok(DiskUsage {
             used_bytes: pages as u64 * open.page_bytes,
-            file_bytes: open.file.metadata().map_err(failed)?.len(),
+            file_bytes: file.len(),
             program_data_bytes: program_data_bytes(&self.dir.with_file_name("programs")),
             map_max_bytes: self.map_max_bytes,
             disk_bytes: disk.f_blocks.saturating_mul(disk.f_frsize),
@@ -53,15 +56,15 @@ impl Store {
 impl DiskUsage {
     /// How much more the database can take, and what sets that bound.
     pub(crate) fn available_bytes(&self) -> (u64, DiskLimit) {
-        match self.available_map_bytes() < self.available_disk_bytes() {
-            true => (self.available_map_bytes(), DiskLimit::Map),
-            false => (self.available_disk_bytes(), DiskLimit::Disk),
-        }
+        let map = self.available_map_bytes();
+        let disk = self.available_disk_bytes();
+        if map < disk { (map, DiskLimit::Map) } else { (disk, DiskLimit::Disk) }
     }
 
     /// How scarce space is, which decides how much is pruned.
     pub(crate) fn disk_pressure(&self) -> Room {
-        let (map, disk) = (self.available_map_bytes(), self.available_disk_bytes());
+        let map = self.available_map_bytes();
+        let disk = self.available_disk_bytes();
         // Pruning is at its hardest before the reserve refuses any record.
         if self.has_less_than_reserve(12) {
             Room::Exhausted
@@ -78,26 +81,27 @@ impl DiskUsage {
     /// How much of the reserve is used. To get back from the state `before` takes an eighth more
     /// room, so that it does not flap.
     pub(crate) fn reserve_state(&self, before: DiskReserve) -> DiskReserve {
-        let is_below = |level: DiskReserve, eighths: u64| {
-            self.has_less_than_reserve(eighths + u64::from(before >= level))
-        };
-        let levels = [(DiskReserve::HalfUsed, 4), (DiskReserve::InUse, 8)];
-        let found = levels.into_iter().find(|(level, eighths)| is_below(*level, *eighths));
-        found.map_or(DiskReserve::Untouched, |(level, _)| level)
+        for (level, eighths) in [(DiskReserve::HalfUsed, 4), (DiskReserve::InUse, 8)] {
+            let margin = u64::from(before >= level);
+            if self.has_less_than_reserve(eighths + margin) {
+                return level;
+            }
+        }
+        DiskReserve::Untouched
     }
 
     /// Whether space is exhausted, and the database is large enough to be a cause of that.
     pub(crate) fn is_outgrown(&self) -> bool {
         let least = reserve_bytes(self.disk_bytes.min(self.map_max_bytes)) / 4;
-        self.disk_pressure() == Room::Exhausted
-            && self.used_bytes > self.available_bytes().0.max(least)
+        let (available, _) = self.available_bytes();
+        self.disk_pressure() == Room::Exhausted && self.used_bytes > available.max(least)
     }
 
     /// Whether the disk or the map has less room than this many eighths of its reserve.
     fn has_less_than_reserve(&self, eighths: u64) -> bool {
-        let limit = |size: u64| reserve_bytes(size) / 8 * eighths;
-        self.available_map_bytes() < limit(self.map_max_bytes)
-            || self.available_disk_bytes() < limit(self.disk_bytes)
+        let map_limit = reserve_bytes(self.map_max_bytes) / 8 * eighths;
+        let disk_limit = reserve_bytes(self.disk_bytes) / 8 * eighths;
+        self.available_map_bytes() < map_limit || self.available_disk_bytes() < disk_limit
     }
 
     /// How much more the map can take.
@@ -120,9 +124,12 @@ fn reserve_bytes(size: u64) -> u64 {
 /// What the files in the directories of all key spaces take. Files that cannot be read are left
 /// out.
 fn program_data_bytes(programs: &Path) -> u64 {
-    let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
-    let files = entries(programs).flat_map(|space| entries(&space.path()));
-    files.filter_map(|file| file.metadata().ok()).map(|it| it.blocks() * 512).sum()
+    let files = readable_entries(programs).flat_map(|space| readable_entries(&space.path()));
+    files.filter_map(|file| file.metadata().ok()).map(|metadata| metadata.blocks() * 512).sum()
+}
+
+fn readable_entries(dir: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {
+    fs::read_dir(dir).into_iter().flatten().flatten()
 }
 
 #[cfg(test)]

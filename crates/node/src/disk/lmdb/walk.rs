@@ -10,6 +10,8 @@ use super::pages::{self, MetaPage, Page, PageError, PageKind, PageNodeValue, Tre
 
 /// The most flaws that are listed. Further ones are only counted.
 const LISTED_FLAWS_MAX: usize = 100;
+/// The name under which flaws in the tree of records are reported, if their table is unknown.
+const RECORD_TREE_NAME: &str = "tree";
 
 /// One piece of damage that was found in a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,7 +97,7 @@ impl<'a> PageWalk<'a> {
         flaws: &mut Flaws,
         visit: &mut RecordVisitor<'_>,
     ) -> io::Result<()> {
-        self.walk_tree("tree", self.meta.main, |a, b| a.cmp(b), flaws, visit)
+        self.walk_tree(RECORD_TREE_NAME, self.meta.main, |a, b| a.cmp(b), flaws, visit)
     }
 
     /// Checks the tree of free pages, and returns how many are free. Call `visit_records` first.
@@ -103,21 +105,21 @@ impl<'a> PageWalk<'a> {
         const NAME: &str = "free pages";
 
         // Each record of this tree has a transaction id as its key, and a list of pages as its value.
-        let by_number = |a: &[u8], b: &[u8]| {
-            pages::parse_transaction_id(a).cmp(&pages::parse_transaction_id(b))
-        };
         let mut lists = Vec::new();
         let newest = self.meta.transaction_id;
         self.walk_tree(
             NAME,
             self.meta.free_pages_tree,
-            by_number,
+            |a, b| pages::parse_transaction_id(a).cmp(&pages::parse_transaction_id(b)),
             flaws,
             &mut |key, value, flaws| {
-                let at = pages::parse_transaction_id(key).filter(|at| *at <= newest);
-                match (at, pages::parse_free_pages(value)) {
-                    (Some(_), Some(list)) => lists.push(list),
-                    _ => flaws.add(NAME, None, "a list of pages is not what was written"),
+                if let Some(transaction) = pages::parse_transaction_id(key)
+                    && transaction <= newest
+                    && let Some(list) = pages::parse_free_pages(value)
+                {
+                    lists.push(list);
+                } else {
+                    flaws.add(NAME, None, "a list of pages is not what was written");
                 }
             },
         )?;
@@ -131,7 +133,8 @@ impl<'a> PageWalk<'a> {
         }
 
         // Damaged pages are skipped, so after another flaw the sum says nothing.
-        let (found, all) = (self.used_page_count + self.free_page_count, self.meta.last_page + 1);
+        let found = self.used_page_count + self.free_page_count;
+        let all = self.meta.last_page + 1;
         if flaws.count == 0 && found != all {
             flaws.add("metadata", None, format!("{all} pages, of which {found} are used or free"));
         }
@@ -233,7 +236,9 @@ impl<'a> PageWalk<'a> {
             // of the first node, whose range begins where that of the whole page does.
             let low = if number == 0 { bounds.low } else { Some(node.key) };
             let high = nodes.get(number + 1).map_or(bounds.high, |next| Some(next.key));
-            if low.zip(high).is_some_and(|(low, high)| (tree.compare)(low, high).is_ge()) {
+            if let (Some(low_key), Some(high_key)) = (low, high)
+                && (tree.compare)(low_key, high_key).is_ge()
+            {
                 tree.report_flaw(flaws, low, describe_disorder(page));
                 continue;
             }
@@ -264,10 +269,11 @@ impl<'a> PageWalk<'a> {
                 }
             };
 
-            let order = |other: &[u8]| (tree.compare)(node.key, other);
-            let is_in_order = previous_key.is_none_or(|previous| order(previous).is_gt())
-                && bounds.low.is_none_or(|low| order(low).is_ge())
-                && bounds.high.is_none_or(|high| order(high).is_lt());
+            let compare = tree.compare;
+            let is_in_order = previous_key
+                .is_none_or(|previous| compare(node.key, previous).is_gt())
+                && bounds.low.is_none_or(|low| compare(node.key, low).is_ge())
+                && bounds.high.is_none_or(|high| compare(node.key, high).is_lt());
             if !is_in_order {
                 tree.report_flaw(flaws, nearby_key, describe_disorder(page));
                 continue;
@@ -310,19 +316,22 @@ impl<'a> PageWalk<'a> {
     /// Returns whether this is the page's first visit. A free page may lie beyond the file's end.
     fn mark_visited(&mut self, page: usize) -> bool {
         (self.progress)(self.used_page_count + self.free_page_count, self.meta.last_page + 1);
-        match self.visited.get_mut(page) {
-            Some(visited) => !std::mem::replace(visited, true),
-            None => page <= self.meta.last_page,
-        }
+        let Some(visited) = self.visited.get_mut(page) else { return page <= self.meta.last_page };
+        let is_first_visit = !*visited;
+        *visited = true;
+        is_first_visit
     }
 }
 
 impl TreeWalk<'_, '_> {
     /// Reports a flaw under the table of the nearby key `at`, or else under the tree's name.
     fn report_flaw(&self, flaws: &mut Flaws, at: Option<&[u8]>, why: String) {
-        let table = match at.filter(|_| self.name == "tree").and_then(layout::split_tree_key) {
-            Some((table, _)) => table.name(),
-            None => self.name,
+        let table = if self.name == RECORD_TREE_NAME
+            && let Some((table, _)) = at.and_then(layout::split_tree_key)
+        {
+            table.name()
+        } else {
+            self.name
         };
         flaws.add(table, None, why);
     }

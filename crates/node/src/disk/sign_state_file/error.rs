@@ -1,37 +1,51 @@
 //! Why the sign-state file cannot be used, and what its owner can do.
 
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fmt, io};
 
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::sign::SignError;
 
+use crate::disk::directory::LockError;
 use crate::disk::file_permissions;
 
 /// Why the file cannot be used, or a record was not written to it.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum SignStateError {
     /// The record conflicts with an earlier one, or the state is not proven. Nothing was written,
     /// and the file can still be used.
+    #[error("{0}")]
     Refused(Box<SignError>),
     /// There is no file.
+    #[error("there is no {}", path.display())]
     Missing { path: PathBuf },
     /// Another process uses the file. `by` is its process id, if known.
+    #[error("{} is {}", path.display(), LockError::Held { by: *by })]
     Locked { path: PathBuf, by: Option<u32> },
     /// The file belongs to another key, `found`.
+    #[error("{} belongs to another key, {found}", path.display())]
     OtherKey { path: PathBuf, found: PublicKey },
     /// The file belongs to another network, with the id `found`.
+    #[error("{} belongs to another network, {found}", path.display())]
     OtherNetwork { path: PathBuf, found: Hash },
     /// A later version of this software has written the file.
+    #[error("{} has the newer format {found}", path.display())]
     NewerFormat { path: PathBuf, found: u32 },
     /// The file is damaged, so it is unknown what was signed.
+    #[error("{} is damaged: {what}", path.display())]
     Damaged { path: PathBuf, what: &'static str },
     /// The operating system reported an error.
-    Io { path: PathBuf, doing: &'static str, source: io::Error },
+    // `r#` keeps the field out of `Error::source`, so that the cause is not printed twice.
+    #[error("cannot {doing} {}: {source}", path.display())]
+    Io { path: PathBuf, doing: &'static str, r#source: io::Error },
 }
 
 impl SignStateError {
+    pub(super) fn damaged(path: &Path, what: &'static str) -> SignStateError {
+        SignStateError::Damaged { path: path.to_path_buf(), what }
+    }
+
     pub(super) fn io(path: &Path, doing: &'static str) -> impl Fn(io::Error) -> SignStateError {
         move |source| SignStateError::Io { path: path.to_path_buf(), doing, source }
     }
@@ -69,35 +83,3 @@ impl SignStateError {
         }
     }
 }
-
-impl fmt::Display for SignStateError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SignStateError::Refused(error) => error.fmt(f),
-            SignStateError::Missing { path } => write!(f, "there is no {}", path.display()),
-            SignStateError::Locked { path, by: Some(process) } => {
-                write!(f, "{} is in use by process {process}", path.display())
-            }
-            SignStateError::Locked { path, by: None } => {
-                write!(f, "{} is in use by another process", path.display())
-            }
-            SignStateError::OtherKey { path, found } => {
-                write!(f, "{} belongs to another key, {found}", path.display())
-            }
-            SignStateError::OtherNetwork { path, found } => {
-                write!(f, "{} belongs to another network, {found}", path.display())
-            }
-            SignStateError::NewerFormat { path, found } => {
-                write!(f, "{} has the newer format {found}", path.display())
-            }
-            SignStateError::Damaged { path, what } => {
-                write!(f, "{} is damaged: {what}", path.display())
-            }
-            SignStateError::Io { path, doing, source } => {
-                write!(f, "cannot {doing} {}: {source}", path.display())
-            }
-        }
-    }
-}
-
-impl std::error::Error for SignStateError {}

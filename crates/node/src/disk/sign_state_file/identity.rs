@@ -16,7 +16,7 @@
 #![allow(unsafe_code, reason = "no library reads the generation of an inode")]
 
 use std::ffi::c_long;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::time::UNIX_EPOCH;
@@ -53,9 +53,7 @@ impl Identity {
     /// Reads a file's identity from the file system.
     pub fn of(file: &File) -> io::Result<Identity> {
         let metadata = file.metadata()?;
-        let born = metadata.created().ok().and_then(|born| born.duration_since(UNIX_EPOCH).ok());
-        let nanos = born.and_then(|born| u64::try_from(born.as_nanos()).ok());
-        Ok(match (nanos.filter(|nanos| *nanos > 0), inode_generation(file)) {
+        Ok(match (creation_nanos(&metadata), inode_generation(file)) {
             (Some(nanos), _) => Identity::Born(nanos),
             (None, Some(generation)) => Identity::Inode(metadata.ino(), generation),
             (None, None) => Identity::Untold,
@@ -74,6 +72,13 @@ impl Identity {
     }
 }
 
+/// When a file was made, in nanoseconds since 1970; nothing where the file system does not say.
+fn creation_nanos(metadata: &Metadata) -> Option<u64> {
+    let created = metadata.created().ok()?.duration_since(UNIX_EPOCH).ok()?;
+    let nanos = u64::try_from(created.as_nanos()).ok()?;
+    (nanos > 0).then_some(nanos)
+}
+
 /// A buffer that fits a C `long` on any machine.
 #[repr(C, align(8))]
 struct CLongBuffer([u32; 2]);
@@ -87,7 +92,8 @@ fn inode_generation(file: &File) -> Option<u64> {
         unsafe { ioctl(file, Updater::<INODE_GENERATION_IOCTL, CLongBuffer>::new(&mut buffer)) };
     asked.ok()?;
     let CLongBuffer([first, second]) = buffer;
-    Some(u64::from(second) << 32 | u64::from(first)).filter(|generation| *generation != 0)
+    let generation = u64::from(second) << 32 | u64::from(first);
+    (generation != 0).then_some(generation)
 }
 
 #[cfg(test)]
