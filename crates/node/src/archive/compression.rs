@@ -26,13 +26,14 @@ pub(crate) fn is_compressed(start: &[u8]) -> bool {
 
 /// Compresses `plain` into one zstd frame.
 pub(crate) fn compress_frame(plain: &[u8]) -> Vec<u8> {
-    let compress = || {
-        let mut compressor = Compressor::new(LEVEL)?;
-        // With it, `zstd -t` finds damage too.
-        compressor.include_checksum(true)?;
-        compressor.compress(plain)
-    };
-    compress().expect("it fails only without memory")
+    try_compress_frame(plain).expect("it fails only without memory")
+}
+
+fn try_compress_frame(plain: &[u8]) -> io::Result<Vec<u8>> {
+    let mut compressor = Compressor::new(LEVEL)?;
+    // With it, `zstd -t` finds damage too.
+    compressor.include_checksum(true)?;
+    compressor.compress(plain)
 }
 
 /// Decompresses a sequence of zstd frames. Unlike the library's reader, it tells damage
@@ -68,11 +69,12 @@ impl<R: Read> Read for Decompressor<R> {
                 break;
             }
 
-            let (mut input, mut output) =
-                (InBuffer::around(packed), OutBuffer::around(&mut *buffer));
+            let mut input = InBuffer::around(packed);
+            let mut output = OutBuffer::around(&mut *buffer);
             let wanted =
                 self.decoder.decompress_stream(&mut output, &mut input).map_err(classify)?;
-            let (read, written) = (input.pos(), output.pos());
+            let read = input.pos();
+            let written = output.pos();
             self.source.consume(read);
             self.is_in_frame = wanted > 0;
 

@@ -31,8 +31,10 @@ pub fn check_mounted(data_dir: &Path, path: &Path) -> Result<(), ArchiveError> {
     for (points, known_from) in
         [(fstab, FSTAB.into()), (remembered_mounts(data_dir), data_dir.join(MOUNT_POINTS_FILE))]
     {
-        let is_missing = |it: &PathBuf| path.starts_with(resolved(it)) && !is_mounted(it);
-        if let Some(point) = points.into_iter().find(is_missing) {
+        let missing = points
+            .into_iter()
+            .find(|point| path.starts_with(resolved(point)) && !is_mounted(point));
+        if let Some(point) = missing {
             return Err(ArchiveError::Unmounted { point, known_from: Some(known_from) });
         }
     }
@@ -55,12 +57,19 @@ pub fn check_archive_mounted(data_dir: &Path, dir: &Path) -> Result<(), ArchiveE
 
 /// Notes the mount point of an archive's disk, unless that is the disk of the system.
 pub fn remember_mount_point(data_dir: &Path, dir: &Path) -> io::Result<()> {
-    let point = resolved(dir).ancestors().find(|it| it.exists()).and_then(mount::mount_point);
+    let point =
+        resolved(dir).ancestors().find(|ancestor| ancestor.exists()).and_then(mount::mount_point);
     let earlier = remembered_mounts(data_dir);
-    let Some(point) = point.filter(|it| !earlier.contains(it)) else { return Ok(()) };
+    let Some(point) = point else { return Ok(()) };
+    if earlier.contains(&point) {
+        return Ok(());
+    }
+
     directory::replace(&data_dir.join(MOUNT_POINTS_FILE), |file| {
-        let mut points = [&point].into_iter().chain(&earlier).take(REMEMBERED_MOUNTS_MAX);
-        points.try_for_each(|it| file.write_all(&[it.as_os_str().as_bytes(), b"\n"].concat()))
+        for point in [&point].into_iter().chain(&earlier).take(REMEMBERED_MOUNTS_MAX) {
+            file.write_all(&[point.as_os_str().as_bytes(), b"\n"].concat())?;
+        }
+        Ok(())
     })
 }
 
@@ -72,28 +81,38 @@ fn is_mounted(point: &Path) -> bool {
 fn remembered_mounts(data_dir: &Path) -> Vec<PathBuf> {
     let text = fs::read(data_dir.join(MOUNT_POINTS_FILE)).unwrap_or_default();
     let lines = text.split(|byte| b"\r\n".contains(byte)).map(<[u8]>::trim_ascii);
-    lines.map(|it| PathBuf::from(OsStr::from_bytes(it))).filter(|it| it.is_absolute()).collect()
+    lines
+        .map(|line| PathBuf::from(OsStr::from_bytes(line)))
+        .filter(|point| point.is_absolute())
+        .collect()
 }
 
 /// The mount points in the text of an fstab. A bind mount is left out, since it may be of the same
 /// disk.
 fn listed_in_fstab(text: &str) -> Vec<PathBuf> {
-    let point = |line: &str| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let [device, point, ref rest @ ..] = fields[..] else { return None };
-        let mut options = rest.iter().flat_map(|it| it.split(','));
-        let is_bind = options.any(|it| ["bind", "rbind"].contains(&it));
-        let is_disk = !device.starts_with('#') && point.starts_with('/') && !is_bind;
-        is_disk.then(|| PathBuf::from(point.replace("\\040", " ")))
-    };
-    text.lines().filter_map(point).collect()
+    text.lines().filter_map(parse_fstab_line).collect()
+}
+
+fn parse_fstab_line(line: &str) -> Option<PathBuf> {
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    let [device, point, ref rest @ ..] = fields[..] else { return None };
+    let mut options = rest.iter().flat_map(|field| field.split(','));
+    let is_bind = options.any(|option| ["bind", "rbind"].contains(&option));
+    let is_disk = !device.starts_with('#') && point.starts_with('/') && !is_bind;
+    is_disk.then(|| PathBuf::from(point.replace("\\040", " ")))
 }
 
 /// Makes a path absolute, and resolves the symbolic links in the part of it that exists.
 fn resolved(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    let resolve = |it: &Path| Some(it.canonicalize().ok()?.join(path.strip_prefix(it).ok()?));
-    path.ancestors().find_map(resolve).map_or(path.clone(), |it| it.components().collect())
+    for ancestor in path.ancestors() {
+        if let Ok(existing) = ancestor.canonicalize()
+            && let Ok(rest) = path.strip_prefix(ancestor)
+        {
+            return existing.join(rest).components().collect();
+        }
+    }
+    path
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! An export as one file: the items of the database, and then the snapshots of programs.
 
-use std::fs::File;
 use std::io::{Read, Write};
 
 use hypernode_core::contract::tables;
@@ -42,15 +41,15 @@ pub fn export(
         |packed| Ok(out.write_all(&packed)?),
     )?;
 
-    let (entries, files): (Vec<Entry>, Vec<Option<File>>) = newest
-        .into_iter()
-        .map(|mut it| {
-            let lacks_calls = it.calls_gone_below > Height(0);
-            let file = it.take_or_fetch_file(lacks_calls, source.data_dir, source.fetch_part);
-            let held = file.as_ref().map(|_| it.agreed.clone());
-            (Entry { agreed: it.agreed, held, lacks_calls }, file)
-        })
-        .unzip();
+    let mut entries = Vec::new();
+    let mut files = Vec::new();
+    for mut snapshot in newest {
+        let lacks_calls = snapshot.calls_gone_below > Height(0);
+        let file = snapshot.take_or_fetch_file(lacks_calls, source.data_dir, source.fetch_part);
+        let held = file.is_some().then(|| snapshot.agreed.clone());
+        entries.push(Entry { agreed: snapshot.agreed, held, lacks_calls });
+        files.push(file);
+    }
 
     stream.put_snapshot_list(&entries)?;
     for (entry, file) in entries.iter().zip(files) {
@@ -61,7 +60,8 @@ pub fn export(
         }
     }
 
-    out.write_all(&stream.finish().0)?;
+    let (rest, _) = stream.finish();
+    out.write_all(&rest)?;
     out.flush()?;
     Ok(BackupSummary {
         sealed,
@@ -81,18 +81,24 @@ fn write_database(
 ) -> Result<PartialExport, ArchiveError> {
     let network = source.network;
     let export = Export::new(db, network).map_err(ArchiveError::Export)?;
-    let (sealed, newest) = (*export.sealed(), NewestSnapshot::list(&export, db, source.data_dir));
+    let sealed = *export.sealed();
+    let newest = NewestSnapshot::list(&export, db, source.data_dir);
+
     let mut head = source::head_items(&export)?;
     // The file may be handed on, and members send their contacts again.
     let private = export::private(db).take_while(|_| owner.is_some());
     head.extend(private.filter(|item| !item.has_contact()));
+
     let mut stream = Writer::new(StreamKind::Export, network.id(), !newest.is_empty());
     stream.put(&Header { sealed, owner })?;
     source::visit_history(&export, Position::genesis(network), progress, |item| {
         stream.put(item)?;
-        Some(stream.take_compressed()).filter(|it| !it.is_empty()).map_or(Ok(()), &mut *emit)
+        let packed = stream.take_compressed();
+        if packed.is_empty() { Ok(()) } else { emit(packed) }
     })?;
-    head.iter().try_for_each(|item| stream.put(item))?;
+    for item in &head {
+        stream.put(item)?;
+    }
     Ok((stream, sealed, newest))
 }
 
@@ -106,9 +112,10 @@ pub fn import(
     let Header { sealed, owner } = stream.next_required()?;
     let mut loader = BackupImporter::begin(target)?;
     loader.import_stream(&mut stream, &sealed, owner, progress)?;
-    let held = Vec::from_iter(stream.snapshot_list()?.into_iter().filter_map(|entry| entry.held));
-    stream
-        .expect_snapshots(held.iter().map(|snapshot| snapshot.bytes).fold(0, u64::saturating_add));
+
+    let held: Vec<_> = stream.snapshot_list()?.into_iter().filter_map(|entry| entry.held).collect();
+    let bytes = held.iter().map(|snapshot| snapshot.bytes).fold(0, u64::saturating_add);
+    stream.expect_snapshots(bytes);
     for snapshot in held {
         loader.spaces.stage_snapshot(&snapshot, |_| stream.next_required())?;
     }

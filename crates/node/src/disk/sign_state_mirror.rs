@@ -31,7 +31,7 @@ pub fn encode(key: PublicKey, state: &SignState) -> Vec<u8> {
 /// What this key had signed; an empty state if the bytes are damaged or belong to another key.
 pub fn decode(stored: &[u8], key: PublicKey) -> SignState {
     match decode_mirror(stored) {
-        Some((of, block, gaps, vote)) if of == key => {
+        Some((owner, block, gaps, vote)) if owner == key => {
             SignState { block, gaps, vote, ..SignState::default() }
         }
         Some(_) | None => SignState::default(),
@@ -41,7 +41,7 @@ pub fn decode(stored: &[u8], key: PublicKey) -> SignState {
 /// The key that these bytes belong to, if they know a vote of it.
 pub fn voter(stored: &[u8]) -> Option<PublicKey> {
     let (key, _, _, vote) = decode_mirror(stored)?;
-    vote.map(|_| key)
+    vote.is_some().then_some(key)
 }
 
 /// Whether these bytes are undamaged, whichever key they belong to.
@@ -51,7 +51,10 @@ pub fn is_whole(stored: &[u8]) -> bool {
 
 fn decode_mirror(stored: &[u8]) -> Option<MirroredSignState> {
     let (bytes, sum) = stored.split_at_checked(stored.len().checked_sub(CHECKSUM_BYTES)?)?;
-    (sum == checksum(bytes)).then(|| codec::decode(bytes, MIRROR_BYTES_MAX).ok())?
+    if sum != checksum(bytes) {
+        return None;
+    }
+    codec::decode(bytes, MIRROR_BYTES_MAX).ok()
 }
 
 fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {

@@ -98,8 +98,10 @@ impl<'a> SmallFile<'a> {
         // Root may run this in the node's directory, and must not copy what a link leads to. So we
         // repair only if the path itself is the file that we have read.
         let may_repair = fs::symlink_metadata(self.path)
-            .is_ok_and(|it| (it.dev(), it.ino()) == (metadata.dev(), metadata.ino()));
-        if let Some(value) = parse(&bytes).filter(|_| is_intact) {
+            .is_ok_and(|named| (named.dev(), named.ino()) == (metadata.dev(), metadata.ino()));
+        if let Some(value) = parse(&bytes)
+            && is_intact
+        {
             if may_repair && self.has_copy && !copy.is_up_to_date(&bytes) {
                 let _ = self.renew_copy(&copy, &bytes, &metadata);
             }
@@ -110,7 +112,7 @@ impl<'a> SmallFile<'a> {
         let SecondCopy::Valid { text, .. } = copy else { return Ok(Contents::Lost) };
         let Some(value) = parse(&text) else { return Ok(Contents::Lost) };
         if may_repair {
-            let _ = self.keep_damaged(&bytes).and_then(|()| self.write_both(&text));
+            let _ = self.restore_original(&bytes, &text);
         }
         Ok(Contents::Valid(value))
     }
@@ -161,19 +163,20 @@ impl<'a> SmallFile<'a> {
 
     pub(crate) fn delete(self) -> io::Result<()> {
         if_found(fs::remove_file(self.copy_path()))?;
-        if_found(fs::remove_file(self.path)).map(drop)
+        if_found(fs::remove_file(self.path))?;
+        Ok(())
     }
 
     /// Whether the file, its copy or its damaged remains exist. In doubt they do.
     pub(crate) fn has_left_traces(self) -> bool {
         let traces = [self.path.to_owned(), self.copy_path(), Damage::Lost.remains_of(self.path)];
-        traces.iter().any(|it| it.try_exists().unwrap_or(true))
+        traces.iter().any(|trace| trace.try_exists().unwrap_or(true))
     }
 
     /// Whether the file was written by us, as its copy proves even if the file is damaged.
     pub fn has_valid_copy(self) -> bool {
-        let copy = fs::metadata(self.path)
-            .and_then(|file| SecondCopy::read(&self.copy_path(), Some(&file)));
+        let Ok(original) = fs::metadata(self.path) else { return false };
+        let copy = SecondCopy::read(&self.copy_path(), Some(&original));
         matches!(copy, Ok(SecondCopy::Valid { .. }))
     }
 
@@ -182,22 +185,29 @@ impl<'a> SmallFile<'a> {
     }
 
     fn read_missing<T>(self, parse: impl Fn(&[u8]) -> Option<T>) -> io::Result<Contents<T>> {
-        let restored = match SecondCopy::read(&self.copy_path(), None)? {
-            SecondCopy::Missing => return Ok(Contents::Missing),
-            // Another process has just written both files.
-            _ if self.path.exists() => return Ok(Contents::Missing),
-            SecondCopy::Valid { text, .. } if self.is_restored_if_missing => {
-                parse(&text).map(|value| (value, text))
-            }
-            _ => None,
-        };
-        let Some((value, text)) = restored else {
-            log::warn!("{} has vanished", self.path.display());
-            let _ = rename_as_remains(&self.copy_path(), &Damage::Lost.remains_of(self.path));
+        let copy = SecondCopy::read(&self.copy_path(), None)?;
+        // If the original exists now, another process has just written both files.
+        if matches!(copy, SecondCopy::Missing) || self.path.exists() {
             return Ok(Contents::Missing);
-        };
-        let _ = self.keep_damaged(&[]).and_then(|()| self.write_both(&text));
-        Ok(Contents::Valid(value))
+        }
+
+        if self.is_restored_if_missing
+            && let SecondCopy::Valid { text, .. } = copy
+            && let Some(value) = parse(&text)
+        {
+            let _ = self.restore_original(&[], &text);
+            return Ok(Contents::Valid(value));
+        }
+
+        log::warn!("{} has vanished", self.path.display());
+        let _ = rename_as_remains(&self.copy_path(), &Damage::Lost.remains_of(self.path));
+        Ok(Contents::Missing)
+    }
+
+    /// Keeps the `damaged` bytes as remains, and writes both files anew with the copy's `text`.
+    fn restore_original(self, damaged: &[u8], text: &[u8]) -> io::Result<()> {
+        self.keep_damaged(damaged)?;
+        self.write_both(text)
     }
 
     fn write_both(self, bytes: &[u8]) -> io::Result<()> {
@@ -207,7 +217,9 @@ impl<'a> SmallFile<'a> {
             file.set_permissions(Permissions::from_mode(self.mode))?;
             file.write_all(bytes)
         })?;
-        if let Some(original) = written.filter(|_| self.has_copy) {
+        if self.has_copy
+            && let Some(original) = written
+        {
             // The change has happened. If there is no room for the copy, a later read makes it.
             let _ = SecondCopy::write(&self.copy_path(), self.mode, bytes, &original);
         }
@@ -215,19 +227,18 @@ impl<'a> SmallFile<'a> {
     }
 
     fn renew_copy(self, old: &SecondCopy, bytes: &[u8], original: &Metadata) -> io::Result<()> {
-        match old {
-            SecondCopy::Damaged => {
-                move_remains(&self.copy_path(), &Damage::Repaired.remains_of(self.path))?;
-            }
+        if matches!(old, SecondCopy::Damaged) {
+            move_remains(&self.copy_path(), &Damage::Repaired.remains_of(self.path))?;
+        } else {
             // An outdated copy must go even if there is no room for a new one.
-            _ => drop(if_found(fs::remove_file(self.copy_path()))?),
+            if_found(fs::remove_file(self.copy_path()))?;
         }
         SecondCopy::write(&self.copy_path(), self.mode, bytes, original)
     }
 
     /// The original is not renamed, since after a power cut it would then count as deleted.
     fn keep_damaged(self, bytes: &[u8]) -> io::Result<()> {
-        directory::replace(&Damage::Repaired.remains_of(self.path), |it| it.write_all(bytes))?;
+        directory::replace(&Damage::Repaired.remains_of(self.path), |file| file.write_all(bytes))?;
         log::warn!("{} is damaged or missing, and is restored from its copy", self.path.display());
         Ok(())
     }

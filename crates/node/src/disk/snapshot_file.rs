@@ -25,8 +25,10 @@ pub(crate) fn read_part(data_dir: &Path, part: &SnapshotPart) -> Option<Vec<u8>>
 
 /// The topic comes from a peer, and must not lead out of the directory.
 fn open(data_dir: &Path, topic: &str, height: Height) -> Option<File> {
-    let dir =
-        is_topic_of_calls(topic).then(|| hypernode_spaces::layout::directory(data_dir, topic))?;
+    if !is_topic_of_calls(topic) {
+        return None;
+    }
+    let dir = hypernode_spaces::layout::directory(data_dir, topic);
     File::open(hypernode_spaces::layout::snapshot_file(&dir, height.0)).ok()
 }
 

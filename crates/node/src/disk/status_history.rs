@@ -4,7 +4,7 @@
 //! the newest row, and a checksum detects a torn one.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self};
+use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -62,14 +62,15 @@ impl HistoryFile {
             Err(error) if is_bad_block(&error) => Vec::new(),
             read => read?,
         };
-        let entries = || bytes.chunks(ENTRY_BYTES);
-        if entries().next_back().is_some_and(is_intact)
-            && entries().all(|it| it == [0; ENTRY_BYTES] || is_intact(it))
+        let entries = bytes.chunks(ENTRY_BYTES);
+        let ends_in_row = entries.clone().next_back().is_some_and(is_intact);
+        if ends_in_row && entries.clone().all(|entry| entry == [0; ENTRY_BYTES] || is_intact(entry))
         {
             return Ok(());
         }
+
         small_file::set_aside(&self.path);
-        let mut intact = (0..).zip(entries()).filter(|(_, entry)| is_intact(entry)).peekable();
+        let mut intact = (0..).zip(entries).filter(|(_, entry)| is_intact(entry)).peekable();
         if intact.peek().is_none() {
             return Ok(());
         }
@@ -82,15 +83,18 @@ impl HistoryFile {
     pub(crate) fn read(&self, last: Timestamp, hours: u64) -> io::Result<Vec<HistoryRow>> {
         let Some(file) = if_found(File::open(&self.path))? else { return Ok(Vec::new()) };
         let next = last.0 / HOUR_MS + 1;
-        let row = |hour: u64| {
-            let mut entry = [0; ENTRY_BYTES];
-            file.read_exact_at(&mut entry, file_offset_of_hour(hour)).ok()?;
-            let (sum, bytes) = entry.split_at(CHECKSUM_BYTES);
-            let row = codec::decode_start::<HistoryRow>(bytes).ok()?;
-            (row.at.0 == hour * HOUR_MS && sum == checksum(bytes)).then_some(row)
-        };
-        Ok((next.saturating_sub(hours.min(HOURS_KEPT))..next).filter_map(row).collect())
+        let first = next.saturating_sub(hours.min(HOURS_KEPT));
+        Ok((first..next).filter_map(|hour| read_row(&file, hour)).collect())
     }
+}
+
+/// Reads the row of an hour. `None` if its entry is missing, damaged, or of another year.
+fn read_row(file: &File, hour: u64) -> Option<HistoryRow> {
+    let mut entry = [0; ENTRY_BYTES];
+    file.read_exact_at(&mut entry, file_offset_of_hour(hour)).ok()?;
+    let (sum, bytes) = entry.split_at(CHECKSUM_BYTES);
+    let row = codec::decode_start::<HistoryRow>(bytes).ok()?;
+    (row.at.0 == hour * HOUR_MS && sum == checksum(bytes)).then_some(row)
 }
 
 fn file_offset_of_hour(hour: u64) -> u64 {

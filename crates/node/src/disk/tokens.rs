@@ -90,7 +90,9 @@ impl TokenFile {
     /// A token without the blanks and quotes that get around it when it is copied, or read from a
     /// file of variables.
     pub fn unquoted(secret: &str) -> &str {
-        secret.trim_matches(|it: char| it.is_whitespace() || "\"'“”„‘’".contains(it))
+        secret.trim_matches(|character: char| {
+            character.is_whitespace() || "\"'“”„‘’".contains(character)
+        })
     }
 
     /// All tokens, the oldest first.
@@ -100,7 +102,11 @@ impl TokenFile {
 
     /// The hash of each token in hex, by the token's name.
     pub fn hashes(&self) -> Result<BTreeMap<String, String>, TokenError> {
-        Ok(self.read()?.into_iter().map(|it| (it.token.name, it.hash.to_string())).collect())
+        Ok(self
+            .read()?
+            .into_iter()
+            .map(|stored| (stored.token.name, stored.hash.to_string()))
+            .collect())
     }
 
     /// The token with this digest. The file is read each time, so a revoked one stops working at
@@ -109,14 +115,16 @@ impl TokenFile {
         if let Some(login) = self.find_unsaved_login(digest) {
             return Ok(Some(login));
         }
-        let read = read_with_metadata(&self.dir.join(FILE)).map_err(|it| self.io_error(it))?;
+        let read =
+            read_with_metadata(&self.dir.join(FILE)).map_err(|error| self.io_error(error))?;
         let Some((bytes, _)) = read else { return Ok(None) };
         let all = match self.last_read.take() {
             Some((known, all)) if known == bytes => all,
             _ if small_file::has_wrong_checksum(&bytes) => Vec::new(),
             _ => json_file::parse(&bytes).unwrap_or_default(),
         };
-        let found = all.iter().find(|it| it.hash == digest).map(|it| it.token.clone());
+        let found =
+            all.iter().find(|stored| stored.hash == digest).map(|stored| stored.token.clone());
         self.last_read.replace(Some((bytes, all)));
         Ok(found)
     }
@@ -124,7 +132,7 @@ impl TokenFile {
     /// Whether the token with this digest is that of a link of `hypernode page`.
     pub(crate) fn is_link(&self, digest: Hash) -> Result<bool, TokenError> {
         let found = self.find(digest)?.map(|token| Stored { token, hash: digest });
-        Ok(found.is_some_and(|it| it.number_after(LINK_NAME_PREFIX).is_some()))
+        Ok(found.is_some_and(|stored| stored.number_after(LINK_NAME_PREFIX).is_some()))
     }
 
     /// Makes a token, and returns its secret.
@@ -135,14 +143,16 @@ impl TokenFile {
     /// Adds a token that another member has made. `given` is its hash, or else its secret.
     pub fn accept(&self, token: Token, given: &str) -> Result<(), TokenError> {
         let given = TokenFile::unquoted(given).to_ascii_lowercase();
-        let is_whole =
-            |it: &str| it.len() == 2 * SECRET_BYTES && it.bytes().all(|it| it.is_ascii_hexdigit());
-        let hash = match given.strip_prefix(PREFIX).is_some_and(is_whole) {
-            true => TokenFile::digest(&given),
-            false => given.parse().map_err(|_| TokenError::BadHash)?,
+        let hash = if is_secret(&given) {
+            TokenFile::digest(&given)
+        } else {
+            given.parse().map_err(|_| TokenError::BadHash)?
         };
-        let is_repeated = |known: Token| Token { created: token.created, ..known } == token;
-        if self.find(hash)?.is_some_and(is_repeated) {
+
+        // The same token may be given again, at another time.
+        if let Some(known) = self.find(hash)?
+            && (Token { created: token.created, ..known }) == token
+        {
             return Ok(());
         }
         self.change(|all| Stored { token, hash }.add_to(all))
@@ -165,14 +175,16 @@ impl TokenFile {
     pub fn replace_setup_link(&self, created: Timestamp) -> Result<String, TokenError> {
         let name = format!("{LINK_NAME_PREFIX}0");
         self.change(|all| {
-            all.retain(|it| it.token.name != name);
+            all.retain(|stored| stored.token.name != name);
             self.push(all, Token { name, write: true, write_data: false, created })
         })
     }
 
     /// Deletes the tokens of all logins and links.
     pub(crate) fn revoke_logins(&self) -> Result<(), TokenError> {
-        self.revoke_if(|it| it.login_number().or(it.number_after(LINK_NAME_PREFIX)).is_some())?;
+        self.revoke_if(|stored| {
+            stored.login_number().is_some() || stored.number_after(LINK_NAME_PREFIX).is_some()
+        })?;
         unsaved_logins().retain(|(dir, _)| *dir != self.dir);
         Ok(())
     }
@@ -180,17 +192,18 @@ impl TokenFile {
     /// Deletes the token with this digest, if there is one.
     pub(crate) fn revoke_digest(&self, digest: Hash) -> Result<(), TokenError> {
         if self.find_unsaved_login(digest).is_some() {
-            unsaved_logins().retain(|(_, it)| it.hash != digest);
+            unsaved_logins().retain(|(_, login)| login.hash != digest);
             return Ok(());
         }
-        self.revoke_if(|it| it.hash == digest)
+        self.revoke_if(|stored| stored.hash == digest)
     }
 
     /// Deletes the token with this name, and returns it.
     pub fn revoke(&self, name: &str) -> Result<Token, TokenError> {
         self.change(|all| {
-            let at = all.iter().position(|it| it.token.name.eq_ignore_ascii_case(name));
-            Ok(all.remove(at.ok_or_else(|| TokenError::Unknown(name.to_owned()))?).token)
+            let at = all.iter().position(|stored| stored.token.name.eq_ignore_ascii_case(name));
+            let at = at.ok_or_else(|| TokenError::Unknown(name.to_owned()))?;
+            Ok(all.remove(at).token)
         })
     }
 
@@ -198,7 +211,7 @@ impl TokenFile {
         self.change(|all| {
             let numbers: Vec<u32> = all.iter().filter_map(Stored::login_number).collect();
             if numbers.len() >= LOGINS_MAX {
-                all.retain(|it| it.login_number() != Some(numbers[0]));
+                all.retain(|stored| stored.login_number() != Some(numbers[0]));
             }
             let next = numbers.iter().max().map_or(1, |last| u64::from(*last) + 1);
             let name = format!("{LOGIN_NAME_PREFIX}{next}");
@@ -207,26 +220,31 @@ impl TokenFile {
     }
 
     fn add_unsaved_login(&self, created: Timestamp) -> Result<String, TokenError> {
-        let (name, mut made) = (format!("{LOGIN_NAME_PREFIX}0"), Vec::new());
+        let name = format!("{LOGIN_NAME_PREFIX}0");
+        let mut made = Vec::new();
         let secret =
             self.push(&mut made, Token { name, write: true, write_data: false, created })?;
+
         let mut all = unsaved_logins();
         if all.len() >= LOGINS_MAX {
             all.remove(0);
         }
-        all.extend(made.pop().map(|it| (self.dir.clone(), it)));
+        if let Some(login) = made.pop() {
+            all.push((self.dir.clone(), login));
+        }
         Ok(secret)
     }
 
     fn find_unsaved_login(&self, digest: Hash) -> Option<Token> {
         let all = unsaved_logins();
-        let found = all.iter().find(|(dir, it)| *dir == self.dir && it.hash == digest);
-        found.map(|(_, it)| it.token.clone())
+        let (_, login) =
+            all.iter().find(|(dir, login)| *dir == self.dir && login.hash == digest)?;
+        Some(login.token.clone())
     }
 
     fn revoke_if(&self, is_revoked: impl Fn(&Stored) -> bool) -> Result<(), TokenError> {
         self.change(|all| {
-            all.retain(|it| !is_revoked(it));
+            all.retain(|stored| !is_revoked(stored));
             Ok(())
         })
     }
@@ -249,19 +267,20 @@ impl TokenFile {
         &self,
         edit: impl FnOnce(&mut Vec<Stored>) -> Result<T, TokenError>,
     ) -> Result<T, TokenError> {
-        // Lock out concurrent edits. Do not wait for the lock, since that would block the node.
-        let lock = || -> io::Result<File> {
-            directory::make(&self.dir)?;
-            let dir = File::open(&self.dir)?;
-            dir.try_lock()?;
-            Ok(dir)
-        };
-        let _lock = lock().map_err(|error| self.io_error(error))?;
+        let _lock = self.lock_directory().map_err(|error| self.io_error(error))?;
         let mut all = self.read()?;
         let result = edit(&mut all)?;
         json_file::write_even_if_full(SmallFile::at(&self.dir.join(FILE)).without_copy(), &all)
             .map_err(|error| self.io_error(error))?;
         Ok(result)
+    }
+
+    /// Locks out concurrent edits. It does not wait for the lock, since that would block the node.
+    fn lock_directory(&self) -> io::Result<File> {
+        directory::make(&self.dir)?;
+        let dir = File::open(&self.dir)?;
+        dir.try_lock()?;
+        Ok(dir)
     }
 
     fn io_error(&self, error: io::Error) -> TokenError {
@@ -272,15 +291,16 @@ impl TokenFile {
 impl Stored {
     fn add_to(self, all: &mut Vec<Stored>) -> Result<(), TokenError> {
         let name = &self.token.name;
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-        if !(1..=NAME_LENGTH_MAX).contains(&name.len()) || !name.bytes().all(is_plain) {
+        let is_plain =
+            name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
+        if !(1..=NAME_LENGTH_MAX).contains(&name.len()) || !is_plain {
             return Err(TokenError::BadName);
         }
         // A token with two names would still work after one of them is revoked.
-        if let Some(same) = all.iter().find(|it| it.hash == self.hash) {
+        if let Some(same) = all.iter().find(|stored| stored.hash == self.hash) {
             return Err(TokenError::Duplicate(same.token.name.clone()));
         }
-        if all.iter().any(|it| it.token.name.eq_ignore_ascii_case(name)) {
+        if all.iter().any(|stored| stored.token.name.eq_ignore_ascii_case(name)) {
             return Err(TokenError::Taken(self.token.name));
         }
         if all.len() >= TOKENS_MAX {
@@ -332,6 +352,12 @@ impl TokenError {
             TokenError::Io(..) => "the node's user must be able to write it",
         }
     }
+}
+
+/// Whether a text has the form of a token's secret.
+fn is_secret(text: &str) -> bool {
+    let Some(digits) = text.strip_prefix(PREFIX) else { return false };
+    digits.len() == 2 * SECRET_BYTES && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 fn unsaved_logins() -> MutexGuard<'static, Vec<(PathBuf, Stored)>> {

@@ -8,14 +8,19 @@ pub const CURLY_QUOTES: [char; 7] = ['“', '”', '„', '‘', '’', '«', '�
 /// The line number of a byte offset. An offset at the end of the text belongs to the last line.
 pub fn line_of(text: &str, at: usize) -> usize {
     let before = text.as_bytes().get(..at).unwrap_or_default();
-    (before.iter().filter(|byte| **byte == b'\n').count() + 1).min(text.lines().count().max(1))
+    let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;
+    let last_line = text.lines().count().max(1);
+    line.min(last_line)
 }
 
 /// An error as `line 3: what is wrong`.
 pub fn describe(text: &str, error: &toml::de::Error) -> String {
-    match error.span().filter(|span| span.end > 0).map(|span| line_of(text, span.start)) {
-        Some(line) => format!("line {line}: {}", cause(text, line, error.message())),
-        None => without_value(error.message()),
+    match error.span() {
+        Some(span) if span.end > 0 => {
+            let line = line_of(text, span.start);
+            format!("line {line}: {}", cause(text, line, error.message()))
+        }
+        _ => without_value(error.message()),
     }
 }
 

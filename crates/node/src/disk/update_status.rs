@@ -53,7 +53,8 @@ pub struct RejectedUpdate {
 impl UpdateStatus {
     /// A damaged file still shows by its date when the updater has run. The next run replaces it.
     pub(crate) fn of_damaged_file(dir: &Path) -> UpdateStatus {
-        let seconds = dir.join(FILE).metadata().ok().and_then(|it| it.mtime().try_into().ok());
+        let seconds =
+            dir.join(FILE).metadata().ok().and_then(|metadata| metadata.mtime().try_into().ok());
         UpdateStatus { checked_at: seconds.map(Timestamp::from_secs), ..UpdateStatus::default() }
     }
 

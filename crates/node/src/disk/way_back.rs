@@ -56,7 +56,8 @@ pub struct WayBack {
 impl WayBack {
     /// Reads the file. It is empty if there is none, or only one of another network.
     pub fn read(data_dir: &Path, network: &Network) -> io::Result<WayBack> {
-        let (path, network) = (data_dir.join(FILE), network.id());
+        let path = data_dir.join(FILE);
+        let network = network.id();
         // An older file that somebody has put back outranks its copy, and reading it renews the copy.
         let copy = SmallFile::at(&path).read_copy(json_file::parse::<WayBack>)?;
         let mut found = json_file::read_or_restore::<WayBack>(&path)?;
@@ -64,8 +65,12 @@ impl WayBack {
             found = WayBack { network, ..WayBack::default() };
         }
 
-        let copied_lists = copy.filter(|it| it.network == network).unwrap_or_default().lists;
-        if found.add_lists(copied_lists.iter()) {
+        let copied_lists = match copy {
+            Some(copy) if copy.network == network => copy.lists,
+            _ => Vec::new(),
+        };
+        let has_changed = found.add_lists(copied_lists.iter());
+        if has_changed {
             // On a disk that refuses this, the copy stays as it is too.
             let _ = found.write(data_dir);
         }
@@ -78,7 +83,8 @@ impl WayBack {
 
     /// What the core is told at each start. Restarts come last, since a list decides which count.
     pub(crate) fn inputs(&self) -> impl Iterator<Item = Input> {
-        let restarts = self.restarts.iter().map(|it| Input::Restart(Box::new(it.clone())));
+        let restarts =
+            self.restarts.iter().map(|restart| Input::Restart(Box::new(restart.clone())));
         self.lists.iter().cloned().map(|list| Input::TrustList(Box::new(list))).chain(restarts)
     }
 
@@ -87,7 +93,7 @@ impl WayBack {
     pub(crate) fn add_lists<'a>(&mut self, lists: impl Iterator<Item = &'a SignedList>) -> bool {
         let mut has_changed = false;
         for signed in lists {
-            let at = self.lists.partition_point(|it| it.list.number <= signed.list.number);
+            let at = self.lists.partition_point(|saved| saved.list.number <= signed.list.number);
             let is_too_old = at == 0 && self.lists.len() >= LISTS_MAX;
             if !is_too_old && !self.lists.contains(signed) {
                 self.lists.insert(at, signed.clone());
@@ -101,21 +107,27 @@ impl WayBack {
     /// Takes the restarts of a database, and returns whether that changes anything. Saved ones that
     /// the database has refused stay, since a later list may name them.
     pub(crate) fn add_restarts(&mut self, stored: Vec<Restart>) -> bool {
-        let is_stored =
-            |saved: &&Restart| stored.iter().any(|it| it.checkpoint == saved.checkpoint);
-        let mut all = Vec::from_iter(self.restarts.iter().filter(|it| !is_stored(it)).cloned());
+        let mut all: Vec<Restart> = self
+            .restarts
+            .iter()
+            .filter(|saved| !stored.iter().any(|restart| restart.checkpoint == saved.checkpoint))
+            .cloned()
+            .collect();
         all.extend(stored);
 
-        while all.iter().map(|it| it.voters.len()).sum::<usize>() > RESTART_VOTERS_MAX {
+        while all.iter().map(|restart| restart.voters.len()).sum::<usize>() > RESTART_VOTERS_MAX {
             all.remove(0);
         }
-        std::mem::replace(&mut self.restarts, all) != self.restarts
+
+        let has_changed = all != self.restarts;
+        self.restarts = all;
+        has_changed
     }
 
     /// Whether too few of the saved hosts are among those at which the node meets members now.
     pub(crate) fn has_stale_hosts(&self, present: &[HostPort]) -> bool {
-        let still_met = self.hosts.iter().filter(|it| present.contains(it)).count();
-        still_met < HOSTS_ENOUGH && present.iter().any(|it| !self.hosts.contains(it))
+        let still_met = self.hosts.iter().filter(|host| present.contains(host)).count();
+        still_met < HOSTS_ENOUGH && present.iter().any(|host| !self.hosts.contains(host))
     }
 
     /// Puts these hosts first, and returns whether that changes anything.

@@ -20,6 +20,8 @@ pub const PAGE_BYTES: usize = 4096;
 pub const FORMAT: u32 = 4;
 
 const MAGIC: &[u8; 8] = b"hn-sign\n";
+const FORMAT_OFFSET: usize = 8;
+const LENGTH_OFFSET: usize = 12;
 const HEAD_BYTES: usize = 16;
 const CHECKSUM_OFFSET: usize = PAGE_BYTES - 32;
 
@@ -62,9 +64,9 @@ pub fn encode(content: &Content) -> [u8; PAGE_BYTES] {
     let bytes = codec::encode(content);
     let length = u32::try_from(bytes.len()).expect("a content has about a hundred bytes");
     let mut page = [0; PAGE_BYTES];
-    page[..8].copy_from_slice(MAGIC);
-    page[8..12].copy_from_slice(&FORMAT.to_be_bytes());
-    page[12..HEAD_BYTES].copy_from_slice(&length.to_be_bytes());
+    page[..FORMAT_OFFSET].copy_from_slice(MAGIC);
+    page[FORMAT_OFFSET..LENGTH_OFFSET].copy_from_slice(&FORMAT.to_be_bytes());
+    page[LENGTH_OFFSET..HEAD_BYTES].copy_from_slice(&length.to_be_bytes());
     page[HEAD_BYTES..HEAD_BYTES + bytes.len()].copy_from_slice(&bytes);
     let checksum = hash("sign-state", &[&page[..CHECKSUM_OFFSET]]);
     page[CHECKSUM_OFFSET..].copy_from_slice(&checksum.0);
@@ -77,13 +79,10 @@ pub fn decode(page: &[u8; PAGE_BYTES]) -> Result<Content, PageError> {
     if hash("sign-state", &[body]).0 != checksum || !body.starts_with(MAGIC) {
         return Err(PageError::Damaged);
     }
-    let number = |at: usize| {
-        let bytes = body[at..at + 4].try_into().expect("four bytes");
-        u32::from_be_bytes(bytes)
-    };
-    let length = usize::try_from(number(12)).map_err(|_| PageError::Damaged)?;
+
+    let length = usize::try_from(u32_at(body, LENGTH_OFFSET)).map_err(|_| PageError::Damaged)?;
     let bytes = body[HEAD_BYTES..].get(..length);
-    match (number(8), bytes) {
+    match (u32_at(body, FORMAT_OFFSET), bytes) {
         (newer, _) if newer > FORMAT => Err(PageError::Newer(newer)),
         (FORMAT, Some(bytes)) => codec::decode(bytes, bytes.len()).map_err(|_| PageError::Damaged),
         (3, Some(bytes)) => {
@@ -92,6 +91,10 @@ pub fn decode(page: &[u8; PAGE_BYTES]) -> Result<Content, PageError> {
         }
         _ => Err(PageError::Damaged),
     }
+}
+
+fn u32_at(bytes: &[u8], at: usize) -> u32 {
+    u32::from_be_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
 }
 
 impl From<OldContent> for Content {

@@ -19,12 +19,15 @@ pub(super) fn verify(file: &[u8]) -> Option<bool> {
 
 /// The text before the checksum, if that matches.
 pub(super) fn strip(file: &[u8]) -> Option<&[u8]> {
-    split(file).and_then(|(text, checksum)| (compute(text) == *checksum).then_some(text))
+    let (text, checksum) = split(file)?;
+    (compute(text) == *checksum).then_some(text)
 }
 
 fn split(file: &[u8]) -> Option<(&[u8], &[u8; BITS])> {
     let (rest, line) = file.strip_suffix(b"\n")?.split_last_chunk::<BITS>()?;
-    line.iter().all(|it| b" \t".contains(it)).then_some((rest.strip_suffix(b"\n")?, line))
+    let text = rest.strip_suffix(b"\n")?;
+    let is_blank = line.iter().all(|byte| b" \t".contains(byte));
+    is_blank.then_some((text, line))
 }
 
 fn compute(text: &[u8]) -> [u8; BITS] {

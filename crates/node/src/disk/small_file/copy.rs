@@ -39,7 +39,7 @@ impl SecondCopy {
             return Ok(SecondCopy::Missing);
         };
         let checked = checksum::strip(&bytes).unwrap_or_default();
-        let parts: Vec<&[u8]> = checked.splitn(3, |it| *it == b'\n').collect();
+        let parts: Vec<&[u8]> = checked.splitn(3, |byte| *byte == b'\n').collect();
         let [original_id, own_id, text] = parts[..] else { return Ok(SecondCopy::Damaged) };
         let was_moved = own_id != identify(&own).as_bytes();
         if was_moved || original.is_none_or(|file| original_id == identify(file).as_bytes()) {
@@ -68,6 +68,6 @@ impl SecondCopy {
 
 /// The numbers of inodes are used again, so the time of creation is added where it is known.
 pub fn identify(file: &Metadata) -> String {
-    let created = file.created().ok().and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+    let created = file.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     format!("{} {}", file.ino(), created.unwrap_or_default().as_nanos())
 }
