@@ -75,21 +75,22 @@ impl<'a> BackupImporter<'a> {
     pub(crate) fn begin(target: &'a RestoreTarget<'a>) -> Result<BackupImporter<'a>, ArchiveError> {
         let mut new =
             ReplacementDatabase::begin(target.data_dir, target.network.id(), target.map_bytes)?;
+        let old = match read_old_database(target) {
+            Ok(old) => old,
+            Err(StoreError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {
+                OldDatabase::default()
+            }
+            Err(StoreError::Damaged { .. }) => {
+                OldDatabase { is_worth_keeping: true, ..OldDatabase::default() }
+            }
+            Err(error) => return Err(error.into()),
+        };
         let OldDatabase { private_rows, sign_state_mirror, is_worth_keeping: keeps_old_database } =
-            match read_old_database(target) {
-                Err(StoreError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {
-                    OldDatabase::default()
-                }
-                Err(StoreError::Damaged { .. }) => {
-                    OldDatabase { is_worth_keeping: true, ..OldDatabase::default() }
-                }
-                old => old?,
-            };
+            old;
 
-        sign_state_mirror
-            .into_iter()
-            .for_each(|sign_state_mirror| new.store.mirror_sign_state(sign_state_mirror));
-
+        if let Some(mirror) = sign_state_mirror {
+            new.store.mirror_sign_state(mirror);
+        }
         if keeps_old_database && !target.may_replace {
             return Err(ArchiveError::Occupied);
         }
@@ -112,13 +113,18 @@ impl<'a> BackupImporter<'a> {
         let takes_private = owner.is_some() && owner == self.target.own && !self.keeps_old_database;
         let mut is_over = false;
         while !is_over {
-            let (mut items, mut bytes) = (Vec::new(), 0);
+            let mut items = Vec::new();
+            let mut bytes = 0;
             while bytes < BATCH_BYTES && !is_over {
                 let item: Option<Item> = stream.next()?;
                 // A tiny item takes far more room in memory than in the stream.
                 bytes += codec::encode(&item).len() + size_of::<Item>();
                 is_over = item.is_none();
-                items.extend(item.filter(|it| takes_private || !it.is_private()));
+                if let Some(item) = item
+                    && (takes_private || !item.is_private())
+                {
+                    items.push(item);
+                }
             }
 
             self.write(items).map_err(|error| stream.corruption_error_or(error))?;
@@ -153,7 +159,8 @@ impl<'a> BackupImporter<'a> {
         let reader = self.new.store.reader();
         let batch = self.import.take(&reader, self.target.now, items);
         reader.finish()?;
-        Ok(self.new.store.persist(&batch.map_err(ArchiveError::Unproven)?)?)
+        let batch = batch.map_err(ArchiveError::Unproven)?;
+        Ok(self.new.store.persist(&batch)?)
     }
 
     fn prune(&mut self, sealed: &Checkpoint) -> Result<(), StoreError> {
@@ -174,12 +181,12 @@ impl<'a> BackupImporter<'a> {
 fn spaces_awaiting_snapshot(store: &Store, data_dir: &Path) -> Result<Vec<String>, StoreError> {
     let db = store.reader();
     let mut newest = extent::newest_snapshots(&db);
-    newest.retain(|it| snapshot::calls_gone_below(&db, &it.topic) > Height(0));
+    newest.retain(|agreed| snapshot::calls_gone_below(&db, &agreed.topic) > Height(0));
     db.finish()?;
     Ok(newest
         .into_iter()
-        .filter(|it| !snapshots::has_valid_file(data_dir, it))
-        .map(|it| it.topic)
+        .filter(|agreed| !snapshots::has_valid_file(data_dir, agreed))
+        .map(|agreed| agreed.topic)
         .collect())
 }
 
@@ -196,7 +203,8 @@ fn read_old_database(target: &RestoreTarget<'_>) -> Result<OldDatabase, StoreErr
     let snapshot = ReadOnlyStore::open(target.data_dir, target.network.id())?;
     let sign_state_mirror = snapshot.mirrored_sign_state()?;
     let db = snapshot.reader();
-    let (private_rows, is_worth_keeping) =
-        (export::private(&db).collect(), db.last(Table::Main).is_some());
-    db.finish().map(|()| OldDatabase { private_rows, sign_state_mirror, is_worth_keeping })
+    let private_rows = export::private(&db).collect();
+    let is_worth_keeping = db.last(Table::Main).is_some();
+    db.finish()?;
+    Ok(OldDatabase { private_rows, sign_state_mirror, is_worth_keeping })
 }

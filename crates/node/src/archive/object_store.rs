@@ -32,8 +32,8 @@ pub(super) struct Uploader<'a> {
 impl Uploader<'_> {
     /// Stores an object.
     pub(crate) fn send(&mut self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
-        (self.objects_uploaded, self.bytes) =
-            (self.objects_uploaded + 1, self.bytes + bytes.len() as u64);
+        self.objects_uploaded += 1;
+        self.bytes += bytes.len() as u64;
         self.store.put(name, bytes)
     }
 }
@@ -55,19 +55,20 @@ impl ObjectStore {
     /// Whether this is a directory with files that an interrupted push cannot have left.
     pub(crate) fn has_other_files(&self) -> io::Result<bool> {
         let ObjectStore::Directory(dir) = self else { return Ok(false) };
-        let is_other = |entry: fs::DirEntry| {
-            let name = entry.file_name().to_string_lossy().into_owned();
-            !name.starts_with('.')
-                && ![SEGMENTS_FOLDER, SNAPSHOTS_FOLDER, "lost+found"].contains(&&*name)
-        };
-        Ok(dir.exists() && fs::read_dir(dir)?.flatten().any(is_other))
+        if !dir.exists() {
+            return Ok(false);
+        }
+        Ok(fs::read_dir(dir)?
+            .flatten()
+            .any(|entry| is_foreign(&entry.file_name().to_string_lossy())))
     }
 
     /// Whether an object exists. Fails if that cannot be determined.
     pub(crate) fn has(&self, name: &str) -> Result<bool, ArchiveError> {
         match self {
             ObjectStore::Directory(dir) => {
-                Ok(if_found(fs::metadata(dir.join(name)))?.is_some_and(|it| it.is_file()))
+                Ok(if_found(fs::metadata(dir.join(name)))?
+                    .is_some_and(|metadata| metadata.is_file()))
             }
             ObjectStore::S3(bucket) => bucket.has(name),
         }
@@ -87,7 +88,7 @@ impl ObjectStore {
         match self {
             ObjectStore::Directory(dir) => {
                 let entries = if_found(fs::read_dir(dir.join(folder)))?.into_iter().flatten();
-                Ok(entries.filter_map(|it| it.ok()?.file_name().into_string().ok()).collect())
+                Ok(entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect())
             }
             ObjectStore::S3(bucket) => bucket.list(folder),
         }
@@ -113,11 +114,8 @@ impl ObjectStore {
     /// Stores an object, whole or not at all.
     pub(crate) fn put(&self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
         if bytes.len() as u64 > OBJECT_BYTES_MAX {
-            return Err(io::Error::other(format!(
-                "{name} would be larger than {} MiB",
-                OBJECT_BYTES_MAX >> 20
-            ))
-            .into());
+            let why = format!("{name} would be larger than {} MiB", OBJECT_BYTES_MAX >> 20);
+            return Err(io::Error::other(why).into());
         }
         match self {
             ObjectStore::Directory(dir) => {
@@ -129,6 +127,11 @@ impl ObjectStore {
             ObjectStore::S3(bucket) => bucket.put(name, bytes),
         }
     }
+}
+
+/// Whether a name in an archive's directory is neither ours, hidden, nor the file system's.
+fn is_foreign(name: &str) -> bool {
+    !name.starts_with('.') && ![SEGMENTS_FOLDER, SNAPSHOTS_FOLDER, "lost+found"].contains(&name)
 }
 
 /// Reads up to `OBJECT_BYTES_MAX` of a file. Refuses a pipe, which could block for ever.

@@ -30,10 +30,9 @@ use crate::disk::lmdb::ReadOnlyStore as Database;
 /// The name of the object that lists an archive's segments and holds its newest state.
 pub const HEAD_OBJECT_NAME: &str = "head.zst";
 /// A file that is written after the first head, to distinguish a lost head from a new archive.
-const README: (&str, &str) = (
-    "README.txt",
-    "An archive of hypernode. Change nothing here. See `hypernode archive --help`.\n",
-);
+const README_FILE: &str = "README.txt";
+const README_TEXT: &str =
+    "An archive of hypernode. Change nothing here. See `hypernode archive --help`.\n";
 /// A copy of the network file, without which nobody can restore the archive.
 const NETWORK_FILE: &str = "network.toml";
 /// A push to S3 checks that up to this many older segments exist. The sample varies.
@@ -139,27 +138,30 @@ pub fn push(
     let head = ArchiveHead { index: Index { end, segments }, state_items, snapshots };
     upload.send(HEAD_OBJECT_NAME, &head.encode(network.id())?)?;
 
-    if !store.is_known_to_exist(README.0)? {
-        store.put(README.0, README.1.as_bytes())?;
+    if !store.is_known_to_exist(README_FILE)? {
+        store.put(README_FILE, README_TEXT.as_bytes())?;
     }
     let network_file = network.to_toml().into_bytes();
     if store.get(NETWORK_FILE)?.as_ref() != Some(&network_file) {
         store.put(NETWORK_FILE, &network_file)?;
     }
 
-    let cleanup =
-        || stored_snapshots::delete_old(store, [&head.snapshots, &old], since.checkpoint.height);
+    let cleanup_error = if head.snapshots.is_empty() {
+        None
+    } else {
+        stored_snapshots::delete_old(store, [&head.snapshots, &old], since.checkpoint.height).err()
+    };
+    let pruned_before =
+        prune_floor.is_above(first).then(|| (first, Height(prune_floor.height.0 - 1)));
     Ok(Pushed {
         seal: head.index.end.checkpoint.index,
         height: head.index.end.checkpoint.height,
         segments: head.index.segments.len(),
         objects_sent: upload.objects_uploaded,
         bytes_sent: upload.bytes,
-        pruned_before: prune_floor
-            .is_above(first)
-            .then(|| (first, Height(prune_floor.height.0 - 1))),
+        pruned_before,
         missing_snapshots: snapshots::spaces_lacking_snapshot(&head.snapshots),
-        cleanup_error: if head.snapshots.is_empty() { None } else { cleanup().err() },
+        cleanup_error,
     })
 }
 
@@ -173,24 +175,30 @@ fn write_segments(
     progress: &mut Progress<'_>,
 ) -> Result<HeadInput, ArchiveError> {
     let export = Export::new(db, source.network).map_err(ArchiveError::Export)?;
-    let (state_items, newest_snapshots, prune_floor) = (
-        source::head_items(&export)?,
-        NewestSnapshot::list(&export, db, source.data_dir),
-        Floor::of(db),
-    );
+    let state_items = source::head_items(&export)?;
+    let newest_snapshots = NewestSnapshot::list(&export, db, source.data_dir);
+    let prune_floor = Floor::of(db);
 
-    let mut close = |open: Option<Writer>| match open.map(Writer::finish) {
-        Some((bytes, digest)) => emit(Segment { bytes, digest }),
-        None => Ok(()),
-    };
-
-    let (network, mut open) = (source.network.id(), None);
+    let network = source.network.id();
+    let mut open = None;
     let history_end = source::visit_history(&export, since, progress, |item| {
         open.get_or_insert_with(|| Writer::new(StreamKind::Segment, network, false)).put(item)?;
-        close(open.take_if(|it| it.plain_bytes() >= segment_bytes))
+        if let Some(full) = open.take_if(|writer| writer.plain_bytes() >= segment_bytes) {
+            emit(Segment::finish(full))?;
+        }
+        Ok(())
     })?;
-    close(open)?;
+    if let Some(last) = open {
+        emit(Segment::finish(last))?;
+    }
     Ok(HeadInput { history_end, state_items, newest_snapshots, prune_floor })
+}
+
+impl Segment {
+    fn finish(writer: Writer) -> Segment {
+        let (bytes, digest) = writer.finish();
+        Segment { bytes, digest }
+    }
 }
 
 impl AsRef<[u8]> for Segment {
@@ -203,9 +211,12 @@ impl ArchiveHead {
     fn encode(&self, network: Hash) -> io::Result<Vec<u8>> {
         let mut stream = Writer::new(StreamKind::Head, network, !self.snapshots.is_empty());
         stream.put(&self.index)?;
-        self.state_items.iter().try_for_each(|item| stream.put(item))?;
+        for item in &self.state_items {
+            stream.put(item)?;
+        }
         stream.put_snapshot_list(&self.snapshots)?;
-        Ok(stream.finish().0)
+        let (bytes, _) = stream.finish();
+        Ok(bytes)
     }
 
     fn decode(bytes: &[u8], network: Hash) -> Result<ArchiveHead, ArchiveError> {
@@ -219,7 +230,8 @@ impl ArchiveHead {
             }
         }
         let snapshots = stream.snapshot_list()?;
-        stream.finish().map(|_| ArchiveHead { index, state_items, snapshots })
+        stream.finish()?;
+        Ok(ArchiveHead { index, state_items, snapshots })
     }
 }
 
@@ -230,7 +242,8 @@ pub fn restore(
     progress: &mut Progress<'_>,
 ) -> Result<ImportOutcome, ArchiveError> {
     let head = read_head(store, &target.network)?.ok_or(ArchiveError::Missing)?;
-    let (Index { end, segments }, network) = (&head.index, target.network.id());
+    let Index { end, segments } = &head.index;
+    let network = target.network.id();
 
     let mut loader = BackupImporter::begin(target)?;
     for (number, digest) in segments.iter().enumerate() {
@@ -238,14 +251,16 @@ pub fn restore(
         let mut stream = Reader::open(&bytes[..], StreamKind::Segment, network)?;
         loader.import_stream(&mut stream, &end.checkpoint, None, progress)?;
     }
-    loader.write(head.state_items.into_iter().filter(|it| !it.is_private()).collect())?;
+    loader.write(head.state_items.into_iter().filter(|item| !item.is_private()).collect())?;
 
-    for snapshot in head.snapshots.iter().filter_map(|it| it.held.as_ref()) {
-        let part = |number| stored_snapshots::read_part(store, network, snapshot, number);
-        match loader.spaces.stage_snapshot(snapshot, part) {
+    for snapshot in head.snapshots.iter().filter_map(|entry| entry.held.as_ref()) {
+        let staged = loader.spaces.stage_snapshot(snapshot, |number| {
+            stored_snapshots::read_part(store, network, snapshot, number)
+        });
+        match staged {
             // Restore the chain anyway. The result reports the snapshot if it is needed.
             Err(ArchiveError::Damaged(_)) => {}
-            received => received?,
+            staged => staged?,
         }
     }
     loader.finish()
@@ -260,17 +275,15 @@ pub fn check(
     let ArchiveHead { index: Index { end, segments }, snapshots: entries, .. } =
         read_head(store, network)?.ok_or(ArchiveError::Missing)?;
 
-    let held = || entries.iter().filter_map(|it| it.held.as_ref());
-    let all = segments.len() as u64 + held().map(snapshots::part_count).sum::<u64>();
+    let held: Vec<_> = entries.iter().filter_map(|entry| entry.held.as_ref()).collect();
+    let parts: u64 = held.iter().map(|snapshot| snapshots::part_count(snapshot)).sum();
+    let all = segments.len() as u64 + parts;
     let mut done = 0;
-    let mut report_progress = || {
-        progress(done, all);
-        done += 1;
-    };
 
     let mut gaps = GapFinder::default();
     for (number, digest) in segments.iter().enumerate() {
-        report_progress();
+        progress(done, all);
+        done += 1;
         let bytes = read_segment(store, network.id(), number, digest)?;
         let mut stream = Reader::open(&bytes[..], StreamKind::Segment, network.id())?;
         while let Some(item) = stream.next()? {
@@ -278,25 +291,31 @@ pub fn check(
         }
     }
 
-    for snapshot in held() {
-        let part = |number| {
-            report_progress();
-            stored_snapshots::read_part(store, network.id(), snapshot, number)
-        };
-        snapshots::join_parts(snapshot, part, &mut io::sink())?;
+    for snapshot in held {
+        snapshots::join_parts(
+            snapshot,
+            |number| {
+                progress(done, all);
+                done += 1;
+                stored_snapshots::read_part(store, network.id(), snapshot, number)
+            },
+            &mut io::sink(),
+        )?;
     }
 
-    let spaces_lacking_snapshot = match gaps.finish() {
-        // A head of format 1 lists no snapshots, also if calls were pruned.
-        topics if topics.is_empty() || entries.is_empty() => topics.into_iter().collect(),
-        _ => snapshots::spaces_lacking_snapshot(&entries),
+    let topics_with_gaps = gaps.finish();
+    // A head of format 1 lists no snapshots, also if calls were pruned.
+    let spaces_lacking_snapshot = if topics_with_gaps.is_empty() || entries.is_empty() {
+        topics_with_gaps.into_iter().collect()
+    } else {
+        snapshots::spaces_lacking_snapshot(&entries)
     };
     Ok(BackupSummary { sealed: end.checkpoint, spaces_lacking_snapshot })
 }
 
 fn read_head(store: &ObjectStore, network: &Network) -> Result<Option<ArchiveHead>, ArchiveError> {
     let Some(bytes) = store.get(HEAD_OBJECT_NAME)? else {
-        let is_lost = store.get(README.0)?.is_some_and(|text| text == README.1.as_bytes());
+        let is_lost = store.get(README_FILE)?.is_some_and(|text| text == README_TEXT.as_bytes());
         return if is_lost { Err(missing_object(HEAD_OBJECT_NAME)) } else { Ok(None) };
     };
     match ArchiveHead::decode(&bytes, network.id()) {
@@ -315,8 +334,8 @@ fn read_segment(
 ) -> Result<Vec<u8>, ArchiveError> {
     let name = segment_name(number, digest);
     let bytes = store.get(&name)?.ok_or_else(|| missing_object(&name))?;
-    let found =
-        Reader::open(&bytes[..], StreamKind::Segment, network).and_then(|mut it| it.finish());
+    let found = Reader::open(&bytes[..], StreamKind::Segment, network)
+        .and_then(|mut stream| stream.finish());
     match found {
         Ok(found) if found == *digest => Ok(bytes),
         Err(error @ ArchiveError::Io(_)) => Err(error),

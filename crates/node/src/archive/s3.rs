@@ -61,13 +61,12 @@ impl Bucket {
 
     /// Whether an object exists. Fails if the server refuses to answer.
     pub(crate) fn has(&self, name: &str) -> Result<bool, ArchiveError> {
-        let request =
-            |option| self.request(&self.url(name), &[option], &[], HEAD_CONTENT_LENGTH_MAX);
-        let mut answer = request(("head", ""))?;
-        if ![200, 404].contains(&answer.0) {
+        let url = self.url(name);
+        let answer = match self.request(&url, &[("head", "")], &[], HEAD_CONTENT_LENGTH_MAX)? {
+            answer @ (200 | 404, _) => answer,
             // The answer to HEAD has no body, so it cannot say what is wrong.
-            answer = request(("range", "0-0"))?;
-        }
+            _ => self.request(&url, &[("range", "0-0")], &[], HEAD_CONTENT_LENGTH_MAX)?,
+        };
         match answer {
             (200 | 206, _) => Ok(true),
             (404, _) => Ok(false),
@@ -123,15 +122,17 @@ impl Bucket {
         let mut curl = self.signed_request(url, body);
         curl.set("max-filesize", &max_bytes.to_string());
         for (option, value) in options.iter().copied().chain(TIMEOUT_OPTIONS) {
-            match value {
-                "" => curl.flag(option),
-                _ => curl.set(option, value),
-            };
+            if value.is_empty() {
+                curl.flag(option);
+            } else {
+                curl.set(option, value);
+            }
         }
-        let status = match curl.run(&path).map_err(ArchiveError::NoCurl)? {
-            (status, None) => status,
-            (_, Some(error)) => return Err(ArchiveError::Unreachable(error)),
-        };
+
+        let (status, error) = curl.run(&path).map_err(ArchiveError::NoCurl)?;
+        if let Some(error) = error {
+            return Err(ArchiveError::Unreachable(error));
+        }
         Ok((status, read_up_to(answer, max_bytes)?))
     }
 
@@ -196,8 +197,11 @@ fn error_code(body: &[u8]) -> String {
 /// The message of an error of S3, or the plain text with which a proxy has answered.
 fn error_message(body: &[u8]) -> String {
     let text = String::from_utf8_lossy(body);
-    let plain = Some(&*text).filter(|it| !it.contains('<'));
-    let message = xml_elements(&text, "Message").next().or(plain).unwrap_or_default();
+    let message = if text.contains('<') {
+        xml_elements(&text, "Message").next().unwrap_or_default()
+    } else {
+        &text
+    };
     let message: String =
         message.trim().trim_end_matches('.').chars().take(ERROR_MESSAGE_CHARS_MAX).collect();
     let entities = [
@@ -219,7 +223,8 @@ pub fn describe(status: u16, code: &str, message: &str) -> String {
 }
 
 fn response_error(status: u16, body: &[u8]) -> ArchiveError {
-    let (code, message) = (error_code(body), error_message(body));
+    let code = error_code(body);
+    let message = error_message(body);
     match status {
         429 | 500.. => ArchiveError::Unreachable(describe(status, &code, &message)),
         _ => ArchiveError::Refused { status, code, message },

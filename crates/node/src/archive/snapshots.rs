@@ -55,8 +55,11 @@ pub(super) struct NewestSnapshot {
 /// The topics that cannot be rebuilt from a copy. A restored node that lacks calls accepts only the
 /// newest agreed snapshot.
 pub(super) fn spaces_lacking_snapshot(entries: &[Entry]) -> Vec<String> {
-    let is_missing = |it: &&Entry| it.lacks_calls && it.held.as_ref() != Some(&it.agreed);
-    entries.iter().filter(is_missing).map(|it| it.agreed.topic.clone()).collect()
+    entries
+        .iter()
+        .filter(|entry| entry.lacks_calls && entry.held.as_ref() != Some(&entry.agreed))
+        .map(|entry| entry.agreed.topic.clone())
+        .collect()
 }
 
 impl NewestSnapshot {
@@ -66,12 +69,15 @@ impl NewestSnapshot {
         db: &dyn Reader,
         data_dir: &Path,
     ) -> Vec<NewestSnapshot> {
-        let newest = |agreed: Snapshot| NewestSnapshot {
-            calls_gone_below: snapshot::calls_gone_below(db, &agreed.topic),
-            file: open(data_dir, &agreed),
-            agreed,
-        };
-        export.newest_snapshots().into_iter().map(newest).collect()
+        export
+            .newest_snapshots()
+            .into_iter()
+            .map(|agreed| NewestSnapshot {
+                calls_gone_below: snapshot::calls_gone_below(db, &agreed.topic),
+                file: open(data_dir, &agreed),
+                agreed,
+            })
+            .collect()
     }
 
     /// Returns the snapshot's verified file. If the node lacks it and it `is_needed`, fetches it
@@ -82,21 +88,38 @@ impl NewestSnapshot {
         data_dir: &Path,
         fetch_part: &FetchPart<'_>,
     ) -> Option<File> {
-        let agreed = &self.agreed;
-        let fetch = |member| {
-            let mut file =
-                tempfile::tempfile_in(data_dir).or_else(|_| tempfile::tempfile()).ok()?;
-            let (mut number, mut bytes) = (0, 0);
-            while bytes < agreed.bytes {
-                let part = fetch_part(agreed, number, member).filter(|it| !it.is_empty())?;
-                file.write_all(&part).ok()?;
-                (number, bytes) = (number.checked_add(1)?, bytes + part.len() as u64);
-            }
-            verified(file, agreed)
-        };
-        let own = self.file.take().and_then(|file| verified(file, agreed));
-        own.or_else(|| (0..MEMBERS_ASKED_MAX).filter(|_| is_needed).find_map(fetch))
+        if let Some(own) = self.file.take()
+            && let Some(own) = verified(own, &self.agreed)
+        {
+            return Some(own);
+        }
+        if !is_needed {
+            return None;
+        }
+        (0..MEMBERS_ASKED_MAX).find_map(|member| fetch(&self.agreed, member, data_dir, fetch_part))
     }
+}
+
+/// Fetches a snapshot from one member into a temporary file, and verifies it.
+fn fetch(
+    snapshot: &Snapshot,
+    member: u32,
+    data_dir: &Path,
+    fetch_part: &FetchPart<'_>,
+) -> Option<File> {
+    let mut file = tempfile::tempfile_in(data_dir).or_else(|_| tempfile::tempfile()).ok()?;
+    let mut number: u32 = 0;
+    let mut bytes = 0;
+    while bytes < snapshot.bytes {
+        let part = fetch_part(snapshot, number, member)?;
+        if part.is_empty() {
+            return None;
+        }
+        file.write_all(&part).ok()?;
+        number = number.checked_add(1)?;
+        bytes += part.len() as u64;
+    }
+    verified(file, snapshot)
 }
 
 /// Where the program of its topic looks for a snapshot.
@@ -131,18 +154,26 @@ pub(super) fn join_parts(
         hasher.update(&bytes);
         out.write_all(&bytes)?;
     }
-    let changed =
-        || ArchiveError::Damaged(format!("its snapshot of {} is changed", snapshot.topic));
-    (hasher.finalize()[..] == snapshot.root.0).then_some(()).ok_or_else(changed)
+    if hasher.finalize()[..] != snapshot.root.0 {
+        let why = format!("its snapshot of {} is changed", snapshot.topic);
+        return Err(ArchiveError::Damaged(why));
+    }
+    Ok(())
 }
 
 fn open(data_dir: &Path, snapshot: &Snapshot) -> Option<File> {
+    let path = path(data_dir, snapshot);
     // Opening a pipe would wait for ever.
-    Some(path(data_dir, snapshot)).filter(|it| it.is_file()).and_then(|it| File::open(it).ok())
+    if !path.is_file() {
+        return None;
+    }
+    File::open(path).ok()
 }
 
 fn verified(file: File, snapshot: &Snapshot) -> Option<File> {
-    let has_length = file.metadata().is_ok_and(|it| it.len() == snapshot.bytes);
-    let part = |number| Ok(read_part(&file, number)?);
-    (has_length && join_parts(snapshot, part, &mut io::sink()).is_ok()).then_some(file)
+    if file.metadata().ok()?.len() != snapshot.bytes {
+        return None;
+    }
+    join_parts(snapshot, |number| Ok(read_part(&file, number)?), &mut io::sink()).ok()?;
+    Some(file)
 }

@@ -29,11 +29,13 @@ pub struct BackupSummary {
 /// Collects the items of an export's head, which hold the newest state.
 pub(super) fn head_items(export: &Export<'_>) -> Result<Vec<Item>, ArchiveError> {
     let mut items = Vec::new();
-    let done = export.head(&mut |item, _| {
-        items.push(item);
-        true
-    });
-    done.map(|()| items).map_err(ArchiveError::Export)
+    export
+        .head(&mut |item, _| {
+            items.push(item);
+            true
+        })
+        .map_err(ArchiveError::Export)?;
+    Ok(items)
 }
 
 /// Passes each item of the history after a position to `visit`, and returns where it ends.

@@ -34,7 +34,7 @@ impl<'a> LockedKeySpaces<'a> {
     /// Locks the directories of all key spaces. Fails while a program runs.
     pub(crate) fn lock(data_dir: &'a Path) -> Result<LockedKeySpaces<'a>, ArchiveError> {
         let mut locked = Vec::new();
-        for dir in entries(&programs_dir(data_dir))?.into_iter().filter(|it| it.is_dir()) {
+        for dir in entries(&programs_dir(data_dir))?.into_iter().filter(|path| path.is_dir()) {
             if dir.file_name().is_some_and(|name| name.as_encoded_bytes().contains(&b'-')) {
                 match Lock::acquire(&dir.join(LOCK)) {
                     Ok(lock) => locked.push((dir, lock)),
@@ -59,29 +59,36 @@ impl<'a> LockedKeySpaces<'a> {
         if snapshots::has_valid_file(self.data_dir, snapshot) {
             return snapshots::join_parts(snapshot, part, &mut io::sink());
         }
+
         let path = snapshots::path(self.data_dir, snapshot);
         let dir = directory::folder_of(&path).to_owned();
-        let failed = |error| ArchiveError::Programs(dir.clone(), error);
-        let mut draft =
-            directory::make(&dir).and_then(|()| Draft::create_beside(&path)).map_err(failed)?;
+        let mut draft = directory::make(&dir)
+            .and_then(|()| Draft::create_beside(&path))
+            .map_err(|error| ArchiveError::Programs(dir.clone(), error))?;
+
+        // An I/O error may come from the backup or from the draft. Only the latter names `dir`.
         let mut source_has_failed = false;
-        let part = |number| part(number).inspect_err(|_| source_has_failed = true);
-        match snapshots::join_parts(snapshot, part, draft.file()) {
-            Err(ArchiveError::Io(error)) if !source_has_failed => Err(failed(error)),
-            joined => joined.map(|()| self.staged_snapshots.push((draft, path))),
+        let joined = snapshots::join_parts(
+            snapshot,
+            |number| part(number).inspect_err(|_| source_has_failed = true),
+            draft.file(),
+        );
+        match joined {
+            Ok(()) => {
+                self.staged_snapshots.push((draft, path));
+                Ok(())
+            }
+            Err(ArchiveError::Io(error)) if !source_has_failed => {
+                Err(ArchiveError::Programs(dir, error))
+            }
+            Err(error) => Err(error),
         }
     }
 
     /// Renames the staged snapshots to their final names. The old database remains usable.
     pub(crate) fn commit_snapshots(&mut self) -> Result<(), ArchiveError> {
         for (draft, path) in self.staged_snapshots.drain(..) {
-            let place = || {
-                if path.exists() {
-                    draft::move_aside(&path, &path.with_extension("other"))?;
-                }
-                draft.persist(&path)
-            };
-            place().map_err(|error| ArchiveError::Programs(path.clone(), error))?;
+            commit_snapshot(draft, &path).map_err(|error| ArchiveError::Programs(path, error))?;
         }
         Ok(())
     }
@@ -90,23 +97,33 @@ impl<'a> LockedKeySpaces<'a> {
     /// that directory if anything was moved.
     pub(crate) fn move_states_aside(self, sealed: Height) -> Result<Option<PathBuf>, ArchiveError> {
         let root = programs_dir(self.data_dir);
-        let names = (1_u64..).map(|it| match it {
-            1 => root.join(REPLACED_STATES_DIR),
-            number => root.join(format!("{REPLACED_STATES_DIR}.{number}")),
-        });
-        let mut free = names.filter(|it| it.symlink_metadata().is_err());
-        let aside = free.next().expect("there are more names than files");
+        let mut aside = root.join(REPLACED_STATES_DIR);
+        let mut number: u64 = 1;
+        while aside.symlink_metadata().is_ok() {
+            number += 1;
+            aside = root.join(format!("{REPLACED_STATES_DIR}.{number}"));
+        }
+
         for (dir, _) in &self.locked {
             let new_dir = aside.join(dir.file_name().unwrap_or_default());
-            for path in entries(dir)?.into_iter().filter(|it| !survives_import(dir, it, sealed)) {
+            for path in entries(dir)?.into_iter().filter(|path| !survives_import(dir, path, sealed))
+            {
                 let new_path = new_dir.join(path.file_name().unwrap_or_default());
                 let moved = directory::make(&new_dir).and_then(|()| fs::rename(&path, new_path));
                 moved.map_err(|error| ArchiveError::Programs(path, error))?;
             }
             directory::sync(dir).map_err(|error| ArchiveError::Programs(dir.clone(), error))?;
         }
-        Ok(Some(aside).filter(|it| it.exists()))
+        Ok(aside.exists().then_some(aside))
     }
+}
+
+/// Renames a draft to `path`. A file that has this name already is kept under another one.
+fn commit_snapshot(draft: Draft, path: &Path) -> io::Result<()> {
+    if path.exists() {
+        draft::move_aside(path, &path.with_extension("other"))?;
+    }
+    draft.persist(path)
 }
 
 /// The directory that holds those of all key spaces.
@@ -126,10 +143,12 @@ fn entries(dir: &Path) -> Result<Vec<PathBuf>, ArchiveError> {
 /// height.
 fn survives_import(dir: &Path, path: &Path, sealed: Height) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let height = name.trim_start_matches(|it: char| !it.is_ascii_digit()).parse::<u64>();
-    let is_snapshot =
-        |it| it <= sealed.0 && hypernode_spaces::layout::snapshot_file(dir, it) == path;
-    name == LOCK || !path.is_file() || height.is_ok_and(is_snapshot)
+    if name == LOCK || !path.is_file() {
+        return true;
+    }
+    let digits = name.trim_start_matches(|character: char| !character.is_ascii_digit());
+    let Ok(height) = digits.parse::<u64>() else { return false };
+    height <= sealed.0 && hypernode_spaces::layout::snapshot_file(dir, height) == path
 }
 
 #[cfg(test)]

@@ -46,7 +46,7 @@ impl ArchiveState {
             None => Some(now),
             Some(_) => ArchiveState::read_to_change(data_dir)?.last_success,
         };
-        let error = error.map(|it| it.chars().take(ERROR_CHARS_MAX).collect());
+        let error = error.map(|message| message.chars().take(ERROR_CHARS_MAX).collect());
         ArchiveState { last_success, last_attempt: now, error }.write(data_dir)
     }
 

@@ -5,6 +5,8 @@
 //! from an archive. If the access key may not delete, old snapshots stay, and each push says so.
 
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::io;
 
 use hypernode_core::contract::snapshot::Snapshot;
 use hypernode_core::types::clock::Height;
@@ -26,40 +28,55 @@ pub(super) fn push(
     first: Height,
 ) -> Result<Vec<Entry>, ArchiveError> {
     let mut entries = Vec::new();
-    for mut it in newest {
-        let old = old.iter().find(|old| old.agreed.topic == it.agreed.topic);
+    for mut snapshot in newest {
+        let old = old.iter().find(|old| old.agreed.topic == snapshot.agreed.topic);
         // An archive without an entry may have missed any call that the node has pruned.
         let lacks_calls = match old {
-            Some(old) => old.lacks_calls || it.calls_gone_below > first,
-            None => it.calls_gone_below > Height(0),
+            Some(old) => old.lacks_calls || snapshot.calls_gone_below > first,
+            None => snapshot.calls_gone_below > Height(0),
         };
 
         let was_held = old.and_then(|old| old.held.clone());
         let mut absent = Vec::new();
-        for number in 0..snapshots::part_count(&it.agreed) {
-            if !upload.store.is_known_to_exist(&part_name(&it.agreed, number))? {
+        for number in 0..snapshots::part_count(&snapshot.agreed) {
+            if !upload.store.is_known_to_exist(&part_name(&snapshot.agreed, number))? {
                 absent.push(number);
             }
         }
 
-        let mut held = Some(it.agreed.clone());
+        let mut held = Some(snapshot.agreed.clone());
         if !absent.is_empty() {
-            match it.take_or_fetch_file(lacks_calls, source.data_dir, source.fetch_part) {
-                Some(file) => absent.into_iter().try_for_each(|number| {
-                    let has_snapshot_list = false;
-                    let mut part =
-                        Writer::new(StreamKind::Part, source.network.id(), has_snapshot_list);
-                    part.put(&snapshots::read_part(&file, number)?)?;
-                    upload.send(&part_name(&it.agreed, number), &part.finish().0)
-                })?,
+            match snapshot.take_or_fetch_file(lacks_calls, source.data_dir, source.fetch_part) {
+                Some(file) => {
+                    for number in absent {
+                        let part = encode_part(&file, number, source.network.id())?;
+                        upload.send(&part_name(&snapshot.agreed, number), &part)?;
+                    }
+                }
                 // An error of the server must not make us forget a snapshot that is there.
                 None => held = snapshot_if_still_stored(upload.store, was_held)?,
             }
         }
 
-        entries.push(Entry { agreed: it.agreed, held, lacks_calls });
+        entries.push(Entry { agreed: snapshot.agreed, held, lacks_calls });
     }
     Ok(entries)
+}
+
+/// The object that holds one part of the snapshot in `file`.
+fn encode_part(file: &File, number: u64, network: Hash) -> io::Result<Vec<u8>> {
+    let has_snapshot_list = false;
+    let mut stream = Writer::new(StreamKind::Part, network, has_snapshot_list);
+    stream.put(&snapshots::read_part(file, number)?)?;
+    let (bytes, _) = stream.finish();
+    Ok(bytes)
+}
+
+fn decode_part(bytes: &[u8], network: Hash) -> Result<Vec<u8>, ArchiveError> {
+    let mut stream = Reader::open(bytes, StreamKind::Part, network)?;
+    let part = stream.next_required()?;
+    stream.finish()?;
+    Ok(part)
 }
 
 /// Deletes the snapshots that neither the new list nor the one before it names. A restore may still
@@ -72,7 +89,7 @@ pub(super) fn delete_old(
     lists: [&[Entry]; 2],
     older_height: Height,
 ) -> Result<(), ArchiveError> {
-    let held = lists.into_iter().flatten().filter_map(|it| it.held.as_ref());
+    let held = lists.into_iter().flatten().filter_map(|entry| entry.held.as_ref());
     let kept: BTreeSet<String> = held.map(name_stem).collect();
     for name in store.list(SNAPSHOTS_FOLDER)? {
         let is_old = parse_part_name(&name)
@@ -92,11 +109,9 @@ pub(super) fn read_part(
 ) -> Result<Vec<u8>, ArchiveError> {
     let name = part_name(snapshot, number);
     let bytes = store.get(&name)?.ok_or_else(|| missing_object(&name))?;
-    let read =
-        |mut stream: Reader<'_>| stream.next_required().and_then(|it| stream.finish().map(|_| it));
-    let part = Reader::open(&bytes[..], StreamKind::Part, network).and_then(read);
-    match part {
-        Ok(_) | Err(ArchiveError::Io(_)) => part,
+    match decode_part(&bytes, network) {
+        Ok(part) => Ok(part),
+        Err(error @ ArchiveError::Io(_)) => Err(error),
         Err(_) => Err(ArchiveError::Damaged(format!("{name} is changed or cut off"))),
     }
 }
@@ -126,6 +141,9 @@ fn name_stem(snapshot: &Snapshot) -> String {
 fn parse_part_name(name: &str) -> Option<(&str, Height)> {
     let (stem, number) = name.strip_suffix(".zst")?.rsplit_once('-')?;
     let (height, root) = stem.split_once('-')?;
-    let is_root = root.len() == 32 && root.bytes().all(|it| it.is_ascii_hexdigit());
-    (is_root && number.parse::<u64>().is_ok()).then_some((stem, Height(height.parse().ok()?)))
+    let is_root = root.len() == 32 && root.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if !is_root || number.parse::<u64>().is_err() {
+        return None;
+    }
+    Some((stem, Height(height.parse().ok()?)))
 }

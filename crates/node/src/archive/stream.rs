@@ -164,7 +164,7 @@ impl<'a> Reader<'a> {
         let is_packed = compression::is_compressed(&start);
         if is_packed && matches!(kind, StreamKind::Export) {
             // An export is compressed already, but people pipe it through `zstd` or `pzstd`.
-            plain = unpack_once(plain).map_err(read_error)?.1;
+            (_, plain) = unpack_once(plain).map_err(read_error)?;
         }
 
         let mut reader = Reader {
@@ -190,10 +190,11 @@ impl<'a> Reader<'a> {
             _ => return Err(ArchiveError::NewerFormat),
         }
 
-        match Hash(reader.read_array()?) {
-            found if found == network => Ok(reader),
-            found => Err(reader.corruption_error_or(ArchiveError::OtherNetwork(found))),
+        let found = Hash(reader.read_array()?);
+        if found != network {
+            return Err(reader.corruption_error_or(ArchiveError::OtherNetwork(found)));
         }
+        Ok(reader)
     }
 
     /// The next value, which must be there.
@@ -207,8 +208,9 @@ impl<'a> Reader<'a> {
     pub(crate) fn next<T: Serialize + DeserializeOwned>(
         &mut self,
     ) -> Result<Option<T>, ArchiveError> {
-        let value = self.next_bytes()?.map(|bytes| codec::decode(&bytes, ITEM_BYTES_MAX));
-        value.transpose().map_err(|_| corruption_error())
+        let Some(bytes) = self.next_bytes()? else { return Ok(None) };
+        let value = codec::decode(&bytes, ITEM_BYTES_MAX).map_err(|_| corruption_error())?;
+        Ok(Some(value))
     }
 
     /// The list of snapshots. All values of the first section must have been read.
@@ -256,7 +258,8 @@ impl<'a> Reader<'a> {
         }
 
         let length = self.read_array()?;
-        if length == SECTION_END && std::mem::take(&mut self.expects_snapshot_section) {
+        if length == SECTION_END && self.expects_snapshot_section {
+            self.expects_snapshot_section = false;
             return Ok(None);
         }
         match usize::try_from(u32::from_be_bytes(length)) {
@@ -321,10 +324,11 @@ fn corruption_error() -> ArchiveError {
 fn unpack_once<'a>(mut source: Box<dyn Read + 'a>) -> io::Result<(Vec<u8>, Box<dyn Read + 'a>)> {
     let start = read_up_to(&mut source, 4)?;
     let whole = io::Cursor::new(start.clone()).chain(source);
-    Ok(match compression::is_compressed(&start) {
-        true => (start, Box::new(Decompressor::new(whole)?)),
-        false => (start, Box::new(whole)),
-    })
+    if compression::is_compressed(&start) {
+        Ok((start, Box::new(Decompressor::new(whole)?)))
+    } else {
+        Ok((start, Box::new(whole)))
+    }
 }
 
 #[cfg(test)]

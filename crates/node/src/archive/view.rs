@@ -54,7 +54,10 @@ pub(super) fn stream_backup_chunks<C: AsRef<[u8]>, T>(
     if bytes <= SMALL_COPY_BYTES_MAX {
         drop(database);
         let value = result?;
-        return chunks.into_iter().try_for_each(send).map(|()| value);
+        for chunk in chunks {
+            send(chunk)?;
+        }
+        return Ok(value);
     }
 
     // The copy is large, so it is read again and sent chunk by chunk, once pruning has paused.
@@ -100,7 +103,10 @@ impl ReopeningReader<'_> {
         let Some(reader) = self.reader.take() else { return Ok(()) };
         let is_same = StoredHistoryExtent::of(&reader) == self.initial_block_extent;
         reader.finish()?;
-        is_same.then_some(()).ok_or(ArchiveError::HistoryChanged)
+        if !is_same {
+            return Err(ArchiveError::HistoryChanged);
+        }
+        Ok(())
     }
 
     fn read<T>(&self, ask: impl FnOnce(&dyn Reader) -> T) -> T {
