@@ -223,7 +223,7 @@ impl Engine {
 
     /// Whether this node reads a PoW ledger, or is about to.
     pub(crate) fn has_ledger(&self) -> bool {
-        self.ledger_path.is_some() || self.node().is_ok_and(|it| it.ledger().tip().is_some())
+        self.ledger_path.is_some() || self.node().is_ok_and(|node| node.ledger().tip().is_some())
     }
 
     /// Passes an input and a batch of client requests to the core, performs its writes, and returns
@@ -234,11 +234,11 @@ impl Engine {
         input: Input,
         requests: Vec<(RequestId, Request)>,
     ) -> StepOutcome {
-        let Some(news) = self.next_queued_input() else {
+        let Some(queued) = self.next_queued_input() else {
             return self.step_core(now, input, requests);
         };
 
-        let mut first = self.step_core(now, news, Vec::new());
+        let mut first = self.step_core(now, queued, Vec::new());
         if first.is_lost || first.stop.is_some() {
             return first;
         }
@@ -254,7 +254,9 @@ impl Engine {
 
     /// Inputs wait while the core is down.
     fn next_queued_input(&mut self) -> Option<Input> {
-        self.node().ok()?;
+        if self.node().is_err() {
+            return None;
+        }
         self.inputs.pop().or_else(|| self.disk_monitor.take_change())
     }
 
@@ -286,7 +288,7 @@ impl Engine {
 
         let [contact, _] = settings.contacts_by_reach();
         if contact != self.parts.contact {
-            self.tell(Input::Contact(contact.as_ref().map(|it| it.as_str().to_owned())));
+            self.tell(Input::Contact(contact.as_ref().map(|contact| contact.as_str().to_owned())));
             self.parts.contact = contact;
         }
         if settings.public != self.parts.public {
@@ -339,7 +341,8 @@ impl Engine {
         let round_ms = self.parts.network.clock.round_ms();
         let measured = self.disk_monitor.measure_if_due(now, &mut self.parts.store, node, round_ms);
 
-        let mut recorder = self.recorder.as_mut().filter(|it| it.stop_reason().is_none());
+        let mut recorder =
+            self.recorder.as_mut().filter(|recorder| recorder.stop_reason().is_none());
         if let Some(recorder) = &mut recorder {
             if let Some((retention, is_paused)) = measured {
                 recorder.record_retention(retention, is_paused);
@@ -355,7 +358,7 @@ impl Engine {
         let effects = match recorder {
             None => node.step(now, input, requests, &reader),
             Some(recorder) => {
-                let recording_reader = RecordingReader(&reader, Default::default());
+                let recording_reader = RecordingReader::new(&reader);
                 let effects = node.step(now, input, requests, &recording_reader);
                 let results = self.verifier.take_key_results(false);
                 // A replay would not repeat a failed read, and so would get other effects.
@@ -371,7 +374,8 @@ impl Engine {
 
         // When a read failed, the core saw nothing there and decided by that: these effects must
         // not happen.
-        if let Err(error) = reader.finish().inspect_err(|it| self.note_damage(it)) {
+        if let Err(error) = reader.finish() {
+            self.note_damage(&error);
             self.fail(now, &error, error.action());
             return StepOutcome::core_failed();
         }
@@ -411,10 +415,9 @@ impl Engine {
     /// The warning about a damaged journal. It lasts until the process ends.
     pub(crate) fn journal_problem(&self) -> Option<Reason> {
         let damage = self.parts.store.journal_damage()?;
-        let damage = match self.node().is_ok_and(|node| !node.has_quorum_alone()) {
-            true => damage.describe_with_other_voters(),
-            false => damage.describe(),
-        };
+        let has_other_voters = self.node().is_ok_and(|node| !node.has_quorum_alone());
+        let damage =
+            if has_other_voters { damage.describe_with_other_voters() } else { damage.describe() };
         let text = format!(
             "the journal of the database: {damage}. Check the disk; this warning ends with the next start"
         );
@@ -439,7 +442,9 @@ impl Engine {
         }
 
         // New records are in the database by now, and none has left yet.
-        if let Some(number) = self.node().ok().and_then(Node::last_record_number) {
+        if let Ok(node) = self.node()
+            && let Some(number) = node.last_record_number()
+        {
             self.last_record.set(number);
         }
         if self.node().is_ok() { outcome } else { StepOutcome::core_failed() }
@@ -476,9 +481,12 @@ impl Engine {
 
     /// Performs a write to the store. If it fails, the core and its remaining outputs are dropped.
     fn write(&mut self, now: Now, write: impl FnOnce(&mut Store) -> Result<(), StoreError>) {
-        match write(&mut self.parts.store).inspect_err(|it| self.note_damage(it)) {
+        match write(&mut self.parts.store) {
             Ok(()) => crash::point(),
-            Err(error) => self.fail(now, &error, error.action()),
+            Err(error) => {
+                self.note_damage(&error);
+                self.fail(now, &error, error.action());
+            }
         }
     }
 
@@ -496,18 +504,7 @@ impl Engine {
     pub(crate) fn judge(&self, now: Now) -> (Verdict, Option<Facts>) {
         let node = match self.node() {
             Ok(node) => node,
-            Err(Failure { cause, action }) => {
-                let problem = |code: &str| self.board.problems.iter().find(|it| it.code == code);
-                let action =
-                    problem("database_damaged").map_or(*action, |_| "repair it on the page");
-                let mut verdict = Verdict::storage_failed(cause, action);
-                // The shell may know more exactly what is wrong with the disk.
-                let exact = self.board.problems.iter().filter(|it| it.health == verdict.health);
-                verdict.reasons.splice(..0, exact.cloned());
-                // The owner must save the key before the restart that such a failure calls for.
-                verdict.reasons.extend(problem("key_damaged").cloned());
-                return (verdict, None);
-            }
+            Err(failure) => return (self.judge_failure(failure), None),
         };
 
         let mut facts = self.gather_facts(node, now);
@@ -521,12 +518,32 @@ impl Engine {
         (judge(&facts), Some(facts))
     }
 
+    /// The verdict on a node whose storage has failed.
+    fn judge_failure(&self, failure: &Failure) -> Verdict {
+        let problems = &self.board.problems;
+        let is_damaged = problems.iter().any(|problem| problem.code == "database_damaged");
+        let action = if is_damaged { "repair it on the page" } else { failure.action };
+        let mut verdict = Verdict::storage_failed(&failure.cause, action);
+
+        // The shell may know more exactly what is wrong with the disk.
+        let exact = problems.iter().filter(|problem| problem.health == verdict.health);
+        verdict.reasons.splice(..0, exact.cloned());
+
+        // The owner must save the key before the restart that such a failure calls for.
+        if let Some(problem) = problems.iter().find(|problem| problem.code == "key_damaged") {
+            verdict.reasons.push(problem.clone());
+        }
+        verdict
+    }
+
     /// The core's facts, without the warnings that the holder's own change accounts for.
     pub(crate) fn gather_facts(&self, node: &Node, now: Now) -> Facts {
         let mut facts = Facts::gather(node, now);
-        facts.holder.iter_mut().for_each(|it| withhold_registration(it, &facts.status));
-        if let (Some(holder), Some(goal)) = (&mut facts.holder, &self.change) {
-            change::excuse(holder, goal, self.given_reward.as_deref(), self.network());
+        if let Some(holder) = &mut facts.holder {
+            withhold_registration(holder, &facts.status);
+            if let Some(goal) = &self.change {
+                change::excuse(holder, goal, self.given_reward.as_deref(), self.network());
+            }
         }
         facts
     }
@@ -534,7 +551,8 @@ impl Engine {
     /// What became of the node's turns. `None` if the database cannot be read.
     pub(crate) fn turns(&self, now: Timestamp) -> Option<TurnsDocument> {
         let view = TurnView { node: self.node().ok()?, line: &self.line };
-        Some(TurnsDocument::new(self.tally.sealed, self.read(|db| view.recent(db, now)).ok()?))
+        let recent = self.read(|db| view.recent(db, now)).ok()?;
+        Some(TurnsDocument::new(self.tally.sealed, recent))
     }
 
     fn complete_status(&self, status: Status, now: Now) -> Status {
@@ -550,7 +568,10 @@ impl Engine {
 
     /// This node's place in its network, which is known also after its storage has failed.
     pub(crate) fn seat(&self) -> Result<Seat, &Failure> {
-        self.node().map(Seat::of).or_else(|failure| self.last_seat.clone().ok_or(failure))
+        match self.node() {
+            Ok(node) => Ok(Seat::of(node)),
+            Err(failure) => self.last_seat.clone().ok_or(failure),
+        }
     }
 
     /// Looks up the members' display names. There are none while the core is down.
@@ -567,7 +588,8 @@ impl Engine {
     pub fn read<T>(&self, read: impl FnOnce(&dyn Reader) -> T) -> Result<T, StoreError> {
         let reader = self.parts.store.reader();
         let value = read(&reader);
-        reader.finish().inspect_err(|it| self.note_damage(it)).map(|()| value)
+        reader.finish().inspect_err(|error| self.note_damage(error))?;
+        Ok(value)
     }
 
     /// Whether this process has met damage in the database.
@@ -588,8 +610,10 @@ impl Engine {
 
     /// The network of this node, with the trust list and the restarts that it follows.
     pub fn network(&self) -> &Network {
-        let running = self.node().ok().map(Node::network);
-        running.or(self.last_network.as_ref()).unwrap_or(&self.parts.network)
+        match self.node() {
+            Ok(node) => node.network(),
+            Err(_) => self.last_network.as_ref().unwrap_or(&self.parts.network),
+        }
     }
 
     /// The network as its file describes it.
@@ -628,7 +652,7 @@ impl Engine {
 
     fn install_core(&mut self, node: Node) {
         self.supervisor.run(node);
-        self.board.problems.retain(|it| it.health != Health::StorageFailed);
+        self.board.problems.retain(|problem| problem.health != Health::StorageFailed);
         self.tally.on_core_reopened();
         self.inputs.start_over(self.last_record.number());
         self.disk_monitor.reset_reported();
@@ -676,9 +700,10 @@ impl Engine {
     }
 
     fn fail(&mut self, now: Now, error: &dyn fmt::Display, action: &'static str) {
-        self.last_seat = self.node().ok().map(Seat::of_failing).or(self.last_seat.take());
-        self.last_network =
-            self.node().ok().map(Node::network).cloned().or(self.last_network.take());
+        if let Ok(node) = self.supervisor.node() {
+            self.last_seat = Some(Seat::of_failing(node));
+            self.last_network = Some(Rc::clone(node.network()));
+        }
         self.supervisor.failed(now.mono, Failure::new(error, action));
         self.log_failure(now);
     }
@@ -691,14 +716,16 @@ impl Engine {
         }
     }
 
+    fn reopen(&mut self, now: Now) -> Result<Node, EngineError> {
+        self.parts.store.recover().map_err(EngineError::Store)?;
+        open_node(&self.parts, &self.verifier, now, random_seed(), &mut self.recorder)
+    }
+
     fn reopen_if_due(&mut self, now: Now) {
         if now.mono < self.next_wake() {
             return;
         }
-        let recovered = self.parts.store.recover().map_err(EngineError::Store);
-        match recovered.and_then(|()| {
-            open_node(&self.parts, &self.verifier, now, random_seed(), &mut self.recorder)
-        }) {
+        match self.reopen(now) {
             Ok(node) => {
                 log::info!("the node goes on");
                 self.install_core(node);
@@ -771,8 +798,8 @@ fn open_node(
         is_metered: parts.is_metered,
     };
 
-    if let Some(recorder) = recorder.as_mut().filter(|it| it.stop_reason().is_none()) {
-        let bytes = parts.store.usage().map_or(0, |it| it.used_bytes);
+    if let Some(recorder) = recorder.as_mut().filter(|recorder| recorder.stop_reason().is_none()) {
+        let bytes = parts.store.usage().map_or(0, |usage| usage.used_bytes);
         recorder.record_open(now, &setup, &parts.store.reader(), bytes);
     }
 

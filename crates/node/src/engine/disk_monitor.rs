@@ -104,12 +104,16 @@ impl DiskMonitor {
 
     /// A change of the free space that the core does not know yet.
     pub(crate) fn take_change(&mut self) -> Option<Input> {
-        let is_outgrown = self.usage.is_some_and(|it| it.is_outgrown());
-        if std::mem::replace(&mut self.is_reported_outgrown, is_outgrown) != is_outgrown {
+        let is_outgrown = self.usage.is_some_and(|usage| usage.is_outgrown());
+        if self.is_reported_outgrown != is_outgrown {
+            self.is_reported_outgrown = is_outgrown;
             return Some(Input::DiskOutgrown(is_outgrown));
         }
-        let told = std::mem::replace(&mut self.reported_reserve, self.reserve);
-        (told != self.reserve).then_some(Input::DiskReserve(self.reserve))
+        if self.reported_reserve != self.reserve {
+            self.reported_reserve = self.reserve;
+            return Some(Input::DiskReserve(self.reserve));
+        }
+        None
     }
 
     /// If a measurement is due, measures the disk and updates the core. Returns the retention that
@@ -125,13 +129,16 @@ impl DiskMonitor {
             return None;
         }
 
+        let used_before = self.used_bytes();
         // Ignore the error: the next read or write reports a failing disk.
-        let before = std::mem::replace(&mut self.usage, store.usage().ok());
-        let used = |usage: Option<DiskUsage>| usage.map_or(0, |it| it.used_bytes);
-        let has_grown = used(self.usage) > used(before) + FAST_GROWTH_BYTES;
-        self.reserve = self.usage.map_or(self.reserve, |it| it.reserve_state(self.reserve));
+        self.usage = store.usage().ok();
+        let has_grown = self.used_bytes() > used_before + FAST_GROWTH_BYTES;
+        if let Some(usage) = self.usage {
+            self.reserve = usage.reserve_state(self.reserve);
+        }
 
         // The maintainers pay from a reader's node, so its pruning must spare the unpaid rounds.
+        self.note_exhaustion(now.mono);
         let spares_unpaid = !self.must_give_up_unpaid_rounds(now.mono) && is_reader(node);
         let needed_ms = self.unpaid.get().needed_ms(node.sealed_state().round, round_ms);
         self.needed_ms = spares_unpaid.then_some(needed_ms);
@@ -179,15 +186,16 @@ impl DiskMonitor {
 
     /// The disk's usage, growth and forecast, for `hypernode status`.
     pub(crate) fn status(&self, now: Now, round_ms: u64) -> Option<DiskStatus> {
-        let (usage, retention) = (self.usage?, self.retention());
+        let usage = self.usage?;
+        let retention = self.retention();
         let (room_bytes, limit) = usage.available_bytes();
-        let [own, growth] = [&self.database_growth, &self.total_growth]
-            .map(|it| it.bytes_per_day(round_ms, retention.pass_ms(round_ms)));
+        let pass_ms = retention.pass_ms(round_ms);
+        let database_growth = self.database_growth.bytes_per_day(round_ms, pass_ms);
+        let total_growth = self.total_growth.bytes_per_day(round_ms, pass_ms);
 
-        let hours = |room: u64, growth: Option<u64>| room.saturating_mul(24).checked_div(growth?);
-        let hours =
-            [hours(usage.available_map_bytes(), own), hours(usage.available_disk_bytes(), growth)];
-        let hours = hours.into_iter().flatten().min();
+        let map_hours = hours_until_full(usage.available_map_bytes(), database_growth);
+        let disk_hours = hours_until_full(usage.available_disk_bytes(), total_growth);
+        let hours = map_hours.into_iter().chain(disk_hours).min();
         let hours = hours.filter(|hours| hours / 24 <= FORECAST_DAYS_MAX);
 
         Some(DiskStatus {
@@ -195,7 +203,7 @@ impl DiskMonitor {
             file_bytes: usage.file_bytes + usage.program_data_bytes,
             room_bytes,
             limit,
-            growth_bytes_per_day: growth,
+            growth_bytes_per_day: total_growth,
             full_at: hours.map(|hours| now.wall.plus(hours * (DAY_MS / 24))),
             will_prune: self.keep == Keep::Auto && retention.keep_ms().is_none(),
         })
@@ -209,19 +217,37 @@ impl DiskMonitor {
         self.usage.map(|usage| usage.disk_pressure()).unwrap_or_default()
     }
 
-    /// Notes how long space has been exhausted, and decides by that and by the database's size.
-    fn must_give_up_unpaid_rounds(&mut self, now: Monotonic) -> bool {
-        let is_exhausted = self.room() == Room::Exhausted;
-        self.exhausted_since = is_exhausted.then(|| self.exhausted_since.unwrap_or(now));
-
-        let has_waited = self.exhausted_since.is_some_and(|it| now.since(it) >= DAY_MS);
-        has_waited && self.usage.is_some_and(|it| it.is_outgrown())
+    fn used_bytes(&self) -> u64 {
+        self.usage.map_or(0, |usage| usage.used_bytes)
     }
+
+    /// Keeps track of how long space has been exhausted.
+    fn note_exhaustion(&mut self, now: Monotonic) {
+        if self.room() == Room::Exhausted {
+            self.exhausted_since.get_or_insert(now);
+        } else {
+            self.exhausted_since = None;
+        }
+    }
+
+    /// Whether space has been exhausted for a day, and the database is large enough to be a cause.
+    fn must_give_up_unpaid_rounds(&self, now: Monotonic) -> bool {
+        let has_waited = self.exhausted_since.is_some_and(|since| now.since(since) >= DAY_MS);
+        has_waited && self.usage.is_some_and(|usage| usage.is_outgrown())
+    }
+}
+
+/// `None` if the growth is unknown, or zero.
+fn hours_until_full(room_bytes: u64, bytes_per_day: Option<u64>) -> Option<u64> {
+    room_bytes.saturating_mul(24).checked_div(bytes_per_day?)
 }
 
 /// Keeps the blocks of the last `needed_ms`, unless the owner has chosen.
 fn spare_unpaid_rounds(usual: Retention, needed_ms: Option<u64>) -> Retention {
-    let Some(needed_ms) = needed_ms.filter(|_| usual.keep == Keep::Auto) else { return usual };
+    let Some(needed_ms) = needed_ms else { return usual };
+    if usual.keep != Keep::Auto {
+        return usual;
+    }
 
     // Each change begins a new pass of pruning, so the time grows in steps.
     let step_ms = match usual.room {

@@ -4,6 +4,7 @@
 //! needs a quarter of the time in `keep`, but at most two days.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Round};
 
@@ -42,14 +43,16 @@ impl GrowthEstimator {
 
     /// Adds a sample, and drops those that are no longer needed.
     pub(crate) fn add(&mut self, sample: SizeSample, round_ms: u64) {
-        let has_caught_up = |last: &SizeSample| {
-            sample.sealed.0
-                > last.sealed.0 + sample.at.since(last.at) / round_ms + CATCH_UP_THRESHOLD_ROUNDS
-        };
-        if self.samples.back().is_some_and(has_caught_up) {
-            *self = GrowthEstimator::default();
+        if let Some(last) = self.samples.back() {
+            let elapsed_rounds = sample.at.since(last.at) / round_ms;
+            let is_catching_up =
+                sample.sealed.0 > last.sealed.0 + elapsed_rounds + CATCH_UP_THRESHOLD_ROUNDS;
+            if is_catching_up {
+                *self = GrowthEstimator::default();
+            }
         }
-        while self.samples.get(1).is_some_and(|it| sample.at.since(it.at) >= 2 * DAY_MS) {
+
+        while self.samples.get(1).is_some_and(|second| sample.at.since(second.at) >= 2 * DAY_MS) {
             self.samples.pop_front();
         }
         if self.samples.len() == SAMPLES_MAX {
@@ -64,31 +67,37 @@ impl GrowthEstimator {
     /// The growth in bytes per day, or `None` if it is too early to say. `pass_ms` is the time
     /// between two pruning passes, if the node prunes.
     pub(crate) fn bytes_per_day(&self, round_ms: u64, pass_ms: Option<u64>) -> Option<u64> {
-        let (first, last) = (self.samples.front()?, self.samples.back()?);
-        let measured = last.at.since(first.at);
-        if measured
-            < (ROUNDS_FOR_ESTIMATE_MIN * round_ms).min(HOUR_MS).max(2 * pass_ms.unwrap_or(round_ms))
-        {
+        let first = self.samples.front()?;
+        let last = self.samples.back()?;
+        let measured_ms = last.at.since(first.at);
+        let needed_ms =
+            (ROUNDS_FOR_ESTIMATE_MIN * round_ms).min(HOUR_MS).max(2 * pass_ms.unwrap_or(round_ms));
+        if measured_ms < needed_ms {
             return None;
         }
 
-        let aged = |from: u64, to: u64| {
-            self.samples.iter().filter(move |it| (from..=to).contains(&last.at.since(it.at)))
-        };
-        let (before, after, span) = match pass_ms {
-            None => {
-                aged(0, DAY_MS).next().map(|it| (it.bytes, last.bytes, last.at.since(it.at)))?
-            }
+        let (before, after, span) = if pass_ms.is_some() {
             // Pruning makes the size rise and fall, so compare the minima of two periods.
-            Some(_) => {
-                let span = (measured / 2).min(DAY_MS);
-                let lowest = |from: u64| aged(from, from + span).map(|it| it.bytes).min();
-                (lowest(span)?, lowest(0)?, span)
-            }
+            let span = (measured_ms / 2).min(DAY_MS);
+            let earlier = self.aged(last.at, span..=2 * span).map(|sample| sample.bytes).min()?;
+            let later = self.aged(last.at, 0..=span).map(|sample| sample.bytes).min()?;
+            (earlier, later, span)
+        } else {
+            let oldest = self.aged(last.at, 0..=DAY_MS).next()?;
+            (oldest.bytes, last.bytes, last.at.since(oldest.at))
         };
 
         let grown = u128::from(after.saturating_sub(before)) * u128::from(DAY_MS);
         u64::try_from(grown.checked_div(u128::from(span))?).ok()
+    }
+
+    /// The samples whose age at `now` is in this range, oldest first.
+    fn aged(
+        &self,
+        now: Monotonic,
+        age_ms: RangeInclusive<u64>,
+    ) -> impl Iterator<Item = &SizeSample> {
+        self.samples.iter().filter(move |sample| age_ms.contains(&now.since(sample.at)))
     }
 }
 

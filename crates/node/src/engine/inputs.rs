@@ -18,7 +18,7 @@ pub(super) struct InputQueue {
 
 impl InputQueue {
     pub(super) fn push(&mut self, input: Input) {
-        self.waiting.retain(|it| !is_same_subject(it, &input));
+        self.waiting.retain(|waiting| !is_same_subject(waiting, &input));
         self.waiting.push_back(input);
     }
 
@@ -28,7 +28,7 @@ impl InputQueue {
 
     /// Queues a setting unless it is in force already, and keeps it for later cores.
     pub(super) fn set(&mut self, setting: Input) {
-        if self.settings.iter().any(|it| is_same_setting(it, &setting)) {
+        if self.settings.iter().any(|known| is_same_setting(known, &setting)) {
             return;
         }
 
@@ -39,15 +39,15 @@ impl InputQueue {
 
     /// Forgets the setting of this kind.
     pub(super) fn unset(&mut self, kind: &Input) {
-        self.settings.retain(|it| !is_same_subject(it, kind));
-        self.waiting.retain(|it| !is_same_subject(it, kind));
+        self.settings.retain(|setting| !is_same_subject(setting, kind));
+        self.waiting.retain(|waiting| !is_same_subject(waiting, kind));
     }
 
     /// Puts what a new core must know in front. The number of our last record has to be first.
     pub(super) fn start_over(&mut self, last_record: u64) {
         let number = (last_record > 0).then_some(Input::LastRecordNumber(last_record));
         for input in self.settings.iter().cloned().chain(number) {
-            self.waiting.retain(|it| !is_same_subject(it, &input));
+            self.waiting.retain(|waiting| !is_same_subject(waiting, &input));
             self.waiting.push_front(input);
         }
     }

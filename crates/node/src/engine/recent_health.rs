@@ -19,9 +19,16 @@ const AGE_MS_MAX: u64 = 180_000;
 
 type Judgement = Rc<(Verdict, Option<Facts>)>;
 
-/// The last judgement that may be used again, when it was made, and at which height.
+/// The last judgement that may be used again.
 #[derive(Default)]
-pub(super) struct RecentHealth(RefCell<Option<(Monotonic, Height, Judgement)>>);
+pub(super) struct RecentHealth(RefCell<Option<KeptJudgement>>);
+
+struct KeptJudgement {
+    made_at: Monotonic,
+    /// The height of the block that had come in last.
+    height: Height,
+    judgement: Judgement,
+}
 
 impl Engine {
     /// Like [`Engine::judge`], but up to three minutes old. A failure of the storage shows at once.
@@ -41,10 +48,15 @@ impl RecentHealth {
         judge: impl FnOnce() -> Judgement,
     ) -> Judgement {
         let age_ms_max = (members as u64 / MEMBERS_PER_STEP * AGE_MS_PER_STEP).min(AGE_MS_MAX);
-        let kept = self.0.take().filter(|(at, of, _)| now.since(*at) < age_ms_max && *of == height);
+        let kept = match self.0.take() {
+            Some(kept) if now.since(kept.made_at) < age_ms_max && kept.height == height => kept,
+            _ => KeptJudgement { made_at: now, height, judgement: judge() },
+        };
 
-        let (at, _, judgement) = kept.unwrap_or_else(|| (now, height, judge()));
-        self.0.replace((age_ms_max > 0).then(|| (at, height, Rc::clone(&judgement))));
+        let judgement = Rc::clone(&kept.judgement);
+        if age_ms_max > 0 {
+            self.0.replace(Some(kept));
+        }
         judgement
     }
 }

@@ -34,6 +34,8 @@ pub use replay::ReplayError;
 
 const FIRST_LINE: &[u8] = b"hypernode recording 1\n";
 const EXTENSION: &str = "recording";
+/// An entry begins with its length, the checksum of that length, and the checksum of its body.
+const ENTRY_HEAD_BYTES: usize = 12;
 
 #[derive(Serialize, Deserialize)]
 enum Entry {
@@ -88,23 +90,21 @@ struct EffectDigest(String, u64);
 /// between versions.
 fn digest(output: &Output) -> Option<EffectDigest> {
     let mut hasher = Hasher::new("effect");
-    let mut add = |bytes: &[u8]| {
-        hasher.update(&(bytes.len() as u64).to_be_bytes());
-        hasher.update(bytes);
-    };
-
     let (name, rest) = match output {
         // Only the supervisor asks for the last three.
         Output::Note(_) | Output::Append(_) | Output::Flush | Output::Intake => return None,
         Output::Persist(batch) => {
             for ((table, key), value) in &batch.0 {
-                let parts = [table.name().as_bytes(), key].into_iter();
-                parts.chain(value.as_deref()).for_each(&mut add);
+                hash_field(&mut hasher, table.name().as_bytes());
+                hash_field(&mut hasher, key);
+                if let Some(value) = value {
+                    hash_field(&mut hasher, value);
+                }
             }
             ("store".to_owned(), String::new())
         }
         Output::Send { peers, message } => {
-            add(&message.to_frame());
+            hash_field(&mut hasher, &message.to_frame());
             (format!("send {}", message.kind()), json(peers))
         }
         Output::Guard(record) => ("sign".to_owned(), json(record)),
@@ -120,8 +120,13 @@ fn digest(output: &Output) -> Option<EffectDigest> {
         Output::Stop(reason) => ("stop".to_owned(), json(reason)),
     };
 
-    add(rest.as_bytes());
+    hash_field(&mut hasher, rest.as_bytes());
     Some(EffectDigest(name, hasher.finish().leading_u64()))
+}
+
+fn hash_field(hasher: &mut Hasher, bytes: &[u8]) {
+    hasher.update(&(bytes.len() as u64).to_be_bytes());
+    hasher.update(bytes);
 }
 
 fn json(value: &impl Serialize) -> String {
@@ -138,10 +143,18 @@ fn list_recording_files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
-        let stem = path.file_stem().filter(|_| path.extension().is_some_and(|it| it == EXTENSION));
-        let number = stem.and_then(|it| it.to_str()?.parse::<u32>().ok());
-        found.extend(number.map(|it| (it.into(), path)));
+        if let Some(number) = recording_number(&path) {
+            found.push((number.into(), path));
+        }
     }
     found.sort();
     Ok(found)
+}
+
+/// The number in the name of a recording's file. `None` for any other file.
+fn recording_number(path: &Path) -> Option<u32> {
+    if path.extension()? != EXTENSION {
+        return None;
+    }
+    path.file_stem()?.to_str()?.parse().ok()
 }

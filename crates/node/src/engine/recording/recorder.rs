@@ -17,7 +17,7 @@ use hypernode_core::types::key::KeyResult;
 use hypernode_core::types::message::space::SnapshotPart;
 
 use super::{
-    EXTENSION, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest, json,
+    ENTRY_HEAD_BYTES, EXTENSION, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest, json,
     list_recording_files,
 };
 
@@ -37,23 +37,32 @@ pub struct Recorder {
 
 /// A database reader that captures the snapshot parts it returns, since the recorded rows do not
 /// include them.
-pub(crate) struct RecordingReader<'a>(pub &'a dyn Reader, pub RefCell<Vec<Option<Vec<u8>>>>);
+pub(crate) struct RecordingReader<'a> {
+    db: &'a dyn Reader,
+    snapshot_parts: RefCell<Vec<Option<Vec<u8>>>>,
+}
 
 impl Recorder {
     /// Creates the next recording file in `dir`, and the directory if it is missing.
     pub fn create(dir: &Path, bytes_max: u64) -> io::Result<Recorder> {
         fs::create_dir_all(dir)?;
         let older = list_recording_files(dir)?;
-        let number = older.last().map_or(1, |it| it.0 + 1);
-        let older = older.into_iter().map(|(_, path)| Ok((path.clone(), path.metadata()?.len())));
-        let older = older.collect::<io::Result<VecDeque<_>>>()?;
+        let number = older.last().map_or(1, |(number, _)| number + 1);
+
+        let mut older_files = VecDeque::new();
+        let mut total_bytes = FIRST_LINE.len() as u64;
+        for (_, path) in older {
+            let bytes = path.metadata()?.len();
+            total_bytes += bytes;
+            older_files.push_back((path, bytes));
+        }
+
         let path = dir.join(format!("{number:06}.{EXTENSION}"));
         let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
         file.write_all(FIRST_LINE)?;
-        let total_bytes = older.iter().map(|it| it.1).sum::<u64>() + FIRST_LINE.len() as u64;
         Ok(Recorder {
             file: Ok(BufWriter::new(file)),
-            older_files: older,
+            older_files,
             total_bytes,
             bytes_max,
             delete_on_drop: Some(path),
@@ -123,11 +132,11 @@ impl Recorder {
     pub(crate) fn record_outcome(
         &mut self,
         results: Vec<KeyResult>,
-        db: RecordingReader<'_>,
+        reader: RecordingReader<'_>,
         effects: &[Output],
     ) {
         let digests = effects.iter().filter_map(digest).collect();
-        self.write(&Entry::Outcome(results, db.1.into_inner(), digests));
+        self.write(&Entry::Outcome(results, reader.snapshot_parts.into_inner(), digests));
     }
 
     fn write(&mut self, entry: &Entry) {
@@ -141,20 +150,20 @@ impl Recorder {
         let body = codec::encode(entry);
         let length = u32::try_from(body.len()).map_err(io::Error::other)?.to_be_bytes();
 
-        self.total_bytes += 12 + body.len() as u64;
+        self.total_bytes += (ENTRY_HEAD_BYTES + body.len()) as u64;
         while self.total_bytes > self.bytes_max {
-            let (oldest, bytes) = self
-                .older_files
-                .pop_front()
-                .ok_or_else(|| io::Error::other(LIMIT_REACHED_REASON))?;
+            let Some((oldest, bytes)) = self.older_files.pop_front() else {
+                return Err(io::Error::other(LIMIT_REACHED_REASON));
+            };
             // Ignore errors: the owner may have moved the file away.
             let _ = fs::remove_file(oldest);
             self.total_bytes -= bytes;
         }
 
-        [&length[..], &checksum(&length), &checksum(&body), &body]
-            .into_iter()
-            .try_for_each(|part| file.write_all(part))?;
+        file.write_all(&length)?;
+        file.write_all(&checksum(&length))?;
+        file.write_all(&checksum(&body))?;
+        file.write_all(&body)?;
         // Flush events at once, since one may crash the process. An outcome is flushed with the
         // next event, which saves a system call.
         if matches!(entry, Entry::Event(..)) { file.flush() } else { Ok(()) }
@@ -169,26 +178,34 @@ impl Recorder {
 /// Deletes the file of a failed start, since systemd may repeat that start all day.
 impl Drop for Recorder {
     fn drop(&mut self) {
-        let _ = self.delete_on_drop.take().map(fs::remove_file);
+        if let Some(path) = &self.delete_on_drop {
+            let _ = fs::remove_file(path);
+        }
+    }
+}
+
+impl<'a> RecordingReader<'a> {
+    pub(crate) fn new(db: &'a dyn Reader) -> RecordingReader<'a> {
+        RecordingReader { db, snapshot_parts: RefCell::default() }
     }
 }
 
 impl Reader for RecordingReader<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
-        self.0.get(table, key)
+        self.db.get(table, key)
     }
 
     fn next(&self, table: Table, from: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
-        self.0.next(table, from)
+        self.db.next(table, from)
     }
 
     fn last(&self, table: Table) -> Option<(Vec<u8>, Vec<u8>)> {
-        self.0.last(table)
+        self.db.last(table)
     }
 
     fn snapshot_part(&self, part: &SnapshotPart) -> Option<Vec<u8>> {
-        let bytes = self.0.snapshot_part(part);
-        self.1.borrow_mut().push(bytes.clone());
+        let bytes = self.db.snapshot_part(part);
+        self.snapshot_parts.borrow_mut().push(bytes.clone());
         bytes
     }
 }

@@ -21,7 +21,8 @@ use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use super::{
-    EffectDigest, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest, list_recording_files,
+    ENTRY_HEAD_BYTES, EffectDigest, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest,
+    list_recording_files,
 };
 use crate::disk::file_io::read_up_to;
 
@@ -82,10 +83,10 @@ impl Replay {
         let all =
             if path.is_dir() { list_recording_files(path) } else { Ok(vec![(0, path.to_owned())]) };
         for (_, file) in all.map_err(|error| ReplayError(path.to_owned(), error))? {
-            if !self
+            let goes_on = self
                 .run_file(&file, &mut should_continue)
-                .map_err(|error| ReplayError(file, error))?
-            {
+                .map_err(|error| ReplayError(file, error))?;
+            if !goes_on {
                 break;
             }
         }
@@ -113,13 +114,15 @@ impl Replay {
         let mut is_cut_off = false;
         // We read one entry ahead, because an event needs the outcome that follows it.
         let mut next = read_entry(&mut file, &mut is_cut_off)?;
-        while let Some(entry) =
-            std::mem::replace(&mut next, read_entry(&mut file, &mut is_cut_off)?)
-        {
+        loop {
+            let current = next;
+            next = read_entry(&mut file, &mut is_cut_off)?;
+            let Some(entry) = current else { break };
+
             match entry {
                 Entry::Begin => self.disk = MemoryDatabase::default(),
                 Entry::Row(name, key, value) => {
-                    let table = Table::ALL.into_iter().find(|it| it.name() == name);
+                    let table = Table::ALL.into_iter().find(|table| table.name() == name);
                     let table = table
                         .ok_or_else(|| corruption_error("it has a table of a newer program"))?;
                     self.disk.tables.entry(table).or_default().insert(key, value);
@@ -180,7 +183,8 @@ impl Replay {
         // If opening fails here, it also failed in the recorded node, which kept its previous core,
         // if any.
         if let Ok(node) = Node::open(setup, now, &self.disk) {
-            (self.node, self.core_starts) = (Some((node, now)), self.core_starts + 1);
+            self.node = Some((node, now));
+            self.core_starts += 1;
         }
         Ok(())
     }
@@ -217,22 +221,29 @@ impl Replay {
         );
 
         let replayed: Vec<EffectDigest> = effects.iter().filter_map(digest).collect();
-        if let Some(recorded) = recorded.filter(|it| **it != replayed) {
-            let names = |all: &[EffectDigest]| all.iter().map(|it| it.0.clone()).collect();
+        if let Some(recorded) = recorded
+            && *recorded != replayed
+        {
             let input = format!("{:?} {requests}", decode(input)?);
             self.difference = Some(Difference {
                 event: self.events,
                 at: now.wall,
                 input: input.trim_end_matches(" []").chars().take(SHOWN_EVENT_CHARS_MAX).collect(),
                 effect: 1 + recorded.iter().zip(&replayed).take_while(|(a, b)| a == b).count(),
-                recorded: names(recorded),
-                replayed: names(&replayed),
+                recorded: labels(recorded),
+                replayed: labels(&replayed),
             });
         }
 
-        effects.into_iter().for_each(|it| self.disk.apply_writes(it));
+        for effect in effects {
+            self.disk.apply_writes(effect);
+        }
         Ok(())
     }
+}
+
+fn labels(digests: &[EffectDigest]) -> Vec<String> {
+    digests.iter().map(|EffectDigest(label, _)| label.clone()).collect()
 }
 
 fn decode(input: &RecordedInput) -> io::Result<Input> {
@@ -250,29 +261,34 @@ fn decode(input: &RecordedInput) -> io::Result<Input> {
 /// Reads the next entry. Returns `None` at the end of the file, and also at a partial entry or
 /// zeros left by a crash, which set `is_cut_off`.
 fn read_entry(file: &mut impl Read, is_cut_off: &mut bool) -> io::Result<Option<Entry>> {
-    let head = if *is_cut_off { Vec::new() } else { read_up_to(&mut *file, 12)? };
-    *is_cut_off |= !head.is_empty();
-    let Some((length, sums)) = head.split_first_chunk::<4>().filter(|it| it.1.len() == 8) else {
+    if *is_cut_off {
+        return Ok(None);
+    }
+    let head = read_up_to(&mut *file, ENTRY_HEAD_BYTES as u64)?;
+    // An entry that has begun counts as cut off until all of it is read.
+    *is_cut_off = !head.is_empty();
+    let ([length, length_checksum, body_checksum], _) = head.as_chunks::<4>() else {
         return Ok(None);
     };
 
-    if sums[..4] != checksum(length) {
-        return if head == [0; 12] {
-            Ok(None)
-        } else {
-            Err(corruption_error("a checksum is wrong"))
-        };
+    if *length_checksum != checksum(length) {
+        if head == [0; ENTRY_HEAD_BYTES] {
+            return Ok(None);
+        }
+        return Err(corruption_error("a checksum is wrong"));
     }
 
     let length = u64::from(u32::from_be_bytes(*length));
-    match read_up_to(file, length)? {
-        body if (body.len() as u64) < length => Ok(None),
-        body if sums[4..] != checksum(&body) => Err(corruption_error("a checksum is wrong")),
-        body => {
-            *is_cut_off = false;
-            codec::decode_start(&body).map(Some).map_err(corruption_error)
-        }
+    let body = read_up_to(file, length)?;
+    if (body.len() as u64) < length {
+        return Ok(None);
     }
+    if *body_checksum != checksum(&body) {
+        return Err(corruption_error("a checksum is wrong"));
+    }
+
+    *is_cut_off = false;
+    codec::decode_start(&body).map(Some).map_err(corruption_error)
 }
 
 fn corruption_error(why: impl ToString) -> io::Error {
