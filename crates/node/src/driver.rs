@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use hypernode_core::contract::event::{Answer, Input, Output, Request, RequestId, StopReason};
 use hypernode_core::node::Node;
-use hypernode_core::types::clock::{Height, Timestamp};
+use hypernode_core::types::clock::{Height, Now, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::{ByeReason, Message};
@@ -69,10 +69,6 @@ const PENDING_REPLIES_MAX: usize = 256;
 /// The most inputs handled before the loop yields to other tasks. A task switch costs more than
 /// most events, and the messages that a batch sends to a peer leave in one write.
 const INPUTS_PER_YIELD_MAX: u32 = 16;
-/// The reason to stop after which the node starts again.
-const RESTART: &str = "the owner has asked for a restart";
-/// The reason to stop after which the node starts again, to check its database.
-const REPAIR: &str = "the database is damaged, so the next start checks it";
 
 /// What a node is started with.
 pub struct Launch {
@@ -115,6 +111,27 @@ impl Launch {
 pub enum AfterStop {
     Exit,
     Restart,
+}
+
+/// Why the main loop has ended without an error.
+#[derive(Clone, Copy)]
+enum StopCause {
+    /// The text says what has asked for it, such as "SIGTERM".
+    Asked(&'static str),
+    /// The owner wants the node to start again.
+    Restart,
+    /// The node starts again, to check its database.
+    Repair,
+}
+
+impl StopCause {
+    fn describe(self) -> &'static str {
+        match self {
+            StopCause::Asked(who) => who,
+            StopCause::Restart => "the owner has asked for a restart",
+            StopCause::Repair => "the database is damaged, so the next start checks it",
+        }
+    }
 }
 
 /// Runs a node until SIGTERM or SIGINT. On SIGHUP it calls `reload` and applies the result.
@@ -184,15 +201,17 @@ pub(crate) async fn drive_node(
     driver.api.service.change.files.take();
 
     match &why {
-        Ok(what) => log::info!("stopping: {what}"),
+        Ok(cause) => log::info!("stopping: {}", cause.describe()),
         Err(RunError::Stopped(StopReason::KeyElsewhere)) => {
             log::error!("stopping: this key signs elsewhere");
         }
         Err(error) => log::error!("stopping: {error}"),
     }
 
-    let after =
-        if matches!(why, Ok(RESTART | REPAIR)) { AfterStop::Restart } else { AfterStop::Exit };
+    let after = match why {
+        Ok(StopCause::Restart | StopCause::Repair) => AfterStop::Restart,
+        Ok(StopCause::Asked(_)) | Err(_) => AfterStop::Exit,
+    };
     let may_serve_repairs = why.is_err() && launch.offers_repair;
     if after == AfterStop::Exit && !may_serve_repairs {
         // After this, systemd would kill the process that replaces us, or serves the repairs.
@@ -248,7 +267,8 @@ fn open_files(
     launch: &Launch,
     service_manager: &ServiceManager,
 ) -> Result<(Parts, WayBack), RunError> {
-    let (settings, network) = (&launch.settings, &launch.settings.network);
+    let settings = &launch.settings;
+    let network = &settings.network;
     let key = key_file::read_key(&settings.key).map_err(RunError::Key)?;
     mount::check(&settings.sign_dir, &settings.data_dir).map_err(RunError::Unmounted)?;
 
@@ -266,7 +286,7 @@ fn open_files(
     // were saved outside of it, to find the network again.
     if lost_history::may_lack_members(&store, &guard.state()) {
         entry_points
-            .extend(way_back.hosts.iter().filter(|it| !settings.peers.contains(it)).cloned());
+            .extend(way_back.hosts.iter().filter(|host| !settings.peers.contains(host)).cloned());
     }
 
     lost_history::mirror_into_new_database(&mut store, key.public(), &guard.state())?;
@@ -298,7 +318,8 @@ impl Driver {
     ) -> Result<Driver, RunError> {
         let service_manager = ServiceManager::new();
         let tasks = JobSupervisor::default();
-        let (settings, network) = (&launch.settings, &launch.settings.network);
+        let settings = &launch.settings;
+        let network = &settings.network;
         let (parts, way_back) = open_files(launch, &service_manager)?;
         let signed = parts.guard.state();
 
@@ -325,28 +346,31 @@ impl Driver {
             &way_back,
             &engine.borrow(),
         )?;
-        way_back.inputs().for_each(|input| engine.borrow_mut().tell(input));
+        for input in way_back.inputs() {
+            engine.borrow_mut().tell(input);
+        }
 
         let mut tcp = Tcp::new(executor, network.id(), &launch.bounds);
         tcp.listen_with(&tasks, listener).map_err(RunError::System)?;
 
         let (sender, submissions) = smol::channel::bounded(QUEUED_SUBMISSIONS_MAX);
-        let view = ApiContext {
+        let context = ApiContext {
             engine: Rc::clone(&engine),
             clock: Rc::clone(&clock),
             refused: tcp.refused(),
             submissions: sender,
         };
-        let handle = NodeHandle::new(view, Some(&settings.data_dir), settings.clone(), &tasks);
+        let handle = NodeHandle::new(context, Some(&settings.data_dir), settings.clone(), &tasks);
         let apps = Apps::new(std::mem::take(&mut launch.apps));
         let service = ApiState::with_apps(handle, apps.mounted.clone());
         service.machine.replace(Some(MachineHealth::new(settings, public_key)));
-        service.change.doubt.replace(launch.rescue.as_mut().and_then(|it| it.doubt.take()));
+        service.change.doubt.replace(launch.rescue.as_mut().and_then(|rescue| rescue.doubt.take()));
         let api = Api::start_with(executor, socket, &settings.api_socket, Rc::new(service));
 
         log_start(settings, &public_key);
         let ledger_poller = watch_ledger(settings);
-        engine.borrow_mut().ledger_path = ledger_poller.as_ref().map(|it| it.path().to_owned());
+        engine.borrow_mut().ledger_path =
+            ledger_poller.as_ref().map(|watch| watch.path().to_owned());
 
         Ok(Driver {
             clock,
@@ -392,12 +416,12 @@ impl Driver {
         Ok(())
     }
 
-    /// Runs the main loop. Returns what asked the node to stop, such as "SIGTERM".
-    async fn run_until_stopped(&mut self) -> Result<&'static str, RunError> {
+    /// Runs the main loop, and returns why it has ended.
+    async fn run_until_stopped(&mut self) -> Result<StopCause, RunError> {
         loop {
             debug_assert!(self.inputs_since_yield < INPUTS_PER_YIELD_MAX);
             match self.next_input().await {
-                LoopEvent::Asked(Control::Stop(who)) => return Ok(who),
+                LoopEvent::Asked(Control::Stop(who)) => return Ok(StopCause::Asked(who)),
                 LoopEvent::Asked(Control::Reload) => self.reload(),
                 LoopEvent::Asked(Control::Report) => self.log_status(),
                 LoopEvent::Submitted(submission) => {
@@ -418,11 +442,11 @@ impl Driver {
                 return Err(RunError::Stopped(reason));
             }
             if self.api.service.change.is_restart_due.get() {
-                return Ok(RESTART);
+                return Ok(StopCause::Restart);
             }
             let needs_repair = self.safeguards.turn(self.clock.now().mono, &self.engine.borrow());
             if needs_repair {
-                return Ok(REPAIR);
+                return Ok(StopCause::Repair);
             }
 
             self.finish_turn()?;
@@ -439,21 +463,23 @@ impl Driver {
     fn finish_turn(&mut self) -> Result<(), RunError> {
         let now = self.clock.now();
         if self.api.service.handle.ticker.turn(now.mono) {
-            if std::mem::take(&mut self.has_memory_to_release) {
+            if self.has_memory_to_release {
+                self.has_memory_to_release = false;
                 allocator::release_free_pages();
             }
             if let Some(why) = self.tasks.fatal_failure() {
                 return Err(RunError::System(std::io::Error::other(why)));
             }
         }
+
         logging::catch_up();
         if logging::is_losing_lines() {
             self.api.service.handle.ticker.request(now.mono);
         }
         self.update_job_states();
         self.api.keep();
-        let (reporter, engine) = (&mut self.reporter, &self.engine);
-        self.service_manager.turn(now.mono, || reporter.status_line(&engine.borrow(), now));
+        self.service_manager
+            .turn(now.mono, || self.reporter.status_line(&self.engine.borrow(), now));
         Ok(())
     }
 
@@ -571,7 +597,8 @@ impl Driver {
             received = Some((*peer, Rc::clone(message)));
         }
 
-        let (now, sealed_before) = (self.clock.now(), self.sealed_height());
+        let now = self.clock.now();
+        let sealed_before = self.sealed_height();
         let outcome = self.engine.borrow_mut().step(now, input, requests);
         if self.sealed_height() != sealed_before {
             self.has_memory_to_release = self.engine.borrow().network().source == Source::Ledger;
@@ -582,7 +609,9 @@ impl Driver {
 
         // The apps get a message only after the core, which closes the connection of a peer that
         // sends too much.
-        if let (Some((peer, message)), Ok(node)) = (&received, self.engine.borrow().node()) {
+        if let Some((peer, message)) = &received
+            && let Ok(node) = self.engine.borrow().node()
+        {
             self.apps.on_message(node, now, *peer, message);
             let handle = &self.api.service.handle;
             handle.absence_causes.borrow_mut().on_message(node, now.wall, *peer, message);
@@ -591,13 +620,17 @@ impl Driver {
 
         let StepOutcome { outward, is_lost, stop } = outcome;
         self.stop_reason = self.stop_reason.or(stop);
-        outward.into_iter().for_each(|output| self.perform(output));
+        for output in outward {
+            self.perform(output);
+        }
 
         // The connections' limits depend on who is a member, which this input may have changed.
-        if let (Some((peer, _)), Ok(node)) = (received, self.engine.borrow().node()) {
+        if let Some((peer, _)) = received
+            && let Ok(node) = self.engine.borrow().node()
+        {
             self.tcp.set_masternode(peer, node.is_masternode_peer(peer));
         }
-        let members = self.engine.borrow().node().ok().map(|it| it.member_addresses().clone());
+        let members = self.engine.borrow().node().ok().map(|node| node.member_addresses().clone());
         match members {
             Some(members) if !is_lost => self.tcp.set_members(members),
             // The core has failed or was replaced.
@@ -608,24 +641,31 @@ impl Driver {
     /// Whether the tasks must look at the node after this input. They follow who is connected, and
     /// whether anybody answers.
     fn concerns_tasks(&self, input: &Input) -> bool {
-        // The core wakes when a peer falls silent.
-        if matches!(input, Input::Wake) {
-            let now = self.clock.now();
-            let has_silent_member =
-                |node: &Node| node.member_links(now).iter().any(|it| it.is_silent);
-            return !self.api.service.handle.ticker.is_due_soon(now.mono)
-                && self.engine.borrow().node().is_ok_and(has_silent_member);
+        match input {
+            // The core wakes when a peer falls silent.
+            Input::Wake => {
+                let now = self.clock.now();
+                !self.api.service.handle.ticker.is_due_soon(now.mono) && self.has_silent_member(now)
+            }
+            Input::Disconnected { .. } => true,
+            Input::Received { message, .. } => matches!(**message, Message::Hello(_)),
+            _ => false,
         }
+    }
 
-        matches!(input, Input::Disconnected { .. })
-            || matches!(input, Input::Received { message, .. } if matches!(**message, Message::Hello(_)))
+    fn has_silent_member(&self, now: Now) -> bool {
+        let engine = self.engine.borrow();
+        let Ok(node) = engine.node() else { return false };
+        node.member_links(now).iter().any(|link| link.is_silent)
     }
 
     /// Carries out an output that concerns the network or an API client.
     fn perform(&mut self, output: Output) {
         match output {
             Output::Send { peers, message } => {
-                peers.iter().for_each(|peer| self.api.record_traffic(*peer, &message, true));
+                for peer in &peers {
+                    self.api.record_traffic(*peer, &message, true);
+                }
                 self.tcp.send(&peers, &message);
                 if is_latency_critical(&message) {
                     self.yield_before_next_input();
@@ -686,7 +726,9 @@ impl Driver {
         self.handle_input(Input::Stopping);
 
         let Driver { clock, engine, mut tcp, api, apps, ledger_poller, .. } = self;
-        if let (Some(watch), Ok(node)) = (&ledger_poller, engine.borrow().node()) {
+        if let Some(watch) = &ledger_poller
+            && let Ok(node) = engine.borrow().node()
+        {
             watch.keep_summary(node.ledger());
         }
 
@@ -733,14 +775,19 @@ fn discovery_options(settings: &Settings) -> DiscoveryOptions {
 }
 
 fn watch_ledger(Settings { ledger, network, data_dir, .. }: &Settings) -> Option<Watch> {
-    let path = ledger.as_ref().filter(|_| network.source == Source::Ledger)?;
+    if network.source != Source::Ledger {
+        return None;
+    }
+    let path = ledger.as_ref()?;
     log::info!("the PoW ledger is {}", path.display());
     Some(Watch::new(path, data_dir, network.clock.slot_ms))
 }
 
 fn log_start(settings: &Settings, key: &PublicKey) {
-    let (name, address) = (&settings.network.name, settings.network.address_of(key));
-    let (at, socket) = (settings.listen, settings.api_socket.display());
+    let name = &settings.network.name;
+    let address = settings.network.address_of(key);
+    let at = settings.listen;
+    let socket = settings.api_socket.display();
     log::info!("{address} on network {name} listens on {at}, answers on {socket}");
 }
 

@@ -27,24 +27,23 @@ impl Bounds {
     /// The worst-case memory of each part in bytes, when all connections and queues are full.
     pub fn parts(&self) -> [(&'static str, u64); 11] {
         let limits = &self.limits;
-        let count = |number: usize| number as u64;
         let connections =
-            count(limits.accepted + limits.observers + limits.greeting) + u64::from(self.dialled);
-        let brief = count(connection_limits::MEMORY_BYTES + tcp::CLOSING_BYTES + tcp::RELAY_BYTES);
+            to_u64(limits.accepted + limits.observers + limits.greeting) + u64::from(self.dialled);
+        let brief = to_u64(connection_limits::MEMORY_BYTES + tcp::CLOSING_BYTES + tcp::RELAY_BYTES);
         // The 400 bytes are for a message's entries in the mempool's four maps.
         let mempool = 2 * limits.message_bytes + limits.messages * 400;
         [
-            ("connections", connections * count(connection::CONNECTION_BYTES) + brief),
-            ("queues to peers", count(self.sending_bytes)),
-            ("answers with bodies", count(limits.asked * tcp::ANSWER_BYTES)),
-            ("messages for the core", count(tcp::CONNECTION_EVENTS_BYTES + WAITING_FRAMES_BYTES)),
-            ("mempool", count(mempool)),
-            ("verified signatures", count(limits.verified * 100)),
-            ("headers without bodies", count(chain::INCOMPLETE_BYTES)),
-            ("votes and seals", count(consensus::VERIFICATION_QUEUE_BYTES + 2 * SEALS_BYTES_MAX)),
-            ("sealed states and outages", count(STATE_BYTES_MAX + outages::MEMORY_BYTES)),
+            ("connections", connections * to_u64(connection::CONNECTION_BYTES) + brief),
+            ("queues to peers", to_u64(self.sending_bytes)),
+            ("answers with bodies", to_u64(limits.asked * tcp::ANSWER_BYTES)),
+            ("messages for the core", to_u64(tcp::CONNECTION_EVENTS_BYTES + WAITING_FRAMES_BYTES)),
+            ("mempool", to_u64(mempool)),
+            ("verified signatures", to_u64(limits.verified * 100)),
+            ("headers without bodies", to_u64(chain::INCOMPLETE_BYTES)),
+            ("votes and seals", to_u64(consensus::VERIFICATION_QUEUE_BYTES + 2 * SEALS_BYTES_MAX)),
+            ("sealed states and outages", to_u64(STATE_BYTES_MAX + outages::MEMORY_BYTES)),
             ("PoW ledger", ledger::MEMORY_BYTES.max(READINGS_BYTES)),
-            ("clients and database", count(api::MEMORY_BYTES + lmdb::MEMORY_BYTES)),
+            ("clients and database", to_u64(api::MEMORY_BYTES + lmdb::MEMORY_BYTES)),
         ]
     }
 
@@ -52,6 +51,10 @@ impl Bounds {
     pub fn bytes(&self) -> u64 {
         self.parts().iter().map(|(_, bytes)| bytes).sum()
     }
+}
+
+fn to_u64(number: usize) -> u64 {
+    number as u64
 }
 
 #[cfg(test)]

@@ -66,7 +66,8 @@ impl VirtualNode {
     /// What the stream of health would say now.
     pub fn health_event(&self, now: Now) -> HealthEvent {
         self.service.handle.context.clock.set_virtual_time(now);
-        present_event(&self.service, now).0
+        let (event, ..) = present_event(&self.service, now);
+        event
     }
 
     /// Answers on a socket until the result is stopped. For the API, the time stays at `now`.

@@ -64,8 +64,8 @@ pub(super) fn wait_if_all_is_lost(
         default_unless_shortage(PendingRestore::read(data_dir)).map_err(RunError::System)?;
     let mut pending = before.clone();
 
-    if is_all_lost(signed.protection, signed.vote.is_some() || has_chain, way_back.has_had_chain())
-    {
+    let has_record = signed.vote.is_some() || has_chain;
+    if is_all_lost(signed.protection, has_record, way_back.has_had_chain()) {
         log::warn!(
             "sign state and chain are both lost: nothing is signed until other members answer"
         );
@@ -75,7 +75,8 @@ pub(super) fn wait_if_all_is_lost(
     // The operator's `sign-state wait` ends the saved wait only if the chain is still there.
     pending.has_kept_chain &= has_chain;
     if pending.has_kept_chain && signed.protection == ProtectionState::Waiting {
-        (pending.wait, pending.has_kept_chain) = (None, false);
+        pending.wait = None;
+        pending.has_kept_chain = false;
     }
 
     if pending == before { Ok(()) } else { pending.write(data_dir).map_err(RunError::System) }

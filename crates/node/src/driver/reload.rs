@@ -26,15 +26,14 @@ impl Driver {
     pub(super) fn reload(&mut self) {
         self.service_manager.reloading();
         let network_id = self.engine.borrow().network().id();
-        let fresh = (self.reload)().and_then(|fresh| match fresh.network.id() == network_id {
-            true => Ok(fresh),
-            false => {
-                Err("it is another network; stop the node, and give it another data_dir".into())
+        match (self.reload)() {
+            Ok(fresh) if fresh.network.id() == network_id => self.apply_config(fresh),
+            Ok(_) => {
+                log_not_reloaded(
+                    "it is another network; stop the node, and give it another data_dir",
+                );
             }
-        });
-        match fresh {
-            Ok(fresh) => self.apply_config(fresh),
-            Err(why) => log::error!("not reloaded, the node goes on as it was: {why}"),
+            Err(why) => log_not_reloaded(&why),
         }
         self.service_manager.ready();
     }
@@ -68,4 +67,8 @@ impl Driver {
             Err(error) => log::error!("the new network file is not taken: {error}"),
         }
     }
+}
+
+fn log_not_reloaded(why: &str) {
+    log::error!("not reloaded, the node goes on as it was: {why}");
 }

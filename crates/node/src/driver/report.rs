@@ -26,7 +26,7 @@ impl HealthReporter {
         let (verdict, facts) = &*engine.judge_recently(now);
         self.log_health_change(verdict, now.mono);
         let health = verdict.health.name();
-        match (facts.as_ref().map(|it| &it.status), verdict.reasons.first()) {
+        match (facts.as_ref().map(|facts| &facts.status), verdict.reasons.first()) {
             (Some(status), None) => format!("{health}, {}", summary(status)),
             (Some(status), Some(reason)) => {
                 format!("{health}, {}: {}", summary(status), reason.text)
@@ -54,10 +54,12 @@ impl HealthReporter {
 
         let reasons: Vec<&str> =
             verdict.reasons.iter().map(|reason| reason.text.as_str()).collect();
-        let separator = match health {
-            _ if reasons.is_empty() => "",
-            Health::Healthy => ", but note: ",
-            _ => ": ",
+        let separator = if reasons.is_empty() {
+            ""
+        } else if health == Health::Healthy {
+            ", but note: "
+        } else {
+            ": "
         };
         log::log!(level, "health: {}{separator}{}", health.name(), reasons.join("; "));
     }
@@ -72,8 +74,8 @@ impl Driver {
         for reason in verdict.reasons {
             log::info!(target: STATUS_REPORT_TARGET, "status: {}: {}", reason.code, reason.text);
         }
-        let tasks = self.tasks.reports().into_iter().filter_map(|it| it.describe());
-        for line in facts.iter().flat_map(|it| report_lines(&it.status)).chain(tasks) {
+        let tasks = self.tasks.reports().into_iter().filter_map(|report| report.describe());
+        for line in facts.iter().flat_map(|facts| report_lines(&facts.status)).chain(tasks) {
             log::info!(target: STATUS_REPORT_TARGET, "status: {line}");
         }
     }
@@ -81,8 +83,8 @@ impl Driver {
 
 fn summary(status: &Status) -> String {
     let peers = status.peers.dialled + status.peers.accepted;
-    let (height, seal) = (status.tip.point.height, &status.seal);
-    format!("height {height}, seal {}, {peers} peers", seal.newest_index())
+    let height = status.tip.point.height;
+    format!("height {height}, seal {}, {peers} peers", status.seal.newest_index())
 }
 
 fn report_lines(status: &Status) -> Vec<String> {

@@ -53,9 +53,10 @@ impl Safeguards {
         way_back: WayBack,
         rescue: Option<Rescue>,
     ) -> Safeguards {
+        let key_files = KeyFiles::of(settings);
         Safeguards {
             data_dir: settings.data_dir.clone(),
-            key_files: Some(KeyFiles::of(settings)).filter(KeyFiles::may_be_copied),
+            key_files: key_files.may_be_copied().then_some(key_files),
             way_back,
             is_unsaved: false,
             rescue,
@@ -76,7 +77,10 @@ impl Safeguards {
         if !self.has_started && now >= STARTED_AT {
             self.has_started = true;
             if let Some(rescue) = &self.rescue {
-                rescue.mark.update(|it| (it.early_deaths, it.repairs) = (0, 0));
+                rescue.mark.update(|mark| {
+                    mark.early_deaths = 0;
+                    mark.repairs = 0;
+                });
             }
         }
 
@@ -84,7 +88,8 @@ impl Safeguards {
         if let Ok(node) = engine.node() {
             let numbers = (node.network().list_number(), node.newest_seal().index);
             let is_first_seal = !self.way_back.has_had_chain() && node.sealed_height().0 > 0;
-            let has_changed = std::mem::replace(&mut self.checked, numbers) != numbers;
+            let has_changed = numbers != self.checked;
+            self.checked = numbers;
             if (has_changed || is_first_seal) && !is_due {
                 self.note_chain(node);
                 self.save_way_back();
@@ -96,9 +101,14 @@ impl Safeguards {
 
         self.next_check_at = now.plus(IdlePace::of(engine.network()).safeguards_ms);
         self.bring_up_to_date(now, engine);
-        engine.has_found_damage()
-            && self.rescue.as_ref().is_some_and(|it| (it.may_fetch_chain)())
-            && RepairRequest::Check.leave(&self.data_dir).is_ok()
+
+        let can_repair = engine.has_found_damage()
+            && self.rescue.as_ref().is_some_and(|rescue| (rescue.may_fetch_chain)());
+        if !can_repair {
+            return false;
+        }
+        // Without the request, the next start would not check the database.
+        RepairRequest::Check.leave(&self.data_dir).is_ok()
     }
 
     /// Saves all that has changed. Call it also before the node stops.
@@ -122,7 +132,9 @@ impl Safeguards {
 
     /// Ignores a failure, since the node's health reports a bad key file.
     fn maintain_key(&self, engine: &Engine) {
-        if let Some(Ok(true)) = self.key_files.as_ref().map(|it| it.maintain(engine.secret_key())) {
+        let Some(key_files) = &self.key_files else { return };
+        let is_repaired = key_files.maintain(engine.secret_key()).unwrap_or(false);
+        if is_repaired {
             log::warn!("the key file was damaged, and is repaired");
             Repair::Key.note(&self.data_dir);
         }
@@ -142,7 +154,7 @@ impl Safeguards {
             return;
         }
         let has_others = node.connected_members().next().is_some()
-            || node.sealed_state().registry.iter().any(|it| it.address != node.address());
+            || node.sealed_state().registry.iter().any(|member| member.address != node.address());
         // A node that fetches its chain passes through the time in which the founder was alone.
         let is_past_known = node.knows_own_past() && node.restore_progress().is_none();
         if has_others || is_past_known || self.way_back.is_alone.is_none() {

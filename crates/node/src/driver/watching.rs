@@ -12,7 +12,8 @@ impl Driver {
     /// Updates the state of the database, log and recorder jobs. Called on each loop iteration.
     pub(super) fn update_job_states(&self) {
         let engine = self.engine.borrow();
-        self.tasks.set_failure(Job::Database, engine.node().err().map(|it| it.cause.as_str()));
+        self.tasks
+            .set_failure(Job::Database, engine.node().err().map(|failure| failure.cause.as_str()));
         let lost = logging::is_losing_lines().then_some("nobody reads it, or its disk is full");
         self.tasks.set_failure(Job::Log, lost);
         if let Some(recorder) = engine.recorder() {

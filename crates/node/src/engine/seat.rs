@@ -25,16 +25,23 @@ pub(crate) struct Seat {
 
 impl Seat {
     pub(super) fn of(node: &Node) -> Seat {
-        let (network, state, own) = (node.network(), node.sealed_state(), node.address());
-        let friends = state.registry.iter().filter(|_| network.source == Source::Members);
-        let others = friends.filter(|it| it.address != own);
+        let network = node.network();
+        let state = node.sealed_state();
+        let own = node.address();
+        let others = if network.source == Source::Members {
+            let others = state.registry.iter().filter(|member| member.address != own);
+            others.map(|member| title(member.name, &member.address.to_string())).collect()
+        } else {
+            Vec::new()
+        };
+
         Seat {
             network: network.to_toml(),
             seal: node.newest_seal().index,
-            name: state.name_of(&own).map(|it| it.to_string()),
-            others: others.map(|it| title(it.name, &it.address.to_string())).collect(),
+            name: state.name_of(&own).map(|name| name.to_string()),
+            others,
             hosts: node.other_hosts().into_iter().collect(),
-            cold_key: node.cold_key_of(&own).map(|it| it.key),
+            cold_key: node.cold_key_of(&own).map(|cold| cold.key),
             is_being_restored: node.restore_progress().is_some(),
         }
     }

@@ -18,9 +18,15 @@ pub(crate) struct MessageTrace {
     steps: BTreeMap<TxId, Vec<TraceStep>>,
     /// The eviction order, oldest first. Invariant: it holds each key of `steps` exactly once.
     eviction_order: VecDeque<TxId>,
-    /// When the sealed height has risen, from what, and to what.
-    sealed_height_changes: VecDeque<(Timestamp, Height, Height)>,
+    sealed_height_changes: VecDeque<SealedRise>,
     sealed_height: Option<Height>,
+}
+
+/// When the sealed height has risen, from what, and to what.
+struct SealedRise {
+    at: Timestamp,
+    from: Height,
+    to: Height,
 }
 
 impl MessageTrace {
@@ -31,40 +37,49 @@ impl MessageTrace {
         }
         if let Note::MessagesMoved { point, ids, is_undone } = note {
             let step = if *is_undone { MessageStage::LostInFork } else { MessageStage::InBlock };
-            ids.iter()
-                .for_each(|id| self.add(*id, TraceStep { at, step, height: Some(point.height) }));
+            for id in ids {
+                self.add(*id, TraceStep { at, step, height: Some(point.height) });
+            }
         }
     }
 
     /// Records that these messages were announced to a peer.
     pub(crate) fn record_announced(&mut self, at: Timestamp, ids: &[TxId]) {
-        ids.iter().for_each(|id| {
-            self.add(*id, TraceStep { at, step: MessageStage::Announced, height: None })
-        });
+        for id in ids {
+            self.add(*id, TraceStep { at, step: MessageStage::Announced, height: None });
+        }
     }
 
     /// Records the time if the sealed height has risen. Called after each event.
     pub(crate) fn record_sealed_height(&mut self, at: Timestamp, height: Height) {
-        if let Some(before) = self.sealed_height.replace(height).filter(|it| *it < height) {
+        let before = self.sealed_height.replace(height);
+        if let Some(before) = before
+            && before < height
+        {
             if self.sealed_height_changes.len() == TRACED_MESSAGES_MAX {
                 self.sealed_height_changes.pop_front();
             }
-            self.sealed_height_changes.push_back((at, before, height));
+            self.sealed_height_changes.push_back(SealedRise { at, from: before, to: height });
         }
     }
 
     /// The recorded steps of a message, oldest first.
     pub(crate) fn steps(&self, id: &TxId) -> Vec<TraceStep> {
         let mut steps = self.steps.get(id).cloned().unwrap_or_default();
-        let last_move = steps.iter().rfind(|it| it.height.is_some());
-        let height =
-            last_move.filter(|it| it.step == MessageStage::InBlock).and_then(|it| it.height);
-        let seal = self
-            .sealed_height_changes
-            .iter()
-            .find(|(_, from, to)| height.is_some_and(|it| *from < it && it <= *to));
-        steps.extend(seal.map(|it| TraceStep { at: it.0, step: MessageStage::Sealed, height }));
+        if let Some(last_move) = steps.iter().rfind(|step| step.height.is_some())
+            && last_move.step == MessageStage::InBlock
+            && let Some(height) = last_move.height
+            && let Some(at) = self.sealed_at(height)
+        {
+            steps.push(TraceStep { at, step: MessageStage::Sealed, height: Some(height) });
+        }
         steps
+    }
+
+    /// When the block at this height was sealed, if the trace still knows.
+    fn sealed_at(&self, height: Height) -> Option<Timestamp> {
+        let mut rises = self.sealed_height_changes.iter();
+        rises.find(|rise| rise.from < height && height <= rise.to).map(|rise| rise.at)
     }
 
     fn add(&mut self, id: TxId, step: TraceStep) {
@@ -79,8 +94,10 @@ impl MessageTrace {
         if steps.len() > STEPS_PER_MESSAGE_MAX {
             steps.remove(0);
         }
-        if self.eviction_order.len() > TRACED_MESSAGES_MAX {
-            self.eviction_order.pop_front().and_then(|oldest| self.steps.remove(&oldest));
+        if self.eviction_order.len() > TRACED_MESSAGES_MAX
+            && let Some(oldest) = self.eviction_order.pop_front()
+        {
+            self.steps.remove(&oldest);
         }
         debug_assert_eq!(self.eviction_order.len(), self.steps.len());
     }

@@ -26,13 +26,17 @@ pub(crate) struct TurnTally {
 impl TurnTally {
     /// Call this once after each event of the core.
     pub(super) fn count(&mut self, node: &Node, now: Timestamp) {
-        let (opened_at, by_hour) =
-            (*self.core_opened_at.get_or_insert(now), self.by_hour.get_mut());
+        let opened_at = *self.core_opened_at.get_or_insert(now);
+        let by_hour = self.by_hour.get_mut();
         for turn in TurnView::just_sealed(node) {
             self.sealed.add(turn);
             let is_of_core = node.network().clock.end_of(turn.round, turn.slot) > opened_at;
-            self.lost_by_core += u64::from(turn.outcome == TurnOutcome::Lost && is_of_core);
-            by_hour.entry(Timestamp(turn.starts_at.0 / HOUR_MS * HOUR_MS)).or_default().add(turn);
+            if turn.outcome == TurnOutcome::Lost && is_of_core {
+                self.lost_by_core += 1;
+            }
+
+            let hour = Timestamp(turn.starts_at.0 / HOUR_MS * HOUR_MS);
+            by_hour.entry(hour).or_default().add(turn);
             if by_hour.len() as u64 > HOURS_KEPT {
                 by_hour.pop_first();
             }
@@ -40,13 +44,14 @@ impl TurnTally {
     }
 
     pub(super) fn on_core_reopened(&mut self) {
-        (self.core_opened_at, self.lost_by_core) = (None, 0);
+        self.core_opened_at = None;
+        self.lost_by_core = 0;
     }
 
     /// Corrects the core's account of what it did by what the sealed chain says.
     pub(crate) fn correct(&self, duties: &mut Duties, turns: &TurnsDocument) {
         duties.forged = duties.forged.saturating_sub(self.lost_by_core);
         duties.missed = turns.counts.missed;
-        duties.recent = turns.recent.iter().map(|it| it.to_duty()).collect();
+        duties.recent = turns.recent.iter().map(|turn| turn.to_duty()).collect();
     }
 }
