@@ -641,16 +641,16 @@ impl Driver {
     /// Whether the tasks must look at the node after this input. They follow who is connected, and
     /// whether anybody answers.
     fn concerns_tasks(&self, input: &Input) -> bool {
-        match input {
-            // The core wakes when a peer falls silent.
-            Input::Wake => {
-                let now = self.clock.now();
-                !self.api.service.handle.ticker.is_due_soon(now.mono) && self.has_silent_member(now)
-            }
-            Input::Disconnected { .. } => true,
-            Input::Received { message, .. } => matches!(**message, Message::Hello(_)),
-            _ => false,
+        // The core wakes when a peer falls silent.
+        if matches!(input, Input::Wake) {
+            let now = self.clock.now();
+            return !self.api.service.handle.ticker.is_due_soon(now.mono)
+                && self.has_silent_member(now);
         }
+        if let Input::Received { message, .. } = input {
+            return matches!(**message, Message::Hello(_));
+        }
+        matches!(input, Input::Disconnected { .. })
     }
 
     fn has_silent_member(&self, now: Now) -> bool {

@@ -798,7 +798,9 @@ fn open_node(
         is_metered: parts.is_metered,
     };
 
-    if let Some(recorder) = recorder.as_mut().filter(|recorder| recorder.stop_reason().is_none()) {
+    if let Some(recorder) = recorder
+        && recorder.stop_reason().is_none()
+    {
         let bytes = parts.store.usage().map_or(0, |usage| usage.used_bytes);
         recorder.record_open(now, &setup, &parts.store.reader(), bytes);
     }

@@ -85,10 +85,10 @@ impl<'a> BackupImporter<'a> {
             }
             Err(error) => return Err(error.into()),
         };
-        let OldDatabase { private_rows, sign_state_mirror, is_worth_keeping: keeps_old_database } =
-            old;
+        let private_rows = old.private_rows;
+        let keeps_old_database = old.is_worth_keeping;
 
-        if let Some(mirror) = sign_state_mirror {
+        if let Some(mirror) = old.sign_state_mirror {
             new.store.mirror_sign_state(mirror);
         }
         if keeps_old_database && !target.may_replace {

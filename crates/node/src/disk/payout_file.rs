@@ -37,7 +37,9 @@ pub fn write_restored(data_dir: &Path, book: Option<&PayoutBook>) -> io::Result<
 /// is kept under another name, since its holder may still need it for a tax return.
 pub(crate) fn open(data_dir: &Path, network_id: Hash) -> io::Result<PayoutBook> {
     let mut book = read(data_dir)?.unwrap_or_default();
-    if let Some(other) = book.network_id.filter(|id| *id != network_id) {
+    if let Some(other) = book.network_id
+        && other != network_id
+    {
         json_file::replace(&data_dir.join(format!("payouts-{other}.json")), &book)?;
         book = json_file::read(&data_dir.join(format!("payouts-{network_id}.json")))?;
     }

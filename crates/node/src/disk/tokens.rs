@@ -102,11 +102,8 @@ impl TokenFile {
 
     /// The hash of each token in hex, by the token's name.
     pub fn hashes(&self) -> Result<BTreeMap<String, String>, TokenError> {
-        Ok(self
-            .read()?
-            .into_iter()
-            .map(|stored| (stored.token.name, stored.hash.to_string()))
-            .collect())
+        let all = self.read()?;
+        Ok(all.into_iter().map(|stored| (stored.token.name, stored.hash.to_string())).collect())
     }
 
     /// The token with this digest. The file is read each time, so a revoked one stops working at

@@ -232,7 +232,7 @@ impl DiskMonitor {
 
     /// Whether space has been exhausted for a day, and the database is large enough to be a cause.
     fn must_give_up_unpaid_rounds(&self, now: Monotonic) -> bool {
-        let has_waited = self.exhausted_since.is_some_and(|since| now.since(since) >= DAY_MS);
+        let has_waited = self.exhausted_since.is_some_and(|start| now.since(start) >= DAY_MS);
         has_waited && self.usage.is_some_and(|usage| usage.is_outgrown())
     }
 }
@@ -293,7 +293,9 @@ mod tests {
                 disk_bytes: 32 << 30,
                 disk_free_bytes: free_mib << 20,
             });
-            monitor.must_give_up_unpaid_rounds(Monotonic(hours * DAY_MS / 24))
+            let now = Monotonic(hours * DAY_MS / 24);
+            monitor.note_exhaustion(now);
+            monitor.must_give_up_unpaid_rounds(now)
         };
 
         assert!(!gives_up(0, 9_000, 30) && !gives_up(23, 9_000, 30));

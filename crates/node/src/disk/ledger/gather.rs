@@ -186,8 +186,8 @@ fn append_block_hash_input(raw: &ParsedRow, bytes: &mut Vec<u8>) {
     let PowRow { sender, recipient, sent, received, order } = &raw.content;
     // Leave out `Bis1` addresses, so that ids match those of nodes that do not know them. The
     // ledger's own hash covers them.
-    for address in [sender, recipient].map(|address| address.filter(|address| !address.is_digest()))
-    {
+    for address in [sender, recipient] {
+        let address = address.filter(|address| !address.is_digest());
         bytes.push(u8::from(address.is_some()));
         bytes.extend(address.iter().flat_map(|address| address.0));
     }

@@ -33,7 +33,7 @@ impl Changes {
             if tree_key.len() > TREE_KEY_BYTES_MAX {
                 return None;
             }
-            let stored = value.as_ref().map(|value| value::add_checksum(*table, key, value));
+            let stored = value.as_ref().map(|bytes| value::add_checksum(*table, key, bytes));
             changes.set(tree_key, stored);
         }
         Some(changes)

@@ -115,14 +115,12 @@ pub fn visit_rows(
 
     let mut flaws = Flaws::default();
     let mut visited = Ok(());
-    PageWalk::new(&file, meta, &mut report_progress)?.visit_records(
-        &mut flaws,
-        &mut |key, value, _| {
-            if visited.is_ok() {
-                visited = visit(key, value);
-            }
-        },
-    )?;
+    let mut walk = PageWalk::new(&file, meta, &mut report_progress)?;
+    walk.visit_records(&mut flaws, &mut |key, value, _| {
+        if visited.is_ok() {
+            visited = visit(key, value);
+        }
+    })?;
     visited?;
     Ok(flaws)
 }
