@@ -504,12 +504,12 @@ impl OpenStore {
         dir: &Path,
         txn: &RoTxn<'_, WithoutTls>,
     ) -> Result<Option<JournalId>, StoreError> {
-        let salt = self.get_metadata(dir, txn, JOURNAL_SALT_KEY)?;
+        let salt = self.read_metadata(dir, txn, JOURNAL_SALT_KEY)?;
         Ok(salt.map(|salt| JournalId::new(salt, txn.id())))
     }
 
     /// Reads one of the store's metadata records from LMDB, whatever the journal holds.
-    fn get_metadata<'txn>(
+    fn read_metadata<'txn>(
         &self,
         dir: &Path,
         txn: &'txn RoTxn<'_, AnyTls>,
@@ -581,7 +581,7 @@ impl OpenStore {
         txn: &RoTxn<'_, AnyTls>,
         network_id: Hash,
     ) -> Result<(), StoreError> {
-        let format = self.get_metadata(dir, txn, FORMAT_KEY)?;
+        let format = self.read_metadata(dir, txn, FORMAT_KEY)?;
         match format.and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes) {
             Some(FORMAT) => {}
             Some(found) if found > FORMAT => {
@@ -595,7 +595,7 @@ impl OpenStore {
             None => return Err(StoreError::damaged(dir, "it has no record of its format")),
         }
 
-        let network = self.get_metadata(dir, txn, NETWORK_ID_KEY)?;
+        let network = self.read_metadata(dir, txn, NETWORK_ID_KEY)?;
         match network.and_then(|bytes| bytes.try_into().ok()).map(Hash) {
             Some(found) if found == network_id => Ok(()),
             Some(found) => Err(StoreError::OtherNetwork { dir: dir.to_path_buf(), found }),

@@ -231,7 +231,11 @@ impl Page {
 
         let lower = page.free_space_start();
         let upper = page.free_space_end();
-        if lower < PAGE_HEADER_BYTES || lower % 2 != 0 || lower > upper || upper > meta.page_bytes {
+        if lower < PAGE_HEADER_BYTES
+            || !lower.is_multiple_of(2)
+            || lower > upper
+            || upper > meta.page_bytes
+        {
             return corrupt("its bounds are not those of a page");
         }
         let least = if is_leaf { 1 } else { 2 };
