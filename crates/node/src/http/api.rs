@@ -196,7 +196,8 @@ impl Api {
     fn serve_socket(&mut self, listener: UnixListener) {
         let next = async move || {
             let (stream, _) = listener.accept().await?;
-            let user = sockopt::socket_peercred(&stream).map_or(0, |it| it.uid.as_raw());
+            let user =
+                sockopt::socket_peercred(&stream).map_or(0, |credentials| credentials.uid.as_raw());
             Ok(((stream, Listener::Socket), user))
         };
         self.socket.accepting = Some(self.accept(Job::Api, &self.socket.connections, next));
@@ -205,11 +206,16 @@ impl Api {
     /// Starts to answer on a TCP port, too. If `bound` is `None`, the port is bound in the
     /// background, with retries.
     pub(crate) fn open_port(&mut self, port: HttpPortConfig, bound: Option<std::net::TcpListener>) {
-        let (bound, listener, port) = (Cell::new(bound), OnceCell::new(), Rc::new(port));
+        let bound = Cell::new(bound);
+        let listener = OnceCell::new();
+        let port = Rc::new(port);
         self.service.port.replace(Some(Rc::clone(&port)));
         let next = async move || {
             let listen = async || {
-                let bound = bound.take().map_or_else(|| tcp::bind(port.at), Ok);
+                let bound = match bound.take() {
+                    Some(bound) => Ok(bound),
+                    None => tcp::bind(port.at),
+                };
                 let at = port.at;
                 bound
                     .and_then(TcpListener::try_from)
@@ -237,7 +243,8 @@ impl Api {
         next: impl AsyncFn() -> io::Result<((S, Listener), u32)> + 'static,
     ) -> Task<()> {
         let executor = Rc::downgrade(&self.executor);
-        let (service, connections) = (Rc::clone(&self.service), connections.clone());
+        let service = Rc::clone(&self.service);
+        let connections = connections.clone();
         let serve = move |(stream, listener), connection: Rc<Connection>| {
             let service = Rc::clone(&service);
             async move {
@@ -286,7 +293,8 @@ impl Api {
         self.service.update_payouts(&self.service.handle.engine());
         self.service.keep_notices_up(&self.service.handle.engine());
 
-        let existed = std::mem::replace(&mut self.socket_exists, self.path.exists());
+        let existed = self.socket_exists;
+        self.socket_exists = self.path.exists();
         if self.socket_exists {
             return;
         }

@@ -35,25 +35,30 @@ impl AbsenceCauses {
         peer: PeerId,
         message: &Message,
     ) {
-        if *message == Message::StartingOver {
-            let (state, network) = (node.sealed_state(), node.network());
-            self.started_over.retain(|key, _| state.member(&network.address_of(key)).is_some());
-            let sender = node.connected_members().find(|(id, _)| *id == peer);
-            self.started_over.extend(sender.map(|(_, key)| (key, now)));
+        if *message != Message::StartingOver {
+            return;
+        }
+
+        let state = node.sealed_state();
+        let network = node.network();
+        self.started_over.retain(|key, _| state.member(&network.address_of(key)).is_some());
+        if let Some((_, key)) = node.connected_members().find(|(id, _)| *id == peer) {
+            self.started_over.insert(key, now);
         }
     }
 
     pub(super) fn describe(&self, node: &Node, now: Now) -> KnownCauses {
         let outdated = Vec::from_iter(node.outdated_members(now));
-        let name = |key| display_name(node.names(), key);
-        let started_over = self.started_over.iter().filter(|(key, at)| {
-            node.presence().missing(key).is_some_and(|it| it.since <= at.plus(GOODBYE_WITHIN_MS))
+        let started_over = self.started_over.iter().filter(|(key, announced_at)| {
+            let absence = node.presence().missing(key);
+            absence.is_some_and(|absence| absence.since <= announced_at.plus(GOODBYE_WITHIN_MS))
         });
 
+        let names = node.names();
         KnownCauses {
-            running: self.running.iter().map(name).collect(),
-            started_over: started_over.map(|(key, _)| name(key)).collect(),
-            outdated: outdated.iter().map(name).collect(),
+            running: self.running.iter().map(|key| display_name(names, key)).collect(),
+            started_over: started_over.map(|(key, _)| display_name(names, key)).collect(),
+            outdated: outdated.iter().map(|key| display_name(names, key)).collect(),
         }
     }
 }

@@ -80,7 +80,10 @@ impl Listener {
         let source = RequestSender::new(request);
         let path = request.uri.path();
         let token = source.bearer_token().map(TokenFile::digest);
-        let access = token.map_or(Ok(Access::None), |token| token_access(service, token));
+        let access = match token {
+            Some(token) => token_access(service, token),
+            None => Ok(Access::None),
+        };
         // Public routes ignore a wrong token, except `/overview`, from which the page learns that
         // it is logged out.
         let is_open = needed == Access::None && (token.is_none() || path != "/overview");
@@ -100,10 +103,10 @@ impl Listener {
             visitor.is_at_home = false;
         }
 
+        if is_open || access >= needed.max(Access::Read) {
+            return Ok(AuthorizedClient { access, token, visitor });
+        }
         match access {
-            _ if is_open || access >= needed.max(Access::Read) => {
-                Ok(AuthorizedClient { access, token, visitor })
-            }
             Access::None => Err(unauthorized(token.is_some())),
             _ if needed == Access::Owner => {
                 let action = "give the command on the node's own machine";
@@ -132,11 +135,13 @@ impl Access {
     /// The contact, or a placeholder that shows only whether other members can write to it. Even
     /// the host of a web hook can be its secret.
     pub(crate) fn visible_contact(self, contact: Option<Contact>) -> Option<Contact> {
-        match contact? {
-            contact if self.sees_secrets() => Some(contact),
-            contact if contact.is_public() => Contact::parse_own("https://hidden.invalid").ok(),
-            _ => Contact::parse_own("https://hidden").ok(),
+        let contact = contact?;
+        if self.sees_secrets() {
+            return Some(contact);
         }
+        let placeholder =
+            if contact.is_public() { "https://hidden.invalid" } else { "https://hidden" };
+        Contact::parse_own(placeholder).ok()
     }
 
     /// The error of a program that was given a secret and may repeat it, or a placeholder.
@@ -152,7 +157,7 @@ impl Access {
         NewRecord { topic, content, .. }: &NewRecord,
     ) -> Result<(), ApiError> {
         let is_about_state = topic == snapshot::TOPIC
-            || snapshot::is_topic_of_calls(topic) && is_runner_only_record(content);
+            || (snapshot::is_topic_of_calls(topic) && is_runner_only_record(content));
         if is_about_state && self < Access::Owner {
             let message = "no token may write snapshots, marks or roots of programs";
             return Err(ApiError::forbidden(
@@ -164,13 +169,12 @@ impl Access {
 
         // An order of a cold key makes the members vote, a monitor makes their boards probe, holders
         // believe what a reader says, and an answer to a poll has the holder's weight.
-        let statements = [cold_key::TOPIC, MONITORS_TOPIC, payout::TOPIC, plan::TOPIC];
-        if (statements.contains(&topic.as_str()) || is_notice_topic(topic)) && self < Access::Write
-        {
-            Err(data_only_token_error())
-        } else {
-            Ok(())
+        let statement_topics = [cold_key::TOPIC, MONITORS_TOPIC, payout::TOPIC, plan::TOPIC];
+        let is_statement = statement_topics.contains(&topic.as_str()) || is_notice_topic(topic);
+        if is_statement && self < Access::Write {
+            return Err(data_only_token_error());
         }
+        Ok(())
     }
 }
 
@@ -200,9 +204,10 @@ fn data_only_token_error() -> ApiError {
 }
 
 fn unauthorized(has_token: bool) -> ApiError {
-    let (code, message) = match has_token {
-        true => ("bad_token", "this token is wrong, or was revoked"),
-        false => ("no_token", "this needs a token"),
+    let (code, message) = if has_token {
+        ("bad_token", "this token is wrong, or was revoked")
+    } else {
+        ("no_token", "this needs a token")
     };
     let action =
         "make one with `hypernode token new NAME`, and send it as `Authorization: Bearer TOKEN`";

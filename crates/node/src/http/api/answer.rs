@@ -24,8 +24,10 @@ pub async fn ask_core(context: &ApiContext, request: Request) -> Result<Answer, 
     let (sender, answer) = smol::channel::bounded(1);
     // Sending and receiving fail for the same reason: the core is gone.
     let sent = context.submissions.send(Submission { request, answer: sender }).await;
-    let answer = answer.recv().await;
-    answer.ok().filter(|_| sent.is_ok()).ok_or_else(no_storage_error)
+    match (sent, answer.recv().await) {
+        (Ok(()), Ok(answer)) => Ok(answer),
+        _ => Err(no_storage_error()),
+    }
 }
 
 pub(super) fn no_storage_error() -> ApiError {

@@ -125,6 +125,6 @@ impl MountedApp {
 
     /// The keeper of the monitors, unless the program is built without them.
     pub(crate) fn find_monitor_keeper(apps: &[MountedApp]) -> Option<&dyn MonitorKeeper> {
-        apps.iter().find_map(|it| it.app.monitor_keeper())
+        apps.iter().find_map(|mounted| mounted.app.monitor_keeper())
     }
 }

@@ -42,7 +42,7 @@ const RECENT_BLOCKS_MAX: u64 = 256;
 pub(crate) async fn submit_message(request: &ApiRequest<'_>) -> ApiResult {
     let text = std::str::from_utf8(&request.body).unwrap_or("?").trim();
     // Generated clients cannot send plain text, so they send a JSON string.
-    let text = text.strip_prefix('"').and_then(|it| it.strip_suffix('"')).unwrap_or(text);
+    let text = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);
     let bytes =
         hex::decode(text).map_err(|error| ApiError::bad_request("bad_hex", error.to_string()))?;
     let tx = Tx::from_bytes(&bytes)
@@ -56,12 +56,13 @@ pub(crate) async fn submit_message(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Proves that a message is in the sealed block at the query's `height`.
 pub(crate) fn serve_inclusion_proof(request: &ApiRequest<'_>) -> ApiResult {
-    let height = request.query.number("height").map(Height);
-    let height = height
-        .ok_or_else(|| ApiError::bad_query("say in which block the message is: ?height=H"))?;
+    let Some(height) = request.query.number("height").map(Height) else {
+        return Err(ApiError::bad_query("say in which block the message is: ?height=H"));
+    };
     let (id, _) =
         lookup::find_message(&request.engine(), &request.decoded_parameter(), Some(height))?;
-    let proof = prove(&request.engine(), height, &id, request.query.number("first") > Some(0))?;
+    let with_time = request.query.number("first").is_some_and(|first| first > 0);
+    let proof = prove(&request.engine(), height, &id, with_time)?;
     ok("hypernode.proof/1", ProofDocument { proof: proof.to_text() })
 }
 
@@ -109,17 +110,21 @@ pub(crate) fn serve_block(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) fn serve_blocks(request: &ApiRequest<'_>) -> ApiResult {
     let heights = requested_heights(request, BLOCKS_PER_ANSWER_MAX)?;
     let engine = request.engine();
-    let read = engine.read(|db| {
-        let block = |height| BlockDocument::at(db, engine.names(), Height(height));
-        BlocksDocument::of(heights.map_while(block))
-    });
-    ok("hypernode.blocks/1", read?)
+    let document = engine.read(|db| {
+        let blocks =
+            heights.map_while(|height| BlockDocument::at(db, engine.names(), Height(height)));
+        BlocksDocument::of(blocks)
+    })?;
+    ok("hypernode.blocks/1", document)
 }
 
 /// Describes the slots of a round, by default the current one.
 pub(crate) fn serve_round(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
-    let (node, network, now) = (engine.node()?, engine.network(), request.now());
+    let node = engine.node()?;
+    let network = engine.network();
+    let now = request.now();
+
     let present = network.clock.at(now.wall).map(|(round, _)| round);
     let round = request.query.number("round").map(Round).or(present);
     let round = round.unwrap_or(network.first_round);
@@ -138,7 +143,8 @@ pub(crate) fn serve_round(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) fn serve_account(request: &ApiRequest<'_>) -> ApiResult {
     let from = request.query.number("from").map(Height);
     let engine = request.engine();
-    let (node, network) = (engine.node()?, engine.network());
+    let node = engine.node()?;
+    let network = engine.network();
 
     // The client may give a member's name, an address or its short form, or the address to which a
     // member's rewards go.
@@ -164,7 +170,9 @@ pub(crate) fn serve_account(request: &ApiRequest<'_>) -> ApiResult {
 
     // The registry has only hashes of the owner and the reward address. People know the full forms.
     let book = AddressBook::new(node, network, request.now(), &typed);
-    for shown in account.registered.iter_mut().flat_map(|it| [&mut it.owner, &mut it.reward]) {
+    for shown in
+        account.registered.iter_mut().flat_map(|entry| [&mut entry.owner, &mut entry.reward])
+    {
         match &book {
             Some(book) => {
                 *shown = book.find(shown).unwrap_or_else(|| "(not known here)".to_owned())
@@ -218,16 +226,14 @@ pub(crate) fn serve_seal(request: &ApiRequest<'_>) -> ApiResult {
 /// Builds a checkpoint that a network file can list as the next seal. It covers the last block up
 /// to `round`, and its voters are those seen since `seen_since`.
 pub(crate) fn serve_next_checkpoint(request: &ApiRequest<'_>) -> ApiResult {
-    let setting = |parameter: Parameter| {
-        let value = request.query.number(parameter.name())?;
-        Some((parameter, u32::try_from(value).unwrap_or(u32::MAX)))
-    };
-    let settings: Vec<(Parameter, u32)> = Parameter::ALL.into_iter().filter_map(setting).collect();
-    let required = |name: &str| {
-        let round = request.query.number(name).map(Round);
-        round.ok_or_else(|| ApiError::bad_query(format!("the parameter {name} is missing")))
-    };
-    let (round, seen_since) = (required("round")?, required("seen_since")?);
+    let mut settings: Vec<(Parameter, u32)> = Vec::new();
+    for parameter in Parameter::ALL {
+        if let Some(value) = request.query.number(parameter.name()) {
+            settings.push((parameter, u32::try_from(value).unwrap_or(u32::MAX)));
+        }
+    }
+    let round = required_round(request, "round")?;
+    let seen_since = required_round(request, "seen_since")?;
 
     let engine = request.engine();
     let node = engine.node()?;
@@ -245,6 +251,12 @@ pub(crate) fn serve_next_checkpoint(request: &ApiRequest<'_>) -> ApiResult {
     }
 }
 
+/// The round in the query's parameter `name`, which must be given.
+fn required_round(request: &ApiRequest<'_>, name: &str) -> Result<Round, ApiError> {
+    let round = request.query.number(name).map(Round);
+    round.ok_or_else(|| ApiError::bad_query(format!("the parameter {name} is missing")))
+}
+
 pub(crate) fn serve_recent_blocks(request: &ApiRequest<'_>) -> ApiResult {
     let count = request.query.bounded_number("count", RECENT_BLOCKS_MAX, RECENT_BLOCKS_MAX)?;
     let engine = request.engine();
@@ -258,11 +270,10 @@ pub(crate) fn serve_recent_blocks(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) fn serve_headers(request: &ApiRequest<'_>) -> ApiResult {
     let heights = requested_heights(request, HEADERS_PER_ANSWER_MAX)?;
     let engine = request.engine();
-    let read = engine.read(|db| {
-        let header = |height| HeaderDocument::at(db, engine.names(), Height(height));
-        heights.map_while(header).collect()
-    });
-    ok("hypernode.headers/1", HeadersDocument { headers: read? })
+    let headers = engine.read(|db| {
+        heights.map_while(|height| HeaderDocument::at(db, engine.names(), Height(height))).collect()
+    })?;
+    ok("hypernode.headers/1", HeadersDocument { headers })
 }
 
 /// The heights that a query asks for: `count` of them from `start`, or else the newest.
@@ -278,5 +289,6 @@ fn requested_heights(request: &ApiRequest<'_>, max: u64) -> Result<Range<u64>, A
         }
     };
     let heights = start..start.saturating_add(count);
-    past::require_unpruned_blocks(&engine, heights.clone()).map(|()| heights)
+    past::require_unpruned_blocks(&engine, heights.clone())?;
+    Ok(heights)
 }

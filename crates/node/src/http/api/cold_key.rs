@@ -42,12 +42,18 @@ pub(crate) async fn create(request: &ApiRequest<'_>) -> ApiResult {
         return Err(ApiError::unprocessable("ballot", message, "your PoW key is your cold key"));
     }
 
-    let (node, now) = (engine.node()?, request.now());
+    let node = engine.node()?;
+    let now = request.now();
     let members =
         MembersDocument::new(node, &request.service.counts.attendance.get(node, now), now);
-    let own = members.members.iter().find(|it| it.address == members.own).ok_or_else(|| {
-        ApiError::unprocessable("no_member", "this node is no member", "wait until it is admitted")
-    })?;
+    let own =
+        members.members.iter().find(|member| member.address == members.own).ok_or_else(|| {
+            ApiError::unprocessable(
+                "no_member",
+                "this node is no member",
+                "wait until it is admitted",
+            )
+        })?;
     if own.cold_key.is_some() {
         let action = "only that key can name another: see \"cold key\" in the manual";
         return Err(ApiError::conflict("has_cold_key", "this member has a cold key", action));
@@ -62,7 +68,7 @@ pub(crate) async fn create(request: &ApiRequest<'_>) -> ApiResult {
         file: cold_key_file::text(seed, network, &peers),
         file_name: format!(
             "{}-cold-key.toml",
-            own.name.map_or("hypernode".into(), |it| it.to_string())
+            own.name.map_or("hypernode".into(), |name| name.to_string())
         ),
         public_key: key.public(),
         record: NewRecord { topic: TOPIC.to_owned(), content, number: None },

@@ -36,8 +36,14 @@ impl ApiError {
         message: impl Into<String>,
         action: impl Into<String>,
     ) -> ApiError {
-        let (message, action) = (message.into(), action.into());
-        ApiError { status, code, message, action, allowed: None, retry_after: None }
+        ApiError {
+            status,
+            code,
+            message: message.into(),
+            action: action.into(),
+            allowed: None,
+            retry_after: None,
+        }
     }
 
     pub fn with_advice(self, action: &str) -> ApiError {
