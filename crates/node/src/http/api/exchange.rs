@@ -102,8 +102,12 @@ pub(crate) async fn serve_connection(
         }
     };
     let expired = async {
-        while let left @ 1.. = exchange.deadline.get().since(handle.now().mono) {
-            Timer::after(Duration::from_millis(left.min(CONNECTION_TIMEOUT_MS))).await;
+        loop {
+            let left_ms = exchange.deadline.get().since(handle.now().mono);
+            if left_ms == 0 {
+                break;
+            }
+            Timer::after(Duration::from_millis(left_ms.min(CONNECTION_TIMEOUT_MS))).await;
         }
     };
     serving.or(expired).await;
@@ -138,7 +142,7 @@ impl HttpExchange<'_> {
             Ok(Reply::File(status, file)) => file_response(status, file),
             Ok(Reply::Stream(events)) => {
                 // hyper must not answer. The `or` below takes the stream, and drops hyper's future.
-                hand_over.try_send(*events).unwrap_or_default();
+                let _ = hand_over.try_send(*events);
                 smol::future::pending().await
             }
             Ok(Reply::Redirect(location)) => redirect_response(&location),
@@ -180,19 +184,23 @@ impl HttpExchange<'_> {
 
         service.refresh_stale_health_problems(handle.now().mono);
 
-        let header = |name: &str| head.headers.get(name).map(HeaderValue::as_bytes);
         let request = |body: Bytes| -> Result<ApiRequest<'_>, ApiError> {
             if !body.is_empty() {
                 refuse_compressed(&head.headers)?;
             }
-            let (numeric, text) = (&route.numeric_query_options, &route.text_query_options);
-            let query = Query::parse(head.uri.query().unwrap_or(""), numeric, text)?;
+            let query = Query::parse(
+                head.uri.query().unwrap_or(""),
+                &route.numeric_query_options,
+                &route.text_query_options,
+            )?;
             let path_parameter = head.uri.path().rsplit('/').next().unwrap_or("");
             Ok(ApiRequest { service, handle, connection, client, path_parameter, query, body })
         };
         let is_post = head.method == Method::POST;
-        let short_request = async |body| {
-            request(if is_post { read_body(body, BODY_BYTES_MAX).await? } else { Bytes::new() })
+        let short_request = async |incoming| {
+            let body =
+                if is_post { read_body(incoming, BODY_BYTES_MAX).await? } else { Bytes::new() };
+            request(body)
         };
 
         // A HEAD runs the same handler as a GET, and hyper leaves the body out of the answer.
@@ -205,18 +213,20 @@ impl HttpExchange<'_> {
                     self.close_after(SLOW_WORK_TIMEOUT_MS);
                 }
                 let _permit = self.wait_for_long_body(&incoming, client.access).await?;
-                handler(&request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?).await?
+                let body = read_body(incoming, LONG_BODY_BYTES_MAX).await?;
+                handler(&request(body)?).await?
             }
             Handler::WriteRecords => {
-                self.write_records(incoming, client.access, request, header("idempotency-key"))
-                    .await?
+                let key = head.headers.get("idempotency-key").map(HeaderValue::as_bytes);
+                self.write_records(incoming, client.access, request, key).await?
             }
             Handler::Stream if head.method == Method::HEAD => {
                 self.throttle(|| RecordStream::open(&request(Bytes::new())?, None)).await?;
                 (StatusCode::OK, Vec::new())
             }
             Handler::Stream => {
-                let records = RecordStream::open(&request(Bytes::new())?, header("last-event-id"))?;
+                let last_event_id = head.headers.get("last-event-id").map(HeaderValue::as_bytes);
+                let records = RecordStream::open(&request(Bytes::new())?, last_event_id)?;
                 return self.start_stream(EventStream::Records(records));
             }
             Handler::HealthStream if head.method == Method::HEAD => {
@@ -312,7 +322,7 @@ impl HttpExchange<'_> {
         // permits may be waiting for the quota, so our connection must stay open for as long.
         let extend_deadline = async {
             if let Some(wait_ms) = writing::quota_wait_ms(&handle.context, key) {
-                self.keep_open_for(wait_ms).unwrap_or_default();
+                let _ = self.keep_open_for(wait_ms);
             }
             smol::future::pending().await
         };
@@ -424,12 +434,11 @@ fn is_short(body: &Incoming) -> bool {
 /// Refuses a compressed body. The node does not unpack any, and a parser would blame its content.
 pub fn refuse_compressed(headers: &HeaderMap) -> Result<(), ApiError> {
     // Some clients name a character set in this header, and send a plain body.
-    let is_method = |name: &[u8]| {
-        ["gzip", "x-gzip", "deflate", "br", "zstd"]
-            .iter()
-            .any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
-    };
-    if headers.get(CONTENT_ENCODING).is_some_and(|it| is_method(it.as_bytes())) {
+    let is_compressed = headers.get(CONTENT_ENCODING).is_some_and(|encoding| {
+        let methods = ["gzip", "x-gzip", "deflate", "br", "zstd"];
+        methods.iter().any(|method| encoding.as_bytes().eq_ignore_ascii_case(method.as_bytes()))
+    });
+    if is_compressed {
         let message = "the body is compressed, and the node does not unpack gzip or the like";
         let action = "send it uncompressed, without Content-Encoding";
         return Err(ApiError::new(

@@ -37,7 +37,8 @@ impl HealthStream {
         let seconds =
             query.bounded_number("every", SILENCE_SECONDS_DEFAULT, SILENCE_SECONDS_MAX)?;
         let client = request.client;
-        let is_alert_service = query.number("sends") > Some(0) && client.access == Access::Owner;
+        let sends_alerts = query.number("sends").is_some_and(|sends| sends > 0);
+        let is_alert_service = sends_alerts && client.access == Access::Owner;
         Ok(HealthStream { client, silence_ms_max: seconds * 1_000, is_alert_service, sent: None })
     }
 
@@ -51,8 +52,9 @@ impl HealthStream {
 
             let now = handle.now();
             let (event, holds_until) = present_event(service, now);
-            let has_polled = |node: &Node| node.watchers().has_client(now.mono);
-            if self.is_alert_service && handle.engine().node().is_ok_and(has_polled) {
+            if self.is_alert_service
+                && handle.engine().node().is_ok_and(|node| node.watchers().has_client(now.mono))
+            {
                 handle.alert_service.on_poll(holds_until);
             }
 
@@ -71,8 +73,10 @@ impl HealthStream {
 
 /// The event for this time, and until when it holds.
 pub(crate) fn present_event(service: &ApiState, now: Now) -> (HealthEvent, Monotonic) {
-    if let Some(shared) = service.health_event.get().filter(|(_, until)| now.mono < *until) {
-        return shared;
+    if let Some((event, holds_until)) = service.health_event.get()
+        && now.mono < holds_until
+    {
+        return (event, holds_until);
     }
 
     service.refresh_stale_health_problems(now.mono);
@@ -81,12 +85,12 @@ pub(crate) fn present_event(service: &ApiState, now: Now) -> (HealthEvent, Monot
     let node = engine.node().ok();
     let event = HealthEvent {
         health: verdict.health,
-        masternode: facts.map(|it| it.status.masternode),
+        masternode: facts.map(|facts| facts.status.masternode),
         digest: digest_situation(service, &verdict, node, now),
     };
 
     // An owner who is told of a dead board should not wait for our idle pace.
-    let is_watcher = node.is_some_and(|it| it.watchers().watches_others());
+    let is_watcher = node.is_some_and(|node| node.watchers().watches_others());
     let pace = if is_watcher { IdlePace::BRISK } else { IdlePace::of(engine.network()) };
     let shared = (event, period_end(now.mono, pace.tick_ms));
     service.health_event.set(Some(shared));
@@ -96,7 +100,7 @@ pub(crate) fn present_event(service: &ApiState, now: Now) -> (HealthEvent, Monot
 /// A hash of what the alert service acts on. The texts of reasons are left out, since many of them
 /// count the time.
 fn digest_situation(service: &ApiState, verdict: &Verdict, node: Option<&Node>, now: Now) -> Hash {
-    let codes = Vec::from_iter(verdict.reasons.iter().map(|it| &it.code));
+    let codes = Vec::from_iter(verdict.reasons.iter().map(|reason| &reason.code));
     let of_node = node.map(|node| {
         let presence = node.presence();
         let watchers = node.watchers();

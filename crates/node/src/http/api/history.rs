@@ -51,16 +51,20 @@ struct Counters {
     at: Monotonic,
     cpu_ms: u64,
     written_bytes: u64,
-    bytes_received_and_sent: (u64, u64),
+    received_bytes: u64,
+    sent_bytes: u64,
     delays: SealDelays,
 }
 
 impl StatusHistory {
     /// Starts measuring. Without a data directory, finished hours are not saved.
     pub(crate) fn new(context: &ApiContext, data_dir: Option<&Path>) -> StatusHistory {
-        let (delays, now) = (SealDelays::default(), context.clock.now());
+        let delays = SealDelays::default();
+        let now = context.clock.now();
         let last = Counters::now(now.mono, delays);
-        if let Some(Err(error)) = data_dir.map(|dir| HistoryFile::in_dir(dir).repair()) {
+        if let Some(dir) = data_dir
+            && let Err(error) = HistoryFile::in_dir(dir).repair()
+        {
             log::warn!("the history of the status cannot be checked or repaired: {error}");
         }
         StatusHistory {
@@ -77,10 +81,14 @@ impl StatusHistory {
     pub(crate) fn record_seal_delay(&mut self, context: &ApiContext) {
         let Ok(status) = context.engine.borrow().node_status(context.clock.now()) else { return };
         let delays = &mut self.delays;
-        let is_new =
-            std::mem::replace(&mut delays.last_seal_index, status.seal.index) != status.seal.index;
-        let Some(delay) = status.seal.delay_ms.filter(|_| is_new) else { return };
-        (delays.count, delays.sum_ms) = (delays.count + 1, delays.sum_ms + delay);
+        if status.seal.index == delays.last_seal_index {
+            return;
+        }
+        delays.last_seal_index = status.seal.index;
+
+        let Some(delay) = status.seal.delay_ms else { return };
+        delays.count += 1;
+        delays.sum_ms += delay;
         for (within, bound) in delays.within.iter_mut().zip(SEAL_DELAY_BUCKETS_MS) {
             *within += u64::from(delay <= bound);
         }
@@ -102,26 +110,27 @@ impl StatusHistory {
     /// Bytes of the database, and free bytes on its disk.
     pub(crate) fn database_and_free_bytes(&self) -> Option<(u64, u64)> {
         let dir = self.data_dir.as_ref()?;
-        let (database, disk) =
-            (dir.join("chain/data.mdb").metadata().ok()?, rustix::fs::statvfs(dir).ok()?);
+        let database = dir.join("chain/data.mdb").metadata().ok()?;
+        let disk = rustix::fs::statvfs(dir).ok()?;
         Some((database.len(), disk.f_bavail.saturating_mul(disk.f_frsize)))
     }
 
     /// The rows of the last `hours` hours, and the recent samples.
     pub(crate) fn document(&self, now: Timestamp, hours: u64) -> Result<HistoryDocument, ApiError> {
-        let stored = self.file().map(|file| file.read(now, hours)).transpose();
-        let stored = stored.map_err(|error| {
-            ApiError::storage_failed(format!("status.history: {error}"), "delete that file")
-        })?;
         let from = (now.0 / HOUR_MS + 1).saturating_sub(hours) * HOUR_MS;
-        let mut hours = stored.unwrap_or_default();
+        let mut hours = match self.file() {
+            Some(file) => file.read(now, hours).map_err(|error| {
+                ApiError::storage_failed(format!("status.history: {error}"), "delete that file")
+            })?,
+            None => Vec::new(),
+        };
         hours.retain(|row| self.current_hour.is_none_or(|present| row.at < present.at));
         hours.extend(self.current_hour);
+
         for (&at, &turns) in self.unsaved_turns.range(Timestamp(from)..) {
             match hours.binary_search_by_key(&at, |row| row.at) {
                 Ok(index) => hours[index] = with_turns(hours[index], turns),
-                Err(index) => hours
-                    .insert(index, with_turns(HistoryRow { at, ..HistoryRow::default() }, turns)),
+                Err(index) => hours.insert(index, with_turns(empty_row(at), turns)),
             }
         }
         Ok(HistoryDocument { hours, recent: self.recent_samples.iter().copied().collect() })
@@ -131,7 +140,7 @@ impl StatusHistory {
     fn sample(&mut self, context: &ApiContext) {
         let now = context.clock.now();
         let (verdict, facts) = &*context.engine.borrow().judge_recently(now);
-        let status = facts.as_ref().map(|it| &it.status);
+        let status = facts.as_ref().map(|facts| &facts.status);
 
         let current = Counters::now(now.mono, self.delays);
         let previous = std::mem::replace(&mut self.last, current);
@@ -140,7 +149,7 @@ impl StatusHistory {
         row.memory_bytes = process::memory_bytes().unwrap_or(0);
         let (file_bytes, free_bytes) = self.database_and_free_bytes().unwrap_or_default();
         // The size that `status` shows. The file is larger, as it has free pages too.
-        let used_bytes = status.and_then(|it| Some(it.disk?.used_bytes));
+        let used_bytes = status.and_then(|status| Some(status.disk?.used_bytes));
         row.database_bytes = used_bytes.unwrap_or(file_bytes);
         row.disk_free_bytes = free_bytes;
         if verdict.health == Health::Healthy {
@@ -167,7 +176,7 @@ impl StatusHistory {
         self.recent_samples.push_back(sample);
 
         // With a wrong clock the row would take the place of another hour.
-        if status.is_none_or(|it| it.clock.trusted) {
+        if status.is_none_or(|status| status.clock.trusted) {
             self.add_to_hour(&row, Timestamp(now.wall.0 / HOUR_MS * HOUR_MS));
         }
     }
@@ -176,23 +185,27 @@ impl StatusHistory {
         if self.current_hour.is_none_or(|hour| hour.at != at) {
             self.save_hour();
             // The node may have run in this hour before.
-            let stored = self.file().and_then(|file| file.read(at, 1).ok()?.pop());
-            self.current_hour = Some(stored.unwrap_or(HistoryRow { at, ..HistoryRow::default() }));
+            let hour = match self.file() {
+                Some(file) => stored_row(&file, at),
+                None => empty_row(at),
+            };
+            self.current_hour = Some(hour);
         }
-        self.current_hour.iter_mut().for_each(|hour| hour.merge_next_period(row));
+        if let Some(hour) = &mut self.current_hour {
+            hour.merge_next_period(row);
+        }
     }
 
     fn save_hour(&mut self) {
         let Some(current) = &mut self.current_hour else { return };
         let mut turns = std::mem::take(&mut self.unsaved_turns);
         *current = with_turns(*current, turns.remove(&current.at).unwrap_or_default());
-        let (current, Some(file)) = (*current, self.file()) else { return };
+        let current = *current;
+        let Some(file) = self.file() else { return };
+
         // An older row would take the place of a newer one in the file.
         turns.retain(|at, _| current.at.since(*at) < HOURS_KEPT * HOUR_MS);
-        let others = turns.into_iter().map(|(at, turns)| {
-            let stored = file.read(at, 1).ok().and_then(|mut rows| rows.pop());
-            with_turns(stored.unwrap_or(HistoryRow { at, ..HistoryRow::default() }), turns)
-        });
+        let others = turns.into_iter().map(|(at, turns)| with_turns(stored_row(&file, at), turns));
         if let Err(error) = others.chain([current]).try_for_each(|row| file.write(&row)) {
             log::warn!("the last hour is missing in the history of the status: {error}");
         }
@@ -211,17 +224,29 @@ struct TurnTotals {
     failed: u64,
 }
 
+/// The row of the hour that begins `at`, which is empty if the file lacks it or cannot be read.
+fn stored_row(file: &HistoryFile, at: Timestamp) -> HistoryRow {
+    let stored = file.read(at, 1).ok().and_then(|mut rows| rows.pop());
+    stored.unwrap_or(empty_row(at))
+}
+
+fn empty_row(at: Timestamp) -> HistoryRow {
+    HistoryRow { at, ..HistoryRow::default() }
+}
+
 fn with_turns(row: HistoryRow, turns: TurnTotals) -> HistoryRow {
     HistoryRow { forged: row.forged + turns.forged, missed: row.missed + turns.failed, ..row }
 }
 
 impl Counters {
     fn now(at: Monotonic, delays: SealDelays) -> Counters {
+        let (received_bytes, sent_bytes) = byte_count::total_received_and_sent();
         Counters {
             at,
             cpu_ms: process::cpu_ms(),
             written_bytes: process::bytes_written().unwrap_or(0),
-            bytes_received_and_sent: byte_count::total_received_and_sent(),
+            received_bytes,
+            sent_bytes,
             delays,
         }
     }
@@ -233,8 +258,8 @@ impl Counters {
             seconds: self.at.0 / 1000 - last.at.0 / 1000,
             cpu_ms: self.cpu_ms.saturating_sub(last.cpu_ms),
             written_bytes: self.written_bytes.saturating_sub(last.written_bytes),
-            received_bytes: self.bytes_received_and_sent.0 - last.bytes_received_and_sent.0,
-            sent_bytes: self.bytes_received_and_sent.1 - last.bytes_received_and_sent.1,
+            received_bytes: self.received_bytes - last.received_bytes,
+            sent_bytes: self.sent_bytes - last.sent_bytes,
             seals,
             seal_delay_ms: (self.delays.sum_ms - last.delays.sum_ms).checked_div(seals),
             ..HistoryRow::default()

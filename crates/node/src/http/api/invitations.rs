@@ -1,8 +1,6 @@
 //! The part of the API that makes invitations and join lines, revokes invitations, and declines
 //! requests to join.
 
-use std::net::IpAddr;
-
 use hypernode_core::contract::discovery::Mapping;
 use hypernode_core::contract::event::{Answer, InvitationOrder, Request};
 use hypernode_core::contract::status::PortStatus;
@@ -55,27 +53,36 @@ struct ListedInvitation {
 
 /// Lists our invitations that have not expired, and have led to no member.
 pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
-    let (engine, now) = (request.engine(), request.now());
+    let engine = request.engine();
+    let now = request.now();
     let node = engine.node()?;
-    let describe = |open: OpenInvitation| {
-        let used = node.join_requests().find(|it| it.request.invitation == open.key);
-        let (until, used_by) = (open.until().0 / 1000, used.map(|it| it.request.name));
-        ListedInvitation { key: open.key, until_hour: open.until_hour, until, used_by }
-    };
     let open = engine.read(|db| node.open_invitations(db, now))?;
-    let invitations = open.into_iter().map(describe).collect();
+    let invitations = open.into_iter().map(|open| describe_invitation(node, open)).collect();
     let port = describe_port(&node.status(now).ports, engine.listen());
     ok("hypernode.invitations/1", InvitationsDocument { invitations, port })
+}
+
+fn describe_invitation(node: &Node, open: OpenInvitation) -> ListedInvitation {
+    let used = node.join_requests().find(|invited| invited.request.invitation == open.key);
+    ListedInvitation {
+        key: open.key,
+        until_hour: open.until_hour,
+        until: open.until().0 / 1000,
+        used_by: used.map(|invited| invited.request.name),
+    }
 }
 
 /// The join line of a public network. It adds hosts of today's members to those of the network
 /// file, which may all be gone.
 pub(crate) fn serve_join_line(request: &ApiRequest<'_>) -> ApiResult {
-    let address = request.query.text("address")?.as_deref().map(HostPort::typed).transpose();
-    let address = address.map_err(ApiError::bad_query)?;
+    let address = match request.query.text("address")? {
+        Some(typed) => Some(HostPort::typed(&typed).map_err(ApiError::bad_query)?),
+        None => None,
+    };
 
     let engine = request.engine();
-    let (node, mut network) = (engine.node()?, engine.network().clone());
+    let node = engine.node()?;
+    let mut network = engine.network().clone();
     // Signed restarts would make the join line long, and a new node fetches them from its peers.
     network.checkpoints.clone_from(&engine.network_file().checkpoints);
 
@@ -102,8 +109,9 @@ pub(crate) fn serve_join_line(request: &ApiRequest<'_>) -> ApiResult {
 
 /// An invitation for the owner of a one-time key. The node does not remember it.
 pub(crate) fn sign_for_key(request: &ApiRequest<'_>) -> ApiResult {
-    let bad = |_| ApiError::bad_request("bad_key", "a public key is 32 bytes in hex");
-    let key = request.path_parameter.parse().map_err(bad)?;
+    let Ok(key) = request.path_parameter.parse() else {
+        return Err(ApiError::bad_request("bad_key", "a public key is 32 bytes in hex"));
+    };
     ok("hypernode.invitation/1", sign(request.context(), &key)?)
 }
 
@@ -134,8 +142,13 @@ fn remember_order(key: PublicKey, document: &InvitationDocument) -> InvitationOr
 /// key.
 async fn create_full_invitation(request: &ApiRequest<'_>, address: &str) -> ApiResult {
     let context = request.context();
-    let address = (!address.is_empty()).then(|| HostPort::typed(address)).transpose();
-    let address = address.map_err(|why| ApiError::bad_request("bad_invitation", why))?;
+    let address = match address {
+        "" => None,
+        typed => Some(
+            HostPort::typed(typed).map_err(|why| ApiError::bad_request("bad_invitation", why))?,
+        ),
+    };
+
     let secret = random::bytes()?;
     let key = one_time_key(&secret).public();
     let document = sign_with_present_address(request, &key).await?;
@@ -144,6 +157,7 @@ async fn create_full_invitation(request: &ApiRequest<'_>, address: &str) -> ApiR
         .complete_with_secret(secret, address)
         .ok_or_else(|| ApiError::no_address("give its address, such as 192.168.1.11:6969"))?;
     submit_order(context, remember).await?;
+
     let engine = context.engine.borrow();
     let port = describe_port(&engine.node_status(context.clock.now())?.ports, engine.listen());
     ok("hypernode.invite/1", NewInvitation { invitation, key, port })
@@ -162,7 +176,8 @@ async fn sign_with_present_address(
 
 fn sign(context: &ApiContext, key: &PublicKey) -> Result<InvitationDocument, ApiError> {
     let engine = context.engine.borrow();
-    let (node, id) = (engine.node()?, engine.network().id());
+    let node = engine.node()?;
+    let id = engine.network().id();
     let now = context.clock.now();
     let document =
         InvitationDocument::new(node, id, key, now).ok_or_else(ApiError::cannot_invite)?;
@@ -175,17 +190,18 @@ fn sign(context: &ApiContext, key: &PublicKey) -> Result<InvitationDocument, Api
 fn promising_hosts(node: &Node, entry_points: &[HostPort]) -> Vec<HostPort> {
     let mut hosts = node.other_hosts();
     for absent in node.unreached() {
-        let known = absent.tried.iter().filter_map(|it| HostPort::typed(&it.host).ok());
+        let known = absent.tried.iter().filter_map(|attempt| HostPort::typed(&attempt.host).ok());
         // A founder learns its public address only a while after its first friend has joined.
-        let is_hidden = known.clone().all(|it| it.is_private());
-        for host in known.chain(entry_points.iter().filter(|_| is_hidden).cloned()) {
+        let is_hidden = known.clone().all(|host| host.is_private());
+        let substitutes = if is_hidden { entry_points } else { &[] };
+        for host in known.chain(substitutes.iter().cloned()) {
             if !hosts.contains(&host) {
                 hosts.push(host);
             }
         }
     }
     // We have come in through one of the entry points ourselves.
-    hosts.sort_by_key(|it| (it.is_private(), !entry_points.contains(it)));
+    hosts.sort_by_key(|host| (host.is_private(), !entry_points.contains(host)));
     hosts
 }
 
@@ -195,7 +211,8 @@ fn plan_revocation(
     context: &ApiContext,
     change: &InvitationChange,
 ) -> Result<(InvitationOrder, EndedInvitations), ApiError> {
-    let (engine, now) = (context.engine.borrow(), context.clock.now());
+    let engine = context.engine.borrow();
+    let now = context.clock.now();
     let node = engine.node()?;
 
     let invitations = match *change {
@@ -204,10 +221,12 @@ fn plan_revocation(
         | InvitationChange::Line { .. }
         | InvitationChange::RevokeAll => engine.read(|db| node.open_invitations(db, now))?,
         InvitationChange::Revoke { key, until_hour } => {
-            let is_member = |applicant| {
-                node.sealed_state().registered(&engine.network().address_of(&applicant)).is_some()
-            };
-            if node.applicant_of(&key).is_some_and(is_member) {
+            if let Some(applicant) = node.applicant_of(&key)
+                && node
+                    .sealed_state()
+                    .registered(&engine.network().address_of(&applicant))
+                    .is_some()
+            {
                 let message = "who has used this invitation is a member already";
                 let action = "see `hypernode members drop --help`";
                 return Err(ApiError::unprocessable("used", message, action));
@@ -215,7 +234,8 @@ fn plan_revocation(
             vec![OpenInvitation { key, until_hour }]
         }
         InvitationChange::Decline { public_key } => {
-            let found = node.join_requests().find(|it| it.request.applicant == public_key);
+            let found =
+                node.join_requests().find(|invited| invited.request.applicant == public_key);
             let invited =
                 found.ok_or_else(|| ApiError::not_found("nobody with this key wants to join"))?;
             let key = invited.request.invitation;
@@ -235,9 +255,13 @@ fn plan_revocation(
 
 fn summarize_revocation(node: &Node, invitations: &[OpenInvitation]) -> EndedInvitations {
     let requests = node.join_requests().map(|invited| &invited.request);
-    let requests =
-        requests.filter(|request| invitations.iter().any(|it| it.key == request.invitation));
-    EndedInvitations { revoked: invitations.len(), requests: requests.map(|it| it.name).collect() }
+    let requests = requests.filter(|request| {
+        invitations.iter().any(|invitation| invitation.key == request.invitation)
+    });
+    EndedInvitations {
+        revoked: invitations.len(),
+        requests: requests.map(|request| request.name).collect(),
+    }
 }
 
 async fn submit_order(context: &ApiContext, order: InvitationOrder) -> Result<(), ApiError> {
@@ -256,15 +280,18 @@ async fn submit_order(context: &ApiContext, order: InvitationOrder) -> Result<()
 /// Describes the IPv4 port if there is one, since every friend can use that, and it is the one
 /// that routers forward.
 fn describe_port(ports: &[PortStatus], listen: Endpoint) -> PortDocument {
-    let port = ports.iter().min_by_key(|it| it.endpoint.family() != Family::V4);
-    let family = port.map_or(Family::V4, |it| it.endpoint.family());
-    let is_at_home = |ip: &IpAddr| !is_bridge_ip(listen, *ip);
+    let port = ports.iter().min_by_key(|port| port.endpoint.family() != Family::V4);
+    let family = port.map_or(Family::V4, |port| port.endpoint.family());
+    let local_ip = route::local_ip(listen, family);
+    let router_ip = route::router(Family::V4, 0).map(|router| router.ip());
     PortDocument {
-        state: port.and_then(|it| it.state),
+        state: port.and_then(|port| port.state),
         number: listen.port,
-        local_ip: route::local_ip(listen, family).filter(is_at_home),
-        public: port.map(|it| it.endpoint).filter(|it| !HostPort::Ip(*it).is_private()),
-        router_ip: route::router(Family::V4, 0).map(|it| it.ip()).filter(is_at_home),
-        is_mapped: port.is_some_and(|it| matches!(it.mapping, Mapping::Granted(_))),
+        local_ip: local_ip.filter(|ip| !is_bridge_ip(listen, *ip)),
+        public: port
+            .map(|port| port.endpoint)
+            .filter(|endpoint| !HostPort::Ip(*endpoint).is_private()),
+        router_ip: router_ip.filter(|ip| !is_bridge_ip(listen, *ip)),
+        is_mapped: port.is_some_and(|port| matches!(port.mapping, Mapping::Granted(_))),
     }
 }

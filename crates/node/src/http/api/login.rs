@@ -123,7 +123,8 @@ impl Login {
         let left =
             LoginRecord { claim_ms_left: self.claim_ms_left(&record, now), ..record.clone() };
         // Time that cannot be saved keeps counting in memory, so a full disk ends the claim too.
-        if left == record || self.file.write(&left).is_ok() {
+        let is_saved = left == record || self.file.write(&left).is_ok();
+        if is_saved {
             self.counted_until.set(now);
         }
     }
@@ -131,14 +132,14 @@ impl Login {
     pub fn state(&self, visitor: Visitor, now: Monotonic) -> Result<LoginDocument, ApiError> {
         let record = self.file.read().map_err(file_error)?;
         let seconds = self.claim_ms_left(&record, now).div_ceil(1_000);
-        let has_claim_link = match record.claim_token.filter(|it| Some(*it) == visitor.token) {
-            Some(token) => self.tokens.find(token)?.is_some(),
-            None => false,
+        let has_claim_link = match record.claim_token {
+            Some(token) if visitor.token == Some(token) => self.tokens.find(token)?.is_some(),
+            _ => false,
         };
         Ok(LoginDocument {
             has_claim_link,
             has_password: record.password_hash.is_some(),
-            claim_seconds_left: Some(seconds).filter(|it| *it > 0 && visitor.is_at_home),
+            claim_seconds_left: (seconds > 0 && visitor.is_at_home).then_some(seconds),
             is_card: card::runs_card_image(),
         })
     }
@@ -196,7 +197,7 @@ impl Login {
     /// Whether an earlier password locks this backup: ours has changed, or it was another board's.
     pub(crate) fn has_changed_since(&self, backup: &LastBackup) -> Result<bool, ApiError> {
         let earlier = self.file.read().map_err(file_error)?.earlier_backup;
-        Ok(backup.has_other_password || earlier.is_some() && earlier == backup.made_at)
+        Ok(backup.has_other_password || (earlier.is_some() && earlier == backup.made_at))
     }
 
     /// Fails unless this is the node's password. Returns its hash.
@@ -246,8 +247,9 @@ impl Login {
         self.attempts.borrow_mut().count(visitor.id, self.clock.now().mono).map_err(|wait_ms| {
             let seconds = wait_ms.div_ceil(1_000);
             let action = format!("try again in {}", words(seconds * 1_000));
-            let (status, message) = (StatusCode::TOO_MANY_REQUESTS, "too many wrong passwords");
-            let error = ApiError::new(status, "too_many_attempts", message, action);
+            let message = "too many wrong passwords";
+            let error =
+                ApiError::new(StatusCode::TOO_MANY_REQUESTS, "too_many_attempts", message, action);
             ApiError { retry_after: Some(seconds), ..error }
         })
     }
@@ -265,8 +267,8 @@ const NEW_CLAIM_ADVICE: &str = "to set one, open the link that `hypernode page -
 /// Refuses a body that a form of another site could have sent. Old browsers name no `Origin` for
 /// forms, but no form can send JSON's media type.
 pub fn require_json(request: &Parts) -> Result<(), ApiError> {
-    let named = request.headers.get(CONTENT_TYPE).and_then(|it| it.to_str().ok());
-    let media_type = named.and_then(|it| it.split(';').next()).unwrap_or_default();
+    let named = request.headers.get(CONTENT_TYPE).and_then(|header| header.to_str().ok());
+    let media_type = named.and_then(|text| text.split(';').next()).unwrap_or_default();
     if media_type.trim().eq_ignore_ascii_case("application/json") {
         return Ok(());
     }

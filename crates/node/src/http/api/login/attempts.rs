@@ -29,7 +29,7 @@ impl AttemptLimiter {
     /// Counts an attempt, or returns how many milliseconds the client must wait. An attempt counts
     /// before its password is checked, so that parallel requests gain nothing.
     pub(super) fn count(&mut self, client: u32, now: Monotonic) -> Result<(), u64> {
-        self.by_client.retain(|_, it| !it.is_full(now.0));
+        self.by_client.retain(|_, allowance| !allowance.is_full(now.0));
         let own = self.by_client.get(&client).copied().unwrap_or_default();
         let own_at = own.available_at_ms(PER_CLIENT.burst, PER_CLIENT.interval_ms);
         let is_guest = client != OWNER_CLIENT;
@@ -38,9 +38,11 @@ impl AttemptLimiter {
         } else {
             0
         };
-        if let wait_ms @ 1.. = Monotonic(own_at.max(overall_at)).since(now) {
+        let wait_ms = Monotonic(own_at.max(overall_at)).since(now);
+        if wait_ms > 0 {
             return Err(wait_ms);
         }
+
         self.by_client.entry(client).or_default().spend(now.0, PER_CLIENT.interval_ms);
         if is_guest {
             self.overall.spend(now.0, OVERALL.interval_ms);

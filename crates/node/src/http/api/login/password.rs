@@ -25,34 +25,39 @@ impl Hasher {
     /// The PHC string of a password.
     pub(super) async fn hash(&self, password: &str, salt: [u8; 16]) -> String {
         let password = form_to_store(password);
-        let hash = move || {
-            let costs = Params::new(MEMORY_KIB, PASSES, 1, None).expect("the costs are valid");
-            let salt = Salt::new(&salt).expect("16 bytes are a valid salt");
-            let hash = PasswordHash {
-                algorithm: Algorithm::Argon2id.ident(),
-                version: Some(Version::V0x13.into()),
-                params: (&costs).try_into().expect("three numbers fit"),
-                salt: Some(salt),
-                hash: compute(&password, &salt, costs),
-            };
-            hash.to_string()
-        };
-        run_in_turn(&self.turn, hash).await
+        run_in_turn(&self.turn, move || phc_string(&password, &salt)).await
     }
 
     /// Whether `hash` is the PHC string of this password, in any Unicode form.
     pub(super) async fn matches(&self, password: &str, hash: &str) -> bool {
-        let (password, hash) = (password.to_owned(), hash.to_owned());
-        let matches = move || {
-            let stored = PasswordHash::new(&hash).ok()?;
-            let (salt, costs, output) =
-                (stored.salt?, Params::try_from(&stored).ok()?, stored.hash?);
-            // Outputs are compared in constant time.
-            let is_right = |form: &String| compute(form, &salt, costs.clone()) == Some(output);
-            Some(unicode_forms(&password).iter().any(is_right))
-        };
-        run_in_turn(&self.turn, matches).await == Some(true)
+        let password = password.to_owned();
+        let hash = hash.to_owned();
+        run_in_turn(&self.turn, move || verify(&password, &hash)).await == Some(true)
     }
+}
+
+fn phc_string(password: &str, salt: &[u8; 16]) -> String {
+    let costs = Params::new(MEMORY_KIB, PASSES, 1, None).expect("the costs are valid");
+    let salt = Salt::new(salt).expect("16 bytes are a valid salt");
+    let hash = PasswordHash {
+        algorithm: Algorithm::Argon2id.ident(),
+        version: Some(Version::V0x13.into()),
+        params: (&costs).try_into().expect("three numbers fit"),
+        salt: Some(salt),
+        hash: compute(password, &salt, costs),
+    };
+    hash.to_string()
+}
+
+/// Whether the PHC string `hash` is that of this password. `None` if it is malformed.
+fn verify(password: &str, hash: &str) -> Option<bool> {
+    let stored = PasswordHash::new(hash).ok()?;
+    let salt = stored.salt?;
+    let costs = Params::try_from(&stored).ok()?;
+    let output = stored.hash?;
+    // Outputs are compared in constant time.
+    let forms = unicode_forms(password);
+    Some(forms.iter().any(|form| compute(form, &salt, costs.clone()) == Some(output)))
 }
 
 /// The Argon2id hash of a password. `None` if the salt is not valid.
