@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::contract::tables;
 use hypernode_core::node::Node;
 use hypernode_core::search::scan::{scan_message_ids, tip_height};
 use hypernode_core::types::block::genesis;
@@ -26,15 +26,17 @@ struct Series {
     noun: &'static str,
     /// How many of the newest are searched for a hash.
     searched_max: u64,
-    /// The code and the message for a text that is neither number nor hash.
-    malformed: (&'static str, &'static str),
+    /// The code and the message of the error for a text that is neither number nor hash.
+    malformed_code: &'static str,
+    malformed_message: &'static str,
     advice: &'static str,
 }
 
 const BLOCKS: Series = Series {
     noun: "block",
     searched_max: 16_384,
-    malformed: ("bad_height", "a block is named by its height or its hash, or is the latest"),
+    malformed_code: "bad_height",
+    malformed_message: "a block is named by its height or its hash, or is the latest",
     advice: "name an older block by its height; a block that was lost is not in the chain",
 };
 
@@ -42,7 +44,8 @@ const BLOCKS: Series = Series {
 const SEALS: Series = Series {
     noun: "seal",
     searched_max: 512,
-    malformed: ("bad_index", "a seal is named by its number or its id, or is the latest"),
+    malformed_code: "bad_index",
+    malformed_message: "a seal is named by its number or its id, or is the latest",
     advice: "name an older seal by its number",
 };
 
@@ -56,9 +59,9 @@ pub(crate) fn expand_member(node: &Node, who: &str, purpose: Purpose) -> Result<
     if is_own && find_member(node.sealed_state().members(), who).is_none() {
         return Ok(node.address().to_string());
     }
-    let members = node.sealed_state().members().map(|it| (it.name, it.address));
+    let members = node.sealed_state().members().map(|member| (member.name, member.address));
     let mut known =
-        members.chain([(None, node.address())]).map(|(name, it)| (name, it.to_string()));
+        members.chain([(None, node.address())]).map(|(name, address)| (name, address.to_string()));
     Ok(short_form::expand_address(who, &mut known, purpose)?)
 }
 
@@ -73,16 +76,16 @@ pub(super) fn find_payee(
     let is_hash = network.source == Source::Ledger
         && text.len() >= PRINTED_CHARS
         && MemberNames::of(network).address_of(text).is_none();
-    let hash = ShortForm::parse_hex(text).filter(|_| is_hash);
+    let hash = if is_hash { ShortForm::parse_hex(text) } else { None };
     if reward.is_none() && hash.is_none() {
         return Ok(None);
     }
 
-    let paid = node.sealed_state().members().filter(|it| {
-        Some(it.reward) == reward
-            || hash.as_ref().is_some_and(|hash| hash.matches(&it.reward.to_string()))
+    let paid = node.sealed_state().members().filter(|member| {
+        Some(member.reward) == reward
+            || hash.as_ref().is_some_and(|hash| hash.matches(&member.reward.to_string()))
     });
-    let mut members: Vec<String> = paid.map(|it| it.address.to_string()).collect();
+    let mut members: Vec<String> = paid.map(|member| member.address.to_string()).collect();
     match members.len() {
         0 => Err(ApiError::not_found("no member's rewards go to this address")
             .with_advice("a new registration shows here once a seal has it")),
@@ -107,7 +110,7 @@ pub(super) fn find_block(engine: &Engine, text: &str) -> Result<Height, ApiError
     let found = engine.read(|db| {
         BLOCKS.find(text, tip_height(db).0, &|height| match height {
             0 => Some(genesis(engine.network()).hash.0),
-            _ => tables::main_hash(db, Height(height)).map(|it| it.0),
+            _ => tables::main_hash(db, Height(height)).map(|hash| hash.0),
         })
     });
     found?.map(Height)
@@ -115,11 +118,12 @@ pub(super) fn find_block(engine: &Engine, text: &str) -> Result<Height, ApiError
 
 /// The index of the seal that `text` names by its index or its id.
 pub(super) fn find_seal(engine: &Engine, text: &str) -> Result<u64, ApiError> {
-    let id_at = |db: &dyn Reader, index| match index {
-        0 => SealDocument::at(db, engine.names(), 0).map(|it| it.id),
-        _ => tables::seal(db, index).map(|it| it.checkpoint().id()),
-    };
-    engine.read(|db| SEALS.find(text, SealDocument::newest(db), &|index| id_at(db, index)))?
+    engine.read(|db| {
+        SEALS.find(text, SealDocument::newest(db), &|index| match index {
+            0 => SealDocument::at(db, engine.names(), 0).map(|seal| seal.id),
+            _ => tables::seal(db, index).map(|seal| seal.checkpoint().id()),
+        })
+    })?
 }
 
 /// The id of the message that `text` names, and the height from which a search finds it. A short
@@ -133,9 +137,11 @@ pub(super) fn find_message(
         return Ok((TxId(Hash(bytes)), from));
     }
 
-    let bad = || ApiError::bad_request("bad_id", "the id of a message has 4 to 64 hex digits");
-    let short = ShortForm::parse_hex(text).ok_or_else(bad)?;
-    let (mut candidates, mut found) = (BTreeSet::new(), None);
+    let Some(short) = ShortForm::parse_hex(text) else {
+        return Err(ApiError::bad_request("bad_id", "the id of a message has 4 to 64 hex digits"));
+    };
+    let mut candidates = BTreeSet::new();
+    let mut found = None;
     let mut visit = |id: TxId, height| {
         if short.matches_hash(&id.0) {
             candidates.insert(id.to_string());
@@ -143,7 +149,9 @@ pub(super) fn find_message(
         }
     };
 
-    engine.node()?.mempool(usize::MAX).iter().for_each(|it| visit(it.id, from));
+    for waiting in engine.node()?.mempool(usize::MAX) {
+        visit(waiting.id, from);
+    }
     let (first, last) =
         engine.read(|db| scan_message_ids(db, from, &mut |id, height| visit(id, Some(height))))?;
 
@@ -168,7 +176,6 @@ impl Series {
         if text == LATEST {
             return Ok(newest);
         }
-        let malformed = || ApiError::bad_request(self.malformed.0, self.malformed.1);
 
         // One short hash in 43 has only digits, and so looks like a number. Such a text is first tried
         // as a hash if it begins with a zero, or is more than twice the newest number. Numbers just
@@ -182,14 +189,16 @@ impl Series {
             }
         }
 
-        let short = ShortForm::parse_hex(text).ok_or_else(malformed)?;
+        let short = ShortForm::parse_hex(text).ok_or_else(|| self.malformed_error())?;
         let oldest = newest.saturating_sub(self.searched_max - 1);
         let noun = self.noun;
         let mut candidates = BTreeSet::new();
         // If no hash matches, the text is a number after all.
         let mut found = number;
         for at in oldest..=newest {
-            if let Some(hash) = hash_at(at).filter(|it| short.matches_hash(it)) {
+            if let Some(hash) = hash_at(at)
+                && short.matches_hash(&hash)
+            {
                 candidates.insert(format!("{hash} ({noun} {at})"));
                 found = Some(at);
             }
@@ -198,12 +207,16 @@ impl Series {
 
         found.ok_or_else(|| {
             // Digits that `parse_number` has refused are too many for a number.
-            if text.bytes().all(|it| it.is_ascii_digit()) {
-                return malformed();
+            if text.bytes().all(|byte| byte.is_ascii_digit()) {
+                return self.malformed_error();
             }
             let message = format!("this node has no {noun} {short} from {oldest} to {newest}");
             ApiError::not_found(message).with_advice(self.advice)
         })
+    }
+
+    fn malformed_error(&self) -> ApiError {
+        ApiError::bad_request(self.malformed_code, self.malformed_message)
     }
 }
 

@@ -34,11 +34,17 @@ pub(super) fn describe(
     verdict: &Verdict,
     facts: &Facts,
 ) -> Option<MaintainerDocument> {
-    let (service, engine) = (request.service, request.engine());
-    let node = engine.node().ok().filter(|it| is_reader(it))?;
-    let (network, holder) = (engine.network(), facts.holder.as_ref()?);
+    let service = request.service;
+    let engine = request.engine();
+    let node = engine.node().ok()?;
+    if !is_reader(node) {
+        return None;
+    }
+    let network = engine.network();
+    let holder = facts.holder.as_ref()?;
 
-    let (planned, expected) = (service.next_payout(&engine), service.expected_payout(&engine));
+    let planned = service.next_payout(&engine);
+    let expected = service.expected_payout(&engine);
     let announced = service.announced(&engine);
     let payouts = PayoutFacts {
         unit: announced.book.unit(network).to_owned(),
@@ -47,12 +53,13 @@ pub(super) fn describe(
         first_unpaid_round: announced.schedule.first_unpaid_round(),
         sealed_round: (node.newest_seal().index > 0).then(|| node.sealed_state().round),
         is_behind: announced.lacks_records()
-            || verdict.reasons.iter().any(|it| it.health == Health::Syncing),
+            || verdict.reasons.iter().any(|reason| reason.health == Health::Syncing),
     };
 
-    let wallet = match request.client.access.sees_secrets() {
-        true => health::read_timer_wallet(),
-        false => TimerWallet::Hidden,
+    let wallet = if request.client.access.sees_secrets() {
+        health::read_timer_wallet()
+    } else {
+        TimerWallet::Hidden
     };
     let updates = UpdateStatus::read(&service.updater_dir).ok();
 
@@ -66,6 +73,6 @@ pub(super) fn describe(
         payouts,
         wallet,
         notices_to_confirm: service.notices_to_confirm(&engine, node),
-        release_expires_at: updates.and_then(|it| it.expires_at),
+        release_expires_at: updates.and_then(|updates| updates.expires_at),
     }))
 }

@@ -46,18 +46,15 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
 
     let forms = request.engine().network().address_forms();
     let coin = Coin::of(request.engine().network()).cloned();
-    let refuse = |code, why: String| {
-        ApiError::bad_request(code, why).with_advice("copy it from your wallet")
-    };
 
     let mut intended = settings.saved().registration.clone();
     if let Some(typed) = owner {
-        intended.owner =
-            parse_owner(&typed, forms, coin.as_ref()).map_err(|why| refuse("bad_owner", why))?;
+        intended.owner = parse_owner(&typed, forms, coin.as_ref())
+            .map_err(|why| bad_address_error("bad_owner", why))?;
     }
     if let Some(typed) = reward {
-        intended.reward =
-            parse_reward(&typed, forms, coin.as_ref()).map_err(|why| refuse("bad_reward", why))?;
+        intended.reward = parse_reward(&typed, forms, coin.as_ref())
+            .map_err(|why| bad_address_error("bad_reward", why))?;
     }
     if let Some(typed) = ip {
         let is_only_a_hint = request.engine().network().begins_with_todays_rules();
@@ -77,16 +74,21 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Answers with what the node has read in its ledger, so that commands need not read it again.
 pub(crate) fn serve_ledger(request: &ApiRequest<'_>) -> ApiResult {
-    let (engine, query) = (request.engine(), &request.query);
-    let read = |text: String| {
-        let address = engine.network().address_forms().read(&text);
-        address.ok_or_else(|| ApiError::bad_query("owner is no PoW address"))
+    let engine = request.engine();
+    let query = &request.query;
+    let owner = match query.text("owner")? {
+        Some(text) => {
+            let address = engine.network().address_forms().read(&text);
+            Some(address.ok_or_else(|| ApiError::bad_query("owner is no PoW address"))?)
+        }
+        None => None,
     };
-    let owner = query.text("owner")?.map(read).transpose()?;
-    let (round, height) = (query.number("round").map(Round), query.number("height"));
+    let round = query.number("round").map(Round);
+    let height = query.number("height");
     if round.is_some() && height.is_some() {
         return Err(ApiError::bad_query("round and height exclude each other"));
     }
+
     let extract = engine.node()?.ledger().extract(round, height, owner).ok_or_else(|| {
         ApiError::not_found("this node has not read that part of a ledger, or no longer keeps it")
             .with_advice("use `hypernode registry explain --ledger FILE`")
@@ -130,7 +132,10 @@ pub(super) fn describe(
 fn find_release() -> Option<ReleaseAddress> {
     let publishers = Publishers::of_this_machine();
     let url = publishers.web_address()?.to_owned();
-    Some(ReleaseAddress { url, keys: publishers.signers.into_iter().map(|it| it.key).collect() })
+    Some(ReleaseAddress {
+        url,
+        keys: publishers.signers.into_iter().map(|signer| signer.key).collect(),
+    })
 }
 
 /// Reads the shares only after a new seal, or on a new day. They are empty if the read fails.
@@ -159,10 +164,11 @@ fn read_cached_shares(request: &ApiRequest<'_>, engine: &Engine, node: &Node) ->
 /// Adds what the plan and the book of payouts say, which can change between seals.
 fn add_payouts(shares: &mut SharesDocument, service: &ApiState, engine: &Engine) {
     shares.next_payout = service.next_payout(engine);
-    shares.income = service.list_payouts(engine, None).map(|it| it.income);
+    shares.income = service.list_payouts(engine, None).map(|payouts| payouts.income);
 
     let Some(last) = &mut shares.last_payout else { return };
-    let (book, network) = (&service.announced(engine).book, engine.network());
+    let book = &service.announced(engine).book;
+    let network = engine.network();
     if let Some(units) = book.find_received(&last.report) {
         last.set_received(units, network, book.unit(network));
     }
@@ -170,8 +176,10 @@ fn add_payouts(shares: &mut SharesDocument, service: &ApiState, engine: &Engine)
 
 /// Where the IP `is_hint`, it may be IPv6. The registry holds such an address as 0.0.0.0.
 fn parse_ip(text: &str, is_hint: bool) -> Result<Option<Ipv4Addr>, ApiError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
     let message = match text.trim_matches(['[', ']']).parse() {
-        _ if text.is_empty() => return Ok(None),
         Ok(IpAddr::V4(ip)) => return Ok(Some(ip)),
         Ok(IpAddr::V6(_)) if is_hint => return Ok(Some(Ipv4Addr::UNSPECIFIED)),
         _ if is_hint => "the IP must be an address without a port, such as 203.0.113.1",
@@ -179,6 +187,10 @@ fn parse_ip(text: &str, is_hint: bool) -> Result<Option<Ipv4Addr>, ApiError> {
     };
     Err(ApiError::bad_request("bad_ip", message)
         .with_advice("copy it from your router, or leave it empty"))
+}
+
+fn bad_address_error(code: &'static str, why: String) -> ApiError {
+    ApiError::bad_request(code, why).with_advice("copy it from your wallet")
 }
 
 fn no_ledger_error() -> ApiError {

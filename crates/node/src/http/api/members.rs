@@ -53,32 +53,38 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
 
 fn parse_member_query(request: &ApiRequest<'_>) -> Result<MemberQuery, ApiError> {
     let query = &request.query;
-    let count = |name| query.number(name).map(|it| usize::try_from(it).unwrap_or(usize::MAX));
-    let order = query.text("sort")?.map(|it| it.parse()).transpose();
+    let order = query.text("sort")?.map(|text| text.parse()).transpose();
     Ok(MemberQuery {
         search: query.text("search")?.unwrap_or_default(),
-        only_followed: query.number("followed") > Some(0),
+        only_followed: query.number("followed").is_some_and(|followed| followed > 0),
         order: order.map_err(ApiError::bad_query)?,
-        offset: count("offset").unwrap_or(0),
-        limit: count("limit").unwrap_or(usize::MAX),
+        offset: query.number("offset").map_or(0, saturating_usize),
+        limit: query.number("limit").map_or(usize::MAX, saturating_usize),
     })
+}
+
+fn saturating_usize(number: u64) -> usize {
+    usize::try_from(number).unwrap_or(usize::MAX)
 }
 
 /// The outages of all members, or of the one that is asked for.
 pub(crate) fn outages(request: &ApiRequest<'_>) -> ApiResult {
     let since = request.query.number("since");
     let since = Timestamp::from_secs(since.unwrap_or(0));
-    let (engine, now) = (request.engine(), request.now());
+    let engine = request.engine();
+    let now = request.now();
     let node = engine.node()?;
     let state = node.sealed_state();
-    let find = |who: String| {
-        find_member(state.members(), &who).ok_or_else(|| {
+
+    let wanted = match lookup::member_option(request)? {
+        Some(who) => Some(find_member(state.members(), &who).ok_or_else(|| {
             ApiError::not_found("no member has this name or address")
                 .with_advice("see who there is with `hypernode members`")
-        })
+        })?),
+        None => None,
     };
-    let wanted = lookup::member_option(request)?.map(find).transpose()?;
-    let members = state.members().filter(|it| wanted.is_none_or(|one| one.address == it.address));
+    let members =
+        state.members().filter(|member| wanted.is_none_or(|one| one.address == member.address));
     let view = OutageView::new(node, &engine.line);
     ok("hypernode.outages/1", OutagesDocument::new(&view, members, state, since, now))
 }
@@ -103,7 +109,7 @@ pub(crate) fn serve_absent_members(request: &ApiRequest<'_>) -> ApiResult {
 /// must send.
 pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
     let mut order: WatchOrder = request.parse_json_body("bad_watch")?;
-    if request.query.number("memory_lost") > Some(0) {
+    if request.query.number("memory_lost").is_some_and(|lost| lost > 0) {
         request.service.damaged_files.borrow_mut().note_watcher_loss(request.now().mono);
     }
     if let Some(report) = order.sending.take() {
@@ -135,8 +141,11 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
 
     let own = settings.describe_own_owner(node, now.mono);
     if delegates {
-        let name_of = |board: &PublicKey| settings.board_name_of(node, board);
-        document.delegation = Some(DelegationDocument::new(node, now.mono, &own.contacts, name_of));
+        let delegation =
+            DelegationDocument::new(node, now.mono, &own.contacts, |board: &PublicKey| {
+                settings.board_name_of(node, board)
+            });
+        document.delegation = Some(delegation);
     }
     document.owners.push(own);
     if can_tell {
@@ -151,7 +160,8 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
     let mut order: VoteOrder = request.parse_json_body("bad_vote")?;
 
     let vote = {
-        let (engine, is_for) = (request.engine(), order.is_for);
+        let engine = request.engine();
+        let is_for = order.is_for;
         let node = engine.node()?;
         if let Some(who) = order.decision.member_mut() {
             *who = lookup::expand_member(node, who, Purpose::Vote)?;
@@ -198,25 +208,27 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
 /// Forgets the owner's wish to leave if the node is a member that no longer votes for that: the
 /// vote has expired, or the node was admitted again.
 pub(crate) fn forget_old_wish_to_leave(handle: &NodeHandle) {
-    let stays = |node: &Node| {
-        let own_drop = Decision::Drop { member: node.address() };
-        let now = handle.now();
-        let own_votes = node.ballots(now).remove(&node.public_key()).unwrap_or_default();
-        node.sealed_state().registered(&node.address()).is_some()
-            && !own_votes.iter().any(|it| it.decision == own_drop)
-    };
     let has_asked = handle.settings.saved().has_asked_to_leave;
-    if has_asked && handle.engine().node().is_ok_and(stays) {
+    if has_asked && handle.engine().node().is_ok_and(|node| is_staying_member(node, handle.now())) {
         note_wish_to_leave(handle, false);
     }
 }
 
+/// Whether the node is a member, and does not vote to drop itself.
+fn is_staying_member(node: &Node, now: Now) -> bool {
+    let own_drop = Decision::Drop { member: node.address() };
+    let own_votes = node.ballots(now).remove(&node.public_key()).unwrap_or_default();
+    node.sealed_state().registered(&node.address()).is_some()
+        && !own_votes.iter().any(|vote| vote.decision == own_drop)
+}
+
 fn note_wish_to_leave(handle: &NodeHandle, has_asked: bool) {
-    let own_name = |node: &Node| node.sealed_state().name_of(&node.address());
-    let name = handle.engine().node().ok().and_then(own_name);
+    let name =
+        handle.engine().node().ok().and_then(|node| node.sealed_state().name_of(&node.address()));
     // The note only chooses the words of reports, so the vote counts without it.
-    let _ = handle.settings.change(&handle.context, |it| {
-        (it.has_asked_to_leave, it.name_before_leaving) = (has_asked, name.filter(|_| has_asked));
+    let _ = handle.settings.change(&handle.context, |saved| {
+        saved.has_asked_to_leave = has_asked;
+        saved.name_before_leaving = if has_asked { name } else { None };
     });
 }
 
@@ -228,12 +240,15 @@ fn check_upgrade(
     needs_all: bool,
 ) -> Result<(), VoteError> {
     let upgrade = status.rules.as_ref().and_then(|rules| rules.upgrade.as_ref());
-    let switch = switch.filter(|it| it.height.is_none());
-    let waited_for = upgrade.map(|it| it.waited_for()).or(switch.map(|it| it.waited_for()));
-    match waited_for.ok_or(VoteError::HasRules2)? {
-        who if needs_all && !who.is_empty() => Err(VoteError::LeftBehind(who)),
-        _ => Ok(()),
+    let waited_for = match (upgrade, switch) {
+        (Some(upgrade), _) => upgrade.waited_for(),
+        (None, Some(switch)) if switch.height.is_none() => switch.waited_for(),
+        (None, _) => return Err(VoteError::HasRules2),
+    };
+    if needs_all && !waited_for.is_empty() {
+        return Err(VoteError::LeftBehind(waited_for));
     }
+    Ok(())
 }
 
 /// The checkpoint with which the network goes on without some members. It does not count until the
@@ -255,20 +270,23 @@ pub(super) async fn recovery_checkpoint(
     gone: &[String],
 ) -> Result<Option<ListingDocument>, ApiError> {
     let is_alone = {
-        let (engine, now) = (context.engine.borrow(), context.clock.now());
+        let engine = context.engine.borrow();
+        let now = context.clock.now();
         let node = engine.node()?;
         let gone = resolve_lost_members(node, gone, now)?;
         let is_alone = check_remaining_voters(node, engine.network(), &gone, now)? == 1;
         let listed = engine.read(|db| node.listing_without(&gone, now, db))?;
 
         let status = node.status(now);
-        // The last member may hold a header whose messages went with their forger.
-        let has_all = |round| {
-            status.seal.adopted == status.seal.index
-                && (is_alone || !status.sync.behind || status.tip.round > Some(round))
-        };
-        if let Some(listed) = listed.filter(|it| has_all(it.checkpoint.round)) {
-            return Ok(Some(ListingDocument::new(&listed, node.names())));
+        if let Some(listed) = listed
+            && status.seal.adopted == status.seal.index
+        {
+            // The last member may hold a header whose messages went with their forger.
+            let has_all_blocks =
+                is_alone || !status.sync.behind || status.tip.round > Some(listed.checkpoint.round);
+            if has_all_blocks {
+                return Ok(Some(ListingDocument::new(&listed, node.names())));
+            }
         }
         is_alone
     };
@@ -295,7 +313,9 @@ fn resolve_lost_members(node: &Node, names: &[String], now: Now) -> Result<Vec<A
     for member in node.sealed_state().members() {
         let text = member.address.to_string();
         let name = founders.name(member.name, &text);
-        addresses.extend(name.map(|name| (name.as_str().to_owned(), member.address)));
+        if let Some(name) = name {
+            addresses.insert(name.as_str().to_owned(), member.address);
+        }
         addresses.insert(text.clone(), member.address);
         titles.push((name, text));
     }
@@ -330,7 +350,8 @@ fn check_remaining_voters(
     now: Now,
 ) -> Result<usize, ApiError> {
     let state = node.sealed_state();
-    let (mut remaining_weight, mut total_weight) = (0, 0);
+    let mut remaining_weight = 0;
+    let mut total_weight = 0;
     for voter in &state.voters {
         total_weight += u64::from(voter.weight);
         if !gone.contains(&network.address_of(&voter.public_key)) {
@@ -340,9 +361,11 @@ fn check_remaining_voters(
 
     if is_two_thirds(remaining_weight, total_weight) {
         // If the network file lists the newest seal with new voters, a recovery has just been made.
-        let last = network.listed(node.status(now).seal.index).filter(|it| it.voters.is_some());
+        let last =
+            network.listed(node.status(now).seal.index).filter(|listed| listed.voters.is_some());
         if let Some(Listed { checkpoint, .. }) = last {
-            let (index, id) = (checkpoint.index, checkpoint.id());
+            let index = checkpoint.index;
+            let id = checkpoint.id();
             return Err(ApiError::unprocessable(
                 "not_needed",
                 format!("this node goes on from seal {index} already, with the id {id}"),
@@ -357,12 +380,13 @@ fn check_remaining_voters(
     let staying: Vec<_> = state
         .heard
         .iter()
-        .filter(|it| !gone.contains(&it.address) && state.may_send(&it.address, network))
+        .filter(|heard| !gone.contains(&heard.address) && state.may_send(&heard.address, network))
         .collect();
-    let (mut running_weight, mut staying_weight) = (0, 0);
+    let mut running_weight = 0;
+    let mut staying_weight = 0;
     let mut missing = Vec::new();
     for heard in &staying {
-        let weight = state.member(&heard.address).map_or(0, |hn| u64::from(hn.weight));
+        let weight = state.member(&heard.address).map_or(0, |member| u64::from(member.weight));
         staying_weight += weight;
 
         // While this node is cut off, what it knows of the others' presence may be out of date.

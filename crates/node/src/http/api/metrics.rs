@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fmt::{Display, Write};
 
 use hyper::StatusCode;
-use hypernode_core::contract::registry_status::{ReaderState, ReaderStatus};
+use hypernode_core::contract::registry_status::ReaderState;
 use hypernode_core::contract::status::Status;
 use hypernode_core::node::OutageView;
 use hypernode_core::report::ages::seal_age;
@@ -51,14 +51,17 @@ pub struct MillisAsSeconds(i128);
 /// Renders all metrics. Values that are not known are left out.
 pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
     let service = request.service;
-    let (engine, now) = (service.handle.engine(), service.handle.now());
+    let engine = service.handle.engine();
+    let now = service.handle.now();
     let (verdict, facts) = engine.judge(now);
     let mut metrics = MetricsWriter::default();
 
     let names = MemberNames::of(engine.network());
-    let name = facts.as_ref().and_then(|it| names.name(it.status.name, &it.status.address));
-    let name = name.map(|it| it.to_string()).unwrap_or_default();
-    let (version, network) = (env!("CARGO_PKG_VERSION"), &engine.network().name);
+    let name =
+        facts.as_ref().and_then(|facts| names.name(facts.status.name, &facts.status.address));
+    let name = name.map(|name| name.to_string()).unwrap_or_default();
+    let version = env!("CARGO_PKG_VERSION");
+    let network = &engine.network().name;
     let labels = format!("{{version=\"{version}\",network=\"{network}\",name=\"{name}\"}}");
     metrics.write_family(
         "info",
@@ -67,7 +70,8 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
     );
 
     metrics.write_health(&verdict);
-    let screen = facts.as_ref().and_then(|it| super::maintainer::describe(request, &verdict, it));
+    let screen =
+        facts.as_ref().and_then(|facts| super::maintainer::describe(request, &verdict, facts));
     metrics.write_maintainer(screen.as_ref());
     if let (Some(Facts { ref status, holder, .. }), Ok(node)) = (facts, engine.node()) {
         metrics.write_holder(super::masternode::describe(request, holder).as_ref(), now.wall);
@@ -77,23 +81,26 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
         metrics.write_storage(status);
         let attendance = service.counts.attendance.get(node, now);
         metrics.write_members(
-            (&MembersDocument::of_few(node, &attendance, now), &attendance),
+            &MembersDocument::of_few(node, &attendance, now),
+            &attendance,
             &OutageView::new(node, &engine.line).connectivity(now).unknown,
             &names,
         );
     }
 
-    service.apps.iter().for_each(|it| it.app.write_metrics(request, &mut metrics));
+    for mounted in &service.apps {
+        mounted.app.write_metrics(request, &mut metrics);
+    }
 
     let archive = service.handle.data_dir.as_deref().and_then(ArchiveState::read);
-    let pushed = archive.map(|it| it.last_success.unwrap_or(0));
+    let pushed = archive.map(|archive| archive.last_success.unwrap_or(0));
     let help = "When a push last left a whole archive; 0 if none has.";
     metrics.write_optional("archive_last_success_timestamp_seconds", help, pushed);
 
     let tasks = service.handle.tasks.reports();
-    let up = tasks.iter().map(|it| (label("task", &it.name), u8::from(it.down.is_none())));
+    let up = tasks.iter().map(|task| (label("task", &task.name), u8::from(task.down.is_none())));
     metrics.write_family("task_up", "Whether a task beside the core works.", up);
-    let restarts = tasks.iter().map(|it| (label("task", &it.name), it.restarts));
+    let restarts = tasks.iter().map(|task| (label("task", &task.name), task.restarts));
     metrics.write_family("task_restarts_total", "How often it was started again.", restarts);
 
     metrics.write_seal_delays(service);
@@ -104,64 +111,68 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
 impl MetricsWriter {
     fn write_health(&mut self, verdict: &Verdict) {
         self.write_flag("healthy", "Whether all is well.", verdict.health == Health::Healthy);
-        let states =
-            HEALTH_STATES.map(|it| (label("state", it.name()), u8::from(it == verdict.health)));
+        let states = HEALTH_STATES
+            .map(|state| (label("state", state.name()), u8::from(state == verdict.health)));
         self.write_family("health", "1 for the health that the node has.", states);
-        let mut codes: Vec<&str> = verdict.reasons.iter().map(|it| it.code.as_str()).collect();
+        let mut codes: Vec<&str> =
+            verdict.reasons.iter().map(|reason| reason.code.as_str()).collect();
         codes.sort();
         codes.dedup();
         let help = "1 for each reason that status gives.";
-        self.write_family("health_reason", help, codes.iter().map(|it| (label("code", it), 1)));
+        self.write_family("health_reason", help, codes.iter().map(|code| (label("code", code), 1)));
     }
 
     /// Writes what the owner of a masternode asks about: its registration, its shares, the PoW ledger
     /// and the quorum. On a network without a PoW ledger, these metrics have no series.
     fn write_holder(&mut self, document: Option<&MasternodeDocument>, now: Timestamp) {
-        let holder = document.map(|it| &it.status);
+        let holder = document.map(|document| &document.status);
 
-        let registration = holder.map(|it| &it.registration);
+        let registration = holder.map(|holder| &holder.registration);
         let stages = Stage::ALL.iter().filter_map(|(stage, name)| {
             Some((label("stage", name), u8::from(registration?.stage == *stage)))
         });
         self.write_family("registration", "1 for the stage of the node's registration.", stages);
-        let weight = registration.and_then(|it| Some(it.entry.as_ref()?.weight));
+        let weight =
+            registration.and_then(|registration| Some(registration.entry.as_ref()?.weight));
         self.write_optional("registration_weight", "The weight of its last registration.", weight);
-        let votes = registration.map(|it| u8::from(it.voting));
+        let votes = registration.map(|registration| u8::from(registration.voting));
         self.write_optional("is_voter", "Whether this node votes on seals.", votes);
-        let turn = holder.and_then(|it| Some(seconds(it.turn.at?.0)));
+        let turn = holder.and_then(|holder| Some(seconds(holder.turn.at?.0)));
         self.write_optional("next_turn_timestamp_seconds", "When its next slot begins.", turn);
 
-        let periods = || {
-            let known = document.into_iter().flat_map(|it| it.shares.periods());
-            known.map(|(name, period)| (label("period", name), period))
-        };
-        let shares = periods().map(|(name, it)| (name, it.shares));
+        let periods: Vec<_> =
+            document.into_iter().flat_map(|document| document.shares.periods()).collect();
+        let shares = periods.iter().map(|(name, period)| (label("period", name), period.shares));
         self.write_family("shares", "Its shares today, and in the last seven days.", shares);
-        let ratios = periods().map(|(name, it)| (name, it.percent / 100.0));
+        let ratios =
+            periods.iter().map(|(name, period)| (label("period", name), period.percent / 100.0));
         self.write_family("share_ratio", "Its part of all shares.", ratios);
-        let missed = periods().map(|(name, it)| (name, it.missed_rounds));
+        let missed =
+            periods.iter().map(|(name, period)| (label("period", name), period.missed_rounds));
         self.write_family("rounds_missed", "Rounds in which it has earned nothing.", missed);
 
-        let height = holder.and_then(|it| it.ledger.height);
+        let height = holder.and_then(|holder| holder.ledger.height);
         self.write_optional("ledger_height", "Height of the PoW ledger's newest block.", height);
-        let age = holder.and_then(|it| Some(seconds(now.since(it.ledger.mined_at?))));
+        let age = holder.and_then(|holder| Some(seconds(now.since(holder.ledger.mined_at?))));
         self.write_optional("ledger_age_seconds", "Age of the PoW ledger's newest block.", age);
-        let fresh = holder.and_then(|it| it.ledger.fresh).map(u8::from);
+        let fresh = holder.and_then(|holder| holder.ledger.fresh).map(u8::from);
         self.write_optional("ledger_fresh", "Whether the PoW ledger is still growing.", fresh);
 
-        let stuck = holder.map(|it| u8::from(it.registry.stuck.is_some()));
+        let stuck = holder.map(|holder| u8::from(holder.registry.stuck.is_some()));
         self.write_optional("registry_stuck", "Whether the list of members is stuck.", stuck);
-        let agrees = |reader: &&ReaderStatus| reader.state == ReaderState::Agrees;
-        let agreeing = holder.map(|it| it.registry.readers.iter().filter(agrees).count());
+        let agreeing = holder.map(|holder| {
+            let readers = &holder.registry.readers;
+            readers.iter().filter(|reader| reader.state == ReaderState::Agrees).count()
+        });
         self.write_optional("readers_agreeing", "Readers that agree with most others.", agreeing);
 
-        let weight = holder.map(|it| it.quorum.weight);
+        let weight = holder.map(|holder| holder.quorum.weight);
         self.write_optional("quorum_weight", "The weight of all voters.", weight);
         let help = "How much more weight may fail before seals stop.";
         self.write_optional(
             "quorum_spare_weight",
             help,
-            holder.and_then(|it| it.quorum.spare_weight),
+            holder.and_then(|holder| holder.quorum.spare_weight),
         );
     }
 
@@ -188,7 +199,7 @@ impl MetricsWriter {
             "Rounds since the newest round seal, without those in which the network is idle.";
         self.write_optional("seal_age_rounds", help, seal_age(status));
         let help = "Whether the next seal is late.";
-        self.write_flag("seal_late", help, seal.open.as_ref().is_some_and(|it| it.late));
+        self.write_flag("seal_late", help, seal.open.as_ref().is_some_and(|open| open.late));
 
         self.write_value(
             "offences",
@@ -214,7 +225,7 @@ impl MetricsWriter {
     }
 
     fn write_node(&mut self, status: &Status) {
-        let (peers, clock) = (&status.peers, &status.clock);
+        let Status { peers, clock, .. } = status;
         self.write_flag("is_member", "Whether this node is a member.", status.masternode);
         let help = "Whether the sign state lets the node sign.";
         self.write_flag("sign_state_proven", help, status.sign_state.proven);
@@ -233,15 +244,16 @@ impl MetricsWriter {
     }
 
     fn write_storage(&mut self, status: &Status) {
-        let (disk, kept) = (status.disk, status.kept.as_ref());
+        let disk = status.disk;
+        let kept = status.kept.as_ref();
         let help = "What the rows of the database and the files of programs take.";
-        self.write_optional("database_used_bytes", help, disk.map(|it| it.used_bytes));
+        self.write_optional("database_used_bytes", help, disk.map(|disk| disk.used_bytes));
         let help = "How much more it can take.";
-        self.write_optional("database_room_bytes", help, disk.map(|it| it.room_bytes));
+        self.write_optional("database_room_bytes", help, disk.map(|disk| disk.room_bytes));
 
-        let growth = disk.and_then(|it| it.growth_bytes_per_day);
+        let growth = disk.and_then(|disk| disk.growth_bytes_per_day);
         self.write_optional("database_daily_growth_bytes", "Its growth in a day.", growth);
-        let left = disk.and_then(|it| it.full_at).map(|at| seconds(at.since(status.time)));
+        let left = disk.and_then(|disk| disk.full_at).map(|at| seconds(at.since(status.time)));
         self.write_optional(
             "database_full_in_seconds",
             "Time until its disk or its map is full.",
@@ -249,8 +261,9 @@ impl MetricsWriter {
         );
 
         let help = "From this height on, no block is pruned.";
-        self.write_optional("first_height", help, kept.map(|it| it.first_height));
-        let missing = kept.map(|it| it.fetching_records.map_or(0, |it| it.all - it.have));
+        self.write_optional("first_height", help, kept.map(|kept| kept.first_height));
+        let missing =
+            kept.map(|kept| kept.fetching_records.map_or(0, |records| records.all - records.have));
         self.write_optional(
             "records_missing",
             "Older records that are still to be fetched.",
@@ -261,22 +274,18 @@ impl MetricsWriter {
     /// `unknown` names the members of which this node cannot tell whether they run.
     fn write_members(
         &mut self,
-        (document, attendance): (&MembersDocument, &Attendance),
+        document: &MembersDocument,
+        attendance: &Attendance,
         unknown: &[String],
         names: &MemberNames,
     ) {
         let unknown: BTreeSet<&String> = unknown.iter().collect();
-        let is_known = |it: &&MemberDocument| !unknown.contains(&title(it.name, &it.address));
-        let members: Vec<&MemberDocument> = document.members.iter().filter(is_known).collect();
+        let (members, hidden): (Vec<_>, Vec<_>) =
+            document.members.iter().partition(|member| !is_among(member, &unknown));
 
         // A member of unknown state that is not listed has no connection, so it counts as away.
-        let hidden = || document.members.iter().filter(|it| !is_known(it));
-        let listed = hidden().count() + document.leaving.iter().filter(|it| !is_known(it)).count();
-        let unknown_in = |state| {
-            let unlisted = unknown.len().saturating_sub(listed);
-            hidden().filter(|it| it.state == state).count()
-                + if state == MemberState::Away { unlisted } else { 0 }
-        };
+        let hidden_leaving = document.leaving.iter().filter(|member| is_among(member, &unknown));
+        let unlisted = unknown.len().saturating_sub(hidden.len() + hidden_leaving.count());
         let states = [
             ("up", MemberState::Up),
             ("away", MemberState::Away),
@@ -284,7 +293,11 @@ impl MetricsWriter {
             ("void", MemberState::Void),
         ];
         let counts = states.map(|(name, state)| {
-            (label("state", name), attendance.count_of(state).saturating_sub(unknown_in(state)))
+            let mut unknown_count = hidden.iter().filter(|member| member.state == state).count();
+            if state == MemberState::Away {
+                unknown_count += unlisted;
+            }
+            (label("state", name), attendance.count_of(state).saturating_sub(unknown_count))
         });
         let unknown = (label("state", "unknown"), unknown.len());
         self.write_family(
@@ -293,13 +306,12 @@ impl MetricsWriter {
             counts.into_iter().chain([unknown]),
         );
 
-        let known =
-            members.iter().filter(|it| matches!(it.state, MemberState::Up | MemberState::Away));
-        let named = known.filter_map(|it| {
-            Some((
-                label("member", names.name(it.name, &it.address)?),
-                u8::from(it.state == MemberState::Up),
-            ))
+        let known = members
+            .iter()
+            .filter(|member| matches!(member.state, MemberState::Up | MemberState::Away));
+        let named = known.filter_map(|member| {
+            let name = names.name(member.name, &member.address)?;
+            Some((label("member", name), u8::from(member.state == MemberState::Up)))
         });
         let help = "Whether a member with a name is there, as long as that is known.";
         self.write_family("member_up", help, named.take(MEMBER_SERIES_MAX));
@@ -308,9 +320,10 @@ impl MetricsWriter {
         let help = "Decisions that some members are for.";
         self.write_value("open_decisions", help, document.decisions.len());
 
-        let parse = |version| semver::Version::parse(version).ok();
-        let versions = members.iter().filter_map(|it| it.version.as_deref());
-        let newer = versions.filter(|it| parse(it) > parse(env!("CARGO_PKG_VERSION"))).count();
+        let own_version = semver::Version::parse(env!("CARGO_PKG_VERSION")).ok();
+        let versions = members.iter().filter_map(|member| member.version.as_deref());
+        let newer =
+            versions.filter(|version| semver::Version::parse(version).ok() > own_version).count();
         self.write_value(
             "update_newer_members",
             "Connected members that run a newer version.",
@@ -332,8 +345,8 @@ impl MetricsWriter {
     }
 
     fn write_process(&mut self, service: &ApiState) {
-        let (now, disk) =
-            (service.handle.now(), service.history.borrow().database_and_free_bytes());
+        let now = service.handle.now();
+        let disk = service.history.borrow().database_and_free_bytes();
         let (received, sent) = byte_count::total_received_and_sent();
         self.write_value("received_bytes_total", "Bytes from other nodes.", received);
         self.write_value("sent_bytes_total", "Bytes to other nodes.", sent);
@@ -358,8 +371,8 @@ impl MetricsWriter {
         self.write_value("process_uptime_seconds", help, seconds(now.mono.0));
     }
 
-    fn write_flag(&mut self, name: &str, help: &str, is: bool) {
-        self.write_value(name, help, u8::from(is));
+    fn write_flag(&mut self, name: &str, help: &str, is_set: bool) {
+        self.write_value(name, help, u8::from(is_set));
     }
 
     fn write_value(&mut self, name: &str, help: &str, value: impl Display) {
@@ -379,7 +392,9 @@ impl MetricsWriter {
         series: impl IntoIterator<Item = (String, impl Display)>,
     ) {
         self.write_header(name, help, if name.ends_with("_total") { "counter" } else { "gauge" });
-        series.into_iter().for_each(|(labels, value)| self.write_sample(name, &labels, value));
+        for (labels, value) in series {
+            self.write_sample(name, &labels, value);
+        }
     }
 
     fn write_header(&mut self, name: &str, help: &str, kind: &str) {
@@ -390,6 +405,10 @@ impl MetricsWriter {
     fn write_sample(&mut self, name: &str, rest: &str, value: impl Display) {
         writeln!(self.0, "hypernode_{name}{rest} {value}").expect("a string takes all text");
     }
+}
+
+fn is_among(member: &MemberDocument, titles: &BTreeSet<&String>) -> bool {
+    titles.contains(&title(member.name, &member.address))
 }
 
 /// Formats one label. Nothing is escaped, since names and codes have no special characters.
@@ -403,7 +422,8 @@ pub fn seconds(ms: impl Into<i128>) -> MillisAsSeconds {
 
 impl Display for MillisAsSeconds {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (sign, ms) = (if self.0 < 0 { "-" } else { "" }, self.0.abs());
+        let sign = if self.0 < 0 { "-" } else { "" };
+        let ms = self.0.abs();
         let text = format!("{sign}{}.{:03}", ms / 1000, ms % 1000);
         f.write_str(text.trim_end_matches('0').trim_end_matches('.'))
     }

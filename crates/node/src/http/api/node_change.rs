@@ -80,7 +80,8 @@ pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
 pub(super) async fn preview(request: &ApiRequest<'_>) -> ApiResult {
     let wish: Value = request.parse_json_body("bad_wish")?;
     if wish["file"].is_string() {
-        return ok("hypernode.setup_backup/1", open_backup(request.service, wish).await?.0);
+        let (summary, _) = open_backup(request.service, wish).await?;
+        return ok("hypernode.setup_backup/1", summary);
     }
     let public = check_target(request, &wish)?;
     ok(
@@ -159,15 +160,21 @@ fn plan_fetching_chain(request: &ApiRequest<'_>) -> Result<(), ApiError> {
 /// A start reads little of the database, and might not meet the damage that this process has met.
 /// A node that a restart has left behind needs the same repair.
 fn ask_for_repair(request: &ApiRequest<'_>) -> Result<(), ApiError> {
-    let (service, engine) = (request.service, request.engine());
-    let is_left_behind = engine.node().is_ok_and(|it| it.is_left_behind(request.now()));
-    let is_needed = service.find_repairable_damage(&engine).is_some()
-        || service.change.offers_repair.get() && is_left_behind;
+    let service = request.service;
+    let engine = request.engine();
+    let offers_repair = service.change.offers_repair.get();
+    let is_left_behind = engine.node().is_ok_and(|node| node.is_left_behind(request.now()));
+    let needs_new_database =
+        service.find_repairable_damage(&engine).is_some() || (offers_repair && is_left_behind);
+
     let Some(dir) = &request.handle.data_dir else { return Ok(()) };
-    if service.change.offers_repair.get() && service.change.doubt.borrow().is_some() {
+    if offers_repair && service.change.doubt.borrow().is_some() {
         RepairRequest::Configuration.leave(dir).map_err(disk_error)?;
     }
-    if is_needed { RepairRequest::Database.leave(dir).map_err(disk_error) } else { Ok(()) }
+    if needs_new_database {
+        RepairRequest::Database.leave(dir).map_err(disk_error)?;
+    }
+    Ok(())
 }
 
 async fn take_wish(
@@ -178,17 +185,21 @@ async fn take_wish(
 ) -> Result<ChangeState, ApiError> {
     if wish["file"].is_string() {
         let has_other_password = wish["password"] != page_password;
-        wish = open_backup(request.service, wish).await?.1;
+        (_, wish) = open_backup(request.service, wish).await?;
         if let Some(fields) = wish.as_object_mut() {
             fields.insert("has_other_password".to_owned(), has_other_password.into());
         }
     }
-    let keeps_key = is_own_network(request, &check_target(request, &wish)?) && !wants_new_key;
+
+    let target = check_target(request, &wish)?;
+    let keeps_key = is_own_network(request, &target) && !wants_new_key;
     let mut files = request.service.change.files()?;
-    match wish["join"].as_str().filter(|_| keeps_key) {
-        Some(line) => files.plan_newer_line(line).map(|()| ChangeState::Restarting),
-        None => files.save_wish(&wish).map(|()| ChangeState::Working),
+    if keeps_key && let Some(line) = wish["join"].as_str() {
+        files.plan_newer_line(line)?;
+        return Ok(ChangeState::Restarting);
     }
+    files.save_wish(&wish)?;
+    Ok(ChangeState::Working)
 }
 
 /// Whether the summary of a public network describes the one that this node is in.
@@ -204,9 +215,9 @@ async fn open_backup(service: &ApiState, order: Value) -> Result<(Value, Value),
 /// A token can be stolen, and these changes cannot be revoked with it. So they need the password,
 /// if the node has one.
 async fn check_owner(request: &ApiRequest<'_>, password: &str) -> Result<(), ApiError> {
-    let (login, client) = (request.service.login()?, &request.client);
+    let login = request.service.login()?;
     if login.requires_password()? {
-        login.check_password(client.visitor, password).await?;
+        login.check_password(request.client.visitor, password).await?;
     }
     Ok(())
 }
@@ -231,15 +242,19 @@ fn check_target(request: &ApiRequest<'_>, wish: &Value) -> Result<Value, ApiErro
     let (invitation, summary) = request.service.change.files()?.preview(text)?;
 
     let engine = request.engine();
-    let invitation = invitation.filter(|it| it.network_id == engine.network().id());
-    let (Some(Invitation { seal, voucher, .. }), Ok(node)) = (invitation, engine.node()) else {
+    let (Some(Invitation { network_id, seal, voucher, .. }), Ok(node)) =
+        (invitation, engine.node())
+    else {
         return Ok(summary);
     };
+    if network_id != engine.network().id() {
+        return Ok(summary);
+    }
 
     // If the others have gone on without us, we count ourselves a member but lack their seal.
     let held = engine.read(|db| tables::seal(db, seal.index))?;
     let status = status(request)?;
-    let is_in = held.is_some_and(|it| it.checkpoint().seal() == seal)
+    let is_in = held.is_some_and(|held| held.checkpoint().seal() == seal)
         && node.sealed_state().registered(&node.address()).is_some()
         && !is_blocked(&status)
         && status.standing != Some(Standing::Former);
@@ -264,7 +279,8 @@ async fn check_recovery(request: &ApiRequest<'_>, gone: &[String]) -> Result<(),
             "wait for its maintainers",
         ));
     }
-    members::recovery_checkpoint(request.context(), gone).await.map(drop)
+    members::recovery_checkpoint(request.context(), gone).await?;
+    Ok(())
 }
 
 /// Does the work of all changes, and returns when the node is to restart.
@@ -273,19 +289,20 @@ pub(crate) async fn work(service: &ApiState) {
     // A wish from before the start may be waiting.
     let mut is_busy = change.files().is_ok();
     while change.state() != ChangeState::Restarting {
-        let mut pause = (!vote_to_drop_gone_members(service).await).then_some(RETRY_INTERVAL);
+        let has_voted = vote_to_drop_gone_members(service).await;
+        let mut pause = if has_voted { None } else { Some(RETRY_INTERVAL) };
         if is_busy {
             pause = step(service).await.or(pause);
         }
 
-        let woken = async { change.wake.1.recv().await.is_ok() };
+        let woken = async {
+            let _ = change.wake.1.recv().await;
+        };
         let timer = pause.map_or_else(Timer::never, Timer::after);
-        woken
-            .or(async {
-                timer.await;
-                false
-            })
-            .await;
+        let paused = async {
+            timer.await;
+        };
+        woken.or(paused).await;
         is_busy = matches!(change.state(), ChangeState::Working | ChangeState::Waiting);
     }
 
@@ -336,18 +353,22 @@ async fn step(service: &ApiState) -> Option<Duration> {
 async fn start_over(service: &ApiState) -> StepResult {
     let change = &service.change;
     let progress = change.files()?.make_node()?;
-    if progress.as_ref().is_none_or(|it| it.state != ChangeState::Restarting) {
+    if progress.as_ref().is_none_or(|progress| progress.state != ChangeState::Restarting) {
         return Ok(progress);
     }
 
-    let monitors = match service.list_own_monitors().await {
-        _ if change.has_new_order() => return Ok(None),
-        Err(error) if !change.may_skip_monitors.get() => {
+    let read = service.list_own_monitors().await;
+    if change.has_new_order() {
+        return Ok(None);
+    }
+    let monitors = match read {
+        Ok(monitors) => monitors,
+        Err(_) if change.may_skip_monitors.get() => Vec::new(),
+        Err(error) => {
             let message = format!("your monitors cannot be taken along yet: {}", error.message);
             let code = "monitors_unread".to_owned();
             return Ok(Some(ChangeProgress::with_reason(ChangeState::Waiting, code, message)));
         }
-        read => read.unwrap_or_default(),
     };
 
     let mut files = change.files()?;
@@ -364,23 +385,27 @@ async fn start_over(service: &ApiState) -> StepResult {
 async fn connect_to_watchers(handle: &NodeHandle) {
     handle.engine_mut().tell(Input::DialWatchers);
     handle.request_tick();
-    let lacks_watcher = |node: &Node| {
-        node.watchers().own_request().watchers.iter().any(|key| {
-            node.presence().not_up_since(key).is_none()
-                && node.connected_members().all(|(_, it)| it != *key)
-        })
-    };
     let deadline = handle.now().mono.plus(WATCHERS_WAIT_MS);
     while handle.now().mono < deadline && handle.engine().node().is_ok_and(lacks_watcher) {
         Timer::after(POLL_INTERVAL).await;
     }
 }
 
+/// Whether one of our watchers is up, but not connected.
+fn lacks_watcher(node: &Node) -> bool {
+    node.watchers().own_request().watchers.iter().any(|watcher| {
+        node.presence().not_up_since(watcher).is_none()
+            && node.connected_members().all(|(_, connected)| connected != *watcher)
+    })
+}
+
 async fn go_on_without(service: &ApiState, gone: &[String]) -> StepResult {
     let listing = members::recovery_checkpoint(&service.handle.context, gone).await?;
-    let Some(listing) = listing.filter(|_| !service.change.has_new_order()) else {
+    let Some(listing) = listing else { return Ok(None) };
+    if service.change.has_new_order() {
         return Ok(None);
-    };
+    }
+
     let mut files = service.change.files()?;
     json_file::write(&files.next_data_dir().join(MEMBERS_TO_DROP_FILE), &gone)
         .map_err(disk_error)?;
@@ -402,15 +427,15 @@ async fn vote_to_drop_gone_members(service: &ApiState) -> bool {
     };
     for who in gone {
         let found = match service.handle.engine().node() {
-            Ok(node) => find_member(node.sealed_state().members(), &who).map(|it| it.address),
+            Ok(node) => {
+                find_member(node.sealed_state().members(), &who).map(|member| member.address)
+            }
             Err(_) => return false,
         };
         let Some(member) = found else { continue };
         let vote = Request::Vote { decision: Decision::Drop { member }, is_for: true };
-        if !matches!(
-            ask_core(&service.handle.context, vote).await,
-            Ok(Answer::Acknowledged(Ok(())))
-        ) {
+        let answer = ask_core(&service.handle.context, vote).await;
+        if !matches!(answer, Ok(Answer::Acknowledged(Ok(())))) {
             return false;
         }
     }

@@ -8,60 +8,65 @@ use crate::documents::maintainer::MaintainerDocument;
 impl MetricsWriter {
     /// On a node that is no reader, these metrics have no series.
     pub(super) fn write_maintainer(&mut self, screen: Option<&MaintainerDocument>) {
-        let needs = screen.map(|it| it.needs.len());
+        let needs = screen.map(|screen| screen.needs.len());
         self.write_optional("maintainer_needs", "Things that wait for a maintainer.", needs);
         self.write_money(screen);
 
-        let readers = || screen.into_iter().flat_map(|it| &it.readers);
-        let settled = readers().filter(|it| it.status.state != ReaderState::Unconfirmed);
-        let agree = settled.map(|it| {
-            (label("reader", &it.name), u8::from(it.status.state == ReaderState::Agrees))
+        let readers = screen.into_iter().flat_map(|screen| &screen.readers);
+        let settled =
+            readers.clone().filter(|reader| reader.status.state != ReaderState::Unconfirmed);
+        let agree = settled.map(|reader| {
+            (label("reader", &reader.name), u8::from(reader.status.state == ReaderState::Agrees))
         });
         self.write_family(
             "reader_agrees",
             "Whether a reader answers, and agrees with most.",
             agree,
         );
-        let heights =
-            readers().filter_map(|it| Some((label("reader", &it.name), it.status.height?)));
+        let heights = readers
+            .filter_map(|reader| Some((label("reader", &reader.name), reader.status.height?)));
         let help = "The last block of a reader's ledger that counts for the registry.";
         self.write_family("reader_counted_height", help, heights);
 
-        let depth = screen.and_then(|it| Some(it.reorganisation.as_ref()?.depth));
+        let depth = screen.and_then(|screen| Some(screen.reorganisation.as_ref()?.depth));
         let help = "Blocks that the last deep reorganisation of the coin has replaced.";
         self.write_optional("reorganisation_depth", help, depth);
 
-        let ports = screen
-            .into_iter()
-            .map(|it| &it.ports)
-            .flat_map(|it| [("open", it.open), ("closed", it.closed), ("unknown", it.unknown)]);
+        let ports = screen.into_iter().flat_map(|screen| {
+            let ports = &screen.ports;
+            [("open", ports.open), ("closed", ports.closed), ("unknown", ports.unknown)]
+        });
         let ports = ports.map(|(state, count)| (label("state", state), count));
         self.write_family("member_ports", "Members by what is known of their ports.", ports);
-        let versions = screen.into_iter().flat_map(|it| &it.versions);
-        let versions = versions.map(|it| (label("version", &it.version), it.weight));
+        let versions = screen.into_iter().flat_map(|screen| &screen.versions);
+        let versions = versions.map(|share| (label("version", &share.version), share.weight));
         self.write_family("version_weight", "The members' weight by their version.", versions);
 
-        let end = screen.and_then(|it| Some(seconds(it.release.expires_at?.0)));
+        let end = screen.and_then(|screen| Some(seconds(screen.release.expires_at?.0)));
         self.write_optional("release_end_timestamp_seconds", "When the release expires.", end);
     }
 
     fn write_money(&mut self, screen: Option<&MaintainerDocument>) {
-        let owed = screen.map(|it| &it.owed);
+        let owed = screen.map(|screen| &screen.owed);
         let help = "What the holders have earned since the last reported payout.";
-        self.write_optional("owed_coins", help, owed.and_then(|it| it.amount.as_ref()));
+        self.write_optional("owed_coins", help, owed.and_then(|owed| owed.amount.as_ref()));
         let help = "Periods that are over, and not reported as paid.";
-        self.write_optional("owed_periods", help, owed.and_then(|it| it.ended_periods));
+        self.write_optional("owed_periods", help, owed.and_then(|owed| owed.ended_periods));
 
-        let next = screen.map(|it| &it.next_payout);
-        let due = next.and_then(|it| Some(seconds(it.due_at?.0)));
+        let next = screen.map(|screen| &screen.next_payout);
+        let due = next.and_then(|next| Some(seconds(next.due_at?.0)));
         self.write_optional("next_payout_timestamp_seconds", "When its period ends.", due);
-        let amount = next.and_then(|it| it.amount.as_ref());
+        let amount = next.and_then(|next| next.amount.as_ref());
         self.write_optional("next_payout_coins", "What the next payout pays.", amount);
 
-        let wallet = screen.map(|it| &it.wallet);
+        let wallet = screen.map(|screen| &screen.wallet);
         let help = "What the paying wallet may spend. Only the node's owner gets this.";
-        self.write_optional("wallet_coins", help, wallet.and_then(|it| it.balance.as_ref()));
+        self.write_optional(
+            "wallet_coins",
+            help,
+            wallet.and_then(|wallet| wallet.balance.as_ref()),
+        );
         let help = "How many payouts that covers. Only the node's owner gets this.";
-        self.write_optional("wallet_periods", help, wallet.and_then(|it| it.periods));
+        self.write_optional("wallet_periods", help, wallet.and_then(|wallet| wallet.periods));
     }
 }
