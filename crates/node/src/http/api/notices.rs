@@ -158,8 +158,12 @@ fn require_caught_up(request: &ApiRequest<'_>) -> Result<(), ApiError> {
 fn preview_list(request: &ApiRequest<'_>) -> Result<Vec<NoticeChange>, ApiError> {
     let Some(text) = request.query.text("next_readers")? else { return Ok(Vec::new()) };
     let keys: Result<Vec<PublicKey>, _> = text.split_terminator(',').map(str::parse).collect();
-    let Some(keys) = keys.ok().filter(|keys| keys.len() <= NEXT_READERS_MAX) else {
-        return Err(ApiError::bad_query("next_readers has public keys, with commas between them"));
+    let keys = match keys {
+        Ok(keys) if keys.len() <= NEXT_READERS_MAX => keys,
+        _ => {
+            let message = "next_readers has public keys, with commas between them";
+            return Err(ApiError::bad_query(message));
+        }
     };
 
     let engine = request.engine();
@@ -239,11 +243,14 @@ fn describe(request: &ApiRequest<'_>, node: &Node, notice: &Notice, all: &[Notic
     let now = request.now().wall;
     let is_poll = notice.poll.is_some();
     let cache = request.service.notices.borrow();
-    let count = match cache.counts.get(&notice.id()) {
-        _ if !has_room_to_count(request, notice, all) => Err(NO_ROOM_TO_COUNT),
-        Some(Some(count)) if !count.is_behind(node) => Ok(count),
-        Some(Some(_)) | None => Err(STILL_COUNTING),
-        Some(None) => Err(CANNOT_COUNT),
+    let count = if has_room_to_count(request, notice, all) {
+        match cache.counts.get(&notice.id()) {
+            Some(Some(count)) if !count.is_behind(node) => Ok(count),
+            Some(Some(_)) | None => Err(STILL_COUNTING),
+            Some(None) => Err(CANNOT_COUNT),
+        }
+    } else {
+        Err(NO_ROOM_TO_COUNT)
     };
 
     ShownNotice {

@@ -70,39 +70,43 @@ struct ExplainedReason {
 
 impl ExplainedVerdict {
     fn new(Verdict { health, reasons }: Verdict, is_public: bool) -> ExplainedVerdict {
-        let explain = |reason: Reason| ExplainedReason { words: reason.explain(is_public), reason };
-        ExplainedVerdict { health, reasons: reasons.into_iter().map(explain).collect() }
+        let reasons = reasons
+            .into_iter()
+            .map(|reason| ExplainedReason { words: reason.explain(is_public), reason });
+        ExplainedVerdict { health, reasons: reasons.collect() }
     }
 }
 
 pub(crate) fn serve_health(request: &ApiRequest<'_>) -> ApiResult {
     let verdict = visible_health(request.engine().judge(request.now()).0, request.client.access);
     let status = status_code(verdict.health);
-    ok("hypernode.health/1", verdict).map(|(_, json)| (status, json))
+    let (_, json) = ok("hypernode.health/1", verdict)?;
+    Ok((status, json))
 }
 
 /// Answers with everything that the page refreshes each second.
 pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
     let access = request.client.access;
     let after = request.query.number("after");
-    let (engine, now) = (request.engine(), request.now());
+    let engine = request.engine();
+    let now = request.now();
     let traffic = request.service.traffic.borrow();
     let network = engine.network();
     let (verdict, facts) = engine.judge(now);
 
-    let read = |(node, facts): (&Node, &Facts)| {
-        engine.read(|db| {
-            OverviewDocument::new(
+    let known = match (engine.node(), &facts) {
+        (Ok(node), Some(facts)) => engine.read(|db| {
+            Some(OverviewDocument::new(
                 db,
                 node,
                 &facts.status,
                 (&engine.line, &request.service.counts),
                 now,
                 &traffic.events_after(after),
-            )
-        })
+            ))
+        }),
+        _ => Ok(None),
     };
-    let known = engine.node().ok().zip(facts.as_ref()).map(read).transpose();
     let (known, verdict) = match (known, request.service.find_repairable_damage(&engine)) {
         (Ok(known), _) => (known, verdict),
         // The page shows its repair button only if it gets an answer, so damage is no error here. The
@@ -119,10 +123,10 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
     let verdict = ExplainedVerdict::new(verdict, network.source == Source::Ledger);
 
     let mut tasks = request.handle.tasks.reports();
-    tasks.retain(|it| it.describe().is_some());
+    tasks.retain(|task| task.describe().is_some());
     if access == Access::None {
         // The cause may name a path, which a client without a token must not see.
-        for cause in tasks.iter_mut().filter_map(|it| it.down.as_mut()) {
+        for cause in tasks.iter_mut().filter_map(|task| task.down.as_mut()) {
             "`hypernode status` says why".clone_into(cause);
         }
     }
@@ -130,14 +134,19 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
     // A node loses its name when the members let it leave, but the page goes on showing that name.
     let leaving = facts.as_ref().and_then(Leaving::of);
     let former_name = request.handle.settings.saved().name_before_leaving;
-    if let Some(name) = former_name.filter(|_| leaving != Some(Leaving::Asked)) {
+    if leaving != Some(Leaving::Asked)
+        && let Some(name) = former_name
+    {
         known.name = name.to_string();
     }
 
     let last_id = traffic.last_id();
     let has_public_list = public_list::is_on(request.service);
-    let board_name = request.handle.settings.in_force().board_name.clone();
-    let board_name = board_name.filter(|_| access != Access::None);
+    let board_name = if access == Access::None {
+        None
+    } else {
+        request.handle.settings.in_force().board_name.clone()
+    };
     let document = Overview {
         version: env!("CARGO_PKG_VERSION"),
         access,
@@ -155,20 +164,27 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
 
 /// The members' last 30 days.
 pub(crate) fn serve_daily_uptime(request: &ApiRequest<'_>) -> ApiResult {
-    let (engine, now) = (request.engine(), request.now());
+    let engine = request.engine();
+    let now = request.now();
     let node = engine.node().map_err(redact_storage_error)?;
     let days = engine.read(|db| DaysDocument::read(db, node, engine.network(), &engine.line, now));
     ok("hypernode.days/1", days.map_err(redact_storage_error)?)
 }
 
 pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
-    let spaces = request.service.apps.iter().flat_map(|it| it.app.key_spaces(request.handle));
-    let (engine, now, access) = (request.engine(), request.now(), request.client.access);
+    let spaces =
+        request.service.apps.iter().flat_map(|mounted| mounted.app.key_spaces(request.handle));
+    let engine = request.engine();
+    let now = request.now();
+    let access = request.client.access;
     let (verdict, facts) = engine.judge(now);
     let refused = request.context().refused.counts();
 
     let mut document = StatusDocument {
-        refused_connections: refused.iter().map(|(code, it)| ((*code).to_owned(), *it)).collect(),
+        refused_connections: refused
+            .iter()
+            .map(|(code, count)| ((*code).to_owned(), *count))
+            .collect(),
         open_files_max: process::open_files_max(),
         bytes_written: process::bytes_written(),
         process_ms: now.mono.0,
@@ -181,9 +197,9 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
         if let Some(alerts) = &mut status.alerts {
             // A client that may not see the contact gets a placeholder. It cannot check by itself
             // whether the real contact is usable, so we check that here.
-            let hidden = alerts.contact.as_ref().filter(|_| !access.sees_secrets());
-            alerts.error =
-                hidden.and_then(why_unusable).or(access.visible_error(alerts.error.take()));
+            let hidden = if access.sees_secrets() { None } else { alerts.contact.as_ref() };
+            let reported_error = access.visible_error(alerts.error.take());
+            alerts.error = hidden.and_then(why_unusable).or(reported_error);
             alerts.contact = access.visible_contact(alerts.contact.take());
         }
 
@@ -195,7 +211,7 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
         document.away = away_and_followed(request, node);
         let notices = request.service.shown_notices(&engine);
         document.notices =
-            notices.iter().filter(|it| now.wall < it.ends_at).map(NoticeText::of).collect();
+            notices.iter().filter(|notice| now.wall < notice.ends_at).map(NoticeText::of).collect();
         document.switch = node.rule_switch_status(now);
         document.founder_name = MemberNames::of(engine.network()).name(None, &status.address);
         document.status = Some(status);
@@ -210,13 +226,15 @@ fn away_and_followed(request: &ApiRequest<'_>, node: &Node) -> Vec<AwayDocument>
     let mut away = WatchDocument::new(node, request.now().wall, &[]).away;
     let unknown = OutageView::new(node, &request.engine().line).connectivity(request.now()).unknown;
     let unknown: BTreeSet<&String> = unknown.iter().collect();
-    away.retain(|it| !unknown.contains(&it.member));
+    away.retain(|away| !unknown.contains(&away.member));
     if request.engine().network().source == Source::Ledger {
         let followed = request.handle.settings.in_force().follow.clone();
-        let named = || node.sealed_state().members().filter(|it| it.name.is_some());
-        away.retain(|away| match find_member(named(), &away.member) {
-            Some(it) => is_followed(&followed, it.name, &it.address.to_string()),
-            None => followed.contains(&away.member),
+        away.retain(|away| {
+            let named = node.sealed_state().members().filter(|member| member.name.is_some());
+            match find_member(named, &away.member) {
+                Some(member) => is_followed(&followed, member.name, &member.address.to_string()),
+                None => followed.contains(&away.member),
+            }
         });
     }
     away
@@ -235,7 +253,8 @@ pub(crate) fn serve_peers(request: &ApiRequest<'_>) -> ApiResult {
     let mut ended = node.ended(now);
     ended.extend(request.context().refused.ended(engine.network()));
     ended.sort_by_key(|end| end.ended_ms);
-    let (peers, banned) = (node.peers(now), node.banned(now));
+    let peers = node.peers(now);
+    let banned = node.banned(now);
     let reach = OutageView::new(node, &engine.line).connectivity(now);
     let unreached = node.unreached();
     ok("hypernode.peers/1", PeersDocument { peers, ended, banned, unreached, reach })

@@ -5,7 +5,7 @@ use std::ops::Range;
 use hyper::StatusCode;
 use hypernode_core::contract::pruned::{self, Floor};
 use hypernode_core::contract::status::Fetching;
-use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::contract::tables;
 use hypernode_core::records::filter::Filter;
 use hypernode_core::types::clock::{Height, Round};
 
@@ -20,11 +20,11 @@ pub(crate) fn require_unpruned_blocks(
     engine: &Engine,
     heights: Range<u64>,
 ) -> Result<(), ApiError> {
-    let missing = |db: &dyn Reader| {
+    let missing = engine.read(|db| {
         let below = heights.start.max(1)..heights.end.min(Floor::of(db).height.0);
         below.map(Height).find(|height| tables::main_hash(db, *height).is_none())
-    };
-    match engine.read(missing)? {
+    })?;
+    match missing {
         Some(height) => Err(pruned_error(engine, &format!("block {height}"), height)),
         None => Ok(()),
     }
@@ -32,18 +32,20 @@ pub(crate) fn require_unpruned_blocks(
 
 /// Fails if blocks of this round may be pruned.
 pub(crate) fn require_unpruned_round(engine: &Engine, round: Round) -> Result<(), ApiError> {
-    match engine.read(|db| pruned::is_round_below(db, round))? {
-        true => Err(pruned_error(engine, &format!("round {round}"), Height(1))),
-        false => Ok(()),
+    if engine.read(|db| pruned::is_round_below(db, round))? {
+        return Err(pruned_error(engine, &format!("round {round}"), Height(1)));
     }
+    Ok(())
 }
 
 /// Fails if records from this height on are still being fetched.
 pub(crate) fn require_fetched_records(engine: &Engine, from: Height) -> Result<(), ApiError> {
     let missing = engine.read(pruned::missing_records)?;
-    let Some((until, Fetching { have, all })) = missing.filter(|(until, _)| from <= *until) else {
+    let Some((until, Fetching { have, all })) = missing else { return Ok(()) };
+    if from > until {
         return Ok(());
-    };
+    }
+
     let error = ApiError::unavailable(
         "fetching_records",
         format!(
@@ -84,18 +86,16 @@ pub(crate) fn pruned_error(engine: &Engine, what: &str, height: Height) -> ApiEr
     };
     let Floor { height: first, seal, .. } = floor;
     let evicted_below = engine.read(pruned::records_evicted_below).ok().flatten();
-    let since = evicted_below.map(|it| format!(" from block {it} on")).unwrap_or_default();
+    let since = evicted_below.map(|below| format!(" from block {below} on")).unwrap_or_default();
     let message = format!(
         "{what} is pruned: this node has everything from block {first} and seal {seal} on, and of older blocks those with records{since}"
     );
     let holders: Vec<String> = node.holders(height).take(NAMED_BLOCK_HOLDERS_MAX).collect();
     let archive = "an archive that was pushed in time has it (`hypernode archive restore`)";
-    let action = match holders.is_empty() {
-        true => format!("no connected member has all blocks; {archive}"),
-        false => format!(
-            "ask {}; with keep = \"all\" this node fetches it from there",
-            holders.join(" or ")
-        ),
+    let action = if holders.is_empty() {
+        format!("no connected member has all blocks; {archive}")
+    } else {
+        format!("ask {}; with keep = \"all\" this node fetches it from there", holders.join(" or "))
     };
     ApiError::new(StatusCode::GONE, "pruned", message, action)
 }

@@ -20,10 +20,14 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
     engine.node()?;
     require_coin(&engine)?;
 
-    let [since, until] = ["since", "until"].map(|it| request.query.number(it));
-    let to_time = |seconds: u64| Timestamp(seconds.saturating_mul(1000));
-    let times =
-        since.or(until).map(|_| to_time(since.unwrap_or(0))..to_time(until.unwrap_or(u64::MAX)));
+    let times = match (request.query.number("since"), request.query.number("until")) {
+        (None, None) => None,
+        (since, until) => {
+            let start = Timestamp(since.unwrap_or(0).saturating_mul(1000));
+            let end = Timestamp(until.unwrap_or(u64::MAX).saturating_mul(1000));
+            Some(start..end)
+        }
+    };
     if times.as_ref().is_some_and(Range::is_empty) {
         return Err(ApiError::bad_query("since must be before until"));
     }
@@ -32,7 +36,7 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
         let message = format!("the node cannot read its file {}", payout_file::FILE);
         ApiError::storage_failed(message, "see `hypernode check`")
     })?;
-    if request.query.number("csv").is_some_and(|it| it > 0) {
+    if request.query.number("csv").is_some_and(|csv| csv > 0) {
         document.csv = Some(render_csv(request, &mut document)?);
     }
     ok("hypernode.payouts/1", document)
@@ -44,7 +48,8 @@ fn render_csv(request: &ApiRequest<'_>, list: &mut PayoutsDocument) -> Result<St
     }
     let Some(layout) = request.query.text("layout")? else { return Ok(list.to_csv()) };
 
-    list.to_tax_csv(layout.parse::<TaxLayout>().map_err(ApiError::bad_query)?).ok_or_else(|| {
+    let layout = layout.parse::<TaxLayout>().map_err(ApiError::bad_query)?;
+    list.to_tax_csv(layout).ok_or_else(|| {
         let message = "the maintainers have not named the coin's ticker, which a tax tool needs";
         ApiError::unprocessable("no_ticker", message, "give the ticker, such as LTC")
     })
@@ -55,7 +60,8 @@ pub(crate) fn show_announcements(request: &ApiRequest<'_>) -> ApiResult {
     let node = engine.node()?;
     require_coin(&engine)?;
 
-    let (announced, has_ledger) = (request.service.announced(&engine), engine.has_ledger());
+    let announced = request.service.announced(&engine);
+    let has_ledger = engine.has_ledger();
     let document =
         engine.read(|db| AnnouncementsDocument::read(db, node, &announced, has_ledger))?;
     ok("hypernode.announcements/1", document)

@@ -5,7 +5,7 @@ use hypernode_core::types::network::Source;
 
 use super::answer::{ApiResult, ok};
 use super::error::redact_storage_error;
-use super::request::ApiRequest;
+use super::request::{ApiRequest, Query, saturating_usize};
 use super::service::ApiState;
 use super::{ApiError, notices};
 use crate::documents::public_list::{PublicList, SEARCH_BYTES_MAX, Selection};
@@ -19,12 +19,12 @@ pub(super) fn is_on(service: &ApiState) -> bool {
 }
 
 fn require_on(service: &ApiState) -> Result<(), ApiError> {
-    let error = || {
-        let message = "this node shows no public list of masternodes";
-        let action = "on a coin's network, its owner can set public_list = \"on\"";
-        ApiError::new(StatusCode::NOT_FOUND, "not_found", message, action)
-    };
-    is_on(service).then_some(()).ok_or_else(error)
+    if is_on(service) {
+        return Ok(());
+    }
+    let message = "this node shows no public list of masternodes";
+    let action = "on a coin's network, its owner can set public_list = \"on\"";
+    Err(ApiError::new(StatusCode::NOT_FOUND, "not_found", message, action))
 }
 
 pub(super) async fn serve_notices(request: &ApiRequest<'_>) -> ApiResult {
@@ -62,24 +62,26 @@ pub(crate) fn serve(request: &ApiRequest<'_>) -> ApiResult {
 
 fn parse_selection(request: &ApiRequest<'_>) -> Result<Selection, ApiError> {
     let query = &request.query;
-    let short_text = |name: &str| match query.text(name)? {
-        Some(text) if text.len() > SEARCH_BYTES_MAX => {
-            let message = format!("{name} has at most {SEARCH_BYTES_MAX} bytes");
-            Err(ApiError::bad_query(message).with_advice("give only the address"))
-        }
-        text => Ok(text),
-    };
-    let to_size = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
-
     let selection = Selection {
-        search: short_text("search")?.unwrap_or_default(),
-        node: short_text("node")?,
-        reward: short_text("reward")?,
-        offset: to_size(query.number("offset").unwrap_or(0)),
-        limit: to_size(query.bounded_number("limit", ROWS_DEFAULT, ROWS_MAX)?),
+        search: short_text(query, "search")?.unwrap_or_default(),
+        node: short_text(query, "node")?,
+        reward: short_text(query, "reward")?,
+        offset: saturating_usize(query.number("offset").unwrap_or(0)),
+        limit: saturating_usize(query.bounded_number("limit", ROWS_DEFAULT, ROWS_MAX)?),
     };
     if selection.node.is_some() && selection.reward.is_some() {
         return Err(ApiError::bad_query("node and reward exclude each other"));
     }
     Ok(selection)
+}
+
+/// The value of a text option that may have at most [`SEARCH_BYTES_MAX`] bytes.
+fn short_text(query: &Query<'_>, name: &str) -> Result<Option<String>, ApiError> {
+    match query.text(name)? {
+        Some(text) if text.len() > SEARCH_BYTES_MAX => {
+            let message = format!("{name} has at most {SEARCH_BYTES_MAX} bytes");
+            Err(ApiError::bad_query(message).with_advice("give only the address"))
+        }
+        text => Ok(text),
+    }
 }

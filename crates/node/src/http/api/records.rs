@@ -13,7 +13,7 @@ use hypernode_spaces::access::is_batch;
 use hypernode_units::short_form::Purpose;
 
 use super::answer::{ApiResult, ok};
-use super::request::{ApiRequest, Query, parse_number};
+use super::request::{ApiRequest, Query, parse_number, saturating_usize};
 use super::{ApiContext, ApiError, lookup, past};
 use crate::documents::find_member;
 
@@ -25,19 +25,20 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     if request.query.has_number("last") && request.query.has_number("limit") {
         return Err(ApiError::bad_query("last and limit exclude each other"));
     }
-    let [from, before] = ["from", "before"].map(|name| request.query.number(name).map(Height));
+    let from = request.query.number("from").map(Height);
+    let before = request.query.number("before").map(Height);
     if request.query.number("skip").is_some_and(|skip| skip > 0) && from.or(before).is_none() {
         return Err(ApiError::bad_query("skip needs from or before"));
     }
 
-    let size = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
     // Both options give the number of records, but `last` counts from the newest.
     let count_option = ["last", "limit"].into_iter().find(|name| request.query.has_number(name));
-    let count = count_option
-        .map(|name| request.query.bounded_number(name, 1, RECORDS_PER_QUERY_MAX))
-        .transpose()?;
-    let part =
-        PageRequest { count: count.map(size), skip: request.query.number("skip").map_or(0, size) };
+    let count = match count_option {
+        Some(name) => Some(request.query.bounded_number(name, 1, RECORDS_PER_QUERY_MAX)?),
+        None => None,
+    };
+    let skip = request.query.number("skip").map_or(0, saturating_usize);
+    let part = PageRequest { count: count.map(saturating_usize), skip };
 
     let engine = request.engine();
     let node = engine.node()?;
@@ -68,42 +69,55 @@ pub(crate) fn filter_from_query(
     network: &Network,
     query: &Query<'_>,
 ) -> Result<Filter, ApiError> {
-    let (topic, prefix) = (query.text("topic")?, query.text("prefix")?);
-    if !topic.iter().chain(&prefix).all(|it| is_topic_of_rules_2(it)) {
+    let topic = query.text("topic")?;
+    let prefix = query.text("prefix")?;
+    if !topic.iter().chain(&prefix).all(|topic| is_topic_of_rules_2(topic)) {
         return Err(ApiError::bad_query("a topic has up to 32 letters, digits and . - _ / : only"));
     }
 
-    let address_of = |who: String| {
-        let who = lookup::expand_member(node, &who, Purpose::Show)?;
-        let member = find_member(node.sealed_state().members(), &who).map(|hn| hn.address);
-        let of_key = || who.parse().ok().map(|key| network.address_of(&key));
-        let address =
-            member.or_else(of_key).or_else(|| Address::parse(&who, network.prefix()).ok());
-        address.ok_or_else(|| {
-            ApiError::bad_query("the sender is no member's name, no address and no public key")
-                .with_advice("for a former member, give its whole address")
-        })
+    let sender = match query.text("sender")? {
+        Some(who) => Some(find_sender(node, network, &who)?),
+        None => None,
     };
-    let sender = query.text("sender")?.map(address_of).transpose()?;
-    Ok(Filter { topic, prefix: prefix.filter(|it| !it.is_empty()), sender })
+    Ok(Filter { topic, prefix: prefix.filter(|prefix| !prefix.is_empty()), sender })
+}
+
+/// The address of a sender that is given as a member's name, a public key or an address.
+fn find_sender(node: &Node, network: &Network, who: &str) -> Result<Address, ApiError> {
+    let who = lookup::expand_member(node, who, Purpose::Show)?;
+    if let Some(member) = find_member(node.sealed_state().members(), &who) {
+        return Ok(member.address);
+    }
+    if let Ok(key) = who.parse() {
+        return Ok(network.address_of(&key));
+    }
+    Address::parse(&who, network.prefix()).map_err(|_| {
+        ApiError::bad_query("the sender is no member's name, no address and no public key")
+            .with_advice("for a former member, give its whole address")
+    })
 }
 
 /// Answers with the record of this node whose number is in the path.
 pub(crate) fn serve_own_record(request: &ApiRequest<'_>) -> ApiResult {
-    let bad = || ApiError::bad_request("bad_number", "the number of a record is a whole number");
-    let number = parse_number(request.path_parameter).ok_or_else(bad)?;
+    let Some(number) = parse_number(request.path_parameter) else {
+        return Err(ApiError::bad_request(
+            "bad_number",
+            "the number of a record is a whole number",
+        ));
+    };
     ok("hypernode.record/1", own_record(request.context(), number)?)
 }
 
 pub(crate) fn own_record(context: &ApiContext, number: u64) -> Result<RecordDocument, ApiError> {
     let engine = context.engine.borrow();
     let node = engine.node()?;
-    let found = engine.read(|db| RecordDocument::own(db, node, number))?;
-    if found.is_none() {
-        past::require_fetched_records(&engine, Height(1))?;
-        if let Some(height) = engine.read(|db| own_records::height_of(db, number))? {
-            past::require_unevicted_records(&engine, &Filter::default(), height)?;
-        }
+    if let Some(record) = engine.read(|db| RecordDocument::own(db, node, number))? {
+        return Ok(record);
     }
-    found.ok_or_else(|| ApiError::not_found(format!("this node has written no record {number}")))
+
+    past::require_fetched_records(&engine, Height(1))?;
+    if let Some(height) = engine.read(|db| own_records::height_of(db, number))? {
+        past::require_unevicted_records(&engine, &Filter::default(), height)?;
+    }
+    Err(ApiError::not_found(format!("this node has written no record {number}")))
 }

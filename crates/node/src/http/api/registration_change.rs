@@ -22,7 +22,7 @@ pub(crate) fn preview(request: &ApiRequest<'_>) -> ApiResult {
     })?;
     let order = ChangeOrder {
         kind: Some(kind),
-        weight: query.number("weight").map(|it| u8::try_from(it).unwrap_or(u8::MAX)),
+        weight: query.number("weight").map(|weight| u8::try_from(weight).unwrap_or(u8::MAX)),
         reward: query.text("reward")?,
         old_node: query.text("old_node")?,
     };
@@ -58,12 +58,14 @@ fn begin(request: &ApiRequest<'_>, kind: ChangeKind, order: ChangeOrder) -> Resu
     }
 
     // A holder who corrects the new address must still get the registered one back.
-    let earlier = find_open_reward_change(request)?;
-    goal.earlier_reward = earlier.map_or(goal.earlier_reward, |it| it.earlier_reward);
+    if let Some(earlier) = find_open_reward_change(request)? {
+        goal.earlier_reward = earlier.earlier_reward;
+    }
     settings.change(request.context(), |saved| {
         saved.change = Some(goal);
         if !is_configured {
-            (saved.registration.owner, saved.registration.reward) = (owner, reward);
+            saved.registration.owner = owner;
+            saved.registration.reward = reward;
         }
     })
 }
@@ -71,11 +73,11 @@ fn begin(request: &ApiRequest<'_>, kind: ChangeKind, order: ChangeOrder) -> Resu
 fn end(request: &ApiRequest<'_>) -> Result<(), ApiError> {
     let settings = &request.handle.settings;
     let called_off = find_open_reward_change(request)?;
-    let called_off = called_off.filter(|_| !settings.configured.has_registration());
+    let is_configured = settings.configured.has_registration();
 
     settings.change(request.context(), |saved| {
         saved.change = None;
-        if let Some(goal) = called_off {
+        if !is_configured && let Some(goal) = called_off {
             saved.registration.reward = goal.earlier_reward;
         }
     })
@@ -85,13 +87,14 @@ fn end(request: &ApiRequest<'_>) -> Result<(), ApiError> {
 fn find_open_reward_change(request: &ApiRequest<'_>) -> Result<Option<ChangeGoal>, ApiError> {
     let holder = find_holder(request)?;
     let since = match &holder.ledger_facts {
-        Some(facts) => facts.entry.map(|it| it.since),
-        None => holder.registration.height.filter(|_| holder.registration.stage == Stage::Active),
+        Some(facts) => facts.entry.map(|entry| entry.since),
+        None if holder.registration.stage == Stage::Active => holder.registration.height,
+        None => None,
     };
+    let Some(since) = since else { return Ok(None) };
 
     let goal = request.handle.settings.saved().change.clone();
-    let stands = |goal: &ChangeGoal| since.is_some_and(|since| since <= goal.height);
-    Ok(goal.filter(|it| it.kind == ChangeKind::Reward && stands(it)))
+    Ok(goal.filter(|goal| goal.kind == ChangeKind::Reward && since <= goal.height))
 }
 
 /// Checks what the holder has typed, and whether the change is possible.
@@ -115,7 +118,8 @@ fn prepare(
         return Err(error.with_advice("copy it from the list of members"));
     }
 
-    let (given, named) = (request.handle.settings.registration(), order.old_node.as_deref());
+    let given = request.handle.settings.registration();
+    let named = order.old_node.as_deref();
     let situation = Situation::gather(engine.node()?, network, &holder, &given, None, named);
     let goal = situation
         .make_goal(kind, &order)

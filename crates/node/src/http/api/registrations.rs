@@ -23,7 +23,8 @@ const SEALS_PER_ANSWER_MAX: usize = 200;
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
-    let (ledger, network) = (engine.node()?.ledger(), engine.network());
+    let ledger = engine.node()?.ledger();
+    let network = engine.network();
     require_coin(&engine)?;
     if !engine.has_ledger() {
         let obstacle = Obstacle::NoLedger;
@@ -33,16 +34,21 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
             obstacle.advice(),
         ));
     }
-    let tip = ledger.readable_tip().filter(|_| ledger.is_current());
-    let newest_block_at = tip.ok_or_else(|| unread_error(ledger))?.mined_at;
+    let newest_block_at = match ledger.readable_tip() {
+        Some(tip) if ledger.is_current() => tip.mined_at,
+        _ => return Err(unread_error(ledger)),
+    };
 
     let from = Round(request.query.number("from").unwrap_or(0));
     let to = Round(request.query.number("to").unwrap_or(u64::MAX));
-    let has_passed =
-        |round: Round| network.clock.start_of(round.next(), Slot(0)) <= newest_block_at;
-    let sealed = engine.read(|db| list_sealed_rounds(db, from, |it| it <= to && has_passed(it)))?;
+    let sealed = engine.read(|db| {
+        list_sealed_rounds(db, from, |round| {
+            round <= to && network.clock.start_of(round.next(), Slot(0)) <= newest_block_at
+        })
+    })?;
 
-    let registrations = ledger.registrations().map(|(it, end)| RegistrationSpan::new(it, end));
+    let registrations =
+        ledger.registrations().map(|(registration, end)| RegistrationSpan::new(registration, end));
     let source = ledger.has_forgotten_rows().then(|| LedgerSource {
         file: engine.ledger_path.clone().unwrap_or_default().display().to_string(),
         network: network.to_toml(),
@@ -61,9 +67,19 @@ fn list_sealed_rounds(
     from: Round,
     is_wanted: impl Fn(Round) -> bool,
 ) -> Vec<Round> {
-    let first_from = |round: Round| Some(tables::counted_rounds_from(db, round)?.0);
-    let sealed = std::iter::successors(first_from(from), |it| first_from(it.next()));
-    sealed.take_while(|it| is_wanted(*it)).take(SEALS_PER_ANSWER_MAX).collect()
+    let sealed = std::iter::successors(first_sealed_round_from(db, from), |round| {
+        first_sealed_round_from(db, round.next())
+    });
+    sealed.take_while(|round| is_wanted(*round)).take(SEALS_PER_ANSWER_MAX).collect()
+}
+
+fn first_sealed_round_from(db: &dyn Reader, from: Round) -> Option<Round> {
+    Some(tables::counted_rounds_from(db, from)?.0)
+}
+
+/// The rounds whose cut-offs matter for the seal of a round.
+fn leaving_window(sealed: Round) -> impl Iterator<Item = Round> {
+    (sealed.0.saturating_sub(LEAVING_ROUNDS)..=sealed.0).map(Round)
 }
 
 /// Takes the cut-offs from the follower as far as it remembers them, and the others from the file.
@@ -72,34 +88,37 @@ fn find_cutoffs(
     ledger: &LedgerFollower,
     sealed: &[Round],
 ) -> Result<Vec<SealCutoffs>, ApiError> {
-    let window = |round: &Round| (round.0.saturating_sub(LEAVING_ROUNDS)..=round.0).map(Round);
-
-    let (mut heights, mut old_rounds) = (BTreeMap::new(), Vec::new());
-    for round in BTreeSet::from_iter(sealed.iter().flat_map(window)) {
+    let mut heights = BTreeMap::new();
+    let mut old_rounds = Vec::new();
+    for round in BTreeSet::from_iter(sealed.iter().copied().flat_map(leaving_window)) {
         // No block counts for round 0.
-        match if round == Round(0) { Some(0) } else { ledger.cutoff_height(round) } {
-            Some(height) => drop(heights.insert(round, height)),
-            None => old_rounds.push(round),
+        let cutoff = if round == Round(0) { Some(0) } else { ledger.cutoff_height(round) };
+        if let Some(height) = cutoff {
+            heights.insert(round, height);
+        } else {
+            old_rounds.push(round);
         }
     }
 
     if !old_rounds.is_empty() {
         let path = engine.ledger_path.as_deref().ok_or_else(|| unread_error(ledger))?;
         let found = LedgerFile::new(path).find_cutoff_heights(engine.network(), &old_rounds);
-        heights.extend(old_rounds.into_iter().zip(found.map_err(|it| fault_error(&it))?));
+        let found = found.map_err(|fault| fault_error(&fault))?;
+        heights.extend(old_rounds.into_iter().zip(found));
     }
 
-    let describe = |round: &Round| SealCutoffs {
-        round: *round,
-        heights: window(round).map(|it| heights[&it]).collect(),
-    };
-    Ok(sealed.iter().map(describe).collect())
+    let cutoffs = sealed.iter().map(|&round| SealCutoffs {
+        round,
+        heights: leaving_window(round).map(|earlier| heights[&earlier]).collect(),
+    });
+    Ok(cutoffs.collect())
 }
 
 fn unread_error(ledger: &LedgerFollower) -> ApiError {
-    let (why, advice) = match ledger.fault().is_some() || ledger.damage().is_some() {
-        true => ("cannot read its ledger", "`hypernode status` says what to do"),
-        false => ("is still reading its ledger", "try again in a few minutes"),
+    let (why, advice) = if ledger.fault().is_some() || ledger.damage().is_some() {
+        ("cannot read its ledger", "`hypernode status` says what to do")
+    } else {
+        ("is still reading its ledger", "try again in a few minutes")
     };
     let message = format!("this node {why}, so it cannot say who has sold");
     ApiError::unavailable("ledger_unread", message, advice)

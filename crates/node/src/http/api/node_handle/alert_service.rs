@@ -40,7 +40,8 @@ impl AlertServiceLink {
 
     /// An application says whether it has work for such a service, and has found none.
     pub fn demand(&self, is_demanded: bool) {
-        if self.is_demanded.replace(is_demanded) != is_demanded {
+        if is_demanded != self.is_demanded.get() {
+            self.is_demanded.set(is_demanded);
             self.changed.raise();
         }
     }
@@ -48,7 +49,7 @@ impl AlertServiceLink {
     /// Whether the node must run a service of its own. `has_alerts` says that it may have to write
     /// to an owner.
     pub(crate) fn needs_fallback(&self, now: Monotonic, has_alerts: bool) -> bool {
-        self.is_demanded.get() || has_alerts && now >= self.gone_at()
+        self.is_demanded.get() || (has_alerts && now >= self.gone_at())
     }
 }
 

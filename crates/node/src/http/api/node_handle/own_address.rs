@@ -29,8 +29,8 @@ impl NodeHandle {
 
     /// Like [`NodeHandle::look_up_outer_ip`], but only if the owner has turned the mailbox on.
     pub(crate) async fn look_up_outer_ip_if_allowed(&self) -> Option<IpAddr> {
-        self.settings.in_force().mailbox_server()?;
-        self.look_up_outer_ip().await
+        let is_allowed = self.settings.in_force().mailbox_server().is_some();
+        if is_allowed { self.look_up_outer_ip().await } else { None }
     }
 
     /// Waits for a node that has just started, and learns its address only with the router's answer.
@@ -46,21 +46,27 @@ impl NodeHandle {
         let engine = self.engine();
         let Ok(node) = engine.node() else { return Vec::new() };
         let mut hosts = node.own_hosts();
-        let mapped = node.status(self.now()).ports.iter().find_map(|it| {
-            let Mapping::Granted(outer) = it.mapping else { return None };
-            (outer.ip.is_ipv4() && is_public(outer.ip)).then_some(outer)
+        let mapped = node.status(self.now()).ports.iter().find_map(|port| match port.mapping {
+            Mapping::Granted(outer) if outer.ip.is_ipv4() && is_public(outer.ip) => Some(outer),
+            _ => None,
         });
-        let known = hosts.iter().filter_map(HostPort::endpoint).find(|it| it.ip.is_ipv4());
+        let known =
+            hosts.iter().filter_map(HostPort::endpoint).find(|endpoint| endpoint.ip.is_ipv4());
         let port = known.unwrap_or(engine.listen()).port;
         let outer = outer_ip.map(|ip| Endpoint { ip, port }).or(mapped).map(HostPort::Ip);
-        if let Some(outer) = outer.filter(|it| !hosts.contains(it)) {
+        if let Some(outer) = outer
+            && !hosts.contains(&outer)
+        {
             hosts.insert(0, outer);
             // The other IPv4 address is private or outdated.
-            hosts.sort_by_key(|it| it.endpoint().map(|it| Some(it) == known));
+            hosts.sort_by_key(|host| host.endpoint().map(|endpoint| Some(endpoint) == known));
         }
-        let is_on_bridge = |it: Endpoint| is_bridge_ip(engine.listen(), it.ip);
-        hosts.retain(|it| {
-            Some(it) == engine.public_host() || !it.endpoint().is_some_and(is_on_bridge)
+
+        hosts.retain(|host| {
+            Some(host) == engine.public_host()
+                || !host
+                    .endpoint()
+                    .is_some_and(|endpoint| is_bridge_ip(engine.listen(), endpoint.ip))
         });
         hosts
     }

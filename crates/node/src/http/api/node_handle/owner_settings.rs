@@ -88,8 +88,10 @@ impl OwnerSettings {
 
     /// What the node's registration on the PoW ledger should contain.
     pub(crate) fn registration(&self) -> IntendedRegistration {
-        let (mut intended, settings) = (self.saved().registration.clone(), self.in_force());
-        (intended.owner, intended.reward) = (settings.owner.clone(), settings.reward.clone());
+        let mut intended = self.saved().registration.clone();
+        let settings = self.in_force();
+        intended.owner = settings.owner.clone();
+        intended.reward = settings.reward.clone();
         intended
     }
 
@@ -102,9 +104,10 @@ impl OwnerSettings {
 
     /// The preferences of our own owner, or of the owner of a member that we watch.
     pub(crate) fn preferences_of(&self, node: &Node, member: &PublicKey) -> AlertPreferences {
-        match *member == node.public_key() {
-            true => self.own_preferences(),
-            false => self.watched.borrow().get(member).cloned().unwrap_or_default(),
+        if *member == node.public_key() {
+            self.own_preferences()
+        } else {
+            self.watched.borrow().get(member).cloned().unwrap_or_default()
         }
     }
 

@@ -44,12 +44,12 @@ impl WatchedOwners {
     pub(super) fn load(data_dir: Option<&Path>) -> WatchedOwners {
         let path = data_dir.map(|dir| dir.join(FILE));
         let stored: Vec<(PublicKey, WatchedOwner)> =
-            path.as_ref().and_then(|it| json_file::read(it).ok()).unwrap_or_default();
+            path.as_ref().and_then(|path| json_file::read(path).ok()).unwrap_or_default();
         WatchedOwners { path, entries: stored.into_iter().collect(), ..WatchedOwners::default() }
     }
 
     pub(super) fn get(&self, member: &PublicKey) -> Option<&AlertPreferences> {
-        self.entries.get(member).map(|it| &it.preferences)
+        self.entries.get(member).map(|owner| &owner.preferences)
     }
 
     pub(super) fn board_name(&self, member: &PublicKey) -> Option<String> {
@@ -71,8 +71,10 @@ impl WatchedOwners {
 
     /// Changes the entry of a peer, if it is a member that we watch.
     fn change(&mut self, node: &Node, peer: PeerId, edit: impl FnOnce(&mut WatchedOwner)) {
-        let is_watched = |member: &PublicKey| node.watchers().request_of(member).is_some();
-        let Some(member) = node.member_at(peer).filter(is_watched) else { return };
+        let Some(member) = node.member_at(peer) else { return };
+        if node.watchers().request_of(&member).is_none() {
+            return;
+        }
 
         let owner = self.entries.entry(member).or_default();
         let before = owner.clone();
@@ -83,8 +85,8 @@ impl WatchedOwners {
     /// Now and then forgets the members that we no longer watch, and writes the file if it has
     /// changed.
     pub(crate) fn save(&mut self, node: &Node, now: Monotonic) {
-        let is_due = now >= if self.is_changed { self.next_save } else { self.next_cleanup };
-        if !is_due {
+        let due_at = if self.is_changed { self.next_save } else { self.next_cleanup };
+        if now < due_at {
             return;
         }
 
@@ -101,7 +103,10 @@ impl WatchedOwners {
         });
         self.is_changed |= self.entries.len() < count || self.count_second_contacts() < contacts;
 
-        let Some(path) = self.path.as_ref().filter(|_| self.is_changed) else { return };
+        if !self.is_changed {
+            return;
+        }
+        let Some(path) = &self.path else { return };
         self.next_save = now.plus(SAVE_INTERVAL_MS);
         match json_file::replace(path, &Vec::from_iter(&self.entries)) {
             Ok(()) => self.is_changed = false,
