@@ -20,7 +20,7 @@ use hypernode_units::short_form::{self, Purpose};
 use super::access::Access;
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::node_handle::NodeHandle;
-use super::request::ApiRequest;
+use super::request::{ApiRequest, saturating_usize};
 use super::{ApiContext, ApiError, lookup};
 use crate::documents::wallet::AddressBook;
 use crate::documents::{
@@ -61,10 +61,6 @@ fn parse_member_query(request: &ApiRequest<'_>) -> Result<MemberQuery, ApiError>
         offset: query.number("offset").map_or(0, saturating_usize),
         limit: query.number("limit").map_or(usize::MAX, saturating_usize),
     })
-}
-
-fn saturating_usize(number: u64) -> usize {
-    usize::try_from(number).unwrap_or(usize::MAX)
 }
 
 /// The outages of all members, or of the one that is asked for.

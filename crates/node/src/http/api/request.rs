@@ -64,7 +64,8 @@ impl ApiRequest<'_> {
 
     /// Checks the page's password, for a request for which a token is not enough.
     pub(crate) async fn check_password(&self, password: &str) -> Result<(), ApiError> {
-        self.service.login()?.check_password(self.client.visitor, password).await.map(drop)
+        self.service.login()?.check_password(self.client.visitor, password).await?;
+        Ok(())
     }
 
     /// The holder's payouts so far, for a backup. `None` on a network without a coin.
@@ -88,10 +89,11 @@ impl ApiRequest<'_> {
     /// Parses the body as JSON, which may have a byte order mark, also that of UTF-16. `code` is the
     /// error code for an invalid body.
     pub fn parse_json_body<T: DeserializeOwned>(&self, code: &'static str) -> Result<T, ApiError> {
-        let bad = |why: &dyn std::fmt::Display| ApiError::bad_request(code, why.to_string());
-        let text = hypernode_http::text::decode(&self.body).map_err(|error| bad(&error))?;
+        let text = hypernode_http::text::decode(&self.body)
+            .map_err(|error| ApiError::bad_request(code, error.to_string()))?;
         body::check_json_size(text.as_bytes())?;
-        serde_json::from_slice(text.as_bytes()).map_err(|error| bad(&error))
+        serde_json::from_slice(text.as_bytes())
+            .map_err(|error| ApiError::bad_request(code, error.to_string()))
     }
 }
 
@@ -105,10 +107,12 @@ impl<'a> Query<'a> {
         let mut numeric_options = BTreeMap::new();
         let pairs = form_urlencoded::parse(raw.as_bytes());
         for (name, value) in pairs.filter(|(name, _)| !texts.contains(&&**name)) {
-            let Some(&name) = numeric.iter().find(|it| **it == name) else {
-                let known = match [numeric, texts].concat().join(", ") {
-                    none if none.is_empty() => "this path takes none".to_owned(),
-                    names => format!("the options are {names}"),
+            let Some(&name) = numeric.iter().find(|option| **option == name) else {
+                let names = [numeric, texts].concat().join(", ");
+                let known = if names.is_empty() {
+                    "this path takes none".to_owned()
+                } else {
+                    format!("the options are {names}")
                 };
                 let name: String = name.chars().take(QUOTED_OPTION_CHARS_MAX).collect();
                 return Err(ApiError::bad_query(format!("unknown option {name:?}; {known}")));
@@ -137,10 +141,11 @@ impl<'a> Query<'a> {
         default: u64,
         max: u64,
     ) -> Result<u64, ApiError> {
-        match self.number(name).unwrap_or(default) {
-            count if (1..=max).contains(&count) => Ok(count),
-            _ => Err(ApiError::bad_query(format!("{name} is 1 to {max}"))),
+        let count = self.number(name).unwrap_or(default);
+        if !(1..=max).contains(&count) {
+            return Err(ApiError::bad_query(format!("{name} is 1 to {max}")));
         }
+        Ok(count)
     }
 
     pub fn text(&self, name: &str) -> Result<Option<String>, ApiError> {
@@ -150,16 +155,25 @@ impl<'a> Query<'a> {
 
 /// The value of an option in a raw query. Fails if the option is given twice.
 pub fn text_option(query: &str, name: &str) -> Result<Option<String>, ApiError> {
-    let mut values = form_urlencoded::parse(query.as_bytes()).filter(|(it, _)| it == name);
-    match (values.next(), values.next()) {
-        (first, None) => Ok(first.map(|(_, value)| value.into_owned())),
-        (_, Some(_)) => Err(duplicate_option(name)),
+    let mut values = form_urlencoded::parse(query.as_bytes()).filter(|(option, _)| option == name);
+    let first = values.next();
+    if values.next().is_some() {
+        return Err(duplicate_option(name));
     }
+    Ok(first.map(|(_, value)| value.into_owned()))
 }
 
 /// Parses a number that consists of digits only. `str::parse` alone would accept a sign.
 pub(crate) fn parse_number(text: &str) -> Option<u64> {
-    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
+    if !text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    text.parse().ok()
+}
+
+/// A number of a query as a count or an offset.
+pub(super) fn saturating_usize(number: u64) -> usize {
+    usize::try_from(number).unwrap_or(usize::MAX)
 }
 
 fn duplicate_option(name: &str) -> ApiError {

@@ -51,7 +51,8 @@ pub(crate) async fn check(request: &ApiRequest<'_>) -> ApiResult {
 pub(super) async fn hand_in(request: &ApiRequest<'_>, input: Input) -> Result<(), ApiError> {
     request.handle.engine_mut().tell(input);
     // The core gets the input before this request.
-    ask_core(request.context(), Request::Heartbeat).await.map(drop)
+    ask_core(request.context(), Request::Heartbeat).await?;
+    Ok(())
 }
 
 /// Checks the restart of an order, or drafts one if it has none. If it lacks only a block, the node
@@ -63,19 +64,16 @@ async fn examine(
     let mut left_out = Vec::new();
     // The engine is borrowed only inside this block, since a borrow must not cross an `await`.
     let outcome: Result<_, RestartRefusal> = {
-        let (engine, now) = (request.engine(), request.now());
-        let (node, network) = (engine.node()?, engine.network());
+        let engine = request.engine();
+        let now = request.now();
+        let node = engine.node()?;
+        let network = engine.network();
         require_keys(network)?;
 
-        let document = |restart| RestartDocument {
-            restart,
-            network: network.to_toml(),
-            votes: None,
-            undone_seals: None,
-        };
-
-        if let Some(restart) = order.restart.clone().filter(|it| is_followed(it, network)) {
-            return Ok(document(restart));
+        if let Some(restart) = &order.restart
+            && is_followed(restart, network)
+        {
+            return Ok(bare_document(restart.clone(), network));
         }
 
         let without = find_members(node.sealed_state().members(), &order.without)?;
@@ -85,20 +83,25 @@ async fn examine(
         engine.read(|db| {
             let standstill = Standstill::find(node, &without, order.force, now)?;
             let examined = standstill.examine(order.restart.as_ref(), db);
-            if let (Err(RestartRefusal::LeavesOut { .. }), Some(given)) =
-                (&examined, &order.restart)
+            if let Err(RestartRefusal::LeavesOut { .. }) = examined
+                && let Some(given) = &order.restart
             {
                 let voters = standstill.left_out_by(given, db);
                 left_out.extend(voters.iter().map(|voter| network.address_of(&voter.public_key)));
             }
             let restart = examined?;
 
-            let (old, new) = (&node.sealed_state().voters, &restart.voters);
+            let old = &node.sealed_state().voters;
+            let new = &restart.voters;
             let names = engine.names();
             let votes =
                 VoteChanges { gained: only_in(new, old, names), lost: only_in(old, new, names) };
             let undone_seals = standstill.seals_to_undo();
-            Ok(RestartDocument { votes: Some(votes), undone_seals, ..document(restart) })
+            Ok(RestartDocument {
+                votes: Some(votes),
+                undone_seals,
+                ..bare_document(restart, network)
+            })
         })?
     };
 
@@ -113,6 +116,11 @@ async fn examine(
     outcome.map_err(|refusal| refusal_error(refusal, &left_out))
 }
 
+/// The document of a restart, without what it would change.
+fn bare_document(restart: Restart, network: &Network) -> RestartDocument {
+    RestartDocument { restart, network: network.to_toml(), votes: None, undone_seals: None }
+}
+
 /// Tells a keeper who comes too early from one who comes too late.
 fn not_stalled_error(node: &Node, now: Timestamp) -> ApiError {
     let Sealing { newest, stalls_at } = Sealing::of(node);
@@ -121,9 +129,10 @@ fn not_stalled_error(node: &Node, now: Timestamp) -> ApiError {
         newest.index, newest.round
     );
 
-    let last = node.network().checkpoints.iter().rfind(|it| it.voters.is_some());
-    let last = last.map(|it| it.checkpoint);
-    if let Some(restart) = last.filter(|it| it.index + SEALS_OF_RECENT_RESTART >= newest.index) {
+    let last = node.network().checkpoints.iter().rfind(|listed| listed.voters.is_some());
+    if let Some(restart) = last.map(|listed| listed.checkpoint)
+        && restart.index + SEALS_OF_RECENT_RESTART >= newest.index
+    {
         message +=
             &format!(". Restart {} has taken effect at seal {}", restart.id(), restart.index);
     }
@@ -216,33 +225,31 @@ pub(super) fn undoes_seals_error(code: &'static str, seals: u64) -> ApiError {
     )
 }
 
-#[allow(clippy::too_many_lines, reason = "one table with a row for each refusal")]
 fn refusal_error(refusal: RestartRefusal, left_out: &[Address]) -> ApiError {
-    let refuse = |code, message: &str, action| ApiError::unprocessable(code, message, action);
     match refusal {
-        RestartRefusal::NotStalled => refuse(
+        RestartRefusal::NotStalled => ApiError::unprocessable(
             "not_stalled",
             "seals have not stalled",
             "a restart is possible once two rounds have ended without a seal",
         ),
-        RestartRefusal::VotersPresent => refuse(
+        RestartRefusal::VotersPresent => ApiError::unprocessable(
             "not_needed",
             "enough of the voters are running to seal by themselves, and a node that has their seal would halt at a restart",
             "wait a round, and ask a member's node, which sees who votes; if they still do not agree, add --force",
         ),
-        RestartRefusal::MayBeCutOff => refuse(
+        RestartRefusal::MayBeCutOff => ApiError::unprocessable(
             "may_be_cut_off",
             "this node hears less than a third of the voters, so the others may be sealing without it",
             "make sure from another place that nothing is sealed, then add --force",
         ),
-        RestartRefusal::TooFewFollow { ready, all } => refuse(
+        RestartRefusal::TooFewFollow { ready, all } => ApiError::unprocessable(
             "too_few",
-            &format!(
+            format!(
                 "of the new voters' weight of {all}, only {ready} would follow this restart and vote"
             ),
             "more than two thirds must: ask the others to start or update their nodes, and to take the newest join line if you have changed keys by hand",
         ),
-        RestartRefusal::Outdated => refuse(
+        RestartRefusal::Outdated => ApiError::unprocessable(
             "outdated",
             "this restart does not fit the node's chain any more",
             "delete all copies of its file, and begin again",
@@ -253,7 +260,7 @@ fn refusal_error(refusal: RestartRefusal, left_out: &[Address]) -> ApiError {
             "ask again in a round; this node now forges also without peers. If that lasts, none of the \
              members with turns runs: start one of the last voters, or use a member on another chain",
         ),
-        RestartRefusal::NotUpToDate => refuse(
+        RestartRefusal::NotUpToDate => ApiError::unprocessable(
             "not_up_to_date",
             "this node is not up to date",
             "`hypernode status` says why; fix that, or use another node",

@@ -47,9 +47,9 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         get("/v1/proofs/{id}", Read, Sync(chain::serve_inclusion_proof))
             .summary("The proof that a sealed block holds a record")
             .numeric_options(&["height", "first"]),
-        post("/v1/stamps", WriteData, Async(|it| Box::pin(stamps::stamp(it))))
+        post("/v1/stamps", WriteData, Async(|request| Box::pin(stamps::stamp(request))))
             .summary("Stamp a file by its digest, and get the proof"),
-        post("/v1/verify", Read, LongBody(|it| Box::pin(stamps::verify(it))))
+        post("/v1/verify", Read, LongBody(|request| Box::pin(stamps::verify(request))))
             .summary("Check a proof against a file's digest"),
         get("/v1/network-file", Read, Sync(stamps::serve_network_file))
             .summary("The network file with which anybody checks a proof"),
@@ -66,24 +66,28 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("All that `hypernode status` shows"),
         get("/v1/masternode", Read, Sync(masternode::show))
             .summary("This node's registration on the PoW ledger, its turn and its shares"),
-        post("/v1/masternode", Write, Async(|it| Box::pin(masternode::change(it))))
+        post("/v1/masternode", Write, Async(|request| Box::pin(masternode::change(request))))
             .summary("Give the owner, the reward address or the IP of the registration"),
         get("/v1/masternode/change", Read, Sync(registration_change::preview))
             .summary("What a change of the registration would cost, and its transactions")
             .numeric_options(&["weight"])
             .text_options(&["kind", "reward", "old_node"]),
-        post("/v1/masternode/change", Write, Async(|it| Box::pin(registration_change::choose(it))))
-            .summary("Begin a change of the registration, or end its guidance"),
+        post(
+            "/v1/masternode/change",
+            Write,
+            Async(|request| Box::pin(registration_change::choose(request))),
+        )
+        .summary("Begin a change of the registration, or end its guidance"),
         get("/v1/payouts", Read, Sync(payouts::show))
             .summary("What this node's reward addresses have received, as the maintainers report")
             .numeric_options(&["since", "until", "csv"])
             .text_options(&["layout", "ticker"]),
         get("/v1/payouts/announcements", Read, Sync(payouts::show_announcements))
             .summary("The plan and the reports of payouts that this node believes"),
-        get("/v1/notices", Read, Async(|it| Box::pin(notices::show(it))))
+        get("/v1/notices", Read, Async(|request| Box::pin(notices::show(request))))
             .summary("The notices and polls of a coin's maintainers, with their results")
             .text_options(&["next_readers"]),
-        post("/v1/notices", Write, Async(|it| Box::pin(notices::change(it))))
+        post("/v1/notices", Write, Async(|request| Box::pin(notices::change(request))))
             .summary("Answer a poll; on a reader also post, confirm, withdraw or decline a notice"),
         get("/v1/maintainer", Read, Sync(maintainer::show))
             .summary("On a coin's reader: all that `hypernode maintainer` shows"),
@@ -105,18 +109,18 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         post("/v1/tokens", Owner, Sync(tokens::create_or_revoke)).summary("Make or revoke a token"),
         get("/login", Access::None, Sync(session::serve_state))
             .summary("Whether the node has a password, or can be claimed"),
-        post("/login", Access::None, Async(|it| Box::pin(session::log_in(it))))
+        post("/login", Access::None, Async(|request| Box::pin(session::log_in(request))))
             .summary("Exchange the password for a token"),
-        post("/claim", Access::None, Async(|it| Box::pin(session::claim(it))))
+        post("/claim", Access::None, Async(|request| Box::pin(session::claim(request))))
             .summary("Set the password while a claim is open, from the home network"),
         post("/v1/logout", Read, Sync(session::log_out))
             .summary("Revoke the token of this request, unless it is that of a link"),
-        post("/v1/password", Write, Async(|it| Box::pin(session::change_password(it))))
+        post("/v1/password", Write, Async(|request| Box::pin(session::change_password(request))))
             .summary("Change the password"),
         get("/v1/settings", Read, Sync(settings::show)).summary("What the page may change"),
-        post("/v1/settings", Write, Async(|it| Box::pin(settings::change(it))))
+        post("/v1/settings", Write, Async(|request| Box::pin(settings::change(request))))
             .summary("Change the contact"),
-        post("/v1/qr", Read, Async(|it| Box::pin(settings::encode_qr_code(it))))
+        post("/v1/qr", Read, Async(|request| Box::pin(settings::encode_qr_code(request))))
             .summary("The QR code of a text"),
         get("/v1/update", Read, Sync(updates::show)).summary("What the updater has found"),
         post("/v1/update", Write, Sync(updates::allow))
@@ -127,7 +131,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("Members, parameters, requests to join, and open decisions")
             .numeric_options(&["followed", "figures", "offset", "limit"])
             .text_options(&["search", "sort"]),
-        post("/v1/votes", Write, Async(|it| Box::pin(members::vote(it))))
+        post("/v1/votes", Write, Async(|request| Box::pin(members::vote(request))))
             .summary("Vote for a decision, or take the vote back"),
         get("/v1/figures", Read, Sync(figures::serve_member_statistics))
             .summary("What members have done in some rounds")
@@ -142,19 +146,23 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .numeric_options(&["from"]),
         get("/v1/watch", Read, Sync(members::serve_absent_members))
             .summary("Who is away, and who tells this node's owner"),
-        post("/v1/watch", Write, Async(|it| Box::pin(members::poll_outage_alerts(it))))
+        post("/v1/watch", Write, Async(|request| Box::pin(members::poll_outage_alerts(request))))
             .summary("The same for a program that writes to owners, with what it is to write")
             .numeric_options(&["memory_lost"]),
         get("/v1/invitations/{key}", Write, Sync(invitations::sign_for_key))
             .summary("Sign an invitation, without remembering it"),
         get("/v1/invitations", Read, Sync(invitations::list))
             .summary("This node's open invitations, and the state of its port"),
-        post("/v1/invitations", Write, Async(|it| Box::pin(invitations::change_invitations(it))))
-            .summary("Make or revoke invitations, or decline a request"),
+        post(
+            "/v1/invitations",
+            Write,
+            Async(|request| Box::pin(invitations::change_invitations(request))),
+        )
+        .summary("Make or revoke invitations, or decline a request"),
         get("/v1/join-line", Read, Sync(invitations::serve_join_line))
             .summary("The line with which anybody joins this public network")
             .text_options(&["address"]),
-        post("/v1/cold-key", Write, Async(|it| Box::pin(cold_key::create(it))))
+        post("/v1/cold-key", Write, Async(|request| Box::pin(cold_key::create(request))))
             .summary("Make the member's first cold key; needs the password too"),
         get("/v1/blocks", Read, Sync(chain::serve_blocks))
             .summary("Blocks with their messages")
@@ -178,7 +186,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         get("/v1/txs/{id}", Read, Sync(chain::serve_message))
             .summary("A message, and the block that has it")
             .numeric_options(&["from"]),
-        post("/v1/txs", Write, Async(|it| Box::pin(chain::submit_message(it))))
+        post("/v1/txs", Write, Async(|request| Box::pin(chain::submit_message(request))))
             .summary("Submit a message that another program has signed"),
         get("/v1/checkpoint", Read, Sync(chain::serve_next_checkpoint))
             .summary("An entry for the network file, when seals have stopped")
@@ -187,26 +195,34 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         post(
             "/v1/recovery",
             Write,
-            LongBody(|it| Box::pin(members::build_recovery_checkpoint(it))),
+            LongBody(|request| Box::pin(members::build_recovery_checkpoint(request))),
         )
         .summary("The checkpoint with which the network goes on without some members"),
         get("/v1/node", Write, Sync(node_change::show)).summary("How far a change of this node is"),
-        post("/v1/node", Write, LongBody(|it| Box::pin(node_change::begin(it))))
+        post("/v1/node", Write, LongBody(|request| Box::pin(node_change::begin(request))))
             .summary("Start over, go on without some members, sign again, or restart this node"),
-        post("/v1/node/preview", Write, LongBody(|it| Box::pin(node_change::preview(it))))
-            .summary("The network that starting over with a text would join"),
-        post("/v1/restart", Write, LongBody(|it| Box::pin(restart::draft_or_submit(it))))
+        post(
+            "/v1/node/preview",
+            Write,
+            LongBody(|request| Box::pin(node_change::preview(request))),
+        )
+        .summary("The network that starting over with a text would join"),
+        post("/v1/restart", Write, LongBody(|request| Box::pin(restart::draft_or_submit(request))))
             .summary("Draft a restart, or spread one that the restart keys have signed"),
-        post("/v1/restart/check", Write, LongBody(|it| Box::pin(restart::check(it))))
+        post("/v1/restart/check", Write, LongBody(|request| Box::pin(restart::check(request))))
             .summary("Whether a restart should be signed, and who would gain and lose a vote"),
         get("/v1/trust", Write, Sync(trust::show))
             .summary("The trust list that is in force, and a draft of the next"),
-        post("/v1/trust", Write, LongBody(|it| Box::pin(trust::submit(it))))
+        post("/v1/trust", Write, LongBody(|request| Box::pin(trust::submit(request))))
             .numeric_options(&["may_halt", "reunite", "force", "alone", "without_rival"])
             .summary("Spread a trust list that the restart keys have signed"),
-        post("/v1/trust/check", Write, LongBody(|it| Box::pin(async { trust::check(it) })))
-            .numeric_options(&["may_halt", "reunite", "force", "alone", "without_rival"])
-            .summary("Whether a trust list should be signed"),
+        post(
+            "/v1/trust/check",
+            Write,
+            LongBody(|request| Box::pin(async { trust::check(request) })),
+        )
+        .numeric_options(&["may_halt", "reunite", "force", "alone", "without_rival"])
+        .summary("Whether a trust list should be signed"),
         get("/", Access::None, PageFile).summary("The page"),
         get(page::PUBLIC_LIST_PATH, Access::None, PageFile)
             .summary("The public list of masternodes"),
@@ -219,7 +235,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         get(
             "/overview/notices",
             Access::None,
-            Async(|it| Box::pin(public_list::serve_notices(it))),
+            Async(|request| Box::pin(public_list::serve_notices(request))),
         )
         .summary("The notices and the results of polls, if `public_list` is on"),
         get("/overview/masternodes", Access::None, Sync(public_list::serve))
@@ -305,14 +321,11 @@ pub(crate) fn find<'a>(
     path: &str,
 ) -> (Access, Result<&'a Route, ApiError>) {
     let method = if method == Method::HEAD { &Method::GET } else { method };
-    let route_for = |method: &Method| {
-        let matching = all(apps).filter(|it| it.method == method && it.matches(path));
-        matching.min_by_key(|it| it.path.ends_with('}'))
-    };
-    if let Some(route) = route_for(method) {
+    if let Some(route) = find_route(apps, method, path) {
         return (route.required_access, Ok(route));
     }
-    let error = match (route_for(&Method::GET), route_for(&Method::POST)) {
+    let error = match (find_route(apps, &Method::GET, path), find_route(apps, &Method::POST, path))
+    {
         (Some(_), Some(_)) => ApiError::method_not_allowed("GET, POST"),
         (Some(_), None) => ApiError::method_not_allowed("GET"),
         (None, Some(_)) => ApiError::method_not_allowed("POST"),
@@ -321,12 +334,20 @@ pub(crate) fn find<'a>(
     (access_for_unknown_route(apps, method, path), Err(error))
 }
 
+fn find_route<'a>(apps: &'a [MountedApp], method: &Method, path: &str) -> Option<&'a Route> {
+    let matching = all(apps).filter(|route| route.method == method && route.matches(path));
+    matching.min_by_key(|route| route.path.ends_with('}'))
+}
+
 /// The access that a client needs to learn that a request has no route. With less, it gets the same
 /// 401 or 403 as for the routes whose paths begin with the same two segments.
 fn access_for_unknown_route(apps: &[MountedApp], method: &Method, path: &str) -> Access {
-    let nearby = all(apps).filter(|it| it.path.split('/').take(3).eq(path.split('/').take(3)));
-    match nearby.map(|it| it.required_access).max() {
-        _ if !path.starts_with("/v1") => Access::None,
+    if !path.starts_with("/v1") {
+        return Access::None;
+    }
+    let nearby =
+        all(apps).filter(|route| route.path.split('/').take(3).eq(path.split('/').take(3)));
+    match nearby.map(|route| route.required_access).max() {
         Some(Owner) => Owner,
         _ if method == Method::GET && !path.starts_with("/v1/invitations/") => Read,
         Some(WriteData) => WriteData,

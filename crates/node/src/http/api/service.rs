@@ -8,7 +8,6 @@ use std::rc::Rc;
 use hypernode_core::coin::registry::leavers::Departures;
 use hypernode_core::coin::registry::ledger::describe_excess_memory;
 use hypernode_core::contract::tables::Reader;
-use hypernode_core::node::Node;
 use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::{Height, Monotonic};
 use hypernode_core::types::point::SealRef;
@@ -96,7 +95,8 @@ impl ApiState {
     }
 
     pub(crate) fn with_apps(handle: NodeHandle, apps: Vec<MountedApp>) -> ApiState {
-        let (context, data_dir) = (&handle.context, handle.data_dir.as_deref());
+        let context = &handle.context;
+        let data_dir = handle.data_dir.as_deref();
         ApiState {
             port: RefCell::default(),
             history: RefCell::new(StatusHistory::new(context, data_dir)),
@@ -111,7 +111,7 @@ impl ApiState {
             departures: RefCell::default(),
             change: NodeChange::new(),
             places: Places::new(),
-            page: PageFiles::with_screens(apps.iter().filter_map(|it| it.app.screen())),
+            page: PageFiles::with_screens(apps.iter().filter_map(|mounted| mounted.app.screen())),
             apps,
             updater_dir: update_status::DIRECTORY.into(),
             damaged_files: RefCell::default(),
@@ -131,17 +131,28 @@ impl ApiState {
     /// Signals a new seal to waiting clients, and updates the history. Called after each input of
     /// the node.
     pub(crate) fn after_input(&self, now: Monotonic) {
-        let newest = |node: &Node| (node.sealed_height(), node.newest_seal().index);
-        let (sealed, round_seal) = self.handle.engine().node().ok().map(newest).unzip();
-        if sealed.is_some_and(|sealed| self.sealed_height.replace(sealed) != sealed) {
-            self.sealed_answers.take();
-            self.seal_signal.notify_all();
+        let newest = self
+            .handle
+            .engine()
+            .node()
+            .map(|node| (node.sealed_height(), node.newest_seal().index))
+            .ok();
+        if let Some((sealed_height, round_seal_index)) = newest {
+            if sealed_height != self.sealed_height.get() {
+                self.sealed_height.set(sealed_height);
+                self.sealed_answers.take();
+                self.seal_signal.notify_all();
+            }
+            if round_seal_index != self.last_round_seal_index.get() {
+                self.last_round_seal_index.set(round_seal_index);
+                self.history.borrow_mut().record_seal_delay(&self.handle.context);
+            }
         }
-        if round_seal.is_some_and(|index| self.last_round_seal_index.replace(index) != index) {
-            self.history.borrow_mut().record_seal_delay(&self.handle.context);
-        }
+
         self.history.borrow_mut().tick(&self.handle.context, now);
-        self.login.iter().for_each(|login| login.tick(now));
+        if let Some(login) = &self.login {
+            login.tick(now);
+        }
     }
 
     /// Reads with the help of the leavers that earlier requests have found. If a read fails, they
@@ -164,8 +175,10 @@ impl ApiState {
 
     /// Updates the problems that health reports name beside those of the core.
     pub fn refresh_health_problems(&self) {
-        let (mut engine, now) = (self.handle.engine_mut(), self.handle.now());
-        let of_apps = self.apps.iter().flat_map(|it| it.app.find_problems(&self.handle, &engine));
+        let mut engine = self.handle.engine_mut();
+        let now = self.handle.now();
+        let of_apps =
+            self.apps.iter().flat_map(|mounted| mounted.app.find_problems(&self.handle, &engine));
         let mut problems = Vec::from_iter(of_apps);
         problems.extend(health::find_storage_problems(
             &engine,
@@ -176,9 +189,11 @@ impl ApiState {
         let doubt = self.change.doubt.borrow().clone();
         problems.extend(doubt.map(|text| Reason::new("configuration_cut", text)));
 
-        let excess = |node: &Node| describe_excess_memory(node.ledger(), ledger::MEMORY_BYTES);
-        let excess = engine.node().ok().and_then(excess);
-        problems.extend(excess.map(|text| Reason::new("ledger_large", text)));
+        if let Ok(node) = engine.node()
+            && let Some(text) = describe_excess_memory(node.ledger(), ledger::MEMORY_BYTES)
+        {
+            problems.push(Reason::new("ledger_large", text));
+        }
         problems.extend(self.handle.address_warning.borrow().clone());
         problems.extend(self.handle.absence_causes.borrow().blocked_port.clone());
 
@@ -201,8 +216,12 @@ impl ApiState {
 
     /// The reason about a damaged database, if a restart would offer its repair.
     pub(super) fn find_repairable_damage(&self, engine: &Engine) -> Option<Reason> {
-        health::find_database_damage(engine, self.handle.data_dir.as_deref(), self.handle.now())
-            .filter(|_| self.change.offers_repair.get())
+        let damage = health::find_database_damage(
+            engine,
+            self.handle.data_dir.as_deref(),
+            self.handle.now(),
+        );
+        if self.change.offers_repair.get() { damage } else { None }
     }
 
     /// Like [`Self::refresh_health_problems`], unless that was done a moment ago.
@@ -219,11 +238,13 @@ impl ApiState {
             return keeper.list_own(&self.handle).await;
         }
 
-        let pending = self.handle.data_dir.as_deref().map(PendingRestore::read).transpose();
-        let pending = pending.map_err(|error| {
-            ApiError::storage_failed(error.to_string(), "see `hypernode check`")
-        })?;
-        let mut monitors = pending.unwrap_or_default().monitors;
+        let pending = match &self.handle.data_dir {
+            Some(dir) => PendingRestore::read(dir).map_err(|error| {
+                ApiError::storage_failed(error.to_string(), "see `hypernode check`")
+            })?,
+            None => PendingRestore::default(),
+        };
+        let mut monitors = pending.monitors;
         for mounted in &self.apps {
             monitors = mounted.app.add_stopped_monitors(&self.handle, monitors).await?;
         }

@@ -32,9 +32,9 @@ pub(crate) fn log_out(request: &ApiRequest<'_>) -> ApiResult {
     let mut is_revoked = false;
     if let Some(digest) = request.client.token {
         let tokens = request.service.tokens()?;
-        is_revoked = !tokens.is_link(digest)?;
-        if is_revoked {
+        if !tokens.is_link(digest)? {
             tokens.revoke_digest(digest)?;
+            is_revoked = true;
         }
     }
     ok("hypernode.logout/1", serde_json::json!({ "revoked": is_revoked }))

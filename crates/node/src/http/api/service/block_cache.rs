@@ -18,10 +18,16 @@ pub(crate) struct RecordEvent {
     pub text: Box<[u8]>,
 }
 
-/// The stream events of recently read blocks, each block with its size in bytes. The oldest comes
-/// first.
+/// The stream events of recently read blocks. The oldest block comes first.
 #[derive(Default)]
-pub struct BlockCache(VecDeque<(Point, usize, Rc<[RecordEvent]>)>);
+pub struct BlockCache(VecDeque<CachedBlock>);
+
+struct CachedBlock {
+    point: Point,
+    /// The size of all texts in `events`.
+    bytes: usize,
+    events: Rc<[RecordEvent]>,
+}
 
 impl BlockCache {
     /// Returns the events of a block, and calls `read` if they are not cached.
@@ -30,17 +36,17 @@ impl BlockCache {
         point: Point,
         read: impl FnOnce() -> Rc<[RecordEvent]>,
     ) -> Rc<[RecordEvent]> {
-        if let Some((_, _, events)) = self.0.iter().find(|(held, ..)| *held == point) {
-            return Rc::clone(events);
+        if let Some(block) = self.0.iter().find(|block| block.point == point) {
+            return Rc::clone(&block.events);
         }
         while self.0.len() >= CACHED_BLOCKS_MAX
-            || self.0.iter().map(|it| it.1).sum::<usize>() > CACHED_BYTES_MAX
+            || self.0.iter().map(|block| block.bytes).sum::<usize>() > CACHED_BYTES_MAX
         {
             self.0.pop_front();
         }
         let events = read();
         let bytes = events.iter().map(|event| event.text.len()).sum();
-        self.0.push_back((point, bytes, Rc::clone(&events)));
+        self.0.push_back(CachedBlock { point, bytes, events: Rc::clone(&events) });
         events
     }
 }

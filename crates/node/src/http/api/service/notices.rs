@@ -50,7 +50,7 @@ impl ApiState {
 
         let shown =
             Vec::from_iter(cache.postings.shown(self.handle.now().wall).into_iter().cloned());
-        cache.counts.retain(|id, _| shown.iter().any(|it| it.id() == *id));
+        cache.counts.retain(|id, _| shown.iter().any(|notice| notice.id() == *id));
         shown
     }
 
@@ -75,7 +75,10 @@ impl ApiState {
     /// On a reader, writes the records of [`ReaderView::keep_up`] after each seal and each new list.
     /// If the core refuses them, the next seal brings another try.
     pub(crate) fn keep_notices_up(&self, engine: &Engine) {
-        let Some(node) = engine.node().ok().filter(|node| is_reader(node)) else { return };
+        let Ok(node) = engine.node() else { return };
+        if !is_reader(node) {
+            return;
+        }
         let present = Some((node.newest_seal(), Readers::of(node.network())));
         if self.notices.borrow().kept_up_for == present || self.notice_writer.try_lock().is_none() {
             return;
@@ -101,7 +104,8 @@ impl ApiState {
 
     /// Does a bounded part of the count of a poll. Returns whether more is to be done.
     pub(crate) fn advance_count(&self, poll: &Notice) -> Result<bool, StoreError> {
-        let (engine, id) = (self.handle.engine(), poll.id());
+        let engine = self.handle.engine();
+        let id = poll.id();
         let Ok(node) = engine.node() else { return Ok(false) };
 
         // The count is taken out, so that a failed read drops it.
@@ -118,7 +122,7 @@ impl ApiState {
             Some(count)
         })?;
 
-        let is_behind = count.as_ref().is_some_and(|it| it.is_behind(node));
+        let is_behind = count.as_ref().is_some_and(|count| count.is_behind(node));
         self.notices.borrow_mut().counts.insert(id, count);
         Ok(is_behind)
     }
@@ -137,9 +141,10 @@ pub(crate) fn read_view(
 
 /// The same records as orders for the core.
 pub(crate) fn to_orders(records: Vec<Draft>) -> Vec<WriteOrder> {
-    let to_order =
-        |Draft { topic, content }| WriteOrder { topic, content, number: None, key: None };
-    records.into_iter().map(to_order).collect()
+    records
+        .into_iter()
+        .map(|Draft { topic, content }| WriteOrder { topic, content, number: None, key: None })
+        .collect()
 }
 
 impl NoticeCache {

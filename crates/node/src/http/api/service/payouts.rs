@@ -55,22 +55,24 @@ impl ApiState {
             PayoutsDocument::new(payouts.book()?, engine.network(), times, is_catching_up);
 
         document.income.next = next;
-        document.income.estimate = payouts.estimate(self, engine).map(|it| coins(it.into()));
+        document.income.estimate = payouts.estimate(self, engine).map(|units| coins(units.into()));
         Some(document)
     }
 
     /// What the readers have announced, up to the newest seal.
     pub(crate) fn announced(&self, engine: &Engine) -> Ref<'_, PayoutTracker> {
-        let is_behind = |node| self.payouts.borrow().tracker.has_work(node);
-        if engine.node().is_ok_and(is_behind) {
+        let is_behind =
+            engine.node().is_ok_and(|node| self.payouts.borrow().tracker.has_work(node));
+        if is_behind {
             self.update_payouts(engine);
         }
-        Ref::map(self.payouts.borrow(), |it| &it.tracker)
+        Ref::map(self.payouts.borrow(), |payouts| &payouts.tracker)
     }
 
     /// When the next payout is expected. `None` without a plan.
     pub(crate) fn next_payout(&self, engine: &Engine) -> Option<NextPayoutDocument> {
-        let (announced, network) = (self.announced(engine), engine.network());
+        let announced = self.announced(engine);
+        let network = engine.network();
         let unit = announced.book.unit(network);
         announced.schedule.next_payout(&network.clock, unit, self.handle.now().wall)
     }
@@ -102,7 +104,9 @@ impl ApiState {
         let opened = payouts.open(self, engine);
         payouts.step(self, engine, node);
         let result = opened.and_then(|()| payouts.save(self));
-        if let Some(error) = result.as_ref().err().filter(|_| !payouts.has_warned) {
+        if !payouts.has_warned
+            && let Err(error) = &result
+        {
             log::warn!("the list of payouts in {} cannot be kept: {error}", payout_file::FILE);
         }
         payouts.has_warned = result.is_err();
@@ -120,7 +124,8 @@ impl Payouts {
                 Some(dir) => payout_file::open(dir, engine.network().id())?,
                 None => PayoutBook::default(),
             };
-            (self.tracker, self.is_open) = (PayoutTracker::new(book), true);
+            self.tracker = PayoutTracker::new(book);
+            self.is_open = true;
         }
         Ok(())
     }
@@ -149,8 +154,9 @@ impl Payouts {
     }
 
     fn save(&mut self, service: &ApiState) -> std::io::Result<()> {
-        if let (true, Some(dir), Some(book)) =
-            (self.is_unsaved, &service.handle.data_dir, self.book())
+        if self.is_unsaved
+            && let Some(dir) = &service.handle.data_dir
+            && let Some(book) = self.book()
         {
             payout_file::write(dir, book)?;
         }
@@ -160,7 +166,9 @@ impl Payouts {
 
     fn estimate(&mut self, service: &ApiState, engine: &Engine) -> Option<u64> {
         let node = engine.node().ok()?;
-        if let Some((_, estimate)) = self.estimate.filter(|(seal, _)| *seal == node.newest_seal()) {
+        if let Some((seal, estimate)) = self.estimate
+            && seal == node.newest_seal()
+        {
             return estimate;
         }
 
@@ -169,7 +177,9 @@ impl Payouts {
             let view = HolderView { db, node, network: engine.network(), reward: self.reward };
             estimate_part(&view, &period, departures)
         });
-        self.estimate.insert((node.newest_seal(), estimate.ok()?)).1
+        let estimate = estimate.ok()?;
+        self.estimate = Some((node.newest_seal(), estimate));
+        estimate
     }
 }
 
@@ -183,7 +193,7 @@ fn find_own_reward(
 ) -> Option<PowAddress> {
     let network = engine.network();
     let own_address = node.address();
-    let entry = node.sealed_state().all_registered().find(|it| it.address == own_address)?;
+    let entry = node.sealed_state().all_registered().find(|entry| entry.address == own_address)?;
     // A founder has no reward address until it is registered.
     if entry.since == 0 {
         return None;
@@ -191,16 +201,16 @@ fn find_own_reward(
 
     let holder = Facts::gather(node, service.handle.now()).holder?;
     let given = service.handle.settings.registration();
-    let in_ledger = holder.registration.entry.map(|it| it.reward);
+    let in_ledger = holder.registration.entry.map(|entry| entry.reward);
     let guesses =
-        [&in_ledger, &given.reward, &given.owner].map(|it| it.as_deref().unwrap_or_default());
+        [&in_ledger, &given.reward, &given.owner].map(|guess| guess.as_deref().unwrap_or_default());
     if let Some(text) = wallet_text(network, node.ledger().registry(), &entry.reward, &guesses) {
         tracker.learn_address(entry.reward, &text);
     }
 
     let is_wanted =
-        given.reward.is_some_and(|it| read_wallet_text(network, &it) == Some(entry.reward));
+        given.reward.is_some_and(|text| read_wallet_text(network, &text) == Some(entry.reward));
     let is_foreign =
-        holder.warnings.iter().any(|it| FOREIGN_REGISTRATION.contains(&it.code.as_str()));
+        holder.warnings.iter().any(|warning| FOREIGN_REGISTRATION.contains(&warning.code.as_str()));
     (is_wanted || !is_foreign).then_some(entry.reward)
 }
