@@ -98,7 +98,8 @@ pub fn follow_events<T>(
     stream.write_all(format!("GET {path} HTTP/1.1\r\nhost: hypernode\r\n\r\n").as_bytes())?;
 
     let mut lines = BufReader::new(stream).lines();
-    match lines.next().transpose()?.unwrap_or_default().split(' ').nth(1) {
+    let status_line = lines.next().transpose()?.unwrap_or_default();
+    match status_line.split(' ').nth(1) {
         Some("200") => {}
         Some("404") => return Ok(None),
         Some(_) | None => return Err(ClientError::Malformed),
@@ -136,11 +137,13 @@ impl RemoteNode {
         body: Option<&[u8]>,
         time: Duration,
     ) -> Result<Answer, ClientError> {
-        let (deadline, place) = (Instant::now() + time, self.host_and_port());
+        let deadline = Instant::now() + time;
         let mut stream = Err(ErrorKind::NotFound.into());
-        for address in place.to_socket_addrs().map_err(ClientError::Io)? {
-            stream = stream
-                .or_else(|_: io::Error| TcpStream::connect_timeout(&address, DEFAULT_TIMEOUT / 2));
+        for address in self.host_and_port().to_socket_addrs().map_err(ClientError::Io)? {
+            stream = TcpStream::connect_timeout(&address, DEFAULT_TIMEOUT / 2);
+            if stream.is_ok() {
+                break;
+            }
         }
 
         let mut request = Request::builder().header("host", &self.host);

@@ -100,8 +100,10 @@ static PAGES: LazyLock<[(&str, String); 4]> = LazyLock::new(|| {
 
 /// The HTML that loads the script `name`. `fallback` is for browsers without JavaScript.
 pub fn frame(name: &str, title: &str, styles: &str, fallback: &str) -> String {
-    let link = |it| format!(r#"<link rel="stylesheet" href="page/{it}.css" />"#);
-    let links: String = ["base"].into_iter().chain(styles.split(' ')).map(link).collect();
+    let styles = ["base"].into_iter().chain(styles.split(' '));
+    let links: String = styles
+        .map(|style| format!(r#"<link rel="stylesheet" href="page/{style}.css" />"#))
+        .collect();
     let html = include_str!("../../page/frame.html").replace("<!-- styles -->", &links);
     html.replace("$name", name).replace("$title", title).replace("$fallback", fallback)
 }
@@ -142,7 +144,9 @@ pub struct PageFile {
 impl PageFiles {
     /// Replaces `screens.js` by a script that loads these screens.
     pub(crate) fn with_screens(screens: impl Iterator<Item = Screen>) -> PageFiles {
-        let (mut added, mut imports, mut names) = (Vec::new(), String::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut imports = String::new();
+        let mut names = Vec::new();
         for (number, Screen { files }) in screens.enumerate() {
             imports += &format!("import screen{number} from \"./{}\";\n", files[0].0);
             names.push(format!("screen{number}"));
@@ -156,7 +160,7 @@ impl PageFiles {
 
     /// The file at a path, for a request with these headers.
     pub fn find(&self, path: &str, headers: &HeaderMap) -> Option<PageFile> {
-        let hashed = path.strip_prefix('/').and_then(|it| it.strip_prefix(self.directory()));
+        let hashed = path.strip_prefix('/').and_then(|rest| rest.strip_prefix(self.directory()));
         let name = match path {
             "/" => "index.html",
             PUBLIC_LIST_PATH => "list.html",
@@ -172,12 +176,16 @@ impl PageFiles {
             let mut compressed = self.compressed.borrow_mut();
             bytes = compressed.entry(name.to_owned()).or_insert_with(|| gzip(&bytes)).clone();
         }
-        let (media_type, is_immutable) = (media_type(name), hashed.is_some());
-        Some(PageFile { media_type, bytes, is_compressed, is_immutable })
+        Some(PageFile {
+            media_type: media_type(name),
+            bytes,
+            is_compressed,
+            is_immutable: hashed.is_some(),
+        })
     }
 
     fn content(&self, name: &str) -> Option<Bytes> {
-        let bytes = self.all().find(|(it, _)| *it == name)?.1;
+        let (_, bytes) = self.all().find(|(file, _)| *file == name)?;
         if !name.ends_with(".html") {
             return Some(bytes);
         }
@@ -207,14 +215,14 @@ impl PageFiles {
     pub(crate) fn find_redirect(&self, path: &str) -> Option<String> {
         let page = path.strip_suffix('/')?;
         let name = page.strip_prefix('/')?;
-        let is_added = self.added.iter().any(|(it, _)| it.strip_suffix(".html") == Some(name));
+        let is_added = self.added.iter().any(|(file, _)| file.strip_suffix(".html") == Some(name));
         (is_added || page == PUBLIC_LIST_PATH).then(|| format!("../{name}"))
     }
 }
 
 fn accepts_gzip(headers: &HeaderMap) -> bool {
-    let accepted = headers.get(ACCEPT_ENCODING).and_then(|it| it.to_str().ok());
-    accepted.is_some_and(|it| it.split(',').any(|coding| coding.trim() == "gzip"))
+    let accepted = headers.get(ACCEPT_ENCODING).and_then(|header| header.to_str().ok());
+    accepted.is_some_and(|codings| codings.split(',').any(|coding| coding.trim() == "gzip"))
 }
 
 fn gzip(bytes: &[u8]) -> Bytes {

@@ -61,7 +61,7 @@ pub(crate) fn serve_inclusion_proof(request: &ApiRequest<'_>) -> ApiResult {
     };
     let (id, _) =
         lookup::find_message(&request.engine(), &request.decoded_parameter(), Some(height))?;
-    let with_time = request.query.number("first").is_some_and(|first| first > 0);
+    let with_time = request.query.is_set("first");
     let proof = prove(&request.engine(), height, &id, with_time)?;
     ok("hypernode.proof/1", ProofDocument { proof: proof.to_text() })
 }

@@ -25,7 +25,7 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
 
     let ledger = node.ledger().registry();
     // Finding former members means reading old seals, so it is done only on request.
-    if request.query.number("left").is_some_and(|left| left > 0) {
+    if request.query.is_set("left") {
         let found = request.service.read_with_departures(&engine, |db, departures| {
             FiguresDocument::read_with_leavers(db, network, ledger, from, to, departures)
         });

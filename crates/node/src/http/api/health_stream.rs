@@ -37,8 +37,7 @@ impl HealthStream {
         let seconds =
             query.bounded_number("every", SILENCE_SECONDS_DEFAULT, SILENCE_SECONDS_MAX)?;
         let client = request.client;
-        let sends_alerts = query.number("sends").is_some_and(|sends| sends > 0);
-        let is_alert_service = sends_alerts && client.access == Access::Owner;
+        let is_alert_service = query.is_set("sends") && client.access == Access::Owner;
         Ok(HealthStream { client, silence_ms_max: seconds * 1_000, is_alert_service, sent: None })
     }
 

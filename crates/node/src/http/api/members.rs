@@ -56,7 +56,7 @@ fn parse_member_query(request: &ApiRequest<'_>) -> Result<MemberQuery, ApiError>
     let order = query.text("sort")?.map(|text| text.parse()).transpose();
     Ok(MemberQuery {
         search: query.text("search")?.unwrap_or_default(),
-        only_followed: query.number("followed").is_some_and(|followed| followed > 0),
+        only_followed: query.is_set("followed"),
         order: order.map_err(ApiError::bad_query)?,
         offset: query.number("offset").map_or(0, saturating_usize),
         limit: query.number("limit").map_or(usize::MAX, saturating_usize),
@@ -105,7 +105,7 @@ pub(crate) fn serve_absent_members(request: &ApiRequest<'_>) -> ApiResult {
 /// must send.
 pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
     let mut order: WatchOrder = request.parse_json_body("bad_watch")?;
-    if request.query.number("memory_lost").is_some_and(|lost| lost > 0) {
+    if request.query.is_set("memory_lost") {
         request.service.damaged_files.borrow_mut().note_watcher_loss(request.now().mono);
     }
     if let Some(report) = order.sending.take() {

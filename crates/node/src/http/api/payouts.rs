@@ -36,7 +36,7 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
         let message = format!("the node cannot read its file {}", payout_file::FILE);
         ApiError::storage_failed(message, "see `hypernode check`")
     })?;
-    if request.query.number("csv").is_some_and(|csv| csv > 0) {
+    if request.query.is_set("csv") {
         document.csv = Some(render_csv(request, &mut document)?);
     }
     ok("hypernode.payouts/1", document)

@@ -134,6 +134,11 @@ impl<'a> Query<'a> {
         self.numeric_options.contains_key(name)
     }
 
+    /// Whether a switch such as `force=1` is on. Any number but 0 turns it on.
+    pub(crate) fn is_set(&self, name: &str) -> bool {
+        self.number(name).is_some_and(|number| number > 0)
+    }
+
     /// The value of a numeric option that must be from 1 to `max`.
     pub(crate) fn bounded_number(
         &self,

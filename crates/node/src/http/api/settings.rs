@@ -51,22 +51,29 @@ struct QrDocument {
 }
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
-    let (settings, access) = (&request.handle.settings, request.client.access);
+    let settings = &request.handle.settings;
+    let access = request.client.access;
     let mut visible = Settings::clone(&settings.in_force());
-    let note = |it: Contact| why_unusable(&it).or_else(|| why_not_public(&it).map(str::to_owned));
-    let [contact_note, second_contact_note] = visible.contacts().map(|it| it.and_then(note));
+    let [contact_note, second_contact_note] =
+        visible.contacts().map(|contact| contact_note(&contact?));
     [visible.contact, visible.second_contact] =
-        visible.contacts().map(|it| access.visible_contact(it));
-    let value = |key: SettingKey| (key.name().to_owned(), visible.page_value(key));
+        visible.contacts().map(|contact| access.visible_contact(contact));
+
+    let values = SettingKey::on_page().map(|key| (key.name().to_owned(), visible.page_value(key)));
     let configured = SettingKey::on_page().filter(|key| settings.configured.is_set(*key));
     let document = SettingsDocument {
-        values: SettingKey::on_page().map(value).collect(),
+        values: values.collect(),
         contact_note,
         second_contact_note,
         system_time_zone: time_zone::system_name().unwrap_or_else(|| "UTC".to_owned()),
         configured: configured.map(SettingKey::name).collect(),
     };
     ok("hypernode.settings/1", document)
+}
+
+/// Why a contact cannot work, or why only this board writes to it.
+fn contact_note(contact: &Contact) -> Option<String> {
+    why_unusable(contact).or_else(|| why_not_public(contact).map(str::to_owned))
 }
 
 /// Changes the settings that the request names. It checks all values before it saves any.
@@ -96,7 +103,7 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
         }
     }
 
-    settings.change(request.context(), |it| *it = saved)?;
+    settings.change(request.context(), |present| *present = saved)?;
     if concerns_watchers {
         // The core learns of the change only before its next input, so send it one that does nothing.
         ask_core(request.context(), Request::Watch(Box::default())).await?;
@@ -123,20 +130,23 @@ fn check(request: &ApiRequest<'_>, key: SettingKey, value: &Value) -> Result<Set
     }
 
     let given = Given::text(&text);
-    let (code, flaw) = match key {
-        // The configuration may have a contact that cannot work, but the page refuses it.
+    let code = match key {
         SettingKey::Contact | SettingKey::SecondContact if !given.text.is_empty() => {
-            ("bad_contact", parse_contact(&text).err())
+            // The configuration may have a contact that cannot work, but the page refuses it.
+            parse_contact(&text).map_err(|why| bad_value_error("bad_contact", why))?;
+            "bad_contact"
         }
-        SettingKey::TimeZone => ("bad_time_zone", None),
-        SettingKey::Follow => ("bad_follow", None),
-        SettingKey::BoardName => ("bad_board_name", None),
-        _ => ("bad_settings", None),
+        SettingKey::TimeZone => "bad_time_zone",
+        SettingKey::Follow => "bad_follow",
+        SettingKey::BoardName => "bad_board_name",
+        _ => "bad_settings",
     };
-    match flaw.or_else(|| settings.set(key, &given).err()) {
-        Some(why) => Err(ApiError::bad_request(code, why).with_advice("correct it")),
-        None => Ok(settings),
-    }
+    settings.set(key, &given).map_err(|why| bad_value_error(code, why))?;
+    Ok(settings)
+}
+
+fn bad_value_error(code: &'static str, why: String) -> ApiError {
+    ApiError::bad_request(code, why).with_advice("correct it")
 }
 
 pub(crate) async fn encode_qr_code(request: &ApiRequest<'_>) -> ApiResult {
@@ -145,11 +155,14 @@ pub(crate) async fn encode_qr_code(request: &ApiRequest<'_>) -> ApiResult {
         let message = format!("the text of a QR code has 1 to {QR_TEXT_BYTES_MAX} bytes");
         return Err(ApiError::bad_request("bad_text", message));
     }
-    let encode = move || QrCode::encode_text(&text, QrCodeEcc::Low).expect("it holds 2,953 bytes");
-    let code = request.handle.compute(encode).await;
-    let row = |y| (0..code.size()).map(|x| if code.get_module(x, y) { '1' } else { '0' }).collect();
-    ok(
-        "hypernode.qr/1",
-        QrDocument { size: code.size(), rows: (0..code.size()).map(row).collect() },
-    )
+    let code = request
+        .handle
+        .compute(move || QrCode::encode_text(&text, QrCodeEcc::Low).expect("it holds 2,953 bytes"))
+        .await;
+    let rows = (0..code.size()).map(|y| qr_row(&code, y)).collect();
+    ok("hypernode.qr/1", QrDocument { size: code.size(), rows })
+}
+
+fn qr_row(code: &QrCode, y: i32) -> String {
+    (0..code.size()).map(|x| if code.get_module(x, y) { '1' } else { '0' }).collect()
 }

@@ -63,7 +63,8 @@ pub fn bind(path: &Path) -> Result<UnixListener, SocketError> {
 /// Creates a socket that other users cannot open at any moment. The mode is set before the socket
 /// gets its name, which avoids changing the umask that all threads share.
 fn create_socket(path: &Path) -> io::Result<std::os::unix::net::UnixListener> {
-    let (flags, address) = (SocketFlags::CLOEXEC, SocketAddrUnix::new(path)?);
+    let flags = SocketFlags::CLOEXEC;
+    let address = SocketAddrUnix::new(path)?;
     let socket = net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
     rustix::fs::fchmod(&socket, Mode::from_raw_mode(SOCKET_MODE))?;
     net::bind(&socket, &address)?;

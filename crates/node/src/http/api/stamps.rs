@@ -2,7 +2,6 @@
 //! it. The stamped file stays with the client, which sends only its digest.
 
 use hypernode_core::contract::event::WriteOrder;
-use hypernode_core::node::Node;
 use hypernode_core::rules::proof::{Proof, ProofError, Root};
 use hypernode_core::search::record::NewRecord;
 use hypernode_core::types::clock::Timestamp;
@@ -54,19 +53,26 @@ pub(crate) async fn stamp(request: &ApiRequest<'_>) -> ApiResult {
     let key = Some(writing::idempotency_key(content.as_bytes()).into());
     let order = WriteOrder { topic, content, number, key };
     let number = writing::submit(request.context(), vec![order], false).await?.first_number();
-    let describe = || -> Result<StampingDocument, ApiError> {
-        let record = records::own_record(request.context(), number)?;
-        let (true, Some(height), Some(id)) = (record.sealed, record.height, record.id) else {
-            return Ok(StampingDocument::default());
-        };
-        let engine = request.engine();
-        // Only the first seal over the block has a time near that of the record.
-        let with_time = engine.node().map(Node::sealed_state)?.rule_set().has_rules_2();
-        let proof = chain::prove(&engine, height, &id, with_time)?;
-        let timestamp = Some(proof.header.header.timestamp);
-        Ok(StampingDocument { sealed: true, timestamp, proof: Some(proof.to_text()) })
+    let document = request.handle.throttle(|| describe_stamp(request, number)).await?;
+    ok("hypernode.stamping/1", document)
+}
+
+/// How far the stamp in our record with this number is.
+fn describe_stamp(request: &ApiRequest<'_>, number: u64) -> Result<StampingDocument, ApiError> {
+    let record = records::own_record(request.context(), number)?;
+    if !record.sealed {
+        return Ok(StampingDocument::default());
+    }
+    let (Some(height), Some(id)) = (record.height, record.id) else {
+        return Ok(StampingDocument::default());
     };
-    ok("hypernode.stamping/1", request.handle.throttle(describe).await?)
+
+    let engine = request.engine();
+    // Only the first seal over the block has a time near that of the record.
+    let with_time = engine.node()?.sealed_state().rule_set().has_rules_2();
+    let proof = chain::prove(&engine, height, &id, with_time)?;
+    let timestamp = Some(proof.header.header.timestamp);
+    Ok(StampingDocument { sealed: true, timestamp, proof: Some(proof.to_text()) })
 }
 
 pub(crate) async fn verify(request: &ApiRequest<'_>) -> ApiResult {
@@ -75,19 +81,21 @@ pub(crate) async fn verify(request: &ApiRequest<'_>) -> ApiResult {
     let renewed = request.handle.throttle(|| renew_if_outdated(request, &given)).await;
 
     let network = request.engine().network().clone();
-    let describe = move || -> Result<Verified, ApiError> {
+    let verifying = request.handle.compute(move || -> Result<Verified, ApiError> {
         let mut verified = check(renewed.as_ref().unwrap_or(&given), digest, &network)?;
-        verified.renewed_proof = renewed.map(|it| it.to_text());
+        verified.renewed_proof = renewed.map(|proof| proof.to_text());
         Ok(verified)
-    };
-    ok("hypernode.verified/1", request.handle.compute(describe).await?)
+    });
+    ok("hypernode.verified/1", verifying.await?)
 }
 
 /// The file goes to outsiders, who need not know where the members live.
 pub(crate) fn serve_network_file(request: &ApiRequest<'_>) -> ApiResult {
     let mut network = request.engine().network().clone();
     network.peers.clear();
-    network.founders.iter_mut().for_each(|it| it.endpoint = None);
+    for founder in &mut network.founders {
+        founder.endpoint = None;
+    }
     ok("hypernode.network_file/1", NetworkFileDocument { text: network.to_toml() })
 }
 

@@ -54,11 +54,16 @@ pub(crate) struct RecordStream {
     at: StreamPosition,
     /// The stream's first event, until it is sent.
     pending_first_event: Option<String>,
-    /// With `progress=1`, the sealed height that was last sent to the client, if any.
-    last_sent_sealed_height: Option<Option<Height>>,
+    /// `Some` with `progress=1`.
+    last_sent_progress: Option<SentProgress>,
     /// With `chain=1`, the heights of the switch and of the block that were last sent to the
     /// client.
     last_sent_heights: Option<SentHeights>,
+}
+
+#[derive(Default)]
+struct SentProgress {
+    sealed_height: Option<Height>,
 }
 
 #[derive(Default)]
@@ -77,8 +82,8 @@ struct StreamPosition {
 
 /// Whether the token of a stream's client has not been revoked since the stream was opened.
 pub(super) fn may_still_read(service: &ApiState, client: AuthorizedClient) -> bool {
-    let may_read = |token| access::token_access(service, token).is_ok_and(|it| it >= Access::Read);
-    client.token.is_none_or(may_read)
+    let Some(token) = client.token else { return true };
+    access::token_access(service, token).is_ok_and(|access| access >= Access::Read)
 }
 
 impl RecordStream {
@@ -112,9 +117,8 @@ impl RecordStream {
         past::require_unevicted_records(&engine, &filter, at.height)?;
 
         // These are `Some` if the client wants such comments, and say that none was sent yet.
-        let is_on = |option| query.number(option).is_some_and(|it| it > 0);
-        let last_sent_sealed_height = is_on("progress").then_some(None);
-        let last_sent_heights = is_on("chain").then(SentHeights::default);
+        let last_sent_progress = query.is_set("progress").then(SentProgress::default);
+        let last_sent_heights = query.is_set("chain").then(SentHeights::default);
 
         // The first event gives the client an id to resume from, in case it loses the connection
         // before its first record. The event has no data, since many clients take all data for a
@@ -124,7 +128,7 @@ impl RecordStream {
             client,
             filter,
             at,
-            last_sent_sealed_height,
+            last_sent_progress,
             last_sent_heights,
             pending_first_event,
         };
@@ -137,7 +141,7 @@ impl RecordStream {
     /// run the calls by the old rules.
     fn reject_outdated_runner(&self, node: &Node) -> Result<(), ApiError> {
         let topic = self.filter.topic.as_deref().unwrap_or_default();
-        let is_old_runner = self.last_sent_sealed_height.is_some()
+        let is_old_runner = self.last_sent_progress.is_some()
             && self.last_sent_heights.is_none()
             && UPGRADE_SENSITIVE_TOPICS.iter().any(|name| topic.starts_with(name));
         if !is_old_runner || node.sealed_state().rule_switch_height().is_none() {
@@ -193,17 +197,17 @@ impl RecordStream {
         self.reject_outdated_runner(node).ok()?;
 
         // With `chain=1`, the client is told once at which height the rules switch.
-        if let (Some(sent), Some(height)) =
-            (&mut self.last_sent_heights, node.sealed_state().rule_switch_height())
-            && sent.rules_switch.replace(height).is_none()
+        if let Some(sent) = &mut self.last_sent_heights
+            && sent.rules_switch.is_none()
+            && let Some(height) = node.sealed_state().rule_switch_height()
         {
+            sent.rules_switch = Some(height);
             return Some((format!(": switch {height}\n\n").into_bytes(), false));
         }
 
         // While older records are being fetched, the stream waits rather than skip one.
-        if past::require_fetched_records(&engine, self.at.height)
-            .is_err_and(|it| it.retry_after.is_some())
-        {
+        let fetched = past::require_fetched_records(&engine, self.at.height);
+        if fetched.is_err_and(|error| error.retry_after.is_some()) {
             return Some((Vec::new(), true));
         }
 
@@ -217,11 +221,11 @@ impl RecordStream {
         // With `progress=1`, a client that has caught up is told each new sealed height once.
         let sealed = node.sealed_height();
         let is_at_end = self.at.height > sealed;
-        if let Some(sent) = &mut self.last_sent_sealed_height
+        if let Some(sent) = &mut self.last_sent_progress
             && is_at_end
-            && *sent != Some(sealed)
+            && sent.sealed_height != Some(sealed)
         {
-            *sent = Some(sealed);
+            sent.sealed_height = Some(sealed);
             piece.extend(format!(": sealed {sealed}\n\n").bytes());
         }
         Some((piece, is_at_end))
@@ -251,8 +255,9 @@ impl RecordStream {
                 self.at.records_passed += 1;
                 if self.filter.matches(&event.sender, &event.topic) {
                     // With `chain=1`, a comment names the block before its first matching record.
-                    let sent = self.last_sent_heights.as_mut();
-                    if let Some(sent) = sent.filter(|sent| sent.block != Some(height)) {
+                    if let Some(sent) = &mut self.last_sent_heights
+                        && sent.block != Some(height)
+                    {
                         sent.block = Some(height);
                         piece.extend(format!(": block {height} {}\n\n", point.hash).bytes());
                     }
@@ -274,26 +279,25 @@ impl RecordStream {
 /// any.
 fn require_unpruned_calls(db: &dyn Reader, filter: &Filter, from: Height) -> Result<(), ApiError> {
     let gone = filter.topic.as_ref().map_or(Height(0), |topic| calls_gone_below(db, topic));
-    let message = || format!("the calls of this topic below block {gone} are pruned");
-    (from >= gone).then_some(()).ok_or_else(|| {
-        ApiError::new(StatusCode::GONE, "pruned", message(), "start from a snapshot")
-    })
+    if from < gone {
+        let message = format!("the calls of this topic below block {gone} are pruned");
+        return Err(ApiError::new(StatusCode::GONE, "pruned", message, "start from a snapshot"));
+    }
+    Ok(())
 }
 
 fn block_events(db: &dyn Reader, node: &Node, height: Height) -> Rc<[RecordEvent]> {
-    let event = |(record, records_passed): (RecordDocument, usize)| {
-        // JSON escapes line ends, so it is one line.
-        let json = Document::new("hypernode.record/1", &record).to_json();
-        let head = format!("id: {}\ndata: ", StreamPosition { height, records_passed });
-        let text = [head.as_bytes(), json.trim_ascii_end(), b"\n\n"].concat().into();
-        RecordEvent { sender: record.sender, topic: record.topic, text }
-    };
-    RecordSearch::new(db, node, &Filter::default())
-        .records_at(height)
-        .into_iter()
-        .zip(1..)
-        .map(event)
-        .collect()
+    let records = RecordSearch::new(db, node, &Filter::default()).records_at(height);
+    let positions = (1..).map(|records_passed| StreamPosition { height, records_passed });
+    records.into_iter().zip(positions).map(|(record, id)| record_event(record, id)).collect()
+}
+
+fn record_event(record: RecordDocument, id: StreamPosition) -> RecordEvent {
+    // JSON escapes line ends, so it is one line.
+    let json = Document::new("hypernode.record/1", &record).to_json();
+    let head = format!("id: {id}\ndata: ");
+    let text = [head.as_bytes(), json.trim_ascii_end(), b"\n\n"].concat().into();
+    RecordEvent { sender: record.sender, topic: record.topic, text }
 }
 
 impl StreamPosition {

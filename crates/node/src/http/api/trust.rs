@@ -12,23 +12,24 @@ use crate::documents::keepers::{MemberElsewhere, TrustDocument};
 
 pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
-    let (node, network) = (engine.node()?, engine.network());
+    let node = engine.node()?;
+    let network = engine.network();
     if network.restart_keys().is_empty() {
         let message = "the network file names no restart keys, so nobody can sign a trust list";
         let action = "a coin's network can add them to its file, which each node then needs";
         return Err(ApiError::unprocessable("no_restart_keys", message, action));
     }
+
     let next = SignedList { list: node.next_list(request.now()), signatures: Default::default() };
-    let (network, rival) = (network.to_toml(), node.rival_list().cloned());
-    let describe = |(key, seal)| {
+    let mut elsewhere = Vec::new();
+    for (key, seal) in node.last_seals_of_others() {
         let (address, name) = engine.names().of(&key);
-        MemberElsewhere { address, name, seal }
-    };
-    let elsewhere = node.last_seals_of_others().into_iter().map(describe).collect();
+        elsewhere.push(MemberElsewhere { address, name, seal });
+    }
     let document = TrustDocument {
         next,
-        network,
-        rival,
+        network: network.to_toml(),
+        rival: node.rival_list().cloned(),
         rival_changes: node.rival_changes().clone(),
         divided: node.needs_list(request.now()),
         alone: node.is_alone(),
@@ -42,13 +43,13 @@ pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
 pub(super) fn check(request: &ApiRequest<'_>) -> ApiResult {
     let signed: SignedList = request.parse_json_body("bad_list")?;
     if !signed.is_in_force_on(request.engine().network()) {
-        let is_set = |option| request.query.number(option).is_some_and(|it| it > 0);
+        let query = &request.query;
         let consent = Consent {
-            is_reunion: is_set("reunite"),
-            may_undo_seals: is_set("force"),
-            may_halt: is_set("may_halt"),
-            may_be_alone: is_set("alone"),
-            may_leave_rival: is_set("without_rival"),
+            is_reunion: query.is_set("reunite"),
+            may_undo_seals: query.is_set("force"),
+            may_halt: query.is_set("may_halt"),
+            may_be_alone: query.is_set("alone"),
+            may_leave_rival: query.is_set("without_rival"),
         };
         let checked = request.engine().node()?.check_list(&signed, consent, request.now());
         if let Err(refusal) = checked {
@@ -97,7 +98,6 @@ fn signed_list_error(refusal: ListRefusal) -> ApiError {
     )
 }
 
-#[allow(clippy::too_many_lines, reason = "one table with a row for each refusal")]
 fn refusal_error(refusal: ListRefusal) -> ApiError {
     let again = "delete all copies of its file, and begin again beside a node that is up to date";
     let (code, message, action) = match refusal {

@@ -42,7 +42,7 @@ struct AutomaticUpdates {
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let allowed = request.handle.settings.saved().allowed_update.clone();
-    let allowed = allowed.filter(|it| it != VERSION);
+    let allowed = allowed.filter(|version| version != VERSION);
     let status = read_status(request)?;
     let automatic = request.handle.settings.saved().automatic_updates.unwrap_or(true);
     let publishers = Publishers::of_this_machine();
@@ -57,18 +57,18 @@ pub(crate) fn switch(request: &ApiRequest<'_>) -> ApiResult {
     request
         .handle
         .settings
-        .change(request.context(), |it| it.automatic_updates = Some(automatic))?;
+        .change(request.context(), |saved| saved.automatic_updates = Some(automatic))?;
     show(request)
 }
 
 pub(crate) fn allow(request: &ApiRequest<'_>) -> ApiResult {
     let Consent { allow } = request.parse_json_body("bad_update")?;
-    let waiting = read_status(request)?.waiting.filter(|it| it.can_allow);
-    if allow.is_some() && allow != waiting.map(|it| it.version) {
+    let waiting = read_status(request)?.waiting.filter(|waiting| waiting.can_allow);
+    if allow.is_some() && allow != waiting.map(|waiting| waiting.version) {
         let message = "this version does not wait for your consent";
         return Err(ApiError::conflict("not_waiting", message, "look again which one does"));
     }
-    request.handle.settings.change(request.context(), |it| it.allowed_update = allow)?;
+    request.handle.settings.change(request.context(), |saved| saved.allowed_update = allow)?;
     show(request)
 }
 
@@ -78,7 +78,7 @@ fn read_status(request: &ApiRequest<'_>) -> Result<UpdateStatus, ApiError> {
         ApiError::storage_failed(message, "the updater writes it again within 15 minutes")
     })?;
     // It may have been installed by hand since the updater's last run.
-    status.waiting.take_if(|it| it.version == VERSION);
+    status.waiting.take_if(|waiting| waiting.version == VERSION);
     status.problem = request.client.access.visible_error(status.problem);
     Ok(status)
 }

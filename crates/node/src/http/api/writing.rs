@@ -96,7 +96,9 @@ pub(crate) async fn write(
         vec![request.parse_json_body("bad_record")?]
     };
 
-    list.iter().try_for_each(|new| client.access.check_may_write_record(new))?;
+    for record in &list {
+        client.access.check_may_write_record(record)?;
+    }
     check_records(context, &list, is_list)?;
 
     let expires = match (request.query.number("expires"), key) {
@@ -110,16 +112,22 @@ pub(crate) async fn write(
         context.engine.borrow_mut().tell(Input::UrgentCalls);
     }
 
-    let order = |(at, NewRecord { topic, content, number }): (u32, NewRecord)| {
-        // Each record needs an idempotency key of its own, so the later ones mix in their position.
-        let key = key.map(|key| match at {
-            0 => idempotency_key(key),
-            _ => hash("order of a list", &[&at.to_be_bytes(), key]),
-        });
-        let key = key.map(if expires { IdempotencyKey::expiring } else { IdempotencyKey::from });
-        WriteOrder { topic, content, number, key }
+    let mut orders = Vec::with_capacity(list.len());
+    for (position, NewRecord { topic, content, number }) in (0..).zip(list) {
+        let key = key.map(|key| record_key(key, position, expires));
+        orders.push(WriteOrder { topic, content, number, key });
+    }
+    submit(context, orders, is_list).await
+}
+
+/// The idempotency key of the record at `position` in a request. Each record needs a key of its own,
+/// so the later ones mix in their position.
+fn record_key(request_key: &[u8], position: u32, expires: bool) -> IdempotencyKey {
+    let key = match position {
+        0 => idempotency_key(request_key),
+        _ => hash("order of a list", &[&position.to_be_bytes(), request_key]),
     };
-    submit(context, (0..).zip(list).map(order).collect(), is_list).await
+    if expires { IdempotencyKey::expiring(key) } else { IdempotencyKey::from(key) }
 }
 
 /// Scripts write to a devnet as soon as it answers, which is a moment before its first round.
@@ -153,33 +161,40 @@ pub async fn submit(
 }
 
 fn parse_records(list: Vec<Value>) -> Result<Vec<NewRecord>, ApiError> {
-    let record = |(position, value): (usize, Value)| {
-        let record = match value.is_object() {
-            true => serde_json::from_value(value).map_err(|error| error.to_string()),
-            false => Err(r#"expected an object, such as {"content": "hello"}"#.to_owned()),
-        };
-        record.map_err(|why| {
-            ApiError::bad_request("bad_record", format!("record {position} of the list: {why}"))
-        })
+    (1..).zip(list).map(|(position, value)| parse_record(position, value)).collect()
+}
+
+fn parse_record(position: usize, value: Value) -> Result<NewRecord, ApiError> {
+    let why = if value.is_object() {
+        match serde_json::from_value(value) {
+            Ok(record) => return Ok(record),
+            Err(error) => error.to_string(),
+        }
+    } else {
+        r#"expected an object, such as {"content": "hello"}"#.to_owned()
     };
-    (1..).zip(list).map(record).collect()
+    Err(ApiError::bad_request("bad_record", format!("record {position} of the list: {why}")))
 }
 
 /// Checks that the numbers in a list are consecutive, and not used by other texts. The answer to a
 /// list has no texts, so the client could not notice a clash itself.
 fn check_record_numbers(engine: &Engine, list: &[NewRecord]) -> Result<(), ApiError> {
-    let next = |new: &NewRecord| new.number.map(|number| number.saturating_add(1));
-    if list[0].number == Some(0) || list.windows(2).any(|pair| pair[1].number != next(&pair[0])) {
+    let are_consecutive = list
+        .windows(2)
+        .all(|pair| pair[1].number == pair[0].number.map(|number| number.saturating_add(1)));
+    if list[0].number == Some(0) || !are_consecutive {
         let message =
             "the numbers in a list must follow each other, from 1 or higher; or no record has one";
         return Err(ApiError::bad_request("bad_record", message));
     }
     let node = engine.node()?;
     let taken = engine.read(|db| RecordDocument::first_conflicting_number(db, node, list))?;
-    taken.map_or(Ok(()), |number| {
+    if let Some(number) = taken {
         let message = format!("record {number} of this node has another text");
-        Err(ApiError::unprocessable("number_taken", message, "give numbers that are free, or none"))
-    })
+        let action = "give numbers that are free, or none";
+        return Err(ApiError::unprocessable("number_taken", message, action));
+    }
+    Ok(())
 }
 
 fn check_records(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Result<(), ApiError> {
@@ -201,15 +216,12 @@ fn check_records(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Res
     let node = engine.node()?;
     let state = node.sealed_state();
     for (position, new) in (1..).zip(list) {
-        ApiError::check_record(new, state.rule_set().has_rules_2()).map_err(
-            |error| match is_list {
-                true => ApiError {
-                    message: format!("record {position} of the list: {}", error.message),
-                    ..error
-                },
-                false => error,
-            },
-        )?;
+        if let Err(mut error) = ApiError::check_record(new, state.rule_set().has_rules_2()) {
+            if is_list {
+                error.message = format!("record {position} of the list: {}", error.message);
+            }
+            return Err(error);
+        }
     }
 
     // A list that exceeds the whole quota gets an error of its own, since retrying would never
@@ -233,13 +245,11 @@ impl AcceptedRecords {
 
     /// Answers at once, and says whether the records are sealed.
     pub fn answer(mut self, context: &ApiContext) -> ApiResult {
-        match (self.is_list_request, self.check_sealed(context)?) {
-            (true, sealed) => {
-                ok("hypernode.written/1", WrittenDocument { numbers: self.record_numbers, sealed })
-            }
-            (false, _) => {
-                ok("hypernode.record/1", records::own_record(context, self.first_number())?)
-            }
+        let sealed = self.check_sealed(context)?;
+        if self.is_list_request {
+            ok("hypernode.written/1", WrittenDocument { numbers: self.record_numbers, sealed })
+        } else {
+            ok("hypernode.record/1", records::own_record(context, self.first_number())?)
         }
     }
 
@@ -259,7 +269,8 @@ impl AcceptedRecords {
         match timeout(Duration::from_millis(wait_ms), sealed).await.transpose()? {
             Some(()) => service.handle.throttle(|| self.answer_sealed(service)).await,
             None => {
-                self.answer(&service.handle.context).map(|(_, json)| (StatusCode::ACCEPTED, json))
+                let (_, json) = self.answer(&service.handle.context)?;
+                Ok((StatusCode::ACCEPTED, json))
             }
         }
     }
@@ -291,23 +302,32 @@ impl AcceptedRecords {
         let engine = context.engine.borrow();
         let node = engine.node()?;
         for (number, key) in self.record_numbers.iter_mut().zip(&self.keys) {
-            *number = key.and_then(|key| node.record_number_of(&key)).unwrap_or(*number);
+            if let Some(key) = key
+                && let Some(present) = node.record_number_of(key)
+            {
+                *number = present;
+            }
         }
-        let numbers = || self.record_numbers.iter().copied();
+
+        let numbers = &self.record_numbers;
         let (expired, is_sealed) = engine.read(|db| {
-            let expired = numbers().find(|it| node.is_expired_record(db, *it));
-            (expired, numbers().rev().all(|it| node.is_sealed_record(db, it)))
+            let expired = numbers.iter().find(|number| node.is_expired_record(db, **number));
+            let is_sealed = numbers.iter().rev().all(|number| node.is_sealed_record(db, *number));
+            (expired, is_sealed)
         })?;
-        expired.map_or(Ok(is_sealed), |number| {
+        if let Some(number) = expired {
             let message = format!("record {number} has expired before a block took it");
-            Err(ApiError::new(StatusCode::GONE, "expired", message, "write it with a new key"))
-        })
+            let action = "write it with a new key";
+            return Err(ApiError::new(StatusCode::GONE, "expired", message, action));
+        }
+        Ok(is_sealed)
     }
 }
 
 /// Why nothing was written, with what the health of the node says about it.
 fn explain_refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
-    let (engine, now) = (context.engine.borrow(), context.clock.now());
+    let engine = context.engine.borrow();
+    let now = context.clock.now();
     let clock = engine.network().clock;
     let first_round = engine.network().first_round;
     let next_round =
@@ -332,7 +352,7 @@ fn explain_refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
             }
         }
         (WriteRefusal::NotReady, ..)
-            if engine.node().is_ok_and(|it| it.last_record_number().is_none()) =>
+            if engine.node().is_ok_and(|node| node.last_record_number().is_none()) =>
         {
             "this node has a new or restored database, and must first learn which of its earlier writes get sealed"
                 .clone_into(&mut error.message);
