@@ -72,6 +72,16 @@ pub struct Connection {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stuck;
 
+impl ConnectionEvent {
+    fn from_input(input: Input) -> Option<ConnectionEvent> {
+        if let Input::Received { message, bytes, .. } = input {
+            return Some(ConnectionEvent::Message(message, bytes));
+        }
+        let Input::Disconnected { fault, .. } = input else { return None };
+        Some(ConnectionEvent::End(fault))
+    }
+}
+
 impl<T> Inbox<T> {
     /// Sends an input to the driver, waiting while the channel is full. Returns false if the driver
     /// has stopped.
@@ -96,14 +106,7 @@ impl Connection {
         waiting: QueuedBytes,
         rate_limit: ReadRateLimit,
     ) -> Connection {
-        let convert = |input| {
-            if let Input::Received { message, bytes, .. } = input {
-                return Some(ConnectionEvent::Message(message, bytes));
-            }
-            let Input::Disconnected { fault, .. } = input else { return None };
-            Some(ConnectionEvent::End(fault))
-        };
-        let inbox = Inbox { peer, events, convert };
+        let inbox = Inbox { peer, events, convert: ConnectionEvent::from_input };
         Connection::start_with(executor, stream, channel, inbox, waiting, rate_limit)
     }
 
@@ -116,14 +119,18 @@ impl Connection {
         waiting: QueuedBytes,
         rate_limit: ReadRateLimit,
     ) -> Connection {
-        let (stream, inbox) = (Arc::<Socket>::from(stream), Rc::new(inbox));
+        let stream = Arc::<Socket>::from(stream);
+        let inbox = Rc::new(inbox);
         let (sender, frames) = smol::channel::unbounded();
-        let (waiting, rate_limit) = (Rc::new(waiting), Rc::new(rate_limit));
+        let waiting = Rc::new(waiting);
+        let rate_limit = Rc::new(rate_limit);
         let owed = Owed::default();
         let Channel { sealer, opener, hash: _ } = channel;
 
         let reader = {
-            let (stream, inbox, owed) = (Arc::clone(&stream), Rc::clone(&inbox), owed.clone());
+            let stream = Arc::clone(&stream);
+            let inbox = Rc::clone(&inbox);
+            let owed = owed.clone();
             let rate_limit = Rc::clone(&rate_limit);
             executor.spawn(async move {
                 let decoder = FrameDecoder::new(owed);
@@ -133,7 +140,8 @@ impl Connection {
         };
 
         let writer = {
-            let (stream, waiting) = (Arc::clone(&stream), Rc::clone(&waiting));
+            let stream = Arc::clone(&stream);
+            let waiting = Rc::clone(&waiting);
             executor.spawn(async move {
                 if let Err(fault) = write_loop(&stream, sealer, frames, &waiting).await {
                     inbox.report_disconnect(fault).await;
@@ -203,7 +211,7 @@ impl Connection {
             writer.await;
             // Closing with unread bytes makes a reset, which would overtake what we just sent.
             let _ = rustix::net::shutdown(&stream, Shutdown::Write);
-            while receive(&stream).await.is_ok_and(|it| !it.is_empty()) {}
+            while receive(&stream).await.is_ok_and(|bytes| !bytes.is_empty()) {}
         };
         timeout(CLOSE_TIMEOUT, last).await;
     }
@@ -254,7 +262,8 @@ async fn read_loop<T>(
 
         // A failed read ends the connection in the same way as the end of the stream.
         bytes = receive(stream).await.unwrap_or_default();
-        if byte_count::count_received(bytes.len()) == 0 {
+        byte_count::count_received(bytes.len());
+        if bytes.is_empty() {
             return Fault::None;
         }
     }
@@ -262,12 +271,12 @@ async fn read_loop<T>(
 
 /// Reads what has arrived, or nothing at the end of the stream. It holds no buffer while it waits.
 async fn receive(stream: &Socket) -> io::Result<Vec<u8>> {
-    let read = |socket: &std::net::TcpStream| {
+    let reading = stream.read_with(|socket| {
         let mut bytes = Vec::with_capacity(READ_BUFFER_BYTES);
         rustix::net::recv(socket, spare_capacity(&mut bytes), RecvFlags::empty())?;
         Ok(bytes)
-    };
-    stream.read_with(read).await
+    });
+    reading.await
 }
 
 /// Encrypts one record at a time, so that a long frame for many peers is not copied for each.
@@ -285,7 +294,8 @@ async fn write_loop(
             // Fill one record from the queued frames. The last of them may go on in the next record.
             let mut plain = Vec::new();
             let mut finished_frames = 0;
-            while let Some((frame, sent)) = next.as_mut().filter(|_| plain.len() < RECORD_PLAIN_MAX)
+            while plain.len() < RECORD_PLAIN_MAX
+                && let Some((frame, sent)) = &mut next
             {
                 let end = frame.len().min(*sent + RECORD_PLAIN_MAX - plain.len());
                 plain.extend_from_slice(&frame[*sent..end]);
@@ -310,11 +320,15 @@ async fn write_loop(
 
 async fn write_all(stream: &Socket, mut rest: &[u8]) -> Result<(), Fault> {
     while !rest.is_empty() {
-        let send = stream.write_with(|it| Ok(rustix::net::send(it, rest, SendFlags::NOSIGNAL)?));
-        match timeout(WRITE_STALL_TIMEOUT, send).await.unwrap_or(Ok(0)) {
-            Ok(0) => return Err(Fault::Stuck),
-            Ok(count) => rest = &rest[byte_count::count_sent(count)..],
-            Err(_) => return Err(Fault::None),
+        let send =
+            stream.write_with(|socket| Ok(rustix::net::send(socket, rest, SendFlags::NOSIGNAL)?));
+        match timeout(WRITE_STALL_TIMEOUT, send).await {
+            None | Some(Ok(0)) => return Err(Fault::Stuck),
+            Some(Ok(count)) => {
+                byte_count::count_sent(count);
+                rest = &rest[count..];
+            }
+            Some(Err(_)) => return Err(Fault::None),
         }
     }
     Ok(())

@@ -117,17 +117,18 @@ impl ConnectionLimits {
     pub fn dial(self: &Rc<ConnectionLimits>) -> Option<DialSlot> {
         let dialled = self.outbound_count.get();
         debug_assert!(dialled <= self.outbound_max);
-        (dialled < self.outbound_max).then(|| {
-            self.outbound_count.set(dialled + 1);
-            DialSlot(Rc::clone(self))
-        })
+        if dialled >= self.outbound_max {
+            return None;
+        }
+        self.outbound_count.set(dialled + 1);
+        Some(DialSlot(Rc::clone(self)))
     }
 
     /// Registers an inbound handshake from `ip`. If that exceeds the limit, one is evicted.
     pub fn begin_handshake(self: &Rc<ConnectionLimits>, ip: IpAddr) -> PendingHandshake {
         let number = self.last_handshake_id.get() + 1;
         self.last_handshake_id.set(number);
-        let (sender, stands) = smol::channel::bounded(1);
+        let (sender, eviction_signal) = smol::channel::bounded(1);
         let mut pending = self.pending_handshakes.borrow_mut();
         pending.insert(number, (ip, sender));
         if pending.len() > PENDING_HANDSHAKES_MAX {
@@ -136,7 +137,7 @@ impl ConnectionLimits {
                 pending.remove(&evicted);
             }
         }
-        PendingHandshake { limits: Rc::clone(self), id: number, ip, eviction_signal: stands }
+        PendingHandshake { limits: Rc::clone(self), id: number, ip, eviction_signal }
     }
 }
 

@@ -88,24 +88,27 @@ impl Discoverer {
         let mut tasks = Vec::new();
 
         // A node that listens on loopback cannot be reached from elsewhere, and gets no tasks.
-        for family in listen.listening_families().filter(|_| !listen.ip.is_loopback()) {
-            let (uplinks, neighbours) = (sender.clone(), sender.clone());
-            let kept = Rc::clone(&permanent_port_mapping);
-            tasks.push(supervisor.spawn(executor, Job::Uplink, async move || {
-                let mapper = options.port_mapping.then(|| PortMapper::new(&key, listen.port));
-                let mapper = mapper.map(PortMapper::with_upnp);
-                watch_address_and_mapping(listen, family, pace, mapper, &kept, uplinks.clone())
-                    .await;
-                "nobody takes its results".to_owned()
-            }));
+        if !listen.ip.is_loopback() {
+            for family in listen.listening_families() {
+                let uplinks = sender.clone();
+                let kept = Rc::clone(&permanent_port_mapping);
+                tasks.push(supervisor.spawn(executor, Job::Uplink, async move || {
+                    let mapper = options.port_mapping.then(|| PortMapper::new(&key, listen.port));
+                    let mapper = mapper.map(PortMapper::with_upnp);
+                    watch_address_and_mapping(listen, family, pace, mapper, &kept, uplinks.clone())
+                        .await;
+                    "nobody takes its results".to_owned()
+                }));
 
-            let job = if family == Family::V4 { Job::NeighboursV4 } else { Job::NeighboursV6 };
-            let announce_and_listen = async move || {
-                let heard = neighbours::listen(listen, family, network_id, &neighbours);
-                neighbours::announce(listen, family, network_id).or(heard).await
-            };
-            if options.local_discovery {
-                tasks.push(supervisor.spawn(executor, job, announce_and_listen));
+                if options.local_discovery {
+                    let job =
+                        if family == Family::V4 { Job::NeighboursV4 } else { Job::NeighboursV6 };
+                    let neighbours = sender.clone();
+                    tasks.push(supervisor.spawn(executor, job, async move || {
+                        let heard = neighbours::listen(listen, family, network_id, &neighbours);
+                        neighbours::announce(listen, family, network_id).or(heard).await
+                    }));
+                }
             }
         }
 
@@ -162,12 +165,13 @@ async fn watch_address_and_mapping(
             permanent.set(mapper.as_ref().and_then(PortMapper::permanent_mapping));
         }
 
-        match uplink {
-            _ if uplink == reported => {}
-            Some(Uplink { local, mapping }) => {
-                log::info!("port {} at {local}: {mapping}", listen.port)
+        if uplink != reported {
+            match uplink {
+                Some(Uplink { local, mapping }) => {
+                    log::info!("port {} at {local}: {mapping}", listen.port)
+                }
+                None => log::info!("this machine has no {family} route any more"),
             }
-            None => log::info!("this machine has no {family} route any more"),
         }
         reported = uplink;
 
@@ -176,8 +180,11 @@ async fn watch_address_and_mapping(
         }
 
         // Without a router the old lease stays overdue, and must not wake us again and again.
-        let has_router = uplink.is_some_and(|it| it.mapping != Mapping::NotAsked);
-        let due = mapper.as_ref().and_then(PortMapper::next_renewal).filter(|_| has_router);
+        let has_router = uplink.is_some_and(|uplink| uplink.mapping != Mapping::NotAsked);
+        let due = match &mapper {
+            Some(mapper) if has_router => mapper.next_renewal(),
+            _ => None,
+        };
 
         // Wait for the next report. It comes early if the router must be asked again, or if our
         // address has changed. A timer returns the instant that it was set to.
@@ -192,8 +199,7 @@ async fn watch_address_and_mapping(
 }
 
 async fn request_port_mapping(mapper: Option<&mut PortMapper>, local: IpAddr) -> Mapping {
-    match mapper.zip(route::router(Family::of(local), port_mapping::ROUTER_PORT)) {
-        Some((mapper, router)) => mapper.renew_if_due(local, router).await,
-        None => Mapping::NotAsked,
-    }
+    let router = route::router(Family::of(local), port_mapping::ROUTER_PORT);
+    let (Some(mapper), Some(router)) = (mapper, router) else { return Mapping::NotAsked };
+    mapper.renew_if_due(local, router).await
 }

@@ -31,7 +31,9 @@ pub(crate) async fn announce(listen: Endpoint, family: Family, network_id: Hash)
     let announcement =
         [&announcement_prefix(&network_id).0[..], &listen.port.to_be_bytes()].concat();
     loop {
-        if let Some(Err(error)) = local_ip(listen, family).map(|ip| broadcast(ip, &announcement)) {
+        if let Some(ip) = local_ip(listen, family)
+            && let Err(error) = broadcast(ip, &announcement)
+        {
             log::debug!("not announced in the local network over {family}: {error}");
         }
         Timer::after(ANNOUNCE_INTERVAL).await;
@@ -76,7 +78,11 @@ pub(crate) async fn listen(
         };
         let is_own = neighbour == Endpoint { ip: local, ..listen };
 
-        if is_local && !is_own && results.send(Discovery::Neighbour(neighbour)).await.is_err() {
+        if !is_local || is_own {
+            continue;
+        }
+
+        if results.send(Discovery::Neighbour(neighbour)).await.is_err() {
             return "nobody takes its results".to_owned();
         }
     }

@@ -81,15 +81,17 @@ impl PortMapper {
 
         // The protocol that has worked is asked first. The next is asked if one grants nothing.
         let prefers_upnp =
-            self.upnp.as_ref().is_some_and(|it| it.has_mapping_for(local, router.ip()));
+            self.upnp.as_ref().is_some_and(|upnp| upnp.has_mapping_for(local, router.ip()));
         let mut answer = NO_ANSWER;
         for is_upnp in [prefers_upnp, !prefers_upnp] {
-            let next = match self.upnp.as_mut().filter(|_| local.is_ipv4()) {
-                _ if !is_upnp => {
-                    self.request_mapping(local, router, outer_port).await.unwrap_or(NO_ANSWER)
-                }
-                Some(upnp) => upnp.request_mapping(local, router.ip()).await,
-                None => NO_ANSWER,
+            let next = if !is_upnp {
+                self.request_mapping(local, router, outer_port).await.unwrap_or(NO_ANSWER)
+            } else if local.is_ipv4()
+                && let Some(upnp) = &mut self.upnp
+            {
+                upnp.request_mapping(local, router.ip()).await
+            } else {
+                NO_ANSWER
             };
             if next.0 != Mapping::NoAnswer {
                 answer = next;
@@ -112,7 +114,8 @@ impl PortMapper {
             if now() < lease.next_check() {
                 return lease.mapping(now());
             }
-            if let Some(upnp) = self.upnp.as_ref().filter(|_| lease.is_fresh(now()))
+            if let Some(upnp) = &self.upnp
+                && lease.is_fresh(now())
                 && upnp.is_mapping_intact(local, router.ip()).await
             {
                 lease.checked_at = now();
@@ -134,7 +137,8 @@ impl PortMapper {
     }
 
     fn lease_for(&self, local: IpAddr, router: SocketAddr) -> Option<Lease> {
-        self.lease.filter(|(of, _)| *of == (local, router)).map(|(_, lease)| lease)
+        let (addresses, lease) = self.lease?;
+        (addresses == (local, router)).then_some(lease)
     }
 
     /// The router's answer to PCP or NAT-PMP, and for how many seconds it holds.
@@ -149,9 +153,9 @@ impl PortMapper {
         socket.get_ref().connect(router)?;
 
         let request = self.pcp_request(local, outer_port);
-        let by_pcp = request_with_retries(&socket, &request, |it| {
-            let mapping = self.pcp_answer(it, Family::of(local))?;
-            Some((mapping, read_lifetime_seconds(it, PCP_LIFETIME_OFFSET)))
+        let by_pcp = request_with_retries(&socket, &request, |answer| {
+            let mapping = self.pcp_answer(answer, Family::of(local))?;
+            Some((mapping, read_lifetime_seconds(answer, PCP_LIFETIME_OFFSET)))
         })
         .await;
         if local.is_ipv6() || matches!(by_pcp, Ok((Mapping::Granted(_) | Mapping::Refused, _))) {
@@ -173,27 +177,26 @@ impl PortMapper {
             &REQUESTED_LIFETIME_SECONDS.to_be_bytes(),
         ]
         .concat();
-        request_with_retries(&socket, &request, |it| {
-            Some((self.pmp_answer(it, outer_ip)?, read_lifetime_seconds(it, PMP_LIFETIME_OFFSET)))
+        request_with_retries(&socket, &request, |answer| {
+            Some((
+                self.pmp_answer(answer, outer_ip)?,
+                read_lifetime_seconds(answer, PMP_LIFETIME_OFFSET),
+            ))
         })
         .await
     }
 
     /// Encodes a PCP MAP request (RFC 6887, sections 7.1 and 11.1).
     fn pcp_request(&self, local: IpAddr, outer_port: u16) -> Vec<u8> {
-        let octets = |ip: IpAddr| match ip {
-            IpAddr::V4(ip) => ip.to_ipv6_mapped().octets(),
-            IpAddr::V6(ip) => ip.octets(),
-        };
         let fields: [&[u8]; 8] = [
             &[PCP_VERSION, PCP_MAP_OPCODE, 0, 0],
             &REQUESTED_LIFETIME_SECONDS.to_be_bytes(),
-            &octets(local),
+            &ipv6_octets(local),
             &self.nonce,
             &[IP_PROTOCOL_TCP, 0, 0, 0],
             &self.port.to_be_bytes(),
             &outer_port.to_be_bytes(),
-            &octets(Family::of(local).unspecified()),
+            &ipv6_octets(Family::of(local).unspecified()),
         ];
         fields.concat()
     }
@@ -215,8 +218,11 @@ impl PortMapper {
             bytes_at(bytes, 24)? == self.nonce && bytes_at(bytes, 40)? == self.port.to_be_bytes();
         let ip = Ipv6Addr::from(bytes_at::<16>(bytes, 44)?).to_canonical();
         let outer = Endpoint { ip, port: u16::from_be_bytes(bytes_at(bytes, 42)?) };
-        (is_ours && outer.family() == family)
-            .then_some(mapping_from_grant(outer, bytes_at(bytes, PCP_LIFETIME_OFFSET)?))
+        let lifetime = bytes_at(bytes, PCP_LIFETIME_OFFSET)?;
+        if !is_ours || outer.family() != family {
+            return None;
+        }
+        Some(mapping_from_grant(outer, lifetime))
     }
 
     /// Reads the answer to a NAT-PMP request for a port (RFC 6886, section 3.3). Nothing if it is
@@ -226,25 +232,39 @@ impl PortMapper {
             return Some(Mapping::Refused);
         }
         let outer = Endpoint { ip: outer_ip, port: u16::from_be_bytes(bytes_at(bytes, 10)?) };
-        (bytes_at(bytes, 8)? == self.port.to_be_bytes())
-            .then_some(mapping_from_grant(outer, bytes_at(bytes, PMP_LIFETIME_OFFSET)?))
+        if bytes_at(bytes, 8)? != self.port.to_be_bytes() {
+            return None;
+        }
+        Some(mapping_from_grant(outer, bytes_at(bytes, PMP_LIFETIME_OFFSET)?))
+    }
+}
+
+/// An address as PCP writes it, which maps IPv4 into IPv6.
+fn ipv6_octets(ip: IpAddr) -> [u8; 16] {
+    match ip {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped().octets(),
+        IpAddr::V6(ip) => ip.octets(),
     }
 }
 
 /// Reads the answer to a NAT-PMP request for the outer address (section 3.2). The inner option is
 /// empty if the router refuses.
 pub fn pmp_address(bytes: &[u8]) -> Option<Option<IpAddr>> {
-    match pmp_has_succeeded(bytes, PMP_ADDRESS_OPCODE)? {
-        true => bytes_at::<4>(bytes, 8).map(|octets| Some(octets.into())),
-        false => Some(None),
+    if !pmp_has_succeeded(bytes, PMP_ADDRESS_OPCODE)? {
+        return Some(None);
     }
+    let octets = bytes_at::<4>(bytes, 8)?;
+    Some(Some(octets.into()))
 }
 
 /// Whether a NAT-PMP response reports success. `None` if `bytes` is not a response to the operation
 /// `asked`.
 fn pmp_has_succeeded(bytes: &[u8], asked: u8) -> Option<bool> {
     let [version, operation, result @ ..] = bytes_at::<4>(bytes, 0)?;
-    ((version, operation) == (PMP_VERSION, RESPONSE_BIT | asked)).then_some(result == [0, SUCCESS])
+    if (version, operation) != (PMP_VERSION, RESPONSE_BIT | asked) {
+        return None;
+    }
+    Some(result == [0, SUCCESS])
 }
 
 /// Interprets a successful response. Two cases count as refusals: the address 0.0.0.0, from a

@@ -47,9 +47,12 @@ impl Lease {
 
         // The earlier mapping is remembered for a while after its end, so that the checks go on.
         let mut endpoint_and_expiry = before
-            .and_then(|it| it.endpoint_and_expiry)
+            .and_then(|lease| lease.endpoint_and_expiry)
             .filter(|(_, end)| *end + CHECKS_AFTER_EXPIRY > now);
-        let time_left = endpoint_and_expiry.filter(|(_, end)| *end > now).map(|(_, end)| end - now);
+        let time_left = match endpoint_and_expiry {
+            Some((_, end)) if end > now => Some(end - now),
+            _ => None,
+        };
 
         let pause = match answer {
             Mapping::Granted(outer) => {
@@ -62,7 +65,7 @@ impl Lease {
                 .clamp(RETRY_DELAY, REFUSAL_RETRY_DELAY_MAX)
                 .min(time_left.unwrap_or(REFUSAL_RETRY_DELAY_MAX)),
             // Ask more and more often as the end of the earlier mapping comes near.
-            Mapping::NoAnswer | Mapping::NotAsked => time_left.map_or(RETRY_DELAY, |it| it / 2),
+            Mapping::NoAnswer | Mapping::NotAsked => time_left.map_or(RETRY_DELAY, |left| left / 2),
         };
 
         Lease {
@@ -93,8 +96,10 @@ impl Lease {
 
     /// The granted mapping if it is still valid at `now`, or else the router's last answer.
     pub(crate) fn mapping(self, now: Instant) -> Mapping {
-        let open = self.endpoint_and_expiry.filter(|(_, end)| *end > now);
-        open.map_or(self.last_answer, |(outer, _)| Mapping::Granted(outer))
+        match self.endpoint_and_expiry {
+            Some((outer, end)) if end > now => Mapping::Granted(outer),
+            _ => self.last_answer,
+        }
     }
 }
 

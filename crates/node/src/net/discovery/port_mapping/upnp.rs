@@ -111,10 +111,11 @@ impl Upnp {
         match attempt.await.unwrap_or(Err(UpnpError::NoAnswer)) {
             // A permanent mapping is checked as often as others are renewed, since a router that
             // restarts may forget it.
-            Ok(forwarding) => (
-                Mapping::Granted(self.granted_mapping.insert(forwarding).external_endpoint),
-                REQUESTED_LIFETIME_SECONDS,
-            ),
+            Ok(granted) => {
+                let outer = granted.external_endpoint;
+                self.granted_mapping = Some(granted);
+                (Mapping::Granted(outer), REQUESTED_LIFETIME_SECONDS)
+            }
             Err(UpnpError::NoAnswer) => (Mapping::NoAnswer, 0),
             Err(UpnpError::Offline) => (Mapping::Refused, 0),
             Err(UpnpError::Code(code)) => {
@@ -131,9 +132,13 @@ impl Upnp {
         else {
             return false;
         };
-        let here = Some(Endpoint { ip: local, port: self.port });
-        service.external_ip().await == Ok(external_endpoint.ip)
-            && matches!(service.find_mapping(external_endpoint.port).await, Ok(Some(entry)) if entry.leads_to == here)
+        if service.external_ip().await != Ok(external_endpoint.ip) {
+            return false;
+        }
+        let Ok(Some(entry)) = service.find_mapping(external_endpoint.port).await else {
+            return false;
+        };
+        entry.leads_to == Some(Endpoint { ip: local, port: self.port })
     }
 
     fn mapping_for(&self, local: IpAddr, gateway: IpAddr) -> Option<&UpnpMapping> {
@@ -146,13 +151,15 @@ impl Upnp {
         gateway: IpAddr,
     ) -> Result<UpnpMapping, UpnpError> {
         let held = self.mapping_for(local, gateway).map(|held| &held.service);
-        if let Some(service) = held {
-            // Otherwise we search again. After a restart the router may have another URL, and
-            // another of its links may have the public address.
-            if let Some(ip) = service.external_ip().await.ok().filter(|ip| is_public(*ip)) {
-                return self.map_first_free_port(service, ip).await;
-            }
+        if let Some(service) = held
+            && let Ok(ip) = service.external_ip().await
+            && is_public(ip)
+        {
+            return self.map_first_free_port(service, ip).await;
         }
+
+        // After a restart the router may have another URL, and another of its links may have the
+        // public address. So we search again.
         let search_at = SocketAddr::new(gateway, self.search_port);
         let services = match search::find_description_url(local, search_at).await {
             Some(location) => WanService::fetch_from_description(local, &location).await,
@@ -164,7 +171,8 @@ impl Upnp {
     /// Routers list a service for each of their links. One with a private address is often the
     /// provider's link for television or telephony, so it is used only if none has a public one.
     async fn map_at_best_link(&self, services: &[WanService]) -> Result<UpnpMapping, UpnpError> {
-        let (mut fault, mut has_public_link) = (UpnpError::NoAnswer, false);
+        let mut fault = UpnpError::NoAnswer;
+        let mut has_public_link = false;
         for wants_public in [true, false] {
             for service in services {
                 let result = match service.external_ip().await {

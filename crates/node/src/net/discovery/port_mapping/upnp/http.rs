@@ -35,9 +35,15 @@ impl GatewayUrl {
     /// Takes the port and the path of an `http://` URL, and puts the gateway in place of its host.
     /// Routers name themselves by another of their addresses, by an old one, or by a name.
     pub(crate) fn parse(text: &str, gateway: IpAddr) -> Option<GatewayUrl> {
-        let (_, rest) = text.split_once("://").filter(|it| it.0.eq_ignore_ascii_case("http"))?;
+        let (scheme, rest) = text.split_once("://")?;
+        if !scheme.eq_ignore_ascii_case("http") {
+            return None;
+        }
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let port = host.split_once(':').map_or(Ok(80), |(_, port)| port.parse()).ok()?;
+        let port = match host.split_once(':') {
+            Some((_, port)) => port.parse().ok()?,
+            None => 80,
+        };
         GatewayUrl::new(SocketAddr::new(gateway, port), format!("/{path}"))
     }
 
@@ -78,7 +84,8 @@ impl GatewayUrl {
     }
 
     fn new(server: SocketAddr, path: String) -> Option<GatewayUrl> {
-        let is_plain = path.len() <= PATH_BYTES_MAX && path.bytes().all(|it| it.is_ascii_graphic());
+        let is_plain =
+            path.len() <= PATH_BYTES_MAX && path.bytes().all(|byte| byte.is_ascii_graphic());
         is_plain.then_some(GatewayUrl { server, path })
     }
 

@@ -23,7 +23,8 @@ pub(super) async fn read_response(
     mut stream: impl AsyncRead + Unpin,
     bytes_max: usize,
 ) -> Option<(u16, Vec<u8>)> {
-    let (mut bytes, mut piece) = (Vec::new(), vec![0; 16 * 1024]);
+    let mut bytes = Vec::new();
+    let mut piece = vec![0; 16 * 1024];
     loop {
         let length = stream.read(&mut piece).await.ok()?;
         bytes.extend_from_slice(&piece[..length]);
@@ -53,7 +54,8 @@ fn parse_response(bytes: &[u8], is_closed: bool) -> Option<(u16, Vec<u8>)> {
     let body = match (header(&head, "transfer-encoding"), header(&head, "content-length")) {
         (Some(coding), _) if coding.eq_ignore_ascii_case("chunked") => decode_chunked_body(rest)?,
         (_, Some(length)) => rest.get(..length.parse().ok()?)?.to_vec(),
-        (_, None) => is_closed.then(|| rest.to_vec())?,
+        (_, None) if is_closed => rest.to_vec(),
+        (_, None) => return None,
     };
     Some((head.code?, body))
 }

@@ -67,5 +67,8 @@ fn parse_location_header(datagram: &[u8], gateway: IpAddr) -> Option<GatewayUrl>
     // search.
     let is_router =
         answer.code == Some(200) && header(&answer, "st")?.starts_with(GATEWAY_DEVICE_TYPE);
-    GatewayUrl::parse(header(&answer, "location")?, gateway).filter(|_| is_router)
+    if !is_router {
+        return None;
+    }
+    GatewayUrl::parse(header(&answer, "location")?, gateway)
 }
