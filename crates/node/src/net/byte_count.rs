@@ -8,16 +8,14 @@ thread_local! {
     static SENT: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Adds `bytes` to the total received, and returns `bytes`.
-pub(crate) fn count_received(bytes: usize) -> usize {
+/// Adds `bytes` to the total received.
+pub(crate) fn count_received(bytes: usize) {
     RECEIVED.set(RECEIVED.get() + bytes as u64);
-    bytes
 }
 
-/// Adds `bytes` to the total sent, and returns `bytes`.
-pub(crate) fn count_sent(bytes: usize) -> usize {
+/// Adds `bytes` to the total sent.
+pub(crate) fn count_sent(bytes: usize) {
     SENT.set(SENT.get() + bytes as u64);
-    bytes
 }
 
 /// Bytes received and sent since the start.

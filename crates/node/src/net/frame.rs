@@ -103,7 +103,8 @@ impl FrameDecoder {
     /// Frees the bytes of the frames that were taken.
     pub(super) fn drop_consumed(&mut self) {
         if self.consumed_bytes > 0 {
-            self.buffer = self.buffer.split_off(std::mem::take(&mut self.consumed_bytes));
+            self.buffer = self.buffer.split_off(self.consumed_bytes);
+            self.consumed_bytes = 0;
         }
     }
 

@@ -36,7 +36,18 @@ const TURN_COUNT_RESET_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Addresses that share their turns: a registered masternode's is a group of its own, all others
 /// are grouped by their /24 or /56.
-type AddressGroup = (bool, IpAddr);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct AddressGroup {
+    is_member: bool,
+    ip: IpAddr,
+}
+
+impl AddressGroup {
+    fn of(ip: IpAddr, members: &MemberAddresses) -> AddressGroup {
+        let is_member = members.contains_key(&ip);
+        AddressGroup { is_member, ip: if is_member { ip } else { subnet(ip) } }
+    }
+}
 
 /// Handshakes that wait to be computed.
 pub struct HandshakeQueue {
@@ -97,17 +108,15 @@ impl HandshakeQueue {
     }
 
     fn pop_next_waiter(&self, members: &MemberAddresses) -> Option<Sender<()>> {
-        let group = |ip: &IpAddr| match members.contains_key(ip) {
-            true => (true, *ip),
-            false => (false, subnet(*ip)),
-        };
-        let (mut waiting, mut had) = (self.waiting.borrow_mut(), self.recent_turns.borrow_mut());
-        let next = waiting.iter().map(|(number, (ip, _))| (*number, group(ip)));
-        let (number, group) = next.min_by_key(|(number, group)| {
-            let turns = had.get(group).copied().unwrap_or(0);
-            (turns, !group.0, self.tie_breaker.hash_one(number))
+        let mut waiting = self.waiting.borrow_mut();
+        let mut recent_turns = self.recent_turns.borrow_mut();
+        let waiters =
+            waiting.iter().map(|(number, (ip, _))| (*number, AddressGroup::of(*ip, members)));
+        let (number, group) = waiters.min_by_key(|(number, group)| {
+            let turns = recent_turns.get(group).copied().unwrap_or(0);
+            (turns, !group.is_member, self.tie_breaker.hash_one(number))
         })?;
-        *had.entry(group).or_default() += 1;
+        *recent_turns.entry(group).or_default() += 1;
         waiting.remove(&number).map(|(_, turn)| turn)
     }
 }

@@ -133,13 +133,12 @@ impl Preamble {
     }
 
     fn from_bytes(bytes: &[u8; PREAMBLE_BYTES]) -> Preamble {
-        let short = |at: usize| u16::from_be_bytes([bytes[at], bytes[at + 1]]);
         let mut network_id = Hash::default();
         network_id.0.copy_from_slice(&bytes[8..]);
         Preamble {
             magic: u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]),
-            version_lowest: short(4),
-            version_highest: short(6),
+            version_lowest: u16::from_be_bytes([bytes[4], bytes[5]]),
+            version_highest: u16::from_be_bytes([bytes[6], bytes[7]]),
             network_id,
         }
     }
@@ -155,8 +154,10 @@ impl Preamble {
         let lowest = self.version_lowest.max(theirs.version_lowest);
         let highest = self.version_highest.min(theirs.version_highest);
         if lowest > highest {
-            let (lowest, highest) = (theirs.version_lowest, theirs.version_highest);
-            return Err(NoiseError::Version { lowest, highest });
+            return Err(NoiseError::Version {
+                lowest: theirs.version_lowest,
+                highest: theirs.version_highest,
+            });
         }
         Ok(())
     }
@@ -177,18 +178,16 @@ fn noise_builder<'a>() -> Builder<'a> {
 impl Handshake {
     /// Starts a handshake. The first `output` is our preamble.
     pub fn new(role: Role, ours: Preamble, key: StaticKey) -> Handshake {
-        let output = ours.to_bytes().to_vec();
-        let (input, last_sent_message) = (Vec::new(), Vec::new());
         Handshake {
             role,
             ours,
             key,
             noise: None,
-            input,
-            output,
+            input: Vec::new(),
+            output: ours.to_bytes().to_vec(),
             allows_simultaneous_open: false,
             theirs: None,
-            last_sent_message,
+            last_sent_message: Vec::new(),
         }
     }
 
@@ -213,9 +212,13 @@ impl Handshake {
     /// further bytes are passed on to the channel.
     pub fn input(&mut self, bytes: &[u8]) -> Result<Option<Channel>, NoiseError> {
         self.input.extend_from_slice(bytes);
-        if self.noise.is_none() && !self.read_preamble()? {
-            return Ok(None);
+        if self.noise.is_none() {
+            let is_complete = self.read_preamble()?;
+            if !is_complete {
+                return Ok(None);
+            }
         }
+
         loop {
             let noise = self.noise.as_mut().expect("the preambles have met");
             if noise.is_handshake_finished() {
@@ -223,7 +226,10 @@ impl Handshake {
             }
             if noise.is_my_turn() {
                 self.write()?;
-            } else if !self.read()? {
+                continue;
+            }
+            let is_complete = self.read()?;
+            if !is_complete {
                 return Ok(None);
             }
         }
@@ -288,9 +294,13 @@ impl Handshake {
         // If our first message is answered by another first message, both sides have dialled at once.
         // The side whose message is lower stays the dialler, and discards that of the other. The other
         // starts again as the acceptor, and leaves the message in `input` for its next read.
-        if std::mem::take(&mut self.allows_simultaneous_open) && length == FIRST_MESSAGE_BYTES {
+        let may_have_crossed = self.allows_simultaneous_open;
+        self.allows_simultaneous_open = false;
+        if may_have_crossed && length == FIRST_MESSAGE_BYTES {
             match self.last_sent_message[..].cmp(message) {
-                Ordering::Less => drop(self.input.drain(..LENGTH_PREFIX_BYTES + length)),
+                Ordering::Less => {
+                    self.input.drain(..LENGTH_PREFIX_BYTES + length);
+                }
                 Ordering::Greater => {
                     self.role = Role::Acceptor;
                     self.start_noise();
@@ -328,8 +338,8 @@ impl Sealer {
     pub fn seal(&mut self, plain: &[u8], out: &mut Vec<u8>) -> Result<(), NoiseError> {
         for piece in plain.chunks(RECORD_PLAIN_MAX) {
             let length = piece.len() + TAG_BYTES;
-            let short = u16::try_from(length).expect("the largest piece fits with its tag");
-            out.extend_from_slice(&short.to_be_bytes());
+            let prefix = u16::try_from(length).expect("the largest piece fits with its tag");
+            out.extend_from_slice(&prefix.to_be_bytes());
             let start = out.len();
             out.resize(start + length, 0);
             self.state

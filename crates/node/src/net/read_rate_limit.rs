@@ -101,9 +101,10 @@ impl Strangers {
 impl ReadRateLimit {
     /// Creates the limit for a new connection. An outbound one gets a masternode's rate.
     pub fn new(strangers: &Rc<Strangers>, is_dialled: bool) -> ReadRateLimit {
-        let (class, start) = match is_dialled {
-            true => (PeerClass::Masternode, MEMBER_RATE.burst),
-            false => (PeerClass::Unknown, UNIDENTIFIED_PEER_RATE.burst),
+        let (class, start) = if is_dialled {
+            (PeerClass::Masternode, MEMBER_RATE.burst)
+        } else {
+            (PeerClass::Unknown, UNIDENTIFIED_PEER_RATE.burst)
         };
         ReadRateLimit {
             strangers: Rc::clone(strangers),
@@ -154,7 +155,10 @@ impl ReadRateLimit {
         let mut bucket = self.bucket.get();
         let wait = bucket.spend(now, units, rate);
         self.bucket.set(bucket);
-        (!wait.is_zero()).then(|| self.strangers.round_up_to_tick(now + wait))
+        if wait.is_zero() {
+            return None;
+        }
+        Some(self.strangers.round_up_to_tick(now + wait))
     }
 }
 

@@ -51,8 +51,11 @@ impl Drop for CountedFrame {
 impl QueuedBytes {
     /// Creates a counter at zero. `all` is the shared total of all peers.
     pub fn new(all: &Rc<Cell<usize>>) -> QueuedBytes {
-        let (bytes, frames) = Default::default();
-        QueuedBytes { bytes, frames, total_of_all_connections: Rc::clone(all) }
+        QueuedBytes {
+            bytes: Cell::new(0),
+            frames: RefCell::default(),
+            total_of_all_connections: Rc::clone(all),
+        }
     }
 
     pub(super) fn get(&self) -> usize {
@@ -73,7 +76,8 @@ impl QueuedBytes {
 
     /// Subtracts up to so many of the oldest frames, which were sent or discarded.
     pub(super) fn pop(&self, count: usize) {
-        let (total, mut frames) = (&self.total_of_all_connections, self.frames.borrow_mut());
+        let total = &self.total_of_all_connections;
+        let mut frames = self.frames.borrow_mut();
         let count = count.min(frames.len());
         for frame in frames.drain(..count) {
             total.set(total.get() - FRAME_OVERHEAD_BYTES);

@@ -139,16 +139,17 @@ impl Tcp {
         socket::share_port(&listener)?;
         self.listens_at = Some(listener.local_addr()?);
         let listener = TcpListener::from(Async::new(listener)?);
-        let (setup_events, limits) = (self.context.setup_events.clone(), Rc::clone(&self.limits));
-        let accepting = async move || setup::accept(&listener, &setup_events).await;
-        let turns = async move || {
+
+        let setup_events = self.context.setup_events.clone();
+        let accepting = tasks.spawn(&self.executor, Job::Listener, async move || {
+            setup::accept(&listener, &setup_events).await
+        });
+        let limits = Rc::clone(&self.limits);
+        let giving_turns = tasks.spawn(&self.executor, Job::Handshakes, async move || {
             Rc::clone(&limits).give_turns().await;
             "it gives no more turns".to_owned()
-        };
-        self.listener_tasks = Some([
-            tasks.spawn(&self.executor, Job::Listener, accepting),
-            tasks.spawn(&self.executor, Job::Handshakes, turns),
-        ]);
+        });
+        self.listener_tasks = Some([accepting, giving_turns]);
         Ok(())
     }
 
@@ -269,10 +270,12 @@ impl Tcp {
     /// system would use 127.0.0.1 for all nodes of a devnet, and there is no NAT to traverse.
     /// Elsewhere the system chooses.
     fn choose_dial_source(&self, to: Endpoint) -> DialSource {
-        let ip = self.listens_at.map(|at| at.ip()).filter(|ip| {
-            ip.is_loopback() && to.ip.is_loopback() && ip.is_ipv4() == to.ip.is_ipv4()
-        });
-        DialSource { ip, listen_address: self.listens_at.filter(|_| !to.ip.is_loopback()) }
+        if !to.ip.is_loopback() {
+            return DialSource { ip: None, listen_address: self.listens_at };
+        }
+        let own_ip = self.listens_at.map(|at| at.ip());
+        let ip = own_ip.filter(|ip| ip.is_loopback() && ip.is_ipv4() == to.ip.is_ipv4());
+        DialSource { ip, listen_address: None }
     }
 
     /// Queues a message for these peers. One that does not keep up is dropped, and `Disconnected`
@@ -306,7 +309,7 @@ impl Tcp {
     pub fn close(&mut self, peer: PeerId) {
         // Of the pending events, only a disconnect names a peer.
         self.pending_events
-            .retain(|it| !matches!(it, Input::Disconnected { peer: of, .. } if *of == peer));
+            .retain(|event| !matches!(event, Input::Disconnected { peer: of, .. } if *of == peer));
         if let Some((connection, slot)) = self.connections.remove(&peer) {
             self.closing_connections.retain(|task| !task.is_finished());
             if self.closing_connections.len() >= CLOSING_CONNECTIONS_MAX {
@@ -377,18 +380,16 @@ impl Tcp {
             }
 
             SetupEvent::Connected { endpoint, link, slot } => {
-                let (dialled, channel) = (slot.is_some(), link.channel.hash);
+                let dialled = slot.is_some();
+                let channel = link.channel.hash;
                 let peer = self.start_connection(link, slot);
                 Some(Input::Connected { peer, endpoint, dialled, channel })
             }
 
             SetupEvent::Relayed { ticket, link, slot } => {
                 let channel = link.channel.hash;
-                Some(Input::Relayed {
-                    peer: self.start_connection(link, Some(slot)),
-                    ticket,
-                    channel,
-                })
+                let peer = self.start_connection(link, Some(slot));
+                Some(Input::Relayed { peer, ticket, channel })
             }
 
             SetupEvent::Failed { endpoint, why } => Some(Input::DialFailed { endpoint, why }),

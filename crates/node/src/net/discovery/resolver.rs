@@ -42,8 +42,8 @@ impl Resolver {
         self.running.retain(|_, (_, task)| !task.is_finished());
         let members: Vec<PublicKey> =
             self.running.values().filter_map(|(member, _)| *member).collect();
-        let has_room =
-            member.is_none_or(|it| !members.contains(&it) && members.len() < MEMBER_LOOKUPS_MAX);
+        let has_room = member
+            .is_none_or(|member| !members.contains(&member) && members.len() < MEMBER_LOOKUPS_MAX);
         if has_room && !self.running.contains_key(&name) {
             let task = self.executor.spawn(look_up(name.clone(), self.results.clone()));
             self.running.insert(name, (member, task));

@@ -30,14 +30,17 @@ pub fn local_ip(listen: Endpoint, family: Family) -> Option<IpAddr> {
 /// The address of the default gateway, with `port`. It is read from `/proc/self/net`, since our
 /// systemd unit hides `/proc/net` and forbids netlink.
 pub fn router(family: Family, port: u16) -> Option<SocketAddr> {
-    let read = |name: &str| fs::read_to_string(format!("/proc/self/net/{name}")).ok();
     match family {
-        Family::V4 => Some((router_v4(&read("route")?)?, port).into()),
+        Family::V4 => Some((router_v4(&read_table("route")?)?, port).into()),
         Family::V6 => {
-            let (ip, interface) = router_v6(&read("ipv6_route")?, &read("if_inet6")?)?;
+            let (ip, interface) = router_v6(&read_table("ipv6_route")?, &read_table("if_inet6")?)?;
             Some(SocketAddrV6::new(ip, port, 0, interface).into())
         }
     }
+}
+
+fn read_table(name: &str) -> Option<String> {
+    fs::read_to_string(format!("/proc/self/net/{name}")).ok()
 }
 
 fn rows(table: &str) -> impl Iterator<Item = Vec<&str>> {
@@ -67,7 +70,10 @@ fn router_v6(routes: &str, interfaces: &str) -> Option<(Ipv6Addr, u32)> {
             interface,
         ))
     });
-    let (_, gateway, interface) = defaults.min().filter(|(_, gateway, _)| *gateway != 0)?;
+    let (_, gateway, interface) = defaults.min()?;
+    if gateway == 0 {
+        return None;
+    }
     let row = rows(interfaces).find(|row| row.last() == Some(&interface))?;
     Some((gateway.into(), u32::from_str_radix(row.get(1)?, 16).ok()?))
 }

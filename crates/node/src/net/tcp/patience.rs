@@ -23,7 +23,8 @@ pub(crate) struct Patience(RefCell<VecDeque<(Endpoint, Duration)>>);
 impl Patience {
     pub(super) fn timeout_for(&self, endpoint: Endpoint) -> Duration {
         let slow = self.0.borrow();
-        slow.iter().find(|(it, _)| *it == endpoint).map_or(HANDSHAKE_TIMEOUT, |(_, time)| *time)
+        let found = slow.iter().find(|(slow, _)| *slow == endpoint);
+        found.map_or(HANDSHAKE_TIMEOUT, |(_, time)| *time)
     }
 
     pub(super) fn on_timeout(&self, endpoint: Endpoint) {
@@ -37,7 +38,7 @@ impl Patience {
     }
 
     pub(super) fn forget(&self, endpoint: Endpoint) {
-        self.0.borrow_mut().retain(|(it, _)| *it != endpoint);
+        self.0.borrow_mut().retain(|(slow, _)| *slow != endpoint);
     }
 }
 

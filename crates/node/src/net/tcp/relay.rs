@@ -77,10 +77,13 @@ impl Relays {
             return;
         }
 
-        let full = || {
-            Rc::new(RefCell::new(TokenBucket::new(token_bucket::now(), BYTE_RATE_PER_PAIR.burst)))
+        let budget = match before {
+            Some(relay) => relay.budget,
+            None => Rc::new(RefCell::new(TokenBucket::new(
+                token_bucket::now(),
+                BYTE_RATE_PER_PAIR.burst,
+            ))),
         };
-        let budget = before.map_or_else(full, |relay| relay.budget);
         let (arrivals, arrived) = smol::channel::bounded(2);
         let task = executor.spawn(relay_pair(arrived, Rc::clone(&budget)));
         self.0.insert(pair, Relay { ticket, arrivals, budget, task });
@@ -89,8 +92,10 @@ impl Relays {
     /// Hands a connection to the relay for its ticket. Returns false, and closes the connection, if
     /// the ticket is unknown, used or too old.
     pub(crate) fn attach(&self, ticket: Ticket, stream: TcpStream) -> bool {
-        let relay = self.0.values().find(|relay| relay.ticket == ticket);
-        relay.is_some_and(|relay| relay.arrivals.try_send(stream).is_ok())
+        let Some(relay) = self.0.values().find(|relay| relay.ticket == ticket) else {
+            return false;
+        };
+        relay.arrivals.try_send(stream).is_ok()
     }
 }
 
@@ -129,9 +134,11 @@ async fn forward(
     let mut bytes = vec![0; BUFFER_BYTES];
     loop {
         let copied = async {
-            let count = byte_count::count_received(from.read(&mut bytes).await?);
+            let count = from.read(&mut bytes).await?;
+            byte_count::count_received(count);
             to.write_all(&bytes[..count]).await?;
-            io::Result::Ok(byte_count::count_sent(count))
+            byte_count::count_sent(count);
+            io::Result::Ok(count)
         };
         let count = timeout(IDLE_TIMEOUT, copied).await.ok_or(io::ErrorKind::TimedOut)??;
         let count = u32::try_from(count).expect("the buffer is small");

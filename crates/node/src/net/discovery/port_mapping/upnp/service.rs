@@ -50,28 +50,53 @@ pub(crate) struct PortMappingEntry {
     pub lease: Option<u32>,
 }
 
+impl PortMappingEntry {
+    /// Reads the answer to `GetSpecificPortMappingEntry`. `None` if it names no client.
+    fn parse(answer: &str) -> Option<PortMappingEntry> {
+        let text_of = |name| xml::element_text(answer, name).unwrap_or_default();
+        let client = text_of("NewInternalClient");
+        if client.is_empty() {
+            return None;
+        }
+
+        let port = text_of("NewInternalPort");
+        let is_off = matches!(text_of("NewEnabled"), "0" | "false" | "no");
+        Some(PortMappingEntry {
+            leads_to: if is_off { None } else { format!("{client}:{port}").parse().ok() },
+            description: text_of("NewPortMappingDescription").to_owned(),
+            lease: text_of("NewLeaseDuration").parse().ok(),
+        })
+    }
+}
+
 impl WanService {
     /// The services in the description at this URL.
     pub(crate) async fn fetch_from_description(
         local: IpAddr,
         location: &GatewayUrl,
     ) -> Vec<WanService> {
-        let answer = location.get(local).await.filter(|answer| answer.status == 200);
-        let description = answer.map(|answer| answer.body).unwrap_or_default();
+        let description = match location.get(local).await {
+            Some(answer) if answer.status == 200 => answer.body,
+            _ => String::new(),
+        };
         let base = xml::element_text(&description, "URLBase")
-            .and_then(|it| GatewayUrl::parse(it, location.ip()));
+            .and_then(|base| GatewayUrl::parse(base, location.ip()));
 
-        let (mut services, mut kind, mut control) = (Vec::new(), None, None);
+        let mut services = Vec::new();
+        let mut kind = None;
+        let mut control = None;
         for (name, text) in xml::elements(&description) {
             match name {
                 "serviceType" => kind = WAN_SERVICE_TYPES.into_iter().find(|kind| *kind == text),
                 "controlURL" => control = Some(text.replace("&amp;", "&")),
                 "service" => {
-                    let Some((kind, control)) = kind.take().zip(control.take()) else { continue };
+                    let (Some(kind), Some(control)) = (kind.take(), control.take()) else {
+                        continue;
+                    };
                     // The base may be left over from other settings, so the location is tried too.
                     let by_base = base.as_ref().and_then(|base| base.join(&control));
                     let by_location =
-                        location.join(&control).filter(|it| Some(it) != by_base.as_ref());
+                        location.join(&control).filter(|url| Some(url) != by_base.as_ref());
                     for control_url in by_base.into_iter().chain(by_location) {
                         services.push(WanService { local, kind, control_url });
                     }
@@ -97,8 +122,9 @@ impl WanService {
             answer => answer?,
         };
         let text = xml::element_text(&answer, "NewExternalIPAddress").ok_or(UpnpError::NoAnswer)?;
-        let ip = text.parse::<Ipv4Addr>().ok().filter(|ip| !ip.is_loopback()).map(IpAddr::from);
-        ip.filter(|ip| Endpoint { ip: *ip, port: 1 }.is_dialable()).ok_or(UpnpError::Offline)
+        let ip = IpAddr::V4(text.parse::<Ipv4Addr>().map_err(|_| UpnpError::Offline)?);
+        let is_usable = !ip.is_loopback() && Endpoint { ip, port: 1 }.is_dialable();
+        if is_usable { Ok(ip) } else { Err(UpnpError::Offline) }
     }
 
     /// The mapping of an outer port. Nothing if there is none, or if the router does not say.
@@ -106,21 +132,12 @@ impl WanService {
         &self,
         outer_port: u16,
     ) -> Result<Option<PortMappingEntry>, UpnpError> {
-        let answer = match self
-            .call("GetSpecificPortMappingEntry", &mapping_key_arguments(outer_port))
-            .await
-        {
+        let arguments = mapping_key_arguments(outer_port);
+        let answer = match self.call("GetSpecificPortMappingEntry", &arguments).await {
             Err(UpnpError::Code(_)) => return Ok(None),
             answer => answer?,
         };
-        let value = |name| xml::element_text(&answer, name).unwrap_or_default();
-        let (client, port) = (value("NewInternalClient"), value("NewInternalPort"));
-        let is_off = matches!(value("NewEnabled"), "0" | "false" | "no");
-        Ok((!client.is_empty()).then(|| PortMappingEntry {
-            leads_to: format!("{client}:{port}").parse().ok().filter(|_| !is_off),
-            description: value("NewPortMappingDescription").to_owned(),
-            lease: value("NewLeaseDuration").parse().ok(),
-        }))
+        Ok(PortMappingEntry::parse(&answer))
     }
 
     /// Has an outer port forwarded to a port of ours, for `lease` seconds.
@@ -138,20 +155,22 @@ impl WanService {
             ("NewPortMappingDescription", description.to_owned()),
             ("NewLeaseDuration", lease.to_string()),
         ];
-        self.call("AddPortMapping", &[&mapping_key_arguments(outer_port)[..], &rest].concat())
-            .await
-            .map(drop)
+        let arguments = [&mapping_key_arguments(outer_port)[..], &rest].concat();
+        self.call("AddPortMapping", &arguments).await?;
+        Ok(())
     }
 
     /// Ends the mapping of an outer port.
     pub(crate) async fn delete_mapping(&self, outer_port: u16) -> Result<(), UpnpError> {
-        self.call("DeletePortMapping", &mapping_key_arguments(outer_port)).await.map(drop)
+        self.call("DeletePortMapping", &mapping_key_arguments(outer_port)).await?;
+        Ok(())
     }
 
     /// Calls a SOAP action and returns the response's XML. The values must need no escaping, and
     /// routers expect them in the order of the standard.
     async fn call(&self, action: &str, arguments: &[(&str, String)]) -> Result<String, UpnpError> {
-        let (kind, mut values) = (self.kind, String::new());
+        let kind = self.kind;
+        let mut values = String::new();
         for (name, value) in arguments {
             write!(values, "<{name}>{value}</{name}>").expect("a string takes all text");
         }

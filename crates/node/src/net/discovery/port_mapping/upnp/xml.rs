@@ -6,14 +6,21 @@ use xmlparser::{ElementEnd, Token, Tokenizer};
 /// The end of each element, up to the first error: its name without a prefix, and the text just
 /// before it.
 pub(crate) fn elements(document: &str) -> impl Iterator<Item = (&str, &str)> {
-    let (mut opened, mut text) = ("", "");
+    let mut opened = "";
+    let mut text = "";
     // Routers put spaces before the declaration, and zeros after the end.
     let tokens = Tokenizer::from(document.trim_start()).map_while(Result::ok);
     tokens.filter_map(move |token| {
         match token {
-            Token::ElementStart { local, .. } => (opened, text) = (local.as_str(), ""),
+            Token::ElementStart { local, .. } => {
+                opened = local.as_str();
+                text = "";
+            }
             Token::Text { text: found } | Token::Cdata { text: found, .. } => {
-                text = Some(found.as_str().trim()).filter(|it| !it.is_empty()).unwrap_or(text);
+                let found = found.as_str().trim();
+                if !found.is_empty() {
+                    text = found;
+                }
             }
             Token::ElementEnd { end: ElementEnd::Empty, .. } => return Some((opened, "")),
             Token::ElementEnd { end: ElementEnd::Close(_, local), .. } => {
@@ -27,5 +34,6 @@ pub(crate) fn elements(document: &str) -> impl Iterator<Item = (&str, &str)> {
 
 /// The text of the first element with this name.
 pub(crate) fn element_text<'a>(document: &'a str, name: &str) -> Option<&'a str> {
-    elements(document).find_map(|(found, text)| (found == name).then_some(text))
+    let (_, text) = elements(document).find(|(found, _)| *found == name)?;
+    Some(text)
 }
