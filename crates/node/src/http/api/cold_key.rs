@@ -46,14 +46,10 @@ pub(crate) async fn create(request: &ApiRequest<'_>) -> ApiResult {
     let now = request.now();
     let members =
         MembersDocument::new(node, &request.service.counts.attendance.get(node, now), now);
-    let own =
-        members.members.iter().find(|member| member.address == members.own).ok_or_else(|| {
-            ApiError::unprocessable(
-                "no_member",
-                "this node is no member",
-                "wait until it is admitted",
-            )
-        })?;
+    let Some(own) = members.members.iter().find(|member| member.address == members.own) else {
+        let action = "wait until it is admitted";
+        return Err(ApiError::unprocessable("no_member", "this node is no member", action));
+    };
     if own.cold_key.is_some() {
         let action = "only that key can name another: see \"cold key\" in the manual";
         return Err(ApiError::conflict("has_cold_key", "this member has a cold key", action));

@@ -48,8 +48,8 @@ pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.figures/1", document)
 }
 
-/// The first and the last round that a query asks for. Each end is given as a round, or as a time in
-/// seconds.
+/// The first and the last round that a query asks for. Each end is given as a round, or as a time
+/// in seconds.
 fn requested_rounds(
     request: &ApiRequest<'_>,
     network: &Network,

@@ -221,12 +221,8 @@ fn plan_revocation(
         | InvitationChange::Line { .. }
         | InvitationChange::RevokeAll => engine.read(|db| node.open_invitations(db, now))?,
         InvitationChange::Revoke { key, until_hour } => {
-            if let Some(applicant) = node.applicant_of(&key)
-                && node
-                    .sealed_state()
-                    .registered(&engine.network().address_of(&applicant))
-                    .is_some()
-            {
+            let user = node.applicant_of(&key).map(|key| engine.network().address_of(&key));
+            if user.is_some_and(|address| node.sealed_state().registered(&address).is_some()) {
                 let message = "who has used this invitation is a member already";
                 let action = "see `hypernode members drop --help`";
                 return Err(ApiError::unprocessable("used", message, action));
@@ -282,15 +278,14 @@ async fn submit_order(context: &ApiContext, order: InvitationOrder) -> Result<()
 fn describe_port(ports: &[PortStatus], listen: Endpoint) -> PortDocument {
     let port = ports.iter().min_by_key(|port| port.endpoint.family() != Family::V4);
     let family = port.map_or(Family::V4, |port| port.endpoint.family());
+    let endpoint = port.map(|port| port.endpoint);
     let local_ip = route::local_ip(listen, family);
     let router_ip = route::router(Family::V4, 0).map(|router| router.ip());
     PortDocument {
         state: port.and_then(|port| port.state),
         number: listen.port,
         local_ip: local_ip.filter(|ip| !is_bridge_ip(listen, *ip)),
-        public: port
-            .map(|port| port.endpoint)
-            .filter(|endpoint| !HostPort::Ip(*endpoint).is_private()),
+        public: endpoint.filter(|endpoint| !HostPort::Ip(*endpoint).is_private()),
         router_ip: router_ip.filter(|ip| !is_bridge_ip(listen, *ip)),
         is_mapped: port.is_some_and(|port| matches!(port.mapping, Mapping::Granted(_))),
     }

@@ -324,8 +324,10 @@ pub(crate) fn find<'a>(
     if let Some(route) = find_route(apps, method, path) {
         return (route.required_access, Ok(route));
     }
-    let error = match (find_route(apps, &Method::GET, path), find_route(apps, &Method::POST, path))
-    {
+
+    let for_get = find_route(apps, &Method::GET, path);
+    let for_post = find_route(apps, &Method::POST, path);
+    let error = match (for_get, for_post) {
         (Some(_), Some(_)) => ApiError::method_not_allowed("GET, POST"),
         (Some(_), None) => ApiError::method_not_allowed("GET"),
         (None, Some(_)) => ApiError::method_not_allowed("POST"),

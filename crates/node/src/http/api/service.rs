@@ -131,12 +131,10 @@ impl ApiState {
     /// Signals a new seal to waiting clients, and updates the history. Called after each input of
     /// the node.
     pub(crate) fn after_input(&self, now: Monotonic) {
-        let newest = self
-            .handle
-            .engine()
-            .node()
-            .map(|node| (node.sealed_height(), node.newest_seal().index))
-            .ok();
+        let newest = match self.handle.engine().node() {
+            Ok(node) => Some((node.sealed_height(), node.newest_seal().index)),
+            Err(_) => None,
+        };
         if let Some((sealed_height, round_seal_index)) = newest {
             if sealed_height != self.sealed_height.get() {
                 self.sealed_height.set(sealed_height);
@@ -216,11 +214,8 @@ impl ApiState {
 
     /// The reason about a damaged database, if a restart would offer its repair.
     pub(super) fn find_repairable_damage(&self, engine: &Engine) -> Option<Reason> {
-        let damage = health::find_database_damage(
-            engine,
-            self.handle.data_dir.as_deref(),
-            self.handle.now(),
-        );
+        let data_dir = self.handle.data_dir.as_deref();
+        let damage = health::find_database_damage(engine, data_dir, self.handle.now());
         if self.change.offers_repair.get() { damage } else { None }
     }
 

@@ -120,8 +120,8 @@ pub(crate) async fn write(
     submit(context, orders, is_list).await
 }
 
-/// The idempotency key of the record at `position` in a request. Each record needs a key of its own,
-/// so the later ones mix in their position.
+/// The idempotency key of the record at `position` in a request. Each record needs a key of its
+/// own, so the later ones mix in their position.
 fn record_key(request_key: &[u8], position: u32, expires: bool) -> IdempotencyKey {
     let key = match position {
         0 => idempotency_key(request_key),

@@ -23,7 +23,7 @@ pub(crate) struct Patience(RefCell<VecDeque<(Endpoint, Duration)>>);
 impl Patience {
     pub(super) fn timeout_for(&self, endpoint: Endpoint) -> Duration {
         let slow = self.0.borrow();
-        let found = slow.iter().find(|(slow, _)| *slow == endpoint);
+        let found = slow.iter().find(|(listed, _)| *listed == endpoint);
         found.map_or(HANDSHAKE_TIMEOUT, |(_, time)| *time)
     }
 
@@ -38,7 +38,7 @@ impl Patience {
     }
 
     pub(super) fn forget(&self, endpoint: Endpoint) {
-        self.0.borrow_mut().retain(|(slow, _)| *slow != endpoint);
+        self.0.borrow_mut().retain(|(listed, _)| *listed != endpoint);
     }
 }
 

@@ -79,10 +79,10 @@ impl Relays {
 
         let budget = match before {
             Some(relay) => relay.budget,
-            None => Rc::new(RefCell::new(TokenBucket::new(
-                token_bucket::now(),
-                BYTE_RATE_PER_PAIR.burst,
-            ))),
+            None => {
+                let full = TokenBucket::new(token_bucket::now(), BYTE_RATE_PER_PAIR.burst);
+                Rc::new(RefCell::new(full))
+            }
         };
         let (arrivals, arrived) = smol::channel::bounded(2);
         let task = executor.spawn(relay_pair(arrived, Rc::clone(&budget)));

@@ -63,10 +63,8 @@ impl NodeHandle {
         }
 
         hosts.retain(|host| {
-            Some(host) == engine.public_host()
-                || !host
-                    .endpoint()
-                    .is_some_and(|endpoint| is_bridge_ip(engine.listen(), endpoint.ip))
+            let Some(endpoint) = host.endpoint() else { return true };
+            Some(host) == engine.public_host() || !is_bridge_ip(engine.listen(), endpoint.ip)
         });
         hosts
     }
