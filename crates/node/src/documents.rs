@@ -300,7 +300,8 @@ impl BlocksDocument {
 
     /// As many of these blocks as one answer holds, and at least one.
     pub fn of(all: impl Iterator<Item = BlockDocument>) -> BlocksDocument {
-        let (mut blocks, mut bytes) = (Vec::new(), 0);
+        let mut blocks = Vec::new();
+        let mut bytes = 0;
         for block in all {
             if bytes >= Self::ANSWER_JSON_BYTES_MAX {
                 return BlocksDocument { blocks, next: Some(block.header.height) };

@@ -51,8 +51,9 @@ pub(crate) struct Attendance {
 
 impl KeptAttendance {
     pub(crate) fn get(&self, node: &Node, now: Now) -> Rc<Attendance> {
-        let (network, presence) = (node.network(), node.presence());
-        let peers = node.member_links(now).into_iter().map(|it| network.address_of(&it.key));
+        let network = node.network();
+        let presence = node.presence();
+        let peers = node.member_links(now).into_iter().map(|link| network.address_of(&link.key));
         let connected = BTreeSet::from_iter(peers.chain([node.address()]));
         if node.sealed_state().registry.len() <= COUNTED_ANEW_MAX {
             return Rc::new(Attendance::count(node, connected));
@@ -72,12 +73,14 @@ impl KeptAttendance {
 
 impl Attendance {
     pub(super) fn count(node: &Node, connected: BTreeSet<Address>) -> Attendance {
-        let (network, state) = (node.network(), node.sealed_state());
+        let network = node.network();
+        let state = node.sealed_state();
         let mut voters =
-            Vec::from_iter(state.voters.iter().map(|it| network.address_of(&it.public_key)));
+            Vec::from_iter(state.voters.iter().map(|voter| network.address_of(&voter.public_key)));
         voters.sort();
 
-        let (mut counts, mut others) = ([0; 4], Vec::new());
+        let mut counts = [0; 4];
+        let mut others = Vec::new();
         for entry in &state.registry {
             let (member_state, _) = find_state(entry, connected.contains(&entry.address), node);
             counts[member_state as usize] += 1;
@@ -86,8 +89,13 @@ impl Attendance {
             }
         }
 
-        let (is_own_node_spare, removal_warnings) = (can_spare_any(&others), RefCell::default());
-        Attendance { connected, voters, counts, is_own_node_spare, removal_warnings }
+        Attendance {
+            connected,
+            voters,
+            counts,
+            is_own_node_spare: can_spare_any(&others),
+            removal_warnings: RefCell::default(),
+        }
     }
 
     pub(crate) fn count_of(&self, state: MemberState) -> usize {
@@ -105,8 +113,12 @@ impl Attendance {
         others: impl Iterator<Item = Address>,
     ) -> Vec<&'a Registered> {
         let registry = &node.sealed_state().registry;
-        let find = |address| registry.binary_search_by_key(&address, |it| it.address).ok();
         let wanted = self.connected.iter().copied().chain(others);
-        BTreeSet::from_iter(wanted.filter_map(find)).into_iter().map(|at| &registry[at]).collect()
+        let positions: BTreeSet<usize> = wanted
+            .filter_map(|address| {
+                registry.binary_search_by_key(&address, |entry| entry.address).ok()
+            })
+            .collect();
+        positions.into_iter().map(|at| &registry[at]).collect()
     }
 }

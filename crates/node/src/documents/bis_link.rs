@@ -11,20 +11,24 @@ const DIGITS: &[u8; 85] =
 
 /// The link for a transaction of 0 coins that the owner sends to itself.
 pub fn bis_link(owner: &str, operation: &str, data: &str) -> String {
-    let [operation, data] = [operation, data].map(|it| encode_base85(it.as_bytes()));
+    let operation = encode_base85(operation.as_bytes());
+    let data = encode_base85(data.as_bytes());
     let link = format!("bis://pay/{owner}/0/{operation}/{data}/");
     format!("{link}{}", encode_base85(&Md5::digest(&link)))
 }
 
 /// Four bytes make five digits. A shorter last group makes one digit more than it has bytes.
 fn encode_base85(bytes: &[u8]) -> String {
-    let encode_group = |group: &[u8]| {
+    let mut text = String::new();
+    for group in bytes.chunks(4) {
         let padded = [0, 1, 2, 3].map(|at| group.get(at).copied().unwrap_or(0));
         let value = u32::from_be_bytes(padded);
-        let digit = move |place| char::from(DIGITS[(value / 85_u32.pow(place) % 85) as usize]);
-        (0..5).rev().map(digit).take(group.len() + 1)
-    };
-    bytes.chunks(4).flat_map(encode_group).collect()
+        for place in (0..5).rev().take(group.len() + 1) {
+            let digit = value / 85_u32.pow(place) % 85;
+            text.push(char::from(DIGITS[digit as usize]));
+        }
+    }
+    text
 }
 
 #[cfg(test)]

@@ -91,7 +91,7 @@ impl ChangeDocument {
     pub(crate) fn find(situation: &Situation, begun: Option<&ChangeGoal>) -> Option<Self> {
         let begun = begun.filter(|goal| !situation.has_outlived(goal));
         let begun = begun.map(|goal| plan(situation, goal).into_begun());
-        if begun.as_ref().is_some_and(|it| !it.is_done) {
+        if begun.as_ref().is_some_and(|change| !change.is_done) {
             return begun;
         }
 
@@ -119,11 +119,12 @@ pub(crate) fn plan(situation: &Situation, goal: &ChangeGoal) -> ChangeDocument {
     let (headline, summary) = situation.introduce(goal);
 
     let is_old_board_gone = situation.old_board(goal).is_none();
-    let old_node = goal.old_node.as_ref().filter(|_| is_done && is_old_board_gone);
-    let old_board_notice = old_node.map(|node| match goal.kind {
-        ChangeKind::Stolen => format!("Your new board earns. The stolen one, {node}, is shut out."),
-        _ => format!("Your new board earns. The old one, {node}, may be switched off."),
-    });
+    let old_board_notice = match &goal.old_node {
+        Some(node) if is_done && is_old_board_gone => {
+            Some(describe_replaced_board(goal.kind, node))
+        }
+        _ => None,
+    };
 
     ChangeDocument {
         kind: goal.kind,
@@ -140,6 +141,13 @@ pub(crate) fn plan(situation: &Situation, goal: &ChangeGoal) -> ChangeDocument {
     }
 }
 
+fn describe_replaced_board(kind: ChangeKind, node: &str) -> String {
+    match kind {
+        ChangeKind::Stolen => format!("Your new board earns. The stolen one, {node}, is shut out."),
+        _ => format!("Your new board earns. The old one, {node}, may be switched off."),
+    }
+}
+
 /// Takes back what the core says about a state that the holder has chosen. It would warn that the
 /// old registration pays another address, and between two transactions advise switching off.
 pub(crate) fn excuse(
@@ -152,7 +160,7 @@ pub(crate) fn excuse(
         let height = holder.registration.height;
         return excuse_old_reward(holder, goal, height);
     };
-    let entry_height = facts.entry.map(|it| it.since);
+    let entry_height = facts.entry.map(|entry| entry.since);
     let wanted = given_reward.or(goal.reward.as_deref());
     let wanted = wanted.and_then(|text| read_wallet_text(network, text));
     let has_ended_as_planned = facts.ended.is_some_and(|ended| {
@@ -165,22 +173,27 @@ pub(crate) fn excuse(
     if is_between && has_ended_as_planned && goal.kind != ChangeKind::Leave {
         let next = "That is part of your change. Keep the board running, and send the new \
                     registration that it shows.";
-        (registration.next, registration.next_at) = (Some(next.to_owned()), None);
+        registration.next = Some(next.to_owned());
+        registration.next_at = None;
     }
 }
 
 fn excuse_old_reward(holder: &mut HolderStatus, goal: &ChangeGoal, entry_height: Option<u64>) {
-    let warns = |code: &str| holder.warnings.iter().any(|it| it.code == code);
     let is_old_entry = entry_height.is_some_and(|height| height <= goal.height);
-    let is_expected = goal.kind == ChangeKind::Reward && is_old_entry && !warns("owner_differs");
-    if !is_expected || !warns("reward_differs") {
+    let is_expected =
+        goal.kind == ChangeKind::Reward && is_old_entry && !has_warning(holder, "owner_differs");
+    if !is_expected || !has_warning(holder, "reward_differs") {
         return;
     }
 
-    holder.warnings.retain(|it| !matches!(&*it.code, "reward_differs" | "new_key"));
+    holder.warnings.retain(|warning| !matches!(&*warning.code, "reward_differs" | "new_key"));
     if holder.registration.stage == Stage::Active {
         holder.why_no_earnings = None;
     }
+}
+
+fn has_warning(holder: &HolderStatus, code: &str) -> bool {
+    holder.warnings.iter().any(|warning| warning.code == code)
 }
 
 fn progress_title(kind: ChangeKind) -> &'static str {
@@ -198,7 +211,7 @@ fn describe_result(change: &ChangeDocument) -> String {
         return "The registration has ended, and this board may be switched off.".to_owned();
     }
 
-    let payee = change.reward.as_ref().map(|it| format!(", for {it}")).unwrap_or_default();
+    let payee = change.reward.as_ref().map(|reward| format!(", for {reward}")).unwrap_or_default();
     let mut text = format!("This board earns with weight {}{payee}.", change.weight);
     text += match change.kind {
         ChangeKind::NewBoard => " The old board may be switched off. Make a backup of this one.",

@@ -22,7 +22,9 @@ pub(super) fn list(situation: &Situation, goal: &ChangeGoal) -> Vec<LabelledText
             describe_old_board(situation, goal),
         ));
     }
-    if let Some(reward) = situation.wanted_reward(goal).filter(|_| goal.kind != ChangeKind::Leave) {
+    if goal.kind != ChangeKind::Leave
+        && let Some(reward) = situation.wanted_reward(goal)
+    {
         costs.push(LabelledText::new("reward", "Rewards to", reward));
     }
     if let Some(text) = describe_higher_weight(situation, goal) {
@@ -37,7 +39,7 @@ pub(super) fn list(situation: &Situation, goal: &ChangeGoal) -> Vec<LabelledText
 
 fn describe_old_board(situation: &Situation, goal: &ChangeGoal) -> String {
     let node = goal.old_node.as_deref().unwrap_or_default();
-    let state = match situation.old_board(goal).filter(|it| it.is_registered) {
+    let state = match situation.old_board(goal).filter(|old| old.is_registered) {
         _ if needs_new_key(situation, goal) => {
             "is this board's own address. Go on only if it comes from the stolen board's backup"
         }
@@ -50,8 +52,13 @@ fn describe_old_board(situation: &Situation, goal: &ChangeGoal) -> String {
 
 /// `None` unless the ledger gives more weight than the holder has asked for, which ties up more coins.
 fn describe_higher_weight(situation: &Situation, goal: &ChangeGoal) -> Option<String> {
-    let weight = Some(new_weight(situation, goal)).filter(|it| *it > goal.weight)?;
-    let (held, unit) = (coins(situation.collateral_units(weight)), situation.terms.unit);
+    let weight = new_weight(situation, goal);
+    if weight <= goal.weight {
+        return None;
+    }
+
+    let held = coins(situation.collateral_units(weight));
+    let unit = situation.terms.unit;
     Some(format!(
         "It rises to {weight}, since your {unit} are enough for that. If you then keep less than \
          {held}, the registration ends."
@@ -76,7 +83,7 @@ fn describe_lost_shares(situation: &Situation, goal: &ChangeGoal) -> String {
     let terms = &situation.terms;
     // A transaction must be deep enough when a round begins, which is half a round later on average.
     // It counts from that round's seal, which takes another round.
-    let block_ms = situation.ledger.as_ref().map_or(0, |it| it.block_ms);
+    let block_ms = situation.ledger.as_ref().map_or(0, |ledger| ledger.block_ms);
     let counts_after_ms =
         terms.blocks_to_count.saturating_mul(block_ms).saturating_add(terms.round_ms * 3 / 2);
     let newcomer_ms = NEWCOMER_ROUNDS * terms.round_ms;
@@ -85,8 +92,8 @@ fn describe_lost_shares(situation: &Situation, goal: &ChangeGoal) -> String {
     // A seal between two transactions drops the node for a round, and makes it a newcomer.
     let with_gap = round_for_people(newcomer_ms + terms.round_ms);
     let is_one_transaction = matches!(terms.sender, Sender::Tool(_));
-    let old_board_earns =
-        needs_new_key(situation, goal) || situation.old_board(goal).is_some_and(|it| it.is_running);
+    let old_board_earns = needs_new_key(situation, goal)
+        || situation.old_board(goal).is_some_and(|old| old.is_running);
 
     match goal.kind {
         ChangeKind::Leave => format!(

@@ -96,7 +96,7 @@ impl Situation {
         kind: ChangeKind,
         order: &ChangeOrder,
     ) -> Result<ChangeGoal, Obstacle> {
-        if order.weight.is_some_and(|it| !(1..=WEIGHT_MAX).contains(&it)) {
+        if order.weight.is_some_and(|weight| !(1..=WEIGHT_MAX).contains(&weight)) {
             return Err(BAD_WEIGHT);
         }
         if self.standing.is_void {
@@ -105,10 +105,11 @@ impl Situation {
 
         // A change needs a fresh ledger. Only leaving does not: it is one transaction, and the
         // registration in the newest seal is enough to make it.
-        let sealed_since = self.own.as_ref().map(|it| it.since);
-        let height = match &self.ledger {
-            Some(ledger) => ledger.height.max(sealed_since.unwrap_or(0)),
-            None => sealed_since.filter(|_| kind == ChangeKind::Leave).ok_or(NO_LEDGER)?,
+        let sealed_since = self.own.as_ref().map(|own| own.since);
+        let height = match (&self.ledger, sealed_since) {
+            (Some(ledger), _) => ledger.height.max(sealed_since.unwrap_or(0)),
+            (None, Some(since)) if kind == ChangeKind::Leave => since,
+            (None, _) => return Err(NO_LEDGER),
         };
 
         let earlier_reward = self.given.reward.clone();
@@ -140,10 +141,14 @@ impl Situation {
             None if self.other_node().is_some() => ChangeKind::NewBoard,
             // A board that runs is more likely a second one of the same holder.
             None if self.terms.sender != Sender::Wallet => {
-                let dead = self.old_boards.iter().find(|it| it.is_registered && !it.is_running);
-                order.old_node = Some(dead?.address.clone());
+                let dead =
+                    self.old_boards.iter().find(|old| old.is_registered && !old.is_running)?;
                 let has_never_registered = self.standing.stage == Stage::NotSent;
-                has_never_registered.then_some(ChangeKind::NewBoard)?
+                if !has_never_registered {
+                    return None;
+                }
+                order.old_node = Some(dead.address.clone());
+                ChangeKind::NewBoard
             }
             Some(_) if self.standing.has_new_reward => {
                 order.reward.clone_from(&self.given.reward);
@@ -158,13 +163,13 @@ impl Situation {
     /// Whether a goal is history. Few holders come back to close a change that is complete, and it
     /// must not open again when something else happens to the registration.
     pub(super) fn has_outlived(&self, goal: &ChangeGoal) -> bool {
-        let later = self.own.as_ref().filter(|it| it.since > goal.height);
+        let later = self.own.as_ref().filter(|own| own.since > goal.height);
         if goal.kind == ChangeKind::Leave && later.is_some() {
             return true;
         }
         let Some(ledger) = &self.ledger else { return false };
 
-        let blocks_since = later.map_or(0, |it| ledger.height.saturating_sub(it.since));
+        let blocks_since = later.map_or(0, |own| ledger.height.saturating_sub(own.since));
         let is_long_ago = blocks_since.saturating_mul(ledger.block_ms) > GOAL_KEPT_MS;
         let has_result_ended = ledger.ended.as_ref().is_some_and(|ended| {
             let has_wanted_reward = ended.reward.as_ref() == self.wanted_reward(goal);
@@ -220,13 +225,14 @@ impl Situation {
     }
 
     fn introduce_top_up(&self, goal: &ChangeGoal) -> (String, String) {
-        let weight = self.own.as_ref().map_or(1, |it| it.weight);
+        let weight = self.own.as_ref().map_or(1, |own| own.weight);
         let earning = u64::from(weight) * self.terms.collateral;
         let wanted = u64::from(goal.weight) * self.terms.collateral;
-        let (added, unit) = (wanted.saturating_sub(earning), self.terms.unit);
+        let added = wanted.saturating_sub(earning);
+        let unit = self.terms.unit;
         let fixed = format!("This board has weight {weight} until you register again.");
 
-        match self.balance().filter(|it| *it >= i128::from(wanted) * COIN) {
+        match self.balance().filter(|balance| *balance >= i128::from(wanted) * COIN) {
             Some(balance) => (
                 format!("{added} of your {unit} earn nothing yet"),
                 format!(
@@ -247,7 +253,9 @@ impl Situation {
         goal: ChangeGoal,
         order: &ChangeOrder,
     ) -> Result<ChangeGoal, Obstacle> {
-        if let Some(own) = self.own.as_ref().filter(|_| order.old_node.is_none()) {
+        if order.old_node.is_none()
+            && let Some(own) = &self.own
+        {
             if goal.kind == ChangeKind::NewBoard {
                 return Err(IS_OLD_BOARD);
             }
@@ -264,9 +272,9 @@ impl Situation {
         let goal = ChangeGoal { old_node: Some(self.choose_old_node(order)?), ..goal };
         let old = self.old_board(&goal);
         // Where the balance gives the weight, the old one is only the least to aim at.
-        let chosen = order.weight.filter(|_| self.terms.sender != Sender::Wallet);
-        let weight = chosen.or(old.map(|it| it.weight)).unwrap_or(1);
-        let reward = old.and_then(|it| it.reward.clone()).or(self.given.owner.clone());
+        let chosen = if self.terms.sender == Sender::Wallet { None } else { order.weight };
+        let weight = chosen.or(old.map(|old| old.weight)).unwrap_or(1);
+        let reward = old.and_then(|old| old.reward.clone()).or(self.given.owner.clone());
         Ok(ChangeGoal { weight, reward, ..goal })
     }
 
@@ -283,9 +291,11 @@ impl Situation {
             return self.other_node().cloned().ok_or(NO_OLD_BOARD);
         }
 
-        let is_meant = |address: &String| order.old_node.as_ref().is_none_or(|it| it == address);
-        let mut meant =
-            self.old_boards.iter().filter(|it| it.is_registered && is_meant(&it.address));
+        let named = order.old_node.as_ref();
+        let mut meant = self
+            .old_boards
+            .iter()
+            .filter(|old| old.is_registered && named.is_none_or(|named| *named == old.address));
         match (meant.next(), meant.next()) {
             (Some(only), None) => Ok(only.address.clone()),
             (Some(_), Some(_)) => Err(WHICH_BOARD),
@@ -294,21 +304,24 @@ impl Situation {
     }
 
     fn higher_weight(&self, own: &Entry, order: &ChangeOrder) -> Result<u8, Obstacle> {
-        match order.weight {
-            _ if own.weight >= WEIGHT_MAX => Err(HIGHEST_WEIGHT),
-            Some(weight) if weight <= own.weight => Err(BAD_WEIGHT),
-            // The ledger gives a registration all the weight that the balance is enough for.
-            chosen => Ok(chosen.unwrap_or(own.weight + 1).max(self.affordable_weight(0))),
+        if own.weight >= WEIGHT_MAX {
+            return Err(HIGHEST_WEIGHT);
         }
+        let chosen = order.weight.unwrap_or(own.weight + 1);
+        if chosen <= own.weight {
+            return Err(BAD_WEIGHT);
+        }
+        // The ledger gives a registration all the weight that the balance is enough for.
+        Ok(chosen.max(self.affordable_weight(0)))
     }
 
     /// The weight that the owner's balance is enough for after `fees`, or 0 if that is not known.
     pub(super) fn affordable_weight(&self, fees: i128) -> u8 {
         let is_owners = self.terms.sender == Sender::Wallet
-            && self.own.as_ref().is_none_or(|it| it.owner == self.given.owner);
-        let balance = self.balance().filter(|_| is_owners).unwrap_or(0) - fees;
-        let is_covered = |weight: &u8| balance >= self.collateral_units(*weight);
-        (1..=WEIGHT_MAX).rfind(is_covered).unwrap_or(0)
+            && self.own.as_ref().is_none_or(|own| own.owner == self.given.owner);
+        let balance = if is_owners { self.balance().unwrap_or(0) } else { 0 };
+        let left = balance - fees;
+        (1..=WEIGHT_MAX).rfind(|weight| left >= self.collateral_units(*weight)).unwrap_or(0)
     }
 
     pub(super) fn collateral_units(&self, weight: u8) -> i128 {
@@ -319,10 +332,10 @@ impl Situation {
 impl ChangeOrder {
     /// Reduces `old_node` to the node's address. False if it is none of this network.
     pub(crate) fn read_old_node(&mut self, network: &Network) -> bool {
-        let Some(typed) = self.old_node.take().filter(|it| !it.trim().is_empty()) else {
+        let Some(typed) = self.old_node.take().filter(|text| !text.trim().is_empty()) else {
             return true;
         };
-        self.old_node = parse_node(&typed, network).map(|it| it.to_string());
+        self.old_node = parse_node(&typed, network).map(|address| address.to_string());
         self.old_node.is_some()
     }
 }

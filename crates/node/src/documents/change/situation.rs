@@ -133,25 +133,30 @@ impl Situation {
         let facts = holder.ledger_facts.as_ref();
 
         // The registry may hold only hashes of addresses, so collect every text that may match one.
-        let shown = holder.registration.entry.iter().flat_map(|it| [&it.owner, &it.reward]);
-        let wanted = goal.and_then(|it| it.reward.as_ref());
+        let shown =
+            holder.registration.entry.iter().flat_map(|entry| [&entry.owner, &entry.reward]);
+        let wanted = goal.and_then(|goal| goal.reward.as_ref());
         let texts = given.reward.iter().chain(&given.owner).chain(wanted).chain(shown);
         let reader = EntryReader { node, network, texts: texts.map(String::as_str).collect() };
 
         // The ledger is newer than the seal, so it counts if it can be asked. A founder's entry has
         // `since` 0, and is no registration.
-        let sealed = state.registered(&node.address()).filter(|it| it.since > 0).copied();
-        let own = facts.map_or(sealed, |it| it.entry).map(|it| reader.read_own(&it));
-        let data = holder.next_endpoint.map(|it| format!("{it}:{}", holder.address));
+        let sealed = state.registered(&node.address()).filter(|entry| entry.since > 0).copied();
+        let own = match facts {
+            Some(facts) => facts.entry,
+            None => sealed,
+        };
+        let own = own.map(|entry| reader.read_own(&entry));
+        let data = holder.next_endpoint.map(|endpoint| format!("{endpoint}:{}", holder.address));
 
         let ledger = facts.zip(holder.ledger.height).map(|(facts, height)| LedgerNow {
             height,
             block_ms: facts.block_ms,
             ended: facts.ended.map(|entry| reader.read_own(&entry)),
-            other_node: facts.other_node.map(|it| it.to_string()),
+            other_node: facts.other_node.map(|address| address.to_string()),
             balance: facts.balance,
         });
-        let named = named.or(goal.and_then(|it| it.old_node.as_deref()));
+        let named = named.or(goal.and_then(|goal| goal.old_node.as_deref()));
 
         Situation {
             terms: NetworkTerms::of(network, state.registry.len()),
@@ -167,7 +172,7 @@ impl Situation {
 
     /// The board that is to be replaced, while the newest seal has it as a member.
     pub(super) fn old_board(&self, goal: &ChangeGoal) -> Option<&OldBoard> {
-        self.old_boards.iter().find(|it| Some(&it.address) == goal.old_node.as_ref())
+        self.old_boards.iter().find(|old| Some(&old.address) == goal.old_node.as_ref())
     }
 
     pub(super) fn other_node(&self) -> Option<&String> {
@@ -180,7 +185,7 @@ impl Situation {
 
     /// The address that sends the transactions, on a coin where the wallet does that.
     pub(super) fn owner(&self) -> Option<&String> {
-        let registered = self.own.as_ref().and_then(|it| it.owner.as_ref());
+        let registered = self.own.as_ref().and_then(|own| own.owner.as_ref());
         registered.or(self.given.owner.as_ref())
     }
 }
@@ -211,16 +216,17 @@ impl Standing {
     fn of(holder: &HolderStatus) -> Standing {
         let RegistrationStatus { stage, cause, message, height, next, next_at, .. } =
             &holder.registration;
-        let warning = |code: &str| holder.warnings.iter().find(|it| it.code == code);
+        let warning = |code: &str| holder.warnings.iter().find(|warning| warning.code == code);
 
         let refusal = if *stage == Stage::Refused && cause.as_deref() != Some("other_node") {
             Some(message.clone())
         } else {
-            warning("row_refused").map(|it| it.message.clone())
+            warning("row_refused").map(|refused| refused.message.clone())
         };
         // The ledger takes a registration that must wait for a place. The costs say so.
-        let verdict = holder.transaction.as_ref();
-        let objection = verdict.filter(|it| !matches!(&*it.verdict, "ok" | "registry_full"));
+        let transaction = holder.transaction.as_ref();
+        let objection = transaction
+            .filter(|transaction| !matches!(&*transaction.verdict, "ok" | "registry_full"));
 
         Standing {
             stage: *stage,
@@ -228,7 +234,7 @@ impl Standing {
             next: next.clone(),
             next_at: *next_at,
             refusal,
-            objection: objection.map(|it| it.message.clone()),
+            objection: objection.map(|transaction| transaction.message.clone()),
             // A node that has never worked for the address may be the victim of a copy.
             has_new_reward: *stage == Stage::Active
                 && warning("reward_differs").is_some()
@@ -249,9 +255,12 @@ struct EntryReader<'a> {
 impl EntryReader<'_> {
     fn text_of(&self, address: &PowAddress) -> Option<String> {
         // The holder's own spelling comes first, since the goal is compared with it.
-        let is_it = |text: &&&str| read_wallet_text(self.network, text) == Some(*address);
-        let typed = self.texts.iter().find(is_it).map(|it| (*it).to_owned());
-        typed.or_else(|| wallet_text(self.network, self.node.ledger().registry(), address, &[]))
+        for text in &self.texts {
+            if read_wallet_text(self.network, text) == Some(*address) {
+                return Some((*text).to_owned());
+            }
+        }
+        wallet_text(self.network, self.node.ledger().registry(), address, &[])
     }
 
     fn read_own(&self, entry: &Registered) -> Entry {
@@ -266,30 +275,40 @@ impl EntryReader<'_> {
 
     /// An owner has only one node. Where a collateral is its own owner, the reward address must do.
     fn find_old_boards(&self, given: &IntendedRegistration, named: Option<&str>) -> Vec<OldBoard> {
-        let (state, own) = (self.node.sealed_state(), self.node.address());
-        let read = |text: &Option<String>| read_wallet_text(self.network, text.as_ref()?);
-        let owner = read(&given.owner);
-        let reward = read(&given.reward).filter(|_| owner.is_none());
-
-        let named = named.and_then(|it| parse_node(it, self.network));
-        let similar = state.members().filter(|it| {
-            (Some(it.owner) == owner || Some(it.reward) == reward) && Some(it.address) != named
-        });
-        let found = named.and_then(|it| state.member(&it)).into_iter().chain(similar);
-
-        let describe = |entry: &Registered| {
-            let heard = state.active_at(&entry.address);
-            OldBoard {
-                address: entry.address.to_string(),
-                data: data_of(entry),
-                weight: entry.weight,
-                reward: self.text_of(&entry.reward),
-                is_registered: state.registered(&entry.address).is_some(),
-                is_running: heard.is_some_and(|it| it.last_round.next() >= state.round),
-            }
+        let state = self.node.sealed_state();
+        let own = self.node.address();
+        let owner = self.parse_wallet_address(given.owner.as_deref());
+        let reward = match owner {
+            Some(_) => None,
+            None => self.parse_wallet_address(given.reward.as_deref()),
         };
-        let others = found.filter(|it| it.address != own && it.since > 0);
-        others.take(OLD_BOARDS_MAX).map(describe).collect()
+
+        let named = named.and_then(|text| parse_node(text, self.network));
+        let similar = state.members().filter(|member| {
+            (Some(member.owner) == owner || Some(member.reward) == reward)
+                && Some(member.address) != named
+        });
+        let found = named.and_then(|address| state.member(&address)).into_iter().chain(similar);
+
+        let others = found.filter(|member| member.address != own && member.since > 0);
+        others.take(OLD_BOARDS_MAX).map(|member| self.read_old_board(member)).collect()
+    }
+
+    fn parse_wallet_address(&self, text: Option<&str>) -> Option<PowAddress> {
+        read_wallet_text(self.network, text?)
+    }
+
+    fn read_old_board(&self, entry: &Registered) -> OldBoard {
+        let state = self.node.sealed_state();
+        let heard = state.active_at(&entry.address);
+        OldBoard {
+            address: entry.address.to_string(),
+            data: data_of(entry),
+            weight: entry.weight,
+            reward: self.text_of(&entry.reward),
+            is_registered: state.registered(&entry.address).is_some(),
+            is_running: heard.is_some_and(|heard| heard.last_round.next() >= state.round),
+        }
     }
 }
 

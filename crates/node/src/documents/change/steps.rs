@@ -27,18 +27,20 @@ pub(super) fn list(situation: &Situation, goal: &ChangeGoal) -> Vec<ChangeStep> 
         _ => planner.register_anew(),
     };
 
-    if let Some(next) = steps.iter_mut().find(|step| !step.is_done) {
-        if !next.fields.is_empty() {
-            next.refusal.clone_from(&situation.standing.refusal);
-        }
+    if let Some(next) = steps.iter_mut().find(|step| !step.is_done)
+        && !next.fields.is_empty()
+    {
+        next.refusal.clone_from(&situation.standing.refusal);
         // Without the ledger, nobody knows whether this transaction has been sent already.
         let is_blind = situation.ledger.is_none() && goal.kind != ChangeKind::Leave;
-        if is_blind && !next.fields.is_empty() {
+        if is_blind {
             next.obstacle = Some(NO_LEDGER.to_owned());
         }
     }
     for step in steps.iter_mut().filter(|step| step.is_done || step.obstacle.is_some()) {
-        (step.fields, step.qr, step.by_hand) = (Vec::new(), None, None);
+        step.fields = Vec::new();
+        step.qr = None;
+        step.by_hand = None;
     }
     steps
 }
@@ -105,27 +107,32 @@ impl Planner<'_> {
     fn data_to_end(&self) -> Option<String> {
         let situation = self.situation;
         if !self.goal.kind.replaces_board() {
-            let own = situation.own.as_ref().filter(|_| self.new_entry().is_none());
-            return own.map(|it| it.data.clone());
+            if self.new_entry().is_some() {
+                return None;
+            }
+            return situation.own.as_ref().map(|own| own.data.clone());
         }
 
         if situation.terms.sender == Sender::Wallet && situation.ledger.is_some() {
             let other = situation.other_node()?;
-            let sealed = situation.old_boards.iter().find(|it| it.address == *other);
-            return Some(sealed.map_or(format!("0.0.0.0:0:{other}"), |it| it.data.clone()));
+            let sealed = situation.old_boards.iter().find(|old| old.address == *other);
+            return Some(sealed.map_or(format!("0.0.0.0:0:{other}"), |old| old.data.clone()));
         }
         // The readers tell a board only of its own owner, so the newest seal has to do.
-        let old = situation.old_board(self.goal).filter(|it| it.is_registered);
-        old.map(|it| it.data.clone())
+        let old = situation.old_board(self.goal).filter(|old| old.is_registered);
+        old.map(|old| old.data.clone())
     }
 
     /// The data of the new registration. Until the node knows its IP, it is good only for the fee.
     fn register_data(&self) -> String {
         let situation = self.situation;
-        let longest = || format!("255.255.255.255:65535:{}", situation.node);
-        let data = situation.data.clone().unwrap_or_else(longest);
+        let data = match &situation.data {
+            Some(data) => data.clone(),
+            None => format!("255.255.255.255:65535:{}", situation.node),
+        };
 
-        match situation.wanted_reward(self.goal).filter(|it| Some(*it) != situation.owner()) {
+        match situation.wanted_reward(self.goal).filter(|reward| Some(*reward) != situation.owner())
+        {
             Some(reward) => format!("{data},reward={reward}"),
             None => data,
         }
@@ -148,8 +155,10 @@ impl Planner<'_> {
             }
         };
         if missing <= 0 {
-            return (self.goal.kind == ChangeKind::TopUp)
-                .then_some(ChangeStep { is_done: true, ..step });
+            if self.goal.kind != ChangeKind::TopUp {
+                return None;
+            }
+            return Some(ChangeStep { is_done: true, ..step });
         }
 
         // Without this reserve, the fee for leaving would come out of the collateral one day.
@@ -183,12 +192,14 @@ impl Planner<'_> {
     }
 
     fn end_by_wallet(&self) -> ChangeStep {
-        let (situation, step) = (self.situation, self.new_end_step());
+        let situation = self.situation;
+        let step = self.new_end_step();
         let Some(data) = self.data_to_end() else { return step };
 
-        let is_sealed = |other: &String| situation.old_boards.iter().any(|it| it.address == *other);
-        let knows_endpoint =
-            situation.own.is_some() || situation.other_node().is_none_or(is_sealed);
+        let knows_endpoint = situation.own.is_some()
+            || situation
+                .other_node()
+                .is_none_or(|other| situation.old_boards.iter().any(|old| old.address == *other));
         let must_wait = situation.terms.needs_endpoint && !knows_endpoint;
 
         let step = self.with_transaction(step, OrderKind::Unregister, &data);
@@ -204,7 +215,7 @@ impl Planner<'_> {
         let is_next = self.data_to_end().is_none();
         ChangeStep {
             is_done: self.new_entry().is_some(),
-            obstacle: self.situation.standing.objection.clone().filter(|_| is_next),
+            obstacle: if is_next { self.situation.standing.objection.clone() } else { None },
             ..new_step("register", "Send the new registration")
         }
     }
@@ -234,7 +245,7 @@ impl Planner<'_> {
     fn replace_by_tool(&self, options: &str) -> Vec<ChangeStep> {
         let situation = self.situation;
         let reward = situation.wanted_reward(self.goal);
-        let reward = reward.map(|it| format!("--reward {it} ")).unwrap_or_default();
+        let reward = reward.map(|reward| format!("--reward {reward} ")).unwrap_or_default();
         let data = situation.data.as_ref().unwrap_or(&situation.node);
         let words = format!("{reward}--weight {} {options} {data}", self.goal.weight);
 
@@ -283,12 +294,15 @@ impl Planner<'_> {
     }
 
     fn advise_spending(&self) -> String {
-        let own = self.situation.own.as_ref().filter(|_| !self.goal.kind.replaces_board());
-        let is_named = matches!(self.situation.terms.sender, Sender::Tool(_));
-        let output = own.and_then(|it| it.owner.as_ref()).filter(|_| is_named);
-
-        let which = output.map(|it| format!(", which is the output {it}")).unwrap_or_default();
-        format!("Spend the collateral to an address of your own{which}.")
+        let mut advice = "Spend the collateral to an address of your own".to_owned();
+        if !self.goal.kind.replaces_board()
+            && matches!(self.situation.terms.sender, Sender::Tool(_))
+            && let Some(own) = &self.situation.own
+            && let Some(output) = &own.owner
+        {
+            advice += &format!(", which is the output {output}");
+        }
+        advice + "."
     }
 
     fn register_by_program(&self, command: &str) -> ChangeStep {
@@ -303,7 +317,8 @@ impl Planner<'_> {
 
     fn is_new_entry_sealed(&self) -> bool {
         let standing = &self.situation.standing;
-        let is_about_it = self.new_entry().is_some_and(|it| Some(it.since) == standing.height);
+        let is_about_it =
+            self.new_entry().is_some_and(|entry| Some(entry.since) == standing.height);
         is_about_it && matches!(standing.stage, Stage::Counted | Stage::Active)
     }
 
@@ -335,7 +350,7 @@ impl Planner<'_> {
 
     /// Nobody waits for a board that is off already.
     fn await_old_release(&self) -> ChangeStep {
-        let is_needed = self.situation.old_board(self.goal).is_some_and(|it| it.is_running);
+        let is_needed = self.situation.old_board(self.goal).is_some_and(|old| old.is_running);
         let (title, text) = match self.goal.kind {
             ChangeKind::Stolen => (
                 "Wait until the stolen board is shut out",
