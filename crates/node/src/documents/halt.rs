@@ -57,7 +57,9 @@ impl HaltDocument {
 impl Evidence {
     fn new(record: &HaltRecord) -> Evidence {
         let reason = &record.reason;
-        let (mut listed, mut state, mut refusal) = (None, None, None);
+        let mut listed = None;
+        let mut state = None;
+        let mut refusal = None;
         match reason {
             HaltReason::Certificates { .. } => {}
             HaltReason::Refused { why, .. } => refusal = Some(*why),

@@ -43,8 +43,12 @@ pub struct HistoryRow {
 impl HistoryRow {
     /// Extends this period by the one that follows it.
     pub fn merge_next_period(&mut self, next: &HistoryRow) {
-        let delays = |row: &HistoryRow| row.seal_delay_ms.unwrap_or(0).saturating_mul(row.seals);
         let seals = self.seals + next.seals;
+        let total_delay_ms = self.total_delay_ms().saturating_add(next.total_delay_ms());
+        // An hour in which the node was off has no sizes.
+        let was_off = next.seconds == 0 && next.database_bytes == 0;
+        let with_sizes = if was_off { *self } else { *next };
+
         *self = HistoryRow {
             at: self.at,
             seconds: self.seconds + next.seconds,
@@ -55,14 +59,15 @@ impl HistoryRow {
             received_bytes: self.received_bytes + next.received_bytes,
             sent_bytes: self.sent_bytes + next.sent_bytes,
             seals,
-            seal_delay_ms: delays(self)
-                .saturating_add(delays(next))
-                .saturating_add(seals / 2)
-                .checked_div(seals),
+            seal_delay_ms: total_delay_ms.saturating_add(seals / 2).checked_div(seals),
             forged: self.forged + next.forged,
             missed: self.missed + next.missed,
-            // An hour in which the node was off has no sizes.
-            ..if next.seconds == 0 && next.database_bytes == 0 { *self } else { *next }
+            ..with_sizes
         };
+    }
+
+    /// The sum of the delays of the period's seals.
+    fn total_delay_ms(&self) -> u64 {
+        self.seal_delay_ms.unwrap_or(0).saturating_mul(self.seals)
     }
 }

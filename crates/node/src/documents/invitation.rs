@@ -112,7 +112,10 @@ impl InvitationDocument {
         secret: [u8; 16],
         address: Option<HostPort>,
     ) -> Option<EncodedInvitation> {
-        let mut endpoints = address.map_or_else(|| self.own.clone(), |given| vec![given]);
+        let mut endpoints = match address {
+            Some(given) => vec![given],
+            None => self.own.clone(),
+        };
         // Leave one endpoint for another member, in case our port is closed.
         let spare = endpoints.split_off(endpoints.len().min(ENDPOINTS_MAX - 1));
         for other in self.others.iter().chain(&spare) {
@@ -120,9 +123,14 @@ impl InvitationDocument {
                 endpoints.push(other.clone());
             }
         }
-        let (network_id, seal, voucher) = (self.network_id, self.seal, self.voucher()?);
-        let invitation = Invitation { network_id, seal, secret, voucher, endpoints };
-        (!invitation.endpoints.is_empty()).then(|| EncodedInvitation {
+
+        let voucher = self.voucher()?;
+        if endpoints.is_empty() {
+            return None;
+        }
+        let invitation =
+            Invitation { network_id: self.network_id, seal: self.seal, secret, voucher, endpoints };
+        Some(EncodedInvitation {
             invitation: invitation.to_text(),
             until: self.until,
             is_private: invitation.endpoints.iter().all(HostPort::is_private),

@@ -102,28 +102,35 @@ pub(crate) fn encode(network: &Network) -> Result<String, LineError> {
     if chars > CHARS_MAX {
         return Err(LineError::TooLong { chars });
     }
-    let digit = |shift: u32| Fe32::try_from((chars as u64 >> shift) % 32).expect("it is below 32");
-    let text = format!("{PREFIX}{}{}{}{content}", digit(10), digit(5), digit(0));
+    let [high, middle, low] = [10, 5, 0]
+        .map(|shift| Fe32::try_from((chars as u64 >> shift) % 32).expect("it is below 32"));
+    let text = format!("{PREFIX}{high}{middle}{low}{content}");
     Ok(format!("{text}{}", checksum(&text)))
 }
 
 /// The network of the join line in a text, such as a chat. `None` if none begins in it.
 pub fn find(text: &str) -> Option<Result<Network, ReadError>> {
     let text = text.to_lowercase();
-    let starts = || find_starts(&text, PREFIX);
-    let mut attempts: Vec<_> = starts().take(START_POSITIONS_MAX).map(read_line).collect();
+    let starts = find_starts(&text, PREFIX).take(START_POSITIONS_MAX);
+    let mut attempts: Vec<_> = starts.map(read_line).collect();
     if attempts.iter().all(Result::is_err) {
-        let is_whole = |it: &str| stated_length(it) == Some(it.len()) && has_right_checksum(it);
-        let split = starts().take(SPLIT_STARTS_MAX);
-        attempts.extend(split.filter_map(|it| rejoin(it, CHARS_MAX, is_whole)).map(Ok));
+        for start in find_starts(&text, PREFIX).take(SPLIT_STARTS_MAX) {
+            if let Some(join_line) = rejoin(start, CHARS_MAX, is_whole) {
+                attempts.push(Ok(join_line));
+            }
+        }
     }
 
     let mut lines = attempts.iter().flatten();
-    Some(match lines.next() {
-        Some(first) if lines.any(|other| other != first) => Err(ReadError::Several),
-        Some(join_line) => decode(join_line).ok_or(ReadError::Unsupported),
-        None => Err(*attempts.last()?.as_ref().err()?),
-    })
+    let Some(first) = lines.next() else {
+        // Every attempt has failed, if there was any. Report the last failure.
+        let last_error = attempts.pop()?.err()?;
+        return Some(Err(last_error));
+    };
+    if lines.any(|other| other != first) {
+        return Some(Err(ReadError::Several));
+    }
+    Some(decode(first).ok_or(ReadError::Unsupported))
 }
 
 /// Checks that anybody can run a node of this network without an invitation.
@@ -137,8 +144,8 @@ pub fn check_joinable(network: &Network) -> Result<(), LineError> {
 
 /// All hosts that a network file names: those of founders and readers, and the peers.
 pub fn hosts(network: &Network) -> Vec<HostPort> {
-    let founders = network.founders.iter().filter_map(|it| it.endpoint).map(HostPort::Ip);
-    let readers = network.readers().iter().map(|it| it.host.clone());
+    let founders = network.founders.iter().filter_map(|founder| founder.endpoint).map(HostPort::Ip);
+    let readers = network.readers().iter().map(|reader| reader.host.clone());
     let mut hosts: Vec<_> = founders.chain(readers).chain(network.peers.clone()).collect();
     hosts.sort();
     hosts.dedup();
@@ -187,20 +194,26 @@ impl Content {
     fn new(version: u8, network: &Network) -> Content {
         // The newest checkpoint fixes all history below it. Of the older ones a node needs only
         // those that replace the voters, since the chain does not say who these are.
-        let is_needed =
-            |it: &&Listed| it.voters.is_some() || network.checkpoints.last() == Some(it);
-        let needed = network.checkpoints.iter().filter(is_needed);
+        let newest = network.checkpoints.last();
+        let needed = network
+            .checkpoints
+            .iter()
+            .filter(|listed| listed.voters.is_some() || newest == Some(*listed));
         Content {
             version,
             definition: network.definition(),
-            endpoints: network.founders.iter().map(|it| it.endpoint).collect(),
+            endpoints: network.founders.iter().map(|founder| founder.endpoint).collect(),
             peers: network.peers.clone(),
-            profile: network.profile.map(|it| it.name().to_owned()),
-            readers: network.readers().iter().map(|it| (it.key, it.host.clone())).collect(),
+            profile: network.profile.map(|profile| profile.name().to_owned()),
+            readers: network
+                .readers()
+                .iter()
+                .map(|reader| (reader.key, reader.host.clone()))
+                .collect(),
             restart_keys: network.restart_keys().to_vec(),
             register_command: network.register_command().map(str::to_owned),
             checkpoints: needed
-                .map(|it| (it.checkpoint, it.voters.clone(), it.parameters))
+                .map(|listed| (listed.checkpoint, listed.voters.clone(), listed.parameters))
                 .collect(),
         }
     }
@@ -216,7 +229,7 @@ impl Content {
         network.peers = self.peers;
         if let Some(name) = self.profile {
             let all = [Profile::Friends, Profile::Programs, Profile::Devnet, Profile::Ledger];
-            network.profile = Some(all.into_iter().find(|it| it.name() == name)?);
+            network.profile = Some(all.into_iter().find(|profile| profile.name() == name)?);
         }
         let readers = self.readers.into_iter().map(|(key, host)| LedgerReader::new(key, host));
         network.set_readers(readers.collect()).ok()?;
@@ -224,8 +237,11 @@ impl Content {
         if let Some(command) = &self.register_command {
             network.set_register_command(command).ok()?;
         }
-        let listed = |(checkpoint, voters, parameters)| Listed { checkpoint, voters, parameters };
-        network.checkpoints = self.checkpoints.into_iter().map(listed).collect();
+        network.checkpoints = self
+            .checkpoints
+            .into_iter()
+            .map(|(checkpoint, voters, parameters)| Listed { checkpoint, voters, parameters })
+            .collect();
         if let Some(coin) = coin {
             coin.put_into(&mut network);
         }
@@ -240,7 +256,7 @@ impl Content {
 
 /// Puts together the join line with which a text begins, and checks its length and checksum.
 fn read_line(text: &str) -> Result<String, ReadError> {
-    let letters = mailed_words(text).flat_map(str::chars).filter(|it| !is_hyphen(*it));
+    let letters = mailed_words(text).flat_map(str::chars).filter(|letter| !is_hyphen(*letter));
     let letters: String = letters.take_while(char::is_ascii_alphanumeric).take(CHARS_MAX).collect();
     let expected = stated_length(&letters).ok_or(ReadError::Damaged)?;
     let join_line =
@@ -253,6 +269,11 @@ fn stated_length(letters: &str) -> Option<usize> {
     let digits = from_base32(letters.get(PREFIX.len()..HEAD_CHARS)?)?;
     let length = digits.iter().fold(0, |sum, digit| sum * 32 + usize::from(digit.to_u8()));
     (HEAD_CHARS + CHECKSUM_CHARS..=CHARS_MAX).contains(&length).then_some(length)
+}
+
+/// Whether the text has the length that it states, and the right checksum.
+fn is_whole(join_line: &str) -> bool {
+    stated_length(join_line) == Some(join_line.len()) && has_right_checksum(join_line)
 }
 
 fn has_right_checksum(join_line: &str) -> bool {

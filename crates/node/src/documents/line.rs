@@ -34,16 +34,19 @@ pub struct VerdictDocument {
 
 impl LineDocument {
     pub(crate) fn new(node: &Node, line: &HomeLine, now: Now) -> LineDocument {
-        let (view, own_key) = (OutageView::new(node, line), node.public_key());
+        let view = OutageView::new(node, line);
+        let own_key = node.public_key();
         let mut own = line.verdicts.own().to_vec();
-        own.retain(|it| match it.kind {
-            VerdictKind::LineDown => it.duration_ms(now.wall) >= DEAD_LINE_MS_MIN,
+        own.retain(|verdict| match verdict.kind {
+            VerdictKind::LineDown => verdict.duration_ms(now.wall) >= DEAD_LINE_MS_MIN,
             kind => kind != VerdictKind::Moved,
         });
+
         let others = line.verdicts.members().map(|key| (*key, line.verdicts.compare(key)));
         let mut verdicts = Vec::new();
         for (public_key, list) in others.chain([(own_key, own)]) {
-            let (name, own) = (view.name_of(&public_key), public_key == own_key);
+            let name = view.name_of(&public_key);
+            let own = public_key == own_key;
             for LineVerdict { kind, from, to } in list {
                 if to.is_none_or(|to| now.wall.since(to) <= LISTED_MS) {
                     let member = name.clone();
@@ -51,7 +54,7 @@ impl LineDocument {
                 }
             }
         }
-        verdicts.sort_by_key(|it| it.from);
+        verdicts.sort_by_key(|verdict| verdict.from);
         LineDocument { state: line.state(), is_settled: line.is_settled(now.mono), verdicts }
     }
 }

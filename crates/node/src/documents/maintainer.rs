@@ -144,11 +144,11 @@ enum SealProgress {
 
 impl SealProgress {
     fn of(MaintainerInputs { verdict, status, holder, .. }: &MaintainerInputs<'_>) -> SealProgress {
-        let faults = || verdict.reasons.iter().filter(|reason| reason.health >= Health::Degraded);
-        if faults().any(is_standstill) {
+        let mut faults = verdict.reasons.iter().filter(|reason| reason.health >= Health::Degraded);
+        if faults.clone().any(is_standstill) {
             return SealProgress::LacksVotes;
         }
-        if faults().any(|reason| reason.kind().is_about_network) {
+        if faults.any(|reason| reason.kind().is_about_network) {
             return SealProgress::Blocked;
         }
 
@@ -192,11 +192,11 @@ impl MaintainerDocument {
             wallet: inputs.wallet.describe(&payouts.unit, status.time),
             ledger: holder.ledger.clone(),
             readers: list_readers(inputs),
-            reorganisation: inputs.reorganisation.map(|it| ReorganisationDocument {
-                depth: it.depth(),
-                first_height: it.first_height,
-                last_height: it.last_height,
-                noticed_at: it.noticed_at,
+            reorganisation: inputs.reorganisation.map(|reorganisation| ReorganisationDocument {
+                depth: reorganisation.depth(),
+                first_height: reorganisation.first_height,
+                last_height: reorganisation.last_height,
+                noticed_at: reorganisation.noticed_at,
             }),
             quorum: describe_quorum(&holder.quorum, progress),
             missing_voters: find_missing_voters(inputs, progress),
@@ -236,15 +236,15 @@ impl MaintainerDocument {
     }
 
     fn list_unknown(&self, verdict: &Verdict) -> Vec<String> {
-        let is_unsettled = |it: &ReaderDocument| {
-            matches!(it.status.state, ReaderState::Unconfirmed | ReaderState::Silent)
-        };
+        let has_unsettled_reader = self.readers.iter().any(|reader| {
+            matches!(reader.status.state, ReaderState::Unconfirmed | ReaderState::Silent)
+        });
         let doubts = [
             (is_catching_up(verdict), "how the network is by now"),
             (self.owed.amount.is_none(), "what is owed"),
             (self.wallet.balance.is_none(), "the balance"),
             (self.ledger.fresh.is_none(), "whether its ledger is fresh"),
-            (self.readers.iter().any(is_unsettled), "whether all readers agree"),
+            (has_unsettled_reader, "whether all readers agree"),
             (self.quorum.state == QuorumState::Unknown, "how much weight may fail"),
             (self.release.expires_at.is_none(), "when the release expires"),
         ];
@@ -296,7 +296,8 @@ fn list_readers(inputs: &MaintainerInputs<'_>) -> Vec<ReaderDocument> {
 }
 
 fn count_ports(census: &Census) -> OpenPortsDocument {
-    let (open, closed) = (census.open_ports, census.closed_ports);
+    let open = census.open_ports;
+    let closed = census.closed_ports;
     let unknown = census.members.saturating_sub(open + closed);
 
     let known = format!("Open ports: {open}. Closed ones: {closed}.");
@@ -312,11 +313,14 @@ fn count_ports(census: &Census) -> OpenPortsDocument {
 }
 
 fn list_versions(census: &Census) -> Vec<VersionWeight> {
-    let mut known = Vec::from_iter(census.weight_by_version.iter().map(|(it, sum)| (*it, *sum)));
+    let mut known = Vec::from_iter(
+        census.weight_by_version.iter().map(|(version, weight)| (*version, *weight)),
+    );
     known.sort_unstable_by_key(|(version, weight)| Reverse((*weight, *version)));
     let rare: u64 = known.iter().skip(VERSIONS_MAX).map(|(_, weight)| weight).sum();
 
-    let listed = known.iter().take(VERSIONS_MAX).map(|(it, weight)| (version::text(*it), *weight));
+    let listed =
+        known.iter().take(VERSIONS_MAX).map(|(number, weight)| (version::text(*number), *weight));
     let rest = [("other".to_owned(), rare), ("unknown".to_owned(), census.weight_without_version)];
     let all = listed.chain(rest).filter(|(_, weight)| *weight > 0);
     all.map(|(version, weight)| VersionWeight { version, weight }).collect()

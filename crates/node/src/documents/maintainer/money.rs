@@ -80,21 +80,43 @@ pub(crate) struct WalletReading {
     pub read_at: u64,
 }
 
+impl OwedDocument {
+    fn unknown(why: &str) -> OwedDocument {
+        OwedDocument { message: why.to_owned(), ..Default::default() }
+    }
+}
+
+impl PlannedPayoutDocument {
+    fn unknown(why: &str) -> PlannedPayoutDocument {
+        PlannedPayoutDocument { message: why.to_owned(), ..Default::default() }
+    }
+}
+
+impl TreasuryDocument {
+    fn unknown(why: &str) -> TreasuryDocument {
+        TreasuryDocument { message: why.to_owned(), ..Default::default() }
+    }
+}
+
 impl PayoutFacts {
     pub(super) fn describe_owed(&self, now: Timestamp) -> OwedDocument {
-        let unknown = |why: &str| OwedDocument { message: why.to_owned(), ..Default::default() };
         if self.is_behind {
-            return unknown("This node is still catching up, and may lack the newest reports.");
+            return OwedDocument::unknown(
+                "This node is still catching up, and may lack the newest reports.",
+            );
         }
-        let Some((next, from)) = self.planned.as_ref().zip(self.first_unpaid_round) else {
-            return unknown("No plan is announced.");
+        let (Some(next), Some(from)) = (&self.planned, self.first_unpaid_round) else {
+            return OwedDocument::unknown("No plan is announced.");
         };
-        let Some(to) = self.sealed_round.filter(|it| *it >= from) else {
+        let Some(to) = self.sealed_round.filter(|round| *round >= from) else {
             let message = format!("No round from {from} on is sealed yet.");
             return OwedDocument { amount: Some(coins(0)), ended_periods: Some(0), message };
         };
 
-        let ended_periods = to.0.checked_sub(next.to.0).map_or(0, |it| 1 + it / next.plan.rounds);
+        let ended_periods = match to.0.checked_sub(next.to.0) {
+            Some(rounds_after) => 1 + rounds_after / next.plan.rounds,
+            None => 0,
+        };
         let amount = next.plan.units_for(from, to).map(|units| coins(units.into()));
         let span =
             if from == to { format!("round {to}") } else { format!("rounds {from} to {to}") };
@@ -119,12 +141,11 @@ impl PayoutFacts {
         now: Timestamp,
         have_seals_stopped: bool,
     ) -> PlannedPayoutDocument {
-        let Some(next) = self.expected.as_ref().filter(|_| !self.is_behind) else {
-            let message = match self.is_behind {
-                true => "It is known once this node has caught up.",
-                false => "No plan is announced.",
-            };
-            return PlannedPayoutDocument { message: message.to_owned(), ..Default::default() };
+        if self.is_behind {
+            return PlannedPayoutDocument::unknown("It is known once this node has caught up.");
+        }
+        let Some(next) = &self.expected else {
+            return PlannedPayoutDocument::unknown("No plan is announced.");
         };
 
         let due = format_in_words(next.due_at);
@@ -154,24 +175,32 @@ impl PayoutFacts {
 
 impl TimerWallet {
     pub(super) fn describe(&self, unit: &str, now: Timestamp) -> TreasuryDocument {
-        let unknown =
-            |why: &str| TreasuryDocument { message: why.to_owned(), ..Default::default() };
         let reading = match self {
-            TimerWallet::Hidden => return unknown("Only this node's owner may see it."),
-            TimerWallet::NoTimer => {
-                return unknown("No timer pays from this machine. Look on the server that pays.");
+            TimerWallet::Hidden => {
+                return TreasuryDocument::unknown("Only this node's owner may see it.");
             }
-            TimerWallet::Unread => return unknown("The timer has not read its wallet yet."),
+            TimerWallet::NoTimer => {
+                return TreasuryDocument::unknown(
+                    "No timer pays from this machine. Look on the server that pays.",
+                );
+            }
+            TimerWallet::Unread => {
+                return TreasuryDocument::unknown("The timer has not read its wallet yet.");
+            }
             TimerWallet::Read(reading) => reading,
         };
 
         let Some(units) = units_of_decimal(&reading.balance) else {
-            return unknown("The timer's status is damaged. Its next run replaces it.");
+            return TreasuryDocument::unknown(
+                "The timer's status is damaged. Its next run replaces it.",
+            );
         };
         let read_at = Timestamp::from_secs(reading.read_at);
         if now.since(read_at) > BALANCE_AGE_MS_MAX {
             let since = format_in_words(read_at);
-            return unknown(&format!("The timer has not read its wallet since {since}."));
+            return TreasuryDocument::unknown(&format!(
+                "The timer has not read its wallet since {since}."
+            ));
         }
 
         let message = match reading.periods {

@@ -79,7 +79,7 @@ pub(super) fn find(
                     `sudo hypernode-wallet timer`.";
         needs.push(need("no_plan", "No payouts are announced", step));
     }
-    if status.alerts.as_ref().is_some_and(|it| it.contact.is_none()) {
+    if status.alerts.as_ref().is_some_and(|alerts| alerts.contact.is_none()) {
         let step = "Nobody would tell you of stopped payouts, or of a deep reorganisation. Run \
                     `hypernode watch --contact -`.";
         needs.push(need("no_contact", "This reader sends you no alerts", step));
@@ -97,7 +97,6 @@ fn describe_reason(reason: &Reason) -> NeedDocument {
         first.make_ascii_uppercase();
     }
 
-    // A text without a command may name no step at all.
     let words = reason.explain(true);
     let advice = match reason.code.as_str() {
         "payouts_warning" => Some("`journalctl -t hypernode-pay` shows the timer's last runs."),
@@ -110,9 +109,14 @@ fn describe_reason(reason: &Reason) -> NeedDocument {
              more than half of the restart keys.",
         ),
         "registry_stuck" => Some("Run `hypernode status` on each reader that does not agree."),
-        _ => words.advice.filter(|_| !text.contains('`')),
+        // A text with a command names its step already.
+        _ if text.contains('`') => None,
+        _ => words.advice,
     };
-    let step = advice.map_or_else(|| text.clone(), |advice| format!("{text} {advice}"));
+    let step = match advice {
+        Some(advice) => format!("{text} {advice}"),
+        None => text,
+    };
     need(&reason.code, words.title, &step)
 }
 
