@@ -125,9 +125,10 @@ impl MasternodeDocument {
     ) -> MasternodeDocument {
         let ledger = node.ledger().registry();
         let reward = given.intended.reward.as_deref().unwrap_or_default();
-        let registered = status.registration.entry.as_ref().map_or("", |it| &it.reward);
+        let registered = status.registration.entry.as_ref().map_or("", |entry| &entry.reward);
         let guesses = [registered, reward, given.intended.owner.as_deref().unwrap_or_default()];
-        for shown in shares.today.iter_mut().chain(&mut shares.week).flat_map(|it| &mut it.paid_to)
+        for shown in
+            shares.today.iter_mut().chain(&mut shares.week).flat_map(|period| &mut period.paid_to)
         {
             if let Some(address) = PowAddress::from_shown(shown) {
                 let text = wallet_text(network, ledger, &address, &guesses);
@@ -135,11 +136,13 @@ impl MasternodeDocument {
             }
         }
 
-        let register = status
-            .transaction
-            .as_ref()
-            .and_then(|it| Some(bis_link(it.from.as_ref()?, &it.operation, it.data.as_ref()?)));
-        let leave = status.leave.as_ref().map(|it| bis_link(&it.from, &it.operation, &it.data));
+        let register = status.transaction.as_ref().and_then(|transaction| {
+            let from = transaction.from.as_ref()?;
+            let data = transaction.data.as_ref()?;
+            Some(bis_link(from, &transaction.operation, data))
+        });
+        let leave =
+            status.leave.as_ref().map(|leave| bis_link(&leave.from, &leave.operation, &leave.data));
 
         MasternodeDocument {
             wallet: WalletDocument::new(network, &node.address(), &status, reward),
@@ -156,18 +159,18 @@ impl MasternodeDocument {
     /// How to register on one of Bitcoin's relatives. There the collateral is an output, and each
     /// weight has a transaction of its own. `None` unless the network file names its coin.
     pub fn coin_wallet(&self) -> Option<&WalletDocument> {
-        self.wallet.as_ref().filter(|it| it.coin.is_some())
+        self.wallet.as_ref().filter(|wallet| wallet.coin.is_some())
     }
 
     /// Adds what the sealed chain says about the node's last turns.
     pub(crate) fn add_turns(&mut self, turns: &TurnsDocument, now: Timestamp) {
         let turn = &mut self.status.turn;
-        let last_block = turns.recent.iter().rfind(|it| it.outcome == TurnOutcome::Forged);
-        turn.last_block_at = last_block.map(|it| it.starts_at);
-        turn.message.extend(turns.describe_last_failure(now).map(|it| format!(" {it}")));
+        let last_block = turns.recent.iter().rfind(|past| past.outcome == TurnOutcome::Forged);
+        turn.last_block_at = last_block.map(|past| past.starts_at);
+        turn.message.extend(turns.describe_last_failure(now).map(|failure| format!(" {failure}")));
         for period in self.shares.today.iter_mut().chain(&mut self.shares.week) {
             let failed =
-                turns.recent.iter().filter(|it| it.has_failed() && it.round >= period.from);
+                turns.recent.iter().filter(|past| past.has_failed() && past.round >= period.from);
             period.failed_turns = failed.count() as u64;
             if period.failed_turns > 0 {
                 let text =
@@ -188,27 +191,19 @@ impl SharesDocument {
         day: u64,
         departures: &mut Departures,
     ) -> Self {
-        let network = node.network();
-        let mut since = |first_day: u64, longer: Option<&PeriodShare>| {
-            let (period, is_whole) = read_days(db, node, network, first_day..=day, departures)?;
-            let mut share = PeriodShare::new(period, &node.address().to_string(), longer);
-            if !is_whole {
-                let start = format_in_words(network.clock.start_of(share.from, Slot(0)));
-                share.message += &format!(" This counts only from {start}.");
-            }
-            Some(share)
-        };
-        let week = since(day.saturating_sub(6), None);
-        let today = since(day, week.as_ref());
+        let week = PeriodShare::read(db, node, day.saturating_sub(6)..=day, None, departures);
+        let today = PeriodShare::read(db, node, day..=day, week.as_ref(), departures);
 
-        let (report, unit) = (announced.latest.all().last().cloned(), announced.book.unit(network));
-        let last_payout = report.map(|it| PayoutDocument::read(db, node, it, unit, departures));
+        let last_report = announced.latest.all().last().cloned();
+        let unit = announced.book.unit(node.network());
+        let last_payout =
+            last_report.map(|report| PayoutDocument::read(db, node, report, unit, departures));
         SharesDocument { today, week, last_payout, next_payout: None, income: None }
     }
 
     /// The reward addresses that get any of these shares.
     pub fn payees(&self) -> BTreeSet<&String> {
-        self.periods().flat_map(|(_, it)| &it.paid_to).collect()
+        self.periods().flat_map(|(_, period)| &period.paid_to).collect()
     }
 
     /// The periods that are known, with their names.
@@ -228,11 +223,10 @@ pub(super) fn read_days(
     departures: &mut Departures,
 ) -> Option<(FiguresDocument, bool)> {
     let state = node.sealed_state();
-    let start_of =
-        |day: u64| network.clock.first_round_from(Timestamp(day * DAY_MS)).max(network.first_round);
-    let first = start_of(*days.start());
-    let joined = state.figures.of(&node.address()).map(|it| it.since.next());
-    let starts: BTreeSet<Round> = days.map(start_of).chain(joined).collect();
+    let first = first_round_of_day(network, *days.start());
+    let joined = state.figures.of(&node.address()).map(|figures| figures.since.next());
+    let starts: BTreeSet<Round> =
+        days.map(|day| first_round_of_day(network, day)).chain(joined).collect();
 
     let ledger = node.ledger().registry();
     for &from in starts.range(first..) {
@@ -251,7 +245,29 @@ pub(super) fn read_days(
     None
 }
 
+fn first_round_of_day(network: &Network, day: u64) -> Round {
+    network.clock.first_round_from(Timestamp(day * DAY_MS)).max(network.first_round)
+}
+
 impl PeriodShare {
+    /// Reads this node's share in these days. `longer` is as in [`PeriodShare::new`].
+    fn read(
+        db: &dyn Reader,
+        node: &Node,
+        days: RangeInclusive<u64>,
+        longer: Option<&PeriodShare>,
+        departures: &mut Departures,
+    ) -> Option<PeriodShare> {
+        let network = node.network();
+        let (period, is_whole) = read_days(db, node, network, days, departures)?;
+        let mut share = PeriodShare::new(period, &node.address().to_string(), longer);
+        if !is_whole {
+            let start = format_in_words(network.clock.start_of(share.from, Slot(0)));
+            share.message += &format!(" This counts only from {start}.");
+        }
+        Some(share)
+    }
+
     /// `longer` is a period with the same end. It shows whether the node was a member before this one.
     fn new(period: FiguresDocument, address: &str, longer: Option<&PeriodShare>) -> PeriodShare {
         let FiguresDocument { from, to, .. } = period;

@@ -9,7 +9,7 @@ use hypernode_core::contract::tables::Reader;
 use hypernode_core::homes::line::HomeLine;
 use hypernode_core::node::{Node, OutageView};
 use hypernode_core::types::clock::{DAY_MS, Now, Round, Timestamp};
-use hypernode_core::types::name::is_called;
+use hypernode_core::types::name::{Name, is_called};
 use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::pow::PowAddress;
 use hypernode_rewards::figures::FiguresDocument;
@@ -67,19 +67,30 @@ impl FromStr for MemberOrder {
 
 impl MemberOrder {
     fn compare(self, a: &MemberDocument, b: &MemberDocument) -> Ordering {
-        let states = [MemberState::Up, MemberState::Away, MemberState::New, MemberState::Void];
-        let rank = |it: &MemberDocument| states.iter().position(|state| *state == it.state);
-        let name = |it: &MemberDocument| (it.name.is_none(), it.name);
         let order = match self {
             MemberOrder::Name => Ordering::Equal,
             MemberOrder::Weight => b.weight.cmp(&a.weight),
-            MemberOrder::State => rank(a).cmp(&rank(b)),
+            MemberOrder::State => state_rank(a.state).cmp(&state_rank(b.state)),
             MemberOrder::Since => b.since.cmp(&a.since),
             MemberOrder::Present => b.present.partial_cmp(&a.present).unwrap_or(Ordering::Equal),
             MemberOrder::Blocks => b.blocks.cmp(&a.blocks),
         };
-        order.then_with(|| (name(a), &a.address).cmp(&(name(b), &b.address)))
+        order.then_with(|| name_order(a).cmp(&name_order(b)))
     }
+}
+
+fn state_rank(state: MemberState) -> u8 {
+    match state {
+        MemberState::Up => 0,
+        MemberState::Away => 1,
+        MemberState::New => 2,
+        MemberState::Void => 3,
+    }
+}
+
+/// Sorts the members that have a name first, by that name, and the others by their address.
+fn name_order(member: &MemberDocument) -> (bool, Option<Name>, &str) {
+    (member.name.is_none(), member.name, &member.address)
 }
 
 impl MembersDocument {
@@ -94,19 +105,23 @@ impl MembersDocument {
     ) -> MembersDocument {
         let network = &**node.network();
         let public = network.source == Source::Ledger;
-        let entries = match public && query.only_followed {
-            true => few_entries(node, attendance, follow),
-            false => Vec::from_iter(&node.sealed_state().registry),
+        let entries = if public && query.only_followed {
+            few_entries(node, attendance, follow)
+        } else {
+            Vec::from_iter(&node.sealed_state().registry)
         };
         let mut list = MembersDocument::of_entries(node, attendance, &entries, now);
 
         // Newcomers are those who have asked to join, and those whose admission somebody has voted for.
-        let voted = list.decisions.iter().filter(|it| it.kind == "admit");
-        let voted = voted.filter_map(|it| match it.decision {
-            Some(WantedDecision::Admit { public_key, .. }) => Some(public_key),
-            _ => None,
-        });
-        let keys: BTreeSet<_> = list.requests.iter().map(|it| it.public_key).chain(voted).collect();
+        let mut keys: BTreeSet<_> =
+            list.requests.iter().map(|request| request.public_key).collect();
+        for open in &list.decisions {
+            if open.kind == "admit"
+                && let Some(WantedDecision::Admit { public_key, .. }) = open.decision
+            {
+                keys.insert(public_key);
+            }
+        }
         if !keys.is_empty() {
             list.admissions = node.admissions(&Vec::from_iter(keys), now);
         }
@@ -115,10 +130,13 @@ impl MembersDocument {
             list.leave_warning = list.warn_of_removal(&list.own, node, attendance, now);
         }
         list.reach = OutageView::new(node, line).connectivity(now);
-        let is_member =
-            |who: &str| list.members.iter().any(|it| is_called(it.name, &it.address, who));
-        list.follow_missing =
-            follow.iter().filter(|who| public && !is_member(who)).cloned().collect();
+        if public {
+            for who in follow {
+                if !list.members.iter().any(|member| is_called(member.name, &member.address, who)) {
+                    list.follow_missing.push(who.clone());
+                }
+            }
+        }
 
         let names = MemberNames::of(network);
         for member in list.members.iter_mut().chain(&mut list.leaving) {
@@ -127,8 +145,10 @@ impl MembersDocument {
         }
 
         // Only a member that has registered in the ledger has an owner. A founder's is all zeros.
-        let entries = list.members.iter_mut().zip(entries);
-        for (member, entry) in entries.filter(|(_, it)| public && it.owner != PowAddress([0; 28])) {
+        for (member, entry) in list.members.iter_mut().zip(entries) {
+            if !public || entry.owner == PowAddress([0; 28]) {
+                continue;
+            }
             member.owner = Some(node.ledger().registry().text_of(&entry.owner));
             member.reward = Some(node.ledger().registry().text_of(&entry.reward));
             member.registered_ip = Some(entry.endpoint().ip).filter(|ip| !ip.is_unspecified());
@@ -148,14 +168,20 @@ impl MembersDocument {
         let state = node.sealed_state();
         let from = Round(state.round.next().0.saturating_sub(PERIOD_MS / network.clock.round_ms()));
         let period = FiguresDocument::read(db, (network, state), (from, state.round));
-        let figures: BTreeMap<_, _> =
-            period.iter().flat_map(|it| &it.members).map(|it| (&it.address, it)).collect();
+        let all_figures = period.iter().flat_map(|period| &period.members);
+        let by_address: BTreeMap<_, _> =
+            all_figures.map(|figures| (&figures.address, figures)).collect();
         for listed in &mut self.members {
-            let Some(it) = figures.get(&listed.address) else { continue };
-            (listed.blocks, listed.slots) = (Some(it.blocks), Some(it.slots));
-            listed.present = uptime_fraction(it.rounds, it.of_rounds)
-                .filter(|_| listed.state != MemberState::New);
+            let Some(figures) = by_address.get(&listed.address) else { continue };
+            listed.blocks = Some(figures.blocks);
+            listed.slots = Some(figures.slots);
+            listed.present = if listed.state == MemberState::New {
+                None
+            } else {
+                uptime_fraction(figures.rounds, figures.of_rounds)
+            };
         }
+
         if !self.public {
             let since = Timestamp(now.wall.0.saturating_sub(PERIOD_MS));
             let view = OutageView::new(node, line);
@@ -168,7 +194,9 @@ impl MembersDocument {
 
     /// Replaces the hashes of owners and reward addresses with what a wallet shows.
     pub(crate) fn use_coin_addresses(&mut self, book: &AddressBook) {
-        for shown in self.members.iter_mut().flat_map(|it| [&mut it.owner, &mut it.reward]) {
+        for shown in
+            self.members.iter_mut().flat_map(|member| [&mut member.owner, &mut member.reward])
+        {
             *shown = shown.as_deref().and_then(|hash| book.find(hash));
         }
     }
@@ -177,8 +205,8 @@ impl MembersDocument {
     pub(crate) fn select(&mut self, query: &MemberQuery) {
         let MembersDocument { members, matching, own, .. } = self;
         let search = query.search.trim().to_lowercase();
-        members.retain(|it| !query.only_followed || it.followed || it.address == *own);
-        members.retain(|it| search.is_empty() || it.matches(&search));
+        members.retain(|member| !query.only_followed || member.followed || member.address == *own);
+        members.retain(|member| search.is_empty() || member.matches(&search));
         *matching = members.len();
         if let Some(order) = query.order {
             members.sort_by(|a, b| order.compare(a, b));
@@ -194,11 +222,12 @@ impl MemberDocument {
         let MemberDocument { address, ips, .. } = self;
         let addresses = [address].into_iter().chain(&self.owner).chain(&self.reward);
         let mut texts = addresses
-            .map(|it| it.to_lowercase())
+            .map(|address| address.to_lowercase())
             .chain([self.shown_as.to_lowercase()])
             .chain(ips.iter().map(IpAddr::to_string));
         let short = ShortForm::parse(search);
-        texts
-            .any(|text| text.contains(search) || short.as_ref().is_some_and(|it| it.matches(&text)))
+        texts.any(|text| {
+            text.contains(search) || short.as_ref().is_some_and(|short| short.matches(&text))
+        })
     }
 }

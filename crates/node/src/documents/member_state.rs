@@ -30,28 +30,40 @@ pub enum MemberState {
 
 /// Whether members with these weights and states could seal without any one of them.
 pub(super) fn can_spare_any(members: &[(u8, MemberState)]) -> bool {
-    let weights = |state| members.iter().filter(move |it| it.1 == state).map(|it| u64::from(it.0));
-    let running: u64 = weights(MemberState::Up).sum();
-    let all = running + weights(MemberState::Away).sum::<u64>();
-    is_two_thirds(running - weights(MemberState::Up).max().unwrap_or(0), all)
+    let mut running: u64 = 0;
+    let mut away: u64 = 0;
+    let mut heaviest_running: u64 = 0;
+    for &(weight, state) in members {
+        let weight = u64::from(weight);
+        match state {
+            MemberState::Up => {
+                running += weight;
+                heaviest_running = heaviest_running.max(weight);
+            }
+            MemberState::Away => away += weight,
+            MemberState::New | MemberState::Void => {}
+        }
+    }
+    is_two_thirds(running - heaviest_running, running + away)
 }
 
 /// A member's state, and since when it is away.
 pub(super) fn find_state(
-    hn: &Registered,
+    entry: &Registered,
     is_connected: bool,
     node: &Node,
 ) -> (MemberState, Option<Timestamp>) {
-    let (state, network) = (node.sealed_state(), &**node.network());
-    let heard = find_heard(&hn.address, node);
+    let state = node.sealed_state();
+    let network = &**node.network();
+    let heard = find_heard(&entry.address, node);
     let since = match heard {
         Some(heard) => find_absence(heard, is_connected, node, network),
-        None => find_absence_of_newcomer(&hn.address, node, network),
+        None => find_absence_of_newcomer(&entry.address, node, network),
     };
 
-    let was_in_a_block = state.figures.of(&hn.address).is_some_and(|it| it.rounds > 0);
+    let was_in_a_block = state.figures.of(&entry.address).is_some_and(|figures| figures.rounds > 0);
     let member_state = match heard {
-        _ if state.is_void(&hn.address) => MemberState::Void,
+        _ if state.is_void(&entry.address) => MemberState::Void,
         _ if since.is_some() => MemberState::Away,
         // The state drops `heard` for members long away, or removed by a listed checkpoint.
         None if was_in_a_block => MemberState::Away,
@@ -64,8 +76,9 @@ pub(super) fn find_state(
 }
 
 pub(super) fn find_heard<'a>(address: &Address, node: &'a Node) -> Option<&'a Heard> {
-    let heard = &node.sealed_state().heard;
-    heard.get(heard.binary_search_by(|it| it.address.cmp(address)).ok()?)
+    let all_heard = &node.sealed_state().heard;
+    let position = all_heard.binary_search_by(|heard| heard.address.cmp(address)).ok()?;
+    all_heard.get(position)
 }
 
 /// Since when a member that the chain has heard of is away. `None` if it is up.

@@ -174,32 +174,32 @@ impl MembersDocument {
         entries: &[&Registered],
         now: Now,
     ) -> MembersDocument {
-        let (state, network) = (node.sealed_state(), &**node.network());
+        let state = node.sealed_state();
+        let network = &**node.network();
         let ballots = node.ballots(now);
         let open = tally(&ballots, &state.voters, &Decided::from(state), network);
 
         let declined = node.declined_applicants(now);
-        let describe = |entries: &[&Registered]| describe_members(node, attendance, entries, now);
-        let leaving = state.leaving.iter().filter(|hn| !state.is_void(&hn.address));
+        let leaving = state.leaving.iter().filter(|entry| !state.is_void(&entry.address));
         let mut document = MembersDocument {
-            members: describe(entries),
+            members: describe_members(node, attendance, entries, now),
             public: network.source == Source::Ledger,
             total: state.registry.len(),
             matching: state.registry.len(),
             follow_missing: Vec::new(),
-            leaving: describe(&Vec::from_iter(leaving)),
+            leaving: describe_members(node, attendance, &Vec::from_iter(leaving), now),
             parameters: state.parameters,
             later_parameters: state
                 .later_parameters
                 .iter()
-                .filter_map(|it| Some((it.name()?.to_owned(), it.value)))
+                .filter_map(|setting| Some((setting.name()?.to_owned(), setting.value)))
                 .collect(),
             rules: node.rules_status(now),
             own: node.address().to_string(),
             requests: node
                 .join_requests()
-                .filter(|it| !declined.contains(&it.request.applicant))
-                .map(|it| join_request_document(it, node, state, network))
+                .filter(|invited| !declined.contains(&invited.request.applicant))
+                .map(|invited| join_request_document(invited, node, state, network))
                 .collect(),
             others: node.other_hosts(),
             decisions: Vec::new(),
@@ -227,8 +227,8 @@ impl MembersDocument {
                     decision.replaces.clone()
                 }
             };
-            decision.warning =
-                removed.and_then(|it| document.warn_of_removal(&it, node, attendance, now));
+            decision.warning = removed
+                .and_then(|address| document.warn_of_removal(&address, node, attendance, now));
             document.decisions.push(decision);
         }
         document
@@ -246,16 +246,12 @@ impl MembersDocument {
             return self.removal_warning(address, !self.public);
         }
 
-        let find = || {
+        let mut warnings = attendance.removal_warnings.borrow_mut();
+        let warning = warnings.entry(address.to_owned()).or_insert_with(|| {
             let all = Vec::from_iter(&node.sealed_state().registry);
             warn_of_removal(&describe_members(node, attendance, &all, now), address, !self.public)
-        };
-        attendance
-            .removal_warnings
-            .borrow_mut()
-            .entry(address.to_owned())
-            .or_insert_with(find)
-            .clone()
+        });
+        warning.clone()
     }
 
     /// A warning if a cold key could not replace this node at present.
@@ -267,11 +263,13 @@ impl MembersDocument {
 
     /// Whether the voters that run could not seal without this node.
     pub(crate) fn quorum_needs_this_node(&self) -> bool {
-        let voters = || self.members.iter().chain(&self.leaving).filter(|it| it.votes);
-        let own =
-            voters().find(|it| it.address == self.own).map(|it| name::title(it.name, &it.address));
-        indispensable_voters(voters().collect())
-            .is_none_or(|names| own.is_some_and(|it| names.contains(&it)))
+        let voters =
+            Vec::from_iter(self.members.iter().chain(&self.leaving).filter(|member| member.votes));
+        let Some(indispensable) = indispensable_voters(&voters) else {
+            return true;
+        };
+        let own = voters.iter().find(|voter| voter.address == self.own);
+        own.is_some_and(|own| indispensable.contains(&name::title(own.name, &own.address)))
     }
 
     /// A warning, if seals would be at risk without the member of this address. `is_dropped`: the
@@ -288,32 +286,34 @@ fn has_lost_vote(node: &Node, applicant: PublicKey, now: Now) -> bool {
 
 fn warn_of_removal(members: &[MemberDocument], address: &str, is_dropped: bool) -> Option<String> {
     // This predicts what `crates/core/src/rules/sealed_state_builder.rs` will do.
-    let gone = members.iter().find(|it| it.address == address && it.votes)?;
+    let gone = members.iter().find(|member| member.address == address && member.votes)?;
     let gone = name::title(gone.name, &gone.address);
-    let others = || {
-        let known = |it: &&MemberDocument| matches!(it.state, MemberState::Up | MemberState::Away);
-        members.iter().filter(known).filter(|it| it.address != address)
-    };
-    if can_spare_any(&Vec::from_iter(others().map(|it| (it.weight, it.state)))) {
+    let others = members.iter().filter(|member| {
+        matches!(member.state, MemberState::Up | MemberState::Away) && member.address != address
+    });
+    if can_spare_any(&Vec::from_iter(others.clone().map(|member| (member.weight, member.state)))) {
         return None;
     }
-    if !others().any(|it| it.votes) {
+
+    let other_voters = Vec::from_iter(others.filter(|member| member.votes));
+    if other_voters.is_empty() {
         // Nobody can drop the last voter.
         return None;
     }
-    Some(
-        match indispensable_voters(others().filter(|it| it.votes).collect()).filter(|_| is_dropped)
-        {
-            Some(needed) if needed.is_empty() => return None,
-            Some(needed) => format!(
-                "without {gone} no voter is left to spare: no round can be sealed unless these run: {}",
-                needed.join(", ")
-            ),
-            None => format!(
-                "{gone} is still needed after this, because too few other voters run: without its node no round can be sealed"
-            ),
-        },
-    )
+
+    if is_dropped && let Some(needed) = indispensable_voters(&other_voters) {
+        if needed.is_empty() {
+            return None;
+        }
+        return Some(format!(
+            "without {gone} no voter is left to spare: no round can be sealed unless these run: {}",
+            needed.join(", ")
+        ));
+    }
+    Some(format!(
+        "{gone} is still needed after this, because too few other voters run: without its node no \
+         round can be sealed"
+    ))
 }
 
 /// The entries of this node, its peers, the founders, other named members, and these addresses.
@@ -322,11 +322,12 @@ pub(super) fn few_entries<'a>(
     attendance: &Attendance,
     addresses: &[String],
 ) -> Vec<&'a Registered> {
-    let (network, prefix) = (node.network(), node.address().0[0]);
-    let typed = addresses.iter().filter_map(|it| Address::parse(it, prefix).ok());
-    let named = node.sealed_state().registry.iter().filter(|it| it.name.is_some());
-    let founders = network.founders.iter().map(|it| network.address_of(&it.public_key));
-    attendance.entries_with(node, typed.chain(named.map(|it| it.address)).chain(founders))
+    let network = node.network();
+    let prefix = node.address().0[0];
+    let typed = addresses.iter().filter_map(|text| Address::parse(text, prefix).ok());
+    let named = node.sealed_state().registry.iter().filter(|entry| entry.name.is_some());
+    let founders = network.founders.iter().map(|founder| network.address_of(&founder.public_key));
+    attendance.entries_with(node, typed.chain(named.map(|entry| entry.address)).chain(founders))
 }
 
 impl DecisionDocument {
@@ -337,15 +338,19 @@ impl DecisionDocument {
 }
 
 /// The running voters that a quorum cannot do without, or `None` if there is no quorum even now.
-fn indispensable_voters(voters: Vec<&MemberDocument>) -> Option<Vec<String>> {
-    let weight = |voter: &&MemberDocument| u64::from(voter.weight);
-    let all = voters.iter().map(weight).sum();
-    let running: Vec<_> = voters.into_iter().filter(|it| it.state == MemberState::Up).collect();
-    let present: u64 = running.iter().map(weight).sum();
-    let needed = running.iter().filter(|it| !is_two_thirds(present - weight(it), all));
-    let mut names: Vec<String> = needed.map(|it| name::title(it.name, &it.address)).collect();
+fn indispensable_voters(voters: &[&MemberDocument]) -> Option<Vec<String>> {
+    let all = voters.iter().map(|voter| u64::from(voter.weight)).sum();
+    let running = voters.iter().filter(|voter| voter.state == MemberState::Up);
+    let present: u64 = running.clone().map(|voter| u64::from(voter.weight)).sum();
+    if !is_two_thirds(present, all) {
+        return None;
+    }
+
+    let needed = running.filter(|voter| !is_two_thirds(present - u64::from(voter.weight), all));
+    let mut names: Vec<String> =
+        needed.map(|voter| name::title(voter.name, &voter.address)).collect();
     names.sort();
-    is_two_thirds(present, all).then_some(names)
+    Some(names)
 }
 
 fn join_request_document(
@@ -378,28 +383,29 @@ pub(super) fn describe_members(
     now: Now,
 ) -> Vec<MemberDocument> {
     let versions = software_versions(node, now);
-    let describe = |hn: &&Registered| {
-        let (state, since) = find_state(hn, attendance.connected.contains(&hn.address), node);
-        let address = hn.address.to_string();
-        MemberDocument {
-            name: hn.name,
+    let mut members = Vec::with_capacity(entries.len());
+    for entry in entries {
+        let (state, since) = find_state(entry, attendance.connected.contains(&entry.address), node);
+        let address = entry.address.to_string();
+        members.push(MemberDocument {
+            name: entry.name,
             version: versions.get(&address).cloned(),
             address,
-            public_key: find_heard(&hn.address, node).map(|heard| heard.public_key),
-            ips: node.ips_of(hn),
-            cold_key: node.cold_key_of(&hn.address).map(|it| ColdKeyDocument {
-                public_key: it.key,
-                orders: it.number,
-                wanted: it.wanted,
+            public_key: find_heard(&entry.address, node).map(|heard| heard.public_key),
+            ips: node.ips_of(entry),
+            cold_key: node.cold_key_of(&entry.address).map(|cold_key| ColdKeyDocument {
+                public_key: cold_key.key,
+                orders: cold_key.number,
+                wanted: cold_key.wanted,
             }),
-            weight: hn.weight,
-            votes: attendance.is_voter(&hn.address),
+            weight: entry.weight,
+            votes: attendance.is_voter(&entry.address),
             state,
             since: since.map(|since| since.0 / 1000),
             ..MemberDocument::default()
-        }
-    };
-    entries.iter().map(describe).collect()
+        });
+    }
+    members
 }
 
 fn decision_document(
@@ -409,10 +415,7 @@ fn decision_document(
     network: &Network,
 ) -> DecisionDocument {
     let state = node.sealed_state();
-    let is_for = |key: &&PublicKey| {
-        ballots.get(*key).is_some_and(|it| it.iter().any(|it| it.decision == tally.decision))
-    };
-    let address = |key: &PublicKey| name_or_address(&network.address_of(key), state);
+    let supporters = ballots.keys().filter(|key| has_voted_for(ballots, key, &tally.decision));
 
     let (kind, name, weight) = match tally.decision {
         Decision::Admit { member, name, weight } => {
@@ -443,8 +446,11 @@ fn decision_document(
     };
 
     // Admitting a key under the name of another member replaces that member.
-    let has_name = |hn: &&Registered| name.is_some() && hn.name == name;
-    let holder = state.registry.iter().find(has_name).map(|hn| hn.address);
+    let holder = state
+        .registry
+        .iter()
+        .find(|entry| name.is_some() && entry.name == name)
+        .map(|entry| entry.address);
     let replaced = holder.filter(|holder| Some(holder) != tally.decision.member());
 
     DecisionDocument {
@@ -454,13 +460,17 @@ fn decision_document(
         weight,
         value,
         replaces: replaced.map(|address| address.to_string()),
-        yes: ballots.keys().filter(is_for).map(address).collect(),
+        yes: supporters.map(|key| name_or_address(&network.address_of(key), state)).collect(),
         percent: (tally.weight * 100).checked_div(tally.total).unwrap_or(0),
         needed: DECISION_THRESHOLD_PERCENT,
         warning: None,
-        voted: is_for(&&node.public_key()),
+        voted: has_voted_for(ballots, &node.public_key(), &tally.decision),
         decision: to_wanted_decision(&tally.decision, node, network),
     }
+}
+
+fn has_voted_for(ballots: &Ballots, voter: &PublicKey, decision: &Decision) -> bool {
+    ballots.get(voter).is_some_and(|votes| votes.iter().any(|vote| vote.decision == *decision))
 }
 
 fn to_wanted_decision(
@@ -471,7 +481,8 @@ fn to_wanted_decision(
     Some(match *decision {
         Decision::Admit { member, name, weight } => {
             let members = node.sealed_state().heard.iter().map(|heard| heard.public_key);
-            let mut keys = node.join_requests().map(|it| it.request.applicant).chain(members);
+            let mut keys =
+                node.join_requests().map(|invited| invited.request.applicant).chain(members);
             let public_key = keys.find(|key| network.address_of(key) == member)?;
             WantedDecision::Admit { name, public_key, weight }
         }

@@ -21,8 +21,13 @@ pub struct MemberNames {
 impl MemberNames {
     pub fn of(network: &Network) -> MemberNames {
         let mut names = MemberNames::default();
-        for founder in network.founders.iter().filter(|_| network.source == Source::Ledger) {
-            founder.name.into_iter().for_each(|it| names.add(it, network, &founder.public_key));
+        if network.source != Source::Ledger {
+            return names;
+        }
+        for founder in &network.founders {
+            if let Some(name) = founder.name {
+                names.add(name, network, &founder.public_key);
+            }
         }
         names
     }

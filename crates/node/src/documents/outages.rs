@@ -74,24 +74,29 @@ impl OutagesDocument {
     ) -> OutagesDocument {
         let histories = view.histories(now, listed);
         let now = now.wall;
-        let (mut outages, mut undecided, mut members) = (Vec::new(), Vec::new(), Vec::new());
+        let mut outages = Vec::new();
+        let mut undecided = Vec::new();
+        let mut members = Vec::new();
         let is_recent = |to: Option<Timestamp>| to.unwrap_or(now) >= since;
 
         for (member, history) in histories {
-            let (name, address) = (member.name, member.address.to_string());
-            for outage in history.outages().into_iter().filter(|it| is_recent(it.to)) {
+            let name = member.name;
+            let address = member.address.to_string();
+            for outage in history.outages().into_iter().filter(|outage| is_recent(outage.to)) {
                 let verdict = view.explain(&member.address, &outage);
                 outages.push(OutageDocument { name, address: address.clone(), outage, verdict });
             }
 
-            for it in history.unattributed_outages().into_iter().filter(|it| is_recent(it.to)) {
+            for outage in
+                history.unattributed_outages().into_iter().filter(|outage| is_recent(outage.to))
+            {
                 undecided.push(UnattributedOutageDocument {
                     name,
                     address: address.clone(),
-                    other_name: state.name_of(&it.other),
-                    other_address: it.other.to_string(),
-                    from: it.from,
-                    to: it.to,
+                    other_name: state.name_of(&outage.other),
+                    other_address: outage.other.to_string(),
+                    from: outage.from,
+                    to: outage.to,
                 });
             }
 
@@ -106,8 +111,8 @@ impl OutagesDocument {
             });
         }
 
-        outages.sort_by_key(|it| Reverse(it.outage.from));
-        undecided.sort_by_key(|it| Reverse(it.from));
+        outages.sort_by_key(|listed| Reverse(listed.outage.from));
+        undecided.sort_by_key(|period| Reverse(period.from));
         let left_out = outages.len().saturating_sub(OUTAGES_PER_ANSWER_MAX);
         outages.truncate(OUTAGES_PER_ANSWER_MAX);
         undecided.truncate(OUTAGES_PER_ANSWER_MAX);

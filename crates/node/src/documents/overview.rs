@@ -147,14 +147,12 @@ struct TrafficView {
 impl OverviewDocument {
     /// The overview of a node whose database is not open: only the network's name and timing.
     pub(crate) fn without_database(network: &Network, now: Now) -> OverviewDocument {
-        let (slot_ms, round_ms) = (network.clock.slot_ms, network.clock.round_ms());
-        let (public, network) = (network.source == Source::Ledger, network.name.clone());
         OverviewDocument {
-            network,
-            public,
+            network: network.name.clone(),
+            public: network.source == Source::Ledger,
             time: now.wall,
-            slot_ms,
-            round_ms,
+            slot_ms: network.clock.slot_ms,
+            round_ms: network.clock.round_ms(),
             ..Default::default()
         }
     }
@@ -173,49 +171,56 @@ impl OverviewDocument {
         let names = &MemberNames::of(network);
         let name = names.name_or_start(status.name, &status.address);
 
-        let (attendance, registry) =
-            (kept.attendance.get(node, now), &node.sealed_state().registry);
-        let first = registry.iter().take(SHOWN_MEMBERS_MAX).map(|it| it.address);
+        let attendance = kept.attendance.get(node, now);
+        let registry = &node.sealed_state().registry;
+        let first = registry.iter().take(SHOWN_MEMBERS_MAX).map(|entry| entry.address);
         let mut members =
             describe_members(node, &attendance, &attendance.entries_with(node, first), now);
 
         // A member that does not answer is not shown as up, even if we cannot tell whether it runs.
-        let [mut members_up, mut members_away] =
-            [MemberState::Up, MemberState::Away].map(|it| attendance.count_of(it));
+        let mut members_up = attendance.count_of(MemberState::Up);
+        let mut members_away = attendance.count_of(MemberState::Away);
         let reach = OutageView::new(node, line).connectivity(now);
         let unknown: BTreeSet<&String> = reach.unknown.iter().collect();
-        for member in members.iter_mut().filter(|it| it.state == MemberState::Up) {
+        for member in members.iter_mut().filter(|member| member.state == MemberState::Up) {
             if unknown.contains(&title(member.name, &member.address)) {
                 member.state = MemberState::Away;
-                (members_up, members_away) = (members_up.saturating_sub(1), members_away + 1);
+                members_up = members_up.saturating_sub(1);
+                members_away += 1;
             }
         }
 
         // If a member has several connections, the first is shown: reversed, it is inserted last.
-        let by_address: BTreeMap<&str, &PeerStatus> =
-            peers.iter().rev().filter_map(|it| Some((it.address.as_deref()?, it))).collect();
-        let peer_of = |address: &str| by_address.get(address);
+        let peer_by_address: BTreeMap<&str, &PeerStatus> =
+            peers.iter().rev().filter_map(|peer| Some((peer.address.as_deref()?, peer))).collect();
         // If not all members fit, prefer this node and its peers.
-        members.sort_by_key(|it| (it.address != status.address, peer_of(&it.address).is_none()));
+        members.sort_by_key(|member| {
+            let is_connected = peer_by_address.contains_key(member.address.as_str());
+            (member.address != status.address, !is_connected)
+        });
         members.truncate(SHOWN_MEMBERS_MAX);
-        members.sort_by_cached_key(|it| names.name_or_start(it.name, &it.address));
+        members.sort_by_cached_key(|member| names.name_or_start(member.name, &member.address));
 
-        let members = members.into_iter().map(|member| MemberView {
-            name: names.name_or_start(member.name, &member.address),
-            state: member.state,
-            unknown: unknown.contains(&title(member.name, &member.address)),
-            since: member.since,
-            silent: reach.silent.contains(&title(member.name, &member.address)),
-            votes: member.votes,
-            own: member.address == status.address,
-            connected: peer_of(&member.address).is_some(),
-            round_trip_ms: peer_of(&member.address).and_then(|peer| peer.round_trip_ms),
+        let members = members.into_iter().map(|member| {
+            let title = title(member.name, &member.address);
+            let peer = peer_by_address.get(member.address.as_str());
+            MemberView {
+                name: names.name_or_start(member.name, &member.address),
+                state: member.state,
+                unknown: unknown.contains(&title),
+                since: member.since,
+                silent: reach.silent.contains(&title),
+                votes: member.votes,
+                own: member.address == status.address,
+                connected: peer.is_some(),
+                round_trip_ms: peer.and_then(|peer| peer.round_trip_ms),
+            }
         });
 
         let index = status.seal.newest_index();
         let signers =
             kept.signers.get((index, node.newest_seal()), || list_signers(db, node, index));
-        let round = status.round.map(|it| kept.round_view(db, node, (status, it), now));
+        let round = status.round.map(|round| kept.round_view(db, node, (status, round), now));
         let seal = &status.seal;
 
         OverviewDocument {
@@ -225,7 +230,7 @@ impl OverviewDocument {
                 index,
                 round: seal.round,
                 height: seal.final_height(),
-                delay_ms: seal.delay_ms.filter(|_| seal.quick.is_none()),
+                delay_ms: if seal.quick.is_none() { seal.delay_ms } else { None },
             }),
             idle_ms: idle_ms_until_next_beat(status),
             member_count: registry.len(),
@@ -236,7 +241,7 @@ impl OverviewDocument {
             signers: signers.to_vec(),
             traffic: traffic
                 .iter()
-                .filter_map(|it| TrafficView::new(it, &name, &peers, names))
+                .filter_map(|event| TrafficView::new(event, &name, &peers, names))
                 .collect(),
             name,
             ..OverviewDocument::without_database(network, now)
@@ -273,7 +278,10 @@ fn list_signers(db: &dyn Reader, node: &Node, index: u64) -> Vec<String> {
     let names = MemberNames::of(node.network());
     let voters = SealDocument::at(db, node.names(), index).map(|seal| seal.voters);
     let signers = voters.iter().flatten().filter(|voter| voter.signed == Some(true));
-    signers.take(SHOWN_MEMBERS_MAX).map(|it| names.name_or_start(it.name, &it.address)).collect()
+    signers
+        .take(SHOWN_MEMBERS_MAX)
+        .map(|voter| names.name_or_start(voter.name, &voter.address))
+        .collect()
 }
 
 impl RoundView {
@@ -309,8 +317,9 @@ impl TrafficView {
         peers: &[PeerStatus],
         names: &MemberNames,
     ) -> Option<TrafficView> {
-        let peer = peers.iter().find(|it| it.peer == seen.peer && it.masternode)?;
-        let (own, other) = (own.to_owned(), names.name_or_start(peer.name, peer.address.as_ref()?));
+        let peer = peers.iter().find(|peer| peer.peer == seen.peer && peer.masternode)?;
+        let own = own.to_owned();
+        let other = names.name_or_start(peer.name, peer.address.as_ref()?);
         let (from, to) = if seen.is_sent { (own, other) } else { (other, own) };
         Some(TrafficView { id: seen.id, at: seen.at, kind: seen.kind, from, to })
     }
@@ -318,22 +327,26 @@ impl TrafficView {
 
 /// Redacts a health verdict for the public: hides words that may be hosts, addresses or paths.
 pub(crate) fn redact_for_public(mut verdict: Verdict) -> Verdict {
-    let is_private = |word: &str| {
-        let inner = word.trim_end_matches(['.', ',', ':', ';', ')', '`']);
-        let is_page = inner.ends_with(".md") && inner.starts_with("docs/");
-        let is_time =
-            matches!(inner.as_bytes(), [b'0'..=b'2', b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9']);
-        !is_page
-            && !is_time
-            && (inner.len() > UNREDACTED_WORD_LENGTH_MAX || inner.contains(['.', ':', '@', '/']))
-    };
     // Applicants are not members, and have not agreed to be shown.
     verdict.reasons.retain(|reason| reason.code != "applicants");
     for reason in &mut verdict.reasons {
-        let words = reason.text.split(' ').map(|word| if is_private(word) { "…" } else { word });
+        let words =
+            reason.text.split(' ').map(|word| if may_be_private(word) { "…" } else { word });
         reason.text = words.collect::<Vec<_>>().join(" ");
     }
     verdict
+}
+
+/// Whether a word may be a host, an address, a key or a path. A time or a page of the docs is not.
+fn may_be_private(word: &str) -> bool {
+    let inner = word.trim_end_matches(['.', ',', ':', ';', ')', '`']);
+    let is_page = inner.ends_with(".md") && inner.starts_with("docs/");
+    let is_time =
+        matches!(inner.as_bytes(), [b'0'..=b'2', b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9']);
+    if is_page || is_time {
+        return false;
+    }
+    inner.len() > UNREDACTED_WORD_LENGTH_MAX || inner.contains(['.', ':', '@', '/'])
 }
 
 #[cfg(test)]

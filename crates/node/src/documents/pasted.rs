@@ -28,21 +28,21 @@ const GROUP_CHARS: usize = 4;
 /// The bytes of the word that has this prefix and a right checksum. It may be in pieces, and end
 /// wherever one of them ends.
 pub fn find_word(text: &str, prefix: Hrp) -> Result<Vec<u8>, String> {
-    let (text, beginning) = (text.to_lowercase(), format!("{prefix}1"));
-    let starts = || text.match_indices(&beginning).map(|(start, _)| &text[start..]);
-    if starts().next().is_none() {
+    let text = text.to_lowercase();
+    let beginning = format!("{prefix}1");
+    if !text.contains(&beginning) {
         return Err(format!("it does not begin with {beginning}"));
     }
 
-    let is_valid = |word: &str| CheckedHrpstring::new::<Bech32m>(word).is_ok();
+    let starts = text.match_indices(&beginning).map(|(start, _)| &text[start..]);
     let mut found = BTreeSet::new();
-    for rest in starts().take(START_POSITIONS_MAX) {
+    for rest in starts.clone().take(START_POSITIONS_MAX) {
         let words = words_with_checksum(&rest[beginning.len()..], prefix);
-        found.extend(words.filter(|it| is_valid(it)));
+        found.extend(words.filter(|word| is_valid(word)));
     }
     if found.is_empty() {
-        let split = starts().take(SPLIT_STARTS_MAX);
-        found.extend(split.filter_map(|it| rejoin(it, Bech32m::CODE_LENGTH, is_valid)));
+        let split = starts.take(SPLIT_STARTS_MAX);
+        found.extend(split.filter_map(|rest| rejoin(rest, Bech32m::CODE_LENGTH, is_valid)));
     }
 
     if found.len() > 1 {
@@ -51,6 +51,10 @@ pub fn find_word(text: &str, prefix: Hrp) -> Result<Vec<u8>, String> {
     let word = found.pop_first().ok_or("a character is missing or wrong")?;
     let parsed = CheckedHrpstring::new::<Bech32m>(&word).expect("that is how it was found");
     Ok(parsed.byte_iter().collect())
+}
+
+fn is_valid(word: &str) -> bool {
+    CheckedHrpstring::new::<Bech32m>(word).is_ok()
 }
 
 /// The rests of a text in lower case from each place at which `prefix` begins, also if it is broken.
@@ -141,8 +145,10 @@ fn join_pieces<'a>(
     let mut without_short = 1;
     for piece in pieces {
         let first_changed = if piece.len() >= LONG_PIECE_CHARS {
-            readings.iter_mut().for_each(|it| it.push_str(piece));
-            readings.retain(|it| it.len() <= chars_max);
+            for reading in &mut readings {
+                reading.push_str(piece);
+            }
+            readings.retain(|reading| reading.len() <= chars_max);
             without_short = readings.len();
             0
         } else {
@@ -153,7 +159,7 @@ fn join_pieces<'a>(
             known
         };
 
-        if let Some(word) = readings[first_changed..].iter().find(|it| is_whole(it)) {
+        if let Some(word) = readings[first_changed..].iter().find(|reading| is_whole(reading)) {
             return Some(word.clone());
         }
     }
@@ -168,18 +174,22 @@ pub(super) fn is_hyphen(character: char) -> bool {
 /// The words with a right checksum that end with one of the pieces of `rest`, which is the text
 /// after the prefix. The checksum runs along, since a text may have thousands of pieces.
 fn words_with_checksum(rest: &str, prefix: Hrp) -> impl Iterator<Item = String> {
-    let (mut word, mut checksum) = (format!("{prefix}1"), Engine::<Bech32m>::new());
+    let mut word = format!("{prefix}1");
+    let mut checksum = Engine::<Bech32m>::new();
     checksum.input_hrp(prefix);
+
     let mut found = Vec::new();
-    for piece in mailed_words(rest).flat_map(|it| it.split(is_hyphen)).filter(|it| !it.is_empty()) {
+    let pieces = mailed_words(rest).flat_map(|mailed| mailed.split(is_hyphen));
+    'pieces: for piece in pieces.filter(|piece| !piece.is_empty()) {
         let letters =
-            piece.split(|it: char| !it.is_ascii_alphanumeric()).next().unwrap_or_default();
+            piece.split(|letter: char| !letter.is_ascii_alphanumeric()).next().unwrap_or_default();
         word += letters;
-        let mut values = letters.chars().map(Fe32::from_char);
-        if word.len() > Bech32m::CODE_LENGTH
-            || values.try_for_each(|it| it.map(|it| checksum.input_fe(it))).is_err()
-        {
+        if word.len() > Bech32m::CODE_LENGTH {
             break;
+        }
+        for letter in letters.chars() {
+            let Ok(digit) = Fe32::from_char(letter) else { break 'pieces };
+            checksum.input_fe(digit);
         }
         if *checksum.residue() == Bech32m::TARGET_RESIDUE {
             found.push(word.clone());
