@@ -3,6 +3,8 @@
 //! This comes from the record of outages. For the time before that begins, it comes from the sealed
 //! figures, which know only whole rounds.
 
+use std::ops::Range;
+
 use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::homes::line::{HomeLine, VerdictKind};
 use hypernode_core::homes::outages::{self, OutageCause};
@@ -83,22 +85,22 @@ impl DaysDocument {
     ) -> DaysDocument {
         let state = node.sealed_state();
         let own = node.address();
-        let is_shown =
-            |(at, it): &(usize, &Registered)| *at < SHOWN_MEMBERS_MAX || it.address == own;
-        let listed = || state.members().enumerate().filter(is_shown).map(|it| it.1);
-        let db = &FiguresOfFew::new(db, listed().map(|it| it.address).collect());
+        let listed: Vec<&Registered> = state
+            .members()
+            .enumerate()
+            .filter(|(at, member)| *at < SHOWN_MEMBERS_MAX || member.address == own)
+            .map(|(_, member)| member)
+            .collect();
+        let db = &FiguresOfFew::new(db, listed.iter().map(|member| member.address).collect());
 
         let first_day = (now.wall.0 / DAY_MS + 1).saturating_sub(SHOWN_DAYS);
         let days: Vec<Timestamp> =
             (first_day..first_day + SHOWN_DAYS).map(|day| Timestamp(day * DAY_MS)).collect();
-        let first_of = |time: Timestamp| network.clock.first_round_from(time);
-        let figures = |from: Timestamp, until: Timestamp| {
-            let (from, next) = (first_of(from), first_of(until).min(state.round.next()));
-            (from < next)
-                .then(|| FiguresDocument::read(db, (network, state), (from, next.previous())))?
-        };
-        let by_day: Vec<_> = days.iter().map(|day| figures(*day, day.plus(DAY_MS))).collect();
-        let month = figures(days[0], now.wall);
+        let by_day: Vec<_> = days
+            .iter()
+            .map(|day| read_figures(db, network, state, *day..day.plus(DAY_MS)))
+            .collect();
+        let month = read_figures(db, network, state, days[0]..now.wall);
 
         // One lookup reads the counters of all members, and the shown members share the budget.
         let shown = state.figures.members.len().clamp(1, SHOWN_MEMBERS_MAX);
@@ -106,45 +108,42 @@ impl DaysDocument {
         let view = OutageView::new(node, line);
         let names = MemberNames::of(network);
 
-        let members = view.histories(now, listed()).map(|(member, history)| {
+        let members = view.histories(now, listed.into_iter()).map(|(member, history)| {
             let address = member.address.to_string();
             let of_member = |figures: &Option<FiguresDocument>| {
-                figures.as_ref()?.members.iter().find(|it| it.address == address).cloned()
+                figures.as_ref()?.members.iter().find(|row| row.address == address).cloned()
             };
 
             // The record of outages begins at `known_since`. Before that, the sealed figures are used.
             let known_since = history.known_since().unwrap_or(now.wall);
-            let recorded = |from, to| history.tally(from, to).uptime_per_mille().map(fraction);
             let present = days.iter().zip(&by_day).map(|(day, figures)| {
                 if day.plus(DAY_MS) <= known_since {
-                    of_member(figures).and_then(|it| uptime_fraction(it.rounds, it.of_rounds))
+                    of_member(figures).and_then(|row| uptime_fraction(row.rounds, row.of_rounds))
                 } else {
-                    recorded(*day, day.plus(DAY_MS))
+                    history.tally(*day, day.plus(DAY_MS)).uptime_per_mille().map(fraction)
                 }
             });
 
-            let newer = history
-                .outages()
-                .into_iter()
-                .rev()
-                .map(|it| Outage::new(it, view.explain(&member.address, &it), now.wall));
+            let newer = history.outages().into_iter().rev().map(|outage| {
+                Outage::new(outage, view.explain(&member.address, &outage), now.wall)
+            });
             let older = sealed_outages(db, network, state, &member.address, days[0], lookups);
-            let outages = newer.chain(older.filter(|it| it.to <= known_since));
+            let outages = newer.chain(older.filter(|outage| outage.to <= known_since));
 
             MemberDays {
                 name: names.name_or_start(member.name, &address),
                 present: present.collect(),
-                present_month: recorded(days[0], now.wall),
+                present_month: history.tally(days[0], now.wall).uptime_per_mille().map(fraction),
                 outages: outages
-                    .filter(|it| it.to >= days[0])
+                    .filter(|outage| outage.to >= days[0])
                     .take(OUTAGES_PER_MEMBER_MAX)
                     .collect(),
                 undecided: history
                     .unattributed_outages()
                     .iter()
-                    .filter(|it| it.to.is_none_or(|to| to >= days[0]))
+                    .filter(|outage| outage.to.is_none_or(|to| to >= days[0]))
                     .count(),
-                median_latency_ms: of_member(&month).and_then(|it| it.median_latency_ms),
+                median_latency_ms: of_member(&month).and_then(|row| row.median_latency_ms),
             }
         });
         DaysDocument { members: members.collect(), days }
@@ -165,6 +164,21 @@ impl Outage {
     }
 }
 
+/// The sealed figures of the rounds that begin in this period. `None` if none of them is sealed.
+fn read_figures(
+    db: &dyn Reader,
+    network: &Network,
+    state: &SealedState,
+    period: Range<Timestamp>,
+) -> Option<FiguresDocument> {
+    let first = network.clock.first_round_from(period.start);
+    let end = network.clock.first_round_from(period.end).min(state.round.next());
+    if first >= end {
+        return None;
+    }
+    FiguresDocument::read(db, (network, state), (first, end.previous()))
+}
+
 /// The outages since a time that the sealed figures show, the newest first. They begin and end with
 /// whole rounds.
 fn sealed_outages(
@@ -176,14 +190,16 @@ fn sealed_outages(
     lookups: usize,
 ) -> impl Iterator<Item = Outage> {
     // A new member cannot be heard at once.
-    let joined = state.figures.of(member).map_or(state.round, |it| it.since).next();
-    let read = |round: Round| read_counters(db, member, round);
-    let ends = read(network.clock.first_round_from(since).max(joined)).zip(read(state.round));
-    let start = |round: Round| network.clock.start_of(round.next(), Slot(0));
-    let gaps = ends.map(|ends| find_offline_periods(ends, lookups, read)).unwrap_or_default();
+    let joined = state.figures.of(member).map_or(state.round, |figures| figures.since).next();
+    let oldest = read_counters(db, member, network.clock.first_round_from(since).max(joined));
+    let newest = read_counters(db, member, state.round);
+    let gaps = match oldest.zip(newest) {
+        Some(ends) => find_offline_periods(ends, lookups, |round| read_counters(db, member, round)),
+        None => Vec::new(),
+    };
     gaps.into_iter().map(move |(before, last)| Outage {
-        from: start(before),
-        to: start(last),
+        from: network.clock.start_of(before.next(), Slot(0)),
+        to: network.clock.start_of(last.next(), Slot(0)),
         cause: OutageCause::Unknown,
         verdict: None,
         is_ongoing: false,
@@ -214,15 +230,13 @@ fn find_offline_periods(
     mut lookups: usize,
     read: impl Fn(Round) -> Option<PresenceCounters>,
 ) -> Vec<(Round, Round)> {
-    let is_outage = |(first, last): &(PresenceCounters, PresenceCounters)| {
-        last.total_rounds - first.total_rounds >= OUTAGE_ROUNDS_MIN
-    };
-
     // The later half of an interval is searched first, so `found` is ordered newest first. Its last
     // period may still grow backwards, so the search goes on until there is one more than is shown.
     let mut found: Vec<(PresenceCounters, PresenceCounters)> = Vec::new();
     let mut open = vec![ends];
-    while let Some((first, last)) = open.pop().filter(|_| found.len() <= OUTAGES_PER_MEMBER_MAX) {
+    while found.len() <= OUTAGES_PER_MEMBER_MAX
+        && let Some((first, last)) = open.pop()
+    {
         let heard = last.rounds_online.saturating_sub(first.rounds_online);
         if heard >= last.total_rounds.saturating_sub(first.total_rounds) {
             continue;
@@ -240,11 +254,14 @@ fn find_offline_periods(
             lookups = left;
             // Some rounds have no seal of their own, so the reading for the middle may be `last` itself.
             // The interval is then split at its first seal, if it has one.
-            let inside =
-                |round| read(round).filter(|it| first.round < it.round && it.round < last.round);
-            let middle = inside(Round(first.round.0.midpoint(last.round.0)))
-                .or_else(|| inside(first.round.next()));
-            open.extend(middle.into_iter().flat_map(|middle| [(first, middle), (middle, last)]));
+            let candidates = [Round(first.round.0.midpoint(last.round.0)), first.round.next()];
+            let mut readings = candidates.into_iter().filter_map(&read);
+            if let Some(middle) =
+                readings.find(|reading| first.round < reading.round && reading.round < last.round)
+            {
+                open.push((first, middle));
+                open.push((middle, last));
+            }
         } else {
             break;
         }
@@ -252,6 +269,11 @@ fn find_offline_periods(
 
     let outages = found.into_iter().filter(is_outage).take(OUTAGES_PER_MEMBER_MAX);
     outages.map(|(first, last)| (first.round, last.round)).collect()
+}
+
+/// Whether an absence between these two readings is long enough to count as an outage.
+fn is_outage((first, last): &(PresenceCounters, PresenceCounters)) -> bool {
+    last.total_rounds - first.total_rounds >= OUTAGE_ROUNDS_MIN
 }
 
 #[cfg(test)]

@@ -154,7 +154,7 @@ impl Row {
     }
 
     fn describe(&self, payouts: &PublicPayouts) -> PublicMasternode {
-        let paid = self.reward_id().and_then(|it| payouts.last_paid_to(&it));
+        let paid = self.reward_id().and_then(|reward| payouts.last_paid_to(&reward));
         PublicMasternode {
             name: self.name.to_string(),
             address: self.address.to_string(),
@@ -200,30 +200,30 @@ impl PublicList {
         let state = node.sealed_state();
         // Seal 0 is the genesis, which closes no round.
         let round = (seal.index > 0).then_some(state.round);
-        let sealed_at = round.map(|it| network.clock.end_of_forging(it));
+        let sealed_at = round.map(|round| network.clock.end_of_forging(round));
 
         // Add up each member's shares over the last `DAYS` days, including the day of the seal.
         let days = sealed_at.map(|at| (at.0 / DAY_MS + 1).saturating_sub(DAYS)..=at.0 / DAY_MS);
-        let week = days.and_then(|it| read_days(db, node, network, it, departures));
+        let week = days.and_then(|days| read_days(db, node, network, days, departures));
         let shares_from = week.as_ref().map(|(period, _)| period.from);
         let mut shares: BTreeMap<String, u64> = BTreeMap::new();
         for payee in week.into_iter().flat_map(|(period, _)| period.into_payees()) {
             *shares.entry(payee.address).or_default() += payee.shares;
         }
 
-        let earlier = earlier.map(|it| it.payouts).unwrap_or_default();
+        let earlier = earlier.map(|list| list.payouts).unwrap_or_default();
         let payouts = PublicPayouts::read(db, node, announced.latest.all(), departures, earlier);
 
         let mut rows = list_members(node, network, &shares);
-        rows.sort_by_key(|it| Reverse((it.shares, it.weight)));
+        rows.sort_by_key(|row| Reverse((row.shares, row.weight)));
 
         let heard_voters = state
             .voters
             .iter()
             .filter(|voter| was_heard_lately(node, &network.address_of(&voter.public_key)));
         // Founders have no registration in the ledger, and so have locked no collateral.
-        let registered = state.registry.iter().filter(|it| it.since > 0);
-        let registered_weight: u128 = registered.map(|it| u128::from(it.weight)).sum();
+        let registered = state.registry.iter().filter(|entry| entry.since > 0);
+        let registered_weight: u128 = registered.map(|entry| u128::from(entry.weight)).sum();
 
         let summary = PublicSummary {
             network: network.name.clone(),
@@ -232,13 +232,13 @@ impl PublicList {
             round,
             sealed_at,
             total: rows.len(),
-            active: rows.iter().filter(|it| it.standing == PublicStanding::Active).count(),
+            active: rows.iter().filter(|row| row.standing == PublicStanding::Active).count(),
             locked: (registered_weight * u128::from(network.collateral())).to_string(),
             collateral: network.collateral().to_string(),
             weight_max: WEIGHT_MAX,
             earnings: payouts.recent_earnings(network),
-            weight: state.voters.iter().map(|it| u64::from(it.weight)).sum(),
-            heard_weight: heard_voters.map(|it| u64::from(it.weight)).sum(),
+            weight: state.voters.iter().map(|voter| u64::from(voter.weight)).sum(),
+            heard_weight: heard_voters.map(|voter| u64::from(voter.weight)).sum(),
             all_shares: shares.values().sum(),
             shares_from,
             payouts: payouts.list(network),
@@ -260,11 +260,13 @@ impl PublicList {
         if let Some(node) = selection.node.as_deref().map(str::trim) {
             found.retain(|row| *row.address == *node || row.name.eq_ignore_ascii_case(node));
             // Most names are the start of an address, which several nodes may share.
-            payee = found.first().filter(|_| found.len() == 1).and_then(|row| row.reward_id());
+            if let [only] = found[..] {
+                payee = only.reward_id();
+            }
         }
         if let Some(text) = selection.reward.as_deref().map(str::trim) {
-            let read = |text: &str| parse_payee(text).or_else(|| read_wallet_text(network, text));
-            payee = read(text).or_else(|| read(&text.to_ascii_lowercase()));
+            payee = parse_reward(network, text)
+                .or_else(|| parse_reward(network, &text.to_ascii_lowercase()));
             found.retain(|row| payee.is_some() && row.reward_id() == payee);
         }
 
@@ -289,6 +291,11 @@ impl PublicList {
     }
 }
 
+/// Reads a reward address, as the registry holds it or as a wallet writes it.
+fn parse_reward(network: &Network, text: &str) -> Option<PowAddress> {
+    parse_payee(text).or_else(|| read_wallet_text(network, text))
+}
+
 /// A visitor's text, taken apart once, so that each row costs only short comparisons.
 struct Search<'a> {
     text: &'a str,
@@ -308,7 +315,7 @@ impl<'a> Search<'a> {
             lower_case: text.to_lowercase(),
             hash: read_wallet_text(network, text),
             short: ShortForm::parse(text),
-            words: text.split(|it: char| !it.is_ascii_alphanumeric()).collect(),
+            words: text.split(|letter: char| !letter.is_ascii_alphanumeric()).collect(),
         }
     }
 
@@ -316,47 +323,60 @@ impl<'a> Search<'a> {
         let mut texts = [&row.address, &row.name].into_iter().chain(&row.owner).chain(&row.reward);
         self.hash.zip(row.hashes).is_some_and(|(hash, own)| own.contains(&hash))
             || self.words.contains(&*row.address)
-            || texts.any(|it| self.is_part_of(it))
+            || texts.any(|whole| self.is_part_of(whole))
     }
 
     fn is_part_of(&self, whole: &str) -> bool {
         let is_start =
-            whole.get(..self.text.len()).is_some_and(|it| it.eq_ignore_ascii_case(self.text));
+            whole.get(..self.text.len()).is_some_and(|start| start.eq_ignore_ascii_case(self.text));
         is_start
             || whole.contains(self.text)
             || whole.contains(&self.lower_case)
-            || self.short.as_ref().is_some_and(|it| it.matches(whole))
+            || self.short.as_ref().is_some_and(|short| short.matches(whole))
     }
 }
 
 /// `shares` is by the member's address.
 fn list_members(node: &Node, network: &Network, shares: &BTreeMap<String, u64>) -> Vec<Row> {
-    let (state, ledger) = (node.sealed_state(), node.ledger().registry());
+    let state = node.sealed_state();
+    let ledger = node.ledger().registry();
     let names = MemberNames::of(network);
     let voters: BTreeSet<_> =
-        state.voters.iter().map(|it| network.address_of(&it.public_key)).collect();
-    let row = |entry: &Registered| {
-        let (address, hashes) = (entry.address.to_string(), [entry.owner, entry.reward]);
-        let [owner, reward] =
-            hashes.map(|it| wallet_text(network, ledger, &it, &[]).filter(|_| entry.since > 0));
-        let has_run = state.figures.of(&entry.address).is_some_and(|it| it.rounds > 0);
+        state.voters.iter().map(|voter| network.address_of(&voter.public_key)).collect();
+
+    let rows = state.all_registered().map(|entry| {
+        let address = entry.address.to_string();
+        let hashes = (entry.since > 0).then_some([entry.owner, entry.reward]);
+        let [owner, reward] = match hashes {
+            Some(hashes) => hashes.map(|hash| wallet_text(network, ledger, &hash, &[])),
+            None => [None, None],
+        };
         Row {
             name: names.name_or_start(entry.name, &address).into(),
             owner: owner.map(Box::from),
             reward: reward.map(Box::from),
             weight: entry.weight,
-            standing: match state.registered(&entry.address) {
-                _ if state.is_void(&entry.address) => PublicStanding::Void,
-                None => PublicStanding::Leaving,
-                Some(_) if was_heard_lately(node, &entry.address) => PublicStanding::Active,
-                Some(_) if has_run => PublicStanding::Away,
-                Some(_) => PublicStanding::New,
-            },
+            standing: find_standing(node, entry),
             votes: voters.contains(&entry.address),
             shares: shares.get(&address).copied().unwrap_or(0),
-            hashes: (entry.since > 0).then_some(hashes),
+            hashes,
             address: address.into(),
         }
-    };
-    state.all_registered().map(row).collect()
+    });
+    rows.collect()
+}
+
+fn find_standing(node: &Node, entry: &Registered) -> PublicStanding {
+    let state = node.sealed_state();
+    if state.is_void(&entry.address) {
+        PublicStanding::Void
+    } else if state.registered(&entry.address).is_none() {
+        PublicStanding::Leaving
+    } else if was_heard_lately(node, &entry.address) {
+        PublicStanding::Active
+    } else if state.figures.of(&entry.address).is_some_and(|figures| figures.rounds > 0) {
+        PublicStanding::Away
+    } else {
+        PublicStanding::New
+    }
 }

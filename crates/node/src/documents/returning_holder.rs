@@ -31,6 +31,7 @@ pub(crate) fn withhold_registration(holder: &mut HolderStatus, status: &Status) 
         "It keeps the registration that its key has, and shows it once the network has answered."
             .to_owned();
     registration.next = Some("There is nothing to send.".to_owned());
-    (holder.transaction, holder.why_no_earnings) = (None, None);
+    holder.transaction = None;
+    holder.why_no_earnings = None;
     holder.warnings.clear();
 }

@@ -195,7 +195,8 @@ impl RoundDocument {
         let slots = context.describe_slots(0..clock.slots);
         let mut seal_slots = context.describe_slots(clock.slots..clock.slots + clock.seal_slots);
         seal_slots.retain(SlotDocument::has_juror_or_block);
-        let missed = slots.iter().chain(&seal_slots).filter(|it| it.outcome == SlotOutcome::Missed);
+        let missed =
+            slots.iter().chain(&seal_slots).filter(|slot| slot.outcome == SlotOutcome::Missed);
 
         let newest = tables::last_seal(db).ok().flatten();
         RoundDocument {
@@ -208,7 +209,10 @@ impl RoundDocument {
             blocks: saturating_u32(chain.blocks.len()),
             missed: saturating_u32(missed.count()),
             beat: is_beat,
-            is_final: chain.blocks.last().is_some_and(|it| it.point.height <= node.sealed_height()),
+            is_final: chain
+                .blocks
+                .last()
+                .is_some_and(|block| block.point.height <= node.sealed_height()),
             voting_starts_at: node.voting_starts_at(round),
             slots,
             seal_slots,
@@ -243,17 +247,19 @@ impl ChainBlock {
 impl RoundBlocks {
     fn read(db: &dyn Reader, round: Round) -> RoundBlocks {
         let first_height = first_height_in_round(db, round);
-        let before = first_height.0.checked_sub(1).and_then(|it| chain_block(db, Height(it)));
+        let before =
+            first_height.0.checked_sub(1).and_then(|height| chain_block(db, Height(height)));
 
-        let from_first = (first_height.0..).map_while(|it| chain_block(db, Height(it)));
-        let blocks = from_first.take_while(|it| it.stored.header.header.round == round).collect();
+        let from_first = (first_height.0..).map_while(|height| chain_block(db, Height(height)));
+        let blocks =
+            from_first.take_while(|block| block.stored.header.header.round == round).collect();
         RoundBlocks { first_height, before, blocks }
     }
 
     /// A juror's block in a forging slot adds weight in a beat, and only then. `None` if the round
     /// has no such block, or the weight before it is pruned.
     fn is_beat_by_weight(&self, clock: &Clock) -> Option<bool> {
-        let block = self.blocks.iter().find(|it| it.is_jurors_first())?;
+        let block = self.blocks.iter().find(|block| block.is_jurors_first())?;
         if !clock.is_forging(block.stored.header.header.slot) {
             return None;
         }
@@ -275,8 +281,8 @@ impl SlotContext<'_> {
     fn describe_slot(&self, slot: Slot) -> SlotDocument {
         let SlotContext { db, node, network, now, round, .. } = *self;
         let clock = &network.clock;
-        let blocks = || self.blocks.iter().filter(|it| it.stored.header.header.slot == slot);
-        let block = blocks().find(|it| it.is_jurors_first());
+        let blocks = self.blocks.iter().filter(|block| block.stored.header.header.slot == slot);
+        let block = blocks.clone().find(|block| block.is_jurors_first());
 
         let duty = db.get(Table::Duties, &tables::duty_key(round, slot));
         let mut duty = duty.and_then(|bytes| tables::parse(&bytes));
@@ -306,7 +312,7 @@ impl SlotContext<'_> {
             Some(DutyRecord::Forged(_)) | None => None,
         };
 
-        let body = block.and_then(|it| tables::body(db, &it.point));
+        let body = block.and_then(|block| tables::body(db, &block.point));
         SlotDocument {
             slot,
             starts_at: clock.start_of(round, slot),
@@ -314,14 +320,14 @@ impl SlotContext<'_> {
             juror: juror.map(|address| address.to_string()),
             juror_name: juror.and_then(|address| node.names().at(&address)),
             own,
-            height: block.map(|it| it.point.height),
-            hash: block.map(|it| it.point.hash),
-            messages: body.map(|it| saturating_u32(it.len())),
+            height: block.map(|block| block.point.height),
+            hash: block.map(|block| block.point.hash),
+            messages: body.map(|messages| saturating_u32(messages.len())),
             why,
             tests: self.list_tests(slot),
             outcome,
-            turn: duty.map(|it| self.turns.judge(db, (round, slot), &it)),
-            further_blocks: saturating_u32(blocks().count() - usize::from(block.is_some())),
+            turn: duty.map(|duty| self.turns.judge(db, (round, slot), &duty)),
+            further_blocks: saturating_u32(blocks.count() - usize::from(block.is_some())),
         }
     }
 
@@ -364,8 +370,10 @@ impl SlotContext<'_> {
     fn outcome_without_block(&self, slot: Slot, was_our_duty: bool) -> SlotOutcome {
         let is_of_beat =
             self.is_heartbeat_round == Some(true) && self.network.clock.is_forging(slot);
+        if was_our_duty || is_of_beat {
+            return SlotOutcome::Missed;
+        }
         match self.node.was_block_needed(self.round, slot) {
-            _ if was_our_duty || is_of_beat => SlotOutcome::Missed,
             Some(true) => SlotOutcome::Missed,
             Some(false) => SlotOutcome::Idle,
             None => SlotOutcome::Unknown,
@@ -375,12 +383,26 @@ impl SlotContext<'_> {
 
 /// The member that has missed slots in a round, if the figures of the seals show exactly one.
 fn only_absentee(db: &dyn Reader, round: Round) -> Option<Address> {
-    let at = |round| Some(tables::figures_from(db, round).filter(|it| it.0 == round)?.1);
-    let (before, after) = (at(round.previous())?, at(round)?);
+    let (before_round, before) = tables::figures_from(db, round.previous())?;
+    if before_round != round.previous() {
+        return None;
+    }
+    let (after_round, after) = tables::figures_from(db, round)?;
+    if after_round != round {
+        return None;
+    }
+
     // The figures say nothing of a member that has left with this seal.
-    let is_whole = before.members.iter().all(|it| after.of(&it.address).is_some());
-    let mut absent = after.since(&before).members.into_iter().filter(|it| it.slots > it.blocks);
-    absent.next().filter(|_| is_whole && absent.next().is_none()).map(|it| it.address)
+    if before.members.iter().any(|member| after.of(&member.address).is_none()) {
+        return None;
+    }
+
+    let mut absent =
+        after.since(&before).members.into_iter().filter(|member| member.slots > member.blocks);
+    match (absent.next(), absent.next()) {
+        (Some(only), None) => Some(only.address),
+        _ => None,
+    }
 }
 
 fn saturating_u32(number: usize) -> u32 {
@@ -396,15 +418,17 @@ fn chain_block(db: &dyn Reader, height: Height) -> Option<ChainBlock> {
 /// The height of the first block of a round or a later one on the best chain, which may be yet to
 /// come.
 fn first_height_in_round(db: &dyn Reader, round: Round) -> Height {
-    let (mut low, mut high) = (1, tip_height(db).0 + 1);
+    let mut low = 1;
+    let mut high = tip_height(db).0 + 1;
     while low < high {
         let middle = low + (high - low) / 2;
         // A missing header was pruned, so it counts as earlier than the round.
-        let is_before =
-            chain_block(db, Height(middle)).is_none_or(|it| it.stored.header.header.round < round);
-        match is_before {
-            true => low = middle + 1,
-            false => high = middle,
+        let is_before = chain_block(db, Height(middle))
+            .is_none_or(|block| block.stored.header.header.round < round);
+        if is_before {
+            low = middle + 1;
+        } else {
+            high = middle;
         }
     }
     Height(low)

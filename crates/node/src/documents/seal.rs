@@ -76,12 +76,14 @@ impl SealDocument {
         if index == 0 {
             return Some(SealDocument::for_genesis(names));
         }
+
         let network = names.network;
         let Seal { certificate: quorum, registry, voters } = tables::seal(db, index)?.seal;
         let checkpoint = quorum.checkpoint;
         let electorate = Electorate::new(&certificates::voters_after(db, network, index - 1)?);
         let signed: BTreeSet<u16> = quorum.positions().collect();
         let is_certified = !quorum.signatures.is_empty();
+
         let certificate = is_certified.then(|| {
             let signed_weight = signed.iter().map(|at| electorate.weight(*at)).sum::<u64>();
             let total_weight = electorate.total();
@@ -92,6 +94,7 @@ impl SealDocument {
             let signed = is_certified.then(|| signed.contains(&at));
             VoterDocument::new(voter, signed, names)
         });
+
         let next_voters = certificates::voters_after(db, network, index)?;
         Some(SealDocument {
             certificate,

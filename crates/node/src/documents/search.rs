@@ -107,14 +107,19 @@ impl AccountDocument {
     ) -> AccountDocument {
         let names = Names { network, state: Some(state) };
 
-        let (mut blocks, mut messages) = (Vec::new(), Vec::new());
+        let mut blocks = Vec::new();
+        let mut messages = Vec::new();
         let searched = scan_chain(db, from, |point, list| {
             if let Some(stored) = tables::header(db, &point) {
                 let header = stored.header.header;
                 if network.address_of(&header.forger) == *address {
                     let Point { height, hash } = point;
-                    let (round, slot) = (header.round, header.slot);
-                    blocks.push(ForgedDocument { height, hash, round, slot });
+                    blocks.push(ForgedDocument {
+                        height,
+                        hash,
+                        round: header.round,
+                        slot: header.slot,
+                    });
                 }
             }
             let own = list.into_iter().filter(|tx| tx.sender_address(network) == *address);
@@ -122,12 +127,12 @@ impl AccountDocument {
             true
         });
 
-        let registered = state.registered(address).map(|hn| RegisteredDocument {
-            endpoint: hn.endpoint().to_string(),
-            weight: hn.weight,
-            owner: hn.owner.to_string(),
-            reward: hn.reward.to_string(),
-            since: hn.since,
+        let registered = state.registered(address).map(|entry| RegisteredDocument {
+            endpoint: entry.endpoint().to_string(),
+            weight: entry.weight,
+            owner: entry.owner.to_string(),
+            reward: entry.reward.to_string(),
+            since: entry.since,
         });
         let mut voters = state.voters.iter();
         let votes = voters.any(|voter| network.address_of(&voter.public_key) == *address);
@@ -158,7 +163,9 @@ impl FoundDocument {
     ) -> FoundDocument {
         let mut found = waiting.map(|tx| SentDocument::new(None, tx, db, names));
         let searched = scan_chain(db, from, |point, list| {
-            if let (None, Some(tx)) = (&found, list.into_iter().find(|tx| tx.id() == id)) {
+            if found.is_none()
+                && let Some(tx) = list.into_iter().find(|tx| tx.id() == id)
+            {
                 found = Some(SentDocument::new(Some(point), tx, db, names));
             }
             found.is_none()
@@ -171,7 +178,7 @@ impl SentDocument {
     fn new(point: Option<Point>, tx: Tx, db: &dyn Reader, names: Names<'_>) -> SentDocument {
         let block = point.and_then(|point| tables::header(db, &point));
         SentDocument {
-            height: point.map(|it| it.height),
+            height: point.map(|point| point.height),
             message: TxDocument::new(tx, db, names, block.as_ref()),
         }
     }

@@ -83,7 +83,8 @@ impl TaskReport {
         let TaskReport { name, restarts, down } = self;
         match down {
             Some(cause) => Some(format!("{name} is down: {cause}")),
-            None => (*restarts > 0).then(|| format!("{name} runs; restarts: {restarts}")),
+            None if *restarts > 0 => Some(format!("{name} runs; restarts: {restarts}")),
+            None => None,
         }
     }
 }

@@ -20,17 +20,25 @@ pub struct TurnsDocument {
 impl TurnsDocument {
     /// Adds the turns of open rounds to the `counts` of the sealed ones.
     pub(crate) fn new(mut counts: TurnCounts, recent: Vec<PastTurn>) -> TurnsDocument {
-        recent.iter().filter(|it| !it.sealed).for_each(|it| counts.add(it));
-        let pending = recent.iter().filter(|it| it.outcome == TurnOutcome::Pending).count() as u64;
+        for turn in recent.iter().filter(|turn| !turn.sealed) {
+            counts.add(turn);
+        }
+        let pending =
+            recent.iter().filter(|turn| turn.outcome == TurnOutcome::Pending).count() as u64;
         TurnsDocument { counts, pending, recent }
     }
 
     /// A sentence about the newest turn that has failed, if that was within a day or is the last.
     pub fn describe_last_failure(&self, now: Timestamp) -> Option<String> {
-        let turn = self.recent.iter().rfind(|it| it.has_failed())?;
+        let turn = self.recent.iter().rfind(|turn| turn.has_failed())?;
         let is_news = now.since(turn.starts_at) <= DAY_MS || self.recent.last() == Some(turn);
+        if !is_news {
+            return None;
+        }
+
         let what = if turn.outcome == TurnOutcome::Lost { "lost a block" } else { "missed a turn" };
-        let (time, cause) = (format_to_second(turn.starts_at), turn.cause()?);
-        is_news.then(|| format!("It {what} at {time}: {cause}."))
+        let time = format_to_second(turn.starts_at);
+        let cause = turn.cause()?;
+        Some(format!("It {what} at {time}: {cause}."))
     }
 }
