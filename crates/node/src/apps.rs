@@ -58,25 +58,37 @@ impl Apps {
         starts_watch: bool,
     ) {
         self.line = LineApp::open(handle);
-        self.tasks.extend(self.line.clone().map(|it| executor.spawn(it.run(self.frames.clone()))));
+        if let Some(line) = &self.line {
+            self.tasks.push(executor.spawn(Rc::clone(line).run(self.frames.clone())));
+        }
         self.tasks.push(executor.spawn(preferences::keep_saved(Rc::clone(handle))));
         self.tasks.push(backup::spawn_restore(executor, self.mounted.clone(), Rc::clone(handle)));
-        if let Some(command) = child_command.clone().filter(|_| starts_watch) {
+        if starts_watch && let Some(command) = child_command.clone() {
             let run = fallback_watch::run(Rc::downgrade(executor), Rc::clone(handle), command);
             self.tasks.push(executor.spawn(run));
         }
 
-        let (executor, handle) = (Rc::clone(executor), Rc::clone(handle));
-        let context = AppContext { executor, handle, frames: self.frames.clone(), child_command };
-        self.tasks.extend(self.mounted.iter().flat_map(|it| Rc::clone(&it.app).start(&context)));
+        let context = AppContext {
+            executor: Rc::clone(executor),
+            handle: Rc::clone(handle),
+            frames: self.frames.clone(),
+            child_command,
+        };
+        for mounted in &self.mounted {
+            self.tasks.extend(Rc::clone(&mounted.app).start(&context));
+        }
     }
 
     /// Shows a peer's message to all applications.
     pub(crate) fn on_message(&self, node: &Node, now: Now, peer: PeerId, message: &Message) {
-        if let (Message::LineVerdicts(bytes), Some(line)) = (message, &self.line) {
+        if let Message::LineVerdicts(bytes) = message
+            && let Some(line) = &self.line
+        {
             line.on_frame(node, peer, bytes);
         }
-        self.mounted.iter().for_each(|it| it.app.on_message(node, now, peer, message));
+        for mounted in &self.mounted {
+            mounted.app.on_message(node, now, peer, message);
+        }
     }
 
     /// Ends the tasks with their processes, and saves what is only in memory.
@@ -84,7 +96,11 @@ impl Apps {
         for task in self.tasks {
             task.cancel().await;
         }
-        self.line.inspect(|line| line.close(now));
-        self.mounted.iter().for_each(|it| it.app.close(now));
+        if let Some(line) = self.line {
+            line.close(now);
+        }
+        for mounted in &self.mounted {
+            mounted.app.close(now);
+        }
     }
 }

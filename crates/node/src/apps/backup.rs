@@ -61,9 +61,9 @@ struct NewBackup {
 impl App for BackupApp {
     fn routes(&self) -> Vec<Route> {
         vec![
-            get("/v1/backup", Read, Async(|it| Box::pin(show(it))))
+            get("/v1/backup", Read, Async(|request| Box::pin(show(request))))
                 .summary("Whether the last backup is up to date"),
-            post("/v1/backup", Write, LongBody(|it| Box::pin(create(it))))
+            post("/v1/backup", Write, LongBody(|request| Box::pin(create(request))))
                 .summary("Make a backup file; needs the password too"),
             get("/v1/restore", Read, Sync(restore::show)).summary("What a restored key waits for"),
             post(
@@ -77,13 +77,15 @@ impl App for BackupApp {
 }
 
 async fn show(request: &ApiRequest<'_>) -> ApiResult {
-    let last = LastBackup::read(data_dir(request.handle)?).map_err(|it| file_error(&it))?;
-    let (sealed, kept) = (sealed_cold_key(request)?, last.cold_key.as_ref());
-    let has_separate_cold_key = sealed.is_some() && sealed != kept.map(|it| it.public_key);
+    let last = LastBackup::read(data_dir(request.handle)?).map_err(|error| file_error(&error))?;
+    let sealed = sealed_cold_key(request)?;
+    let kept = last.cold_key.as_ref();
+    let has_separate_cold_key = sealed.is_some() && sealed != kept.map(|kept| kept.public_key);
+
     let mut outdated = Vec::new();
     // A node that is being restored would compare the backup with half a chain.
     if last.made_at.is_some() && !request.engine().seat()?.is_being_restored {
-        let cold_key = kept.filter(|_| !has_separate_cold_key).cloned();
+        let cold_key = if has_separate_cold_key { None } else { kept.cloned() };
         outdated = last.outdated_parts(&Backup { cold_key, ..gather(request).await? });
         if kept.is_none() && may_name_cold_key(request)? && !outdated.contains(&"keys") {
             outdated.push("keys");
@@ -106,6 +108,7 @@ async fn create(request: &ApiRequest<'_>) -> ApiResult {
         let action = "keep the file that it came from, and try again later";
         return Err(ApiError::conflict("restoring", "this board is still being restored", action));
     }
+
     let _turn = request.app::<BackupApp>().turn.lock().await;
     let mut backup = gather(request).await?;
     backup.cold_key = provide_cold_key(request, &order).await?;
@@ -113,6 +116,7 @@ async fn create(request: &ApiRequest<'_>) -> ApiResult {
     if let Err(error) = LastBackup::of(&backup).write(data_dir(request.handle)?) {
         log::warn!("the time of this backup cannot be saved: {error}");
     }
+
     let salt = random::bytes()?;
     let file = request.handle.compute(move || backup.encrypt(&order.password, salt)).await;
     ok("hypernode.backup_file/1", NewBackup { file })
@@ -126,7 +130,7 @@ async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
     let seat = engine.seat()?;
 
     let mut peers = engine.entry_points().to_vec();
-    peers.extend(seat.hosts.into_iter().filter(|it| !engine.entry_points().contains(it)));
+    peers.extend(seat.hosts.into_iter().filter(|host| !engine.entry_points().contains(host)));
 
     Ok(Backup {
         made_at: request.now().wall,
@@ -150,7 +154,7 @@ fn find_registered_reward(request: &ApiRequest<'_>) -> Option<String> {
     let holder = engine.gather_facts(engine.node().ok()?, request.now()).holder?;
     // A board that knows only the address's hash has a note in its place.
     let reward = holder.registration.entry?.reward;
-    read_wallet_text(engine.network(), &reward).map(|_| reward)
+    read_wallet_text(engine.network(), &reward).is_some().then_some(reward)
 }
 
 /// The cold key of the last backup under the present password, or a first one. `None` if the owner
@@ -161,11 +165,11 @@ async fn provide_cold_key(
 ) -> Result<Option<LockedColdKey>, ApiError> {
     let handle = request.handle;
     let dir = data_dir(handle)?;
-    let mut last = LastBackup::read(dir).map_err(|it| file_error(&it))?;
+    let mut last = LastBackup::read(dir).map_err(|error| file_error(&error))?;
     let sealed = sealed_cold_key(request)?;
     let may_name = may_name_cold_key(request)?;
     // The key of the last backup is useless if the chain has sealed another one.
-    let kept = last.cold_key.take().filter(|it| sealed.is_none_or(|key| key == it.public_key));
+    let kept = last.cold_key.take().filter(|kept| sealed.is_none_or(|key| key == kept.public_key));
     let is_first = kept.is_none();
 
     let earlier = order.earlier_password.as_ref().unwrap_or(&order.password).clone();
@@ -188,8 +192,12 @@ async fn provide_cold_key(
         let record = WriteOrder { topic: TOPIC.to_owned(), content, number: None, key: None };
         let is_list_request = false;
         // The chain accepts only the first cold key, so it is saved before it is named there.
-        let is_named = last.write(dir).is_ok()
-            && writing::submit(request.context(), vec![record], is_list_request).await.is_ok();
+        let is_named = match last.write(dir) {
+            Ok(()) => {
+                writing::submit(request.context(), vec![record], is_list_request).await.is_ok()
+            }
+            Err(_) => false,
+        };
         if is_first && !is_named {
             // A key that the chain does not know could restore nothing.
             return Ok(None);

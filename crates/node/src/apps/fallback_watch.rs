@@ -15,14 +15,15 @@ pub(super) async fn run(
     handle: Rc<NodeHandle>,
     child_command: ChildCommand,
 ) {
-    let Some(memory) = handle.data_dir.as_ref().map(|it| it.join("watch.json")) else { return };
+    let Some(memory) = handle.data_dir.as_ref().map(|dir| dir.join("watch.json")) else { return };
     let memory = memory.display().to_string();
     let link = &handle.alert_service;
     // Dropping this task kills the process.
     let mut running = None;
 
     loop {
-        let (tick, now) = (handle.ticker.next(), handle.now().mono);
+        let tick = handle.ticker.next();
+        let now = handle.now().mono;
         // A node whose storage has failed cannot tell, so the process stays as it is.
         let has_alerts = may_have_alerts(&handle).unwrap_or(running.is_some());
 
@@ -33,7 +34,9 @@ pub(super) async fn run(
             if has_alerts {
                 handle.ticker.request_at(now, link.gone_at());
             }
-        } else if let Some(executor) = executor.upgrade().filter(|_| running.is_none()) {
+        } else if running.is_none()
+            && let Some(executor) = executor.upgrade()
+        {
             let mut command = child_command(&["watch", "--fallback", "--remember", &memory]);
             let attempt = async move || child::run_once(&mut command).await;
             running = Some(handle.tasks.spawn(&executor, Job::Prober, attempt));

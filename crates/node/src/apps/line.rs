@@ -1,4 +1,5 @@
-//! The task that feeds [`HomeLine`] with observed, tests the line for it, and stores its verdicts.
+//! The task that feeds [`HomeLine`] with observations, tests the line for it, and stores its
+//! verdicts.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -43,8 +44,15 @@ pub(super) struct LineApp {
     reports: RefCell<Vec<(PublicKey, Vec<u8>)>>,
     /// Stays set, because a clock keeps its time when the time servers are lost.
     is_clock_right: Cell<bool>,
-    /// Whether there is a route to the internet, and when to ask again.
-    route: Cell<(bool, Monotonic)>,
+    route: Cell<RouteCheck>,
+}
+
+/// The kernel's last answer about a route to the internet.
+#[derive(Clone, Copy, Default)]
+struct RouteCheck {
+    has_route: bool,
+    /// When to ask again.
+    next_at: Monotonic,
 }
 
 impl LineApp {
@@ -112,10 +120,14 @@ impl LineApp {
 
     fn step(&self, start_test: &Sender<()>, was_down: &mut bool) -> Vec<(PeerId, Vec<u8>)> {
         let context = &self.handle.context;
-        let (mut engine, now) = (context.engine.borrow_mut(), context.clock.now());
+        let mut engine = context.engine.borrow_mut();
+        let now = context.clock.now();
         let observed = self.gather_facts(&engine, now);
         let line = &mut engine.line;
-        self.reports.take().iter().for_each(|(sender, frame)| line.on_frame(*sender, frame));
+        for (sender, frame) in self.reports.take() {
+            line.on_frame(sender, &frame);
+        }
+
         let effects = line.step(now, &observed);
         if let Some(deadline) = line.next_step(now.mono, &observed) {
             self.handle.ticker.request_at(now.mono, deadline);
@@ -123,26 +135,31 @@ impl LineApp {
         if effects.starts_test {
             start_test.try_send(()).expect("only one test runs at a time");
         }
+
         let is_down = line.state() == LineState::Down;
-        match (std::mem::replace(was_down, is_down), is_down) {
-            (false, true) => log::warn!("the internet connection is down"),
-            (true, false) => log::info!("the internet connection is back"),
-            _ => {}
+        if is_down && !*was_down {
+            log::warn!("the internet connection is down");
+        } else if !is_down && *was_down {
+            log::info!("the internet connection is back");
         }
+        *was_down = is_down;
+
         self.files.borrow_mut().save(now.mono, &line.verdicts, effects.mark);
         effects.frames
     }
 
     async fn run_tests(&self, tests: Receiver<()>, results: Sender<TestResult>) {
-        let (context, mut caller) = (&self.handle.context, Caller::default());
+        let context = &self.handle.context;
+        let mut caller = Caller::default();
         while tests.recv().await.is_ok() {
             let contact = contact_host(&context.engine.borrow());
             let mut targets = context.engine.borrow().line.evidence.hosts.clone();
             let contacts = self.handle.settings.in_force().contacts();
             let servers = contacts.iter().flatten().filter_map(server_of);
-            targets.extend(servers.filter(|it| Some(it) != contact.as_ref()));
+            targets.extend(servers.filter(|server| Some(server) != contact.as_ref()));
             let own_hosts = context.engine.borrow().node().map(Node::own_hosts).unwrap_or_default();
-            caller.home_ips = own_hosts.iter().filter_map(|it| Some(it.endpoint()?.ip)).collect();
+            caller.home_ips =
+                own_hosts.iter().filter_map(|host| Some(host.endpoint()?.ip)).collect();
             let result = caller.test(contact, targets).await;
             results.try_send(result).expect("only one test runs at a time");
         }
@@ -164,53 +181,79 @@ impl LineApp {
     }
 
     fn has_route(&self, now: Monotonic) -> bool {
-        if now >= self.route.get().1 {
-            let has =
-                |it: Family| local_ip(Endpoint { ip: it.unspecified(), port: 0 }, it).is_some();
-            self.route.set((
-                has(Family::V4) || has(Family::V6),
-                period_end(now, ROUTE_CHECK_INTERVAL_MS),
-            ));
+        if now >= self.route.get().next_at {
+            let has_route = [Family::V4, Family::V6].into_iter().any(|family| {
+                local_ip(Endpoint { ip: family.unspecified(), port: 0 }, family).is_some()
+            });
+            self.route
+                .set(RouteCheck { has_route, next_at: period_end(now, ROUTE_CHECK_INTERVAL_MS) });
         }
-        self.route.get().0
+        self.route.get().has_route
     }
 }
 
-/// The observed about the other members.
+/// The observations about the other members.
 fn observe_members(node: &Node, line: &HomeLine, now: Now) -> Observations {
-    let (state, presence, links) = (node.sealed_state(), node.presence(), node.member_links(now));
-    let is_member = |key: &PublicKey| state.member(&node.names().network.address_of(key)).is_some();
-    let lost = || state.heard.iter().map(|it| it.public_key).take_while(|_| links.is_empty());
-    let is_restarting = lost()
-        .filter_map(|key| presence.missing(&key))
-        .any(|it| it.is_leaving && now.wall.since(it.since) < RESTART_MS);
-    let has_others = state.members().filter(|it| it.address != node.address()).any(|member| {
-        state.figures.of(&member.address).is_some_and(|it| it.rounds > 0)
-            || state.heard.binary_search_by_key(&member.address, |it| it.address).is_ok()
+    let state = node.sealed_state();
+    let presence = node.presence();
+    let links = node.member_links(now);
+
+    // The members count as lost only while none of them is connected.
+    let lost = if links.is_empty() { &state.heard[..] } else { &[] };
+    let is_restarting = lost
+        .iter()
+        .filter_map(|heard| presence.missing(&heard.public_key))
+        .any(|away| away.is_leaving && now.wall.since(away.since) < RESTART_MS);
+    let suspects = lost.iter().filter_map(|heard| {
+        let key = heard.public_key;
+        let away = presence.away(&key).or(presence.suspected_away(&key))?;
+        is_member(node, &key).then_some((key, away.since))
     });
-    let suspect = |key| Some((key, presence.away(&key).or(presence.suspected_away(&key))?.since));
-    let is_over = |key: &&PublicKey| !is_member(key) || !links.is_empty() && presence.is_there(key);
+
+    let has_others =
+        state.members().filter(|member| member.address != node.address()).any(|member| {
+            state.figures.of(&member.address).is_some_and(|figures| figures.rounds > 0)
+                || state.heard.binary_search_by_key(&member.address, |heard| heard.address).is_ok()
+        });
+    let no_longer_missed = line
+        .verdicts
+        .unreachable()
+        .filter(|key| !is_member(node, key) || (!links.is_empty() && presence.is_there(key)));
+
     Observations {
         expects_members: has_others && !is_restarting && state.member(&node.address()).is_some(),
-        suspects: lost().filter_map(suspect).filter(|(key, _)| is_member(key)).collect(),
-        no_longer_missed: line.verdicts.unreachable().filter(is_over).copied().collect(),
+        suspects: suspects.collect(),
+        no_longer_missed: no_longer_missed.copied().collect(),
         links,
         ..Observations::default()
     }
 }
 
+fn is_member(node: &Node, key: &PublicKey) -> bool {
+    node.sealed_state().member(&node.names().network.address_of(key)).is_some()
+}
+
 /// The server of the owner's contact, if it is on the internet. Or else that of a friend whose
 /// owner we would have to alert.
 fn contact_host(engine: &Engine) -> Option<Host> {
-    engine.contact().and_then(server_of).or_else(|| {
-        let node = engine.node().ok().filter(|_| engine.network().source != Source::Ledger)?;
-        let mut members = node.sealed_state().heard.iter();
-        members
-            .find_map(|it| server_of(node.watchers().request_of(&it.public_key)?.contact.as_ref()?))
+    if let Some(host) = engine.contact().and_then(server_of) {
+        return Some(host);
+    }
+    if engine.network().source == Source::Ledger {
+        return None;
+    }
+
+    let node = engine.node().ok()?;
+    node.sealed_state().heard.iter().find_map(|heard| {
+        let request = node.watchers().request_of(&heard.public_key)?;
+        server_of(request.contact.as_ref()?)
     })
 }
 
 fn server_of(contact: &Contact) -> Option<Host> {
-    let name = contact.web_host().filter(|_| contact.is_public())?;
+    let name = contact.web_host()?;
+    if !contact.is_public() {
+        return None;
+    }
     Some((name.to_owned(), Webhook::new(contact.as_str()).port()))
 }

@@ -55,10 +55,15 @@ impl App for ReconnectApp {
     /// Notes which mailbox a peer uses. A newcomer may say so before we know that it is a member.
     fn on_message(&self, node: &Node, _now: Now, peer: PeerId, message: &Message) {
         let Message::Mailbox(url) = message else { return };
-        let (mut choices, connected) = (self.choices.borrow_mut(), node.ready_peers());
-        let text = Some(url).filter(|it| it.len() <= URL_BYTES_MAX);
-        let choice = text.and_then(|it| MailboxChoice::parse(it).ok());
-        choices.insert(peer, choice.unwrap_or(MailboxChoice::Off));
+        let choice = if url.len() <= URL_BYTES_MAX {
+            MailboxChoice::parse(url).unwrap_or(MailboxChoice::Off)
+        } else {
+            MailboxChoice::Off
+        };
+
+        let connected = node.ready_peers();
+        let mut choices = self.choices.borrow_mut();
+        choices.insert(peer, choice);
         choices.retain(|peer, _| connected.contains(peer));
     }
 }

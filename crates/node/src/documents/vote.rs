@@ -72,7 +72,7 @@ pub(crate) enum VoteError {
     #[error(
         "there is no parameter {0}; there are {names}, and under rules 2 {later}",
         names = Parameter::ALL.map(Parameter::name).join(", "),
-        later = Setting::OF_RULES_2.map(|it| it.0).join(", ")
+        later = Setting::OF_RULES_2.map(|(name, _)| name).join(", ")
     )]
     NoParameter(String),
     /// The parameter cannot have this value.
@@ -100,7 +100,11 @@ pub fn find_member<'a>(
     mut among: impl Iterator<Item = &'a Registered>,
     who: &str,
 ) -> Option<&'a Registered> {
-    among.find(|hn| is_called(hn.name, &hn.address.to_string(), who))
+    among.find(|entry| is_called(entry.name, &entry.address.to_string(), who))
+}
+
+fn require_member<'a>(state: &'a SealedState, who: &str) -> Result<&'a Registered, VoteError> {
+    find_member(state.registry.iter(), who).ok_or_else(|| VoteError::NoMember(who.to_owned()))
 }
 
 impl WantedDecision {
@@ -123,22 +127,24 @@ impl VoteOrder {
         state: &SealedState,
         network: &Network,
     ) -> Result<Decision, VoteError> {
-        let find = |who: &String| {
-            find_member(state.registry.iter(), who).ok_or_else(|| VoteError::NoMember(who.clone()))
-        };
-
         let decision = match &self.decision {
             WantedDecision::Admit { name, public_key, weight } => {
                 let member = network.address_of(public_key);
                 Decision::Admit { member, name: *name, weight: *weight }
             }
-            WantedDecision::Drop { member } => Decision::Drop { member: find(member)?.address },
-            WantedDecision::Void { member } => Decision::Void { member: find(member)?.address },
-            WantedDecision::Unvoid { member } => Decision::Unvoid { member: find(member)?.address },
+            WantedDecision::Drop { member } => {
+                Decision::Drop { member: require_member(state, member)?.address }
+            }
+            WantedDecision::Void { member } => {
+                Decision::Void { member: require_member(state, member)?.address }
+            }
+            WantedDecision::Unvoid { member } => {
+                Decision::Unvoid { member: require_member(state, member)?.address }
+            }
             WantedDecision::Rename { member, name } => {
-                let Registered { address, weight, .. } = *find(member)?;
-                let mut others = state.registry.iter().filter(|hn| hn.address != address);
-                if others.any(|hn| hn.name == Some(*name)) {
+                let Registered { address, weight, .. } = *require_member(state, member)?;
+                let mut others = state.registry.iter().filter(|entry| entry.address != address);
+                if others.any(|entry| entry.name == Some(*name)) {
                     return Err(VoteError::NameTaken(*name));
                 }
                 Decision::Admit { member: address, name: *name, weight }
@@ -174,30 +180,32 @@ fn parse_setting(
     if let Some(known) = Parameter::named(&name.to_ascii_lowercase()) {
         return Ok(Setting { parameter: known.number(), value });
     }
-    let later = Setting::OF_RULES_2.into_iter().find(|it| it.0.eq_ignore_ascii_case(name));
+
+    let later = Setting::OF_RULES_2.into_iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
     let (name, parameter) = later.ok_or_else(|| VoteError::NoParameter(name.to_owned()))?;
     let (least, most) = match parameter {
         BEAT_ROUNDS => (1, Beats::rarest(network).rounds()),
         PACE_MS => (0, network.clock.slot_ms),
         _ => (0, 1),
     };
-    match (state.rule_set().has_rules_2(), (least..=most).contains(&value)) {
-        (false, _) => Err(VoteError::NeedsRules2),
-        (true, false) => Err(VoteError::OutOfBounds { name, least, most }),
-        (true, true) => Ok(Setting { parameter, value }),
+    if !state.rule_set().has_rules_2() {
+        return Err(VoteError::NeedsRules2);
     }
+    if !(least..=most).contains(&value) {
+        return Err(VoteError::OutOfBounds { name, least, most });
+    }
+    Ok(Setting { parameter, value })
 }
 
 /// Why members cannot carry out a decision.
 fn why_impossible(decision: &Decision, state: &SealedState, network: &Network) -> VoteError {
-    let parameter = match decision {
-        Decision::Set(setting) => Parameter::of(setting.parameter),
-        _ => None,
-    };
-    parameter.map_or(VoteError::LastVoter, |parameter| {
+    if let Decision::Set(setting) = decision
+        && let Some(parameter) = Parameter::of(setting.parameter)
+    {
         let (least, most) = Decided::from(state).range(parameter, network).into_inner();
-        VoteError::OutOfBounds { name: parameter.name(), least, most }
-    })
+        return VoteError::OutOfBounds { name: parameter.name(), least, most };
+    }
+    VoteError::LastVoter
 }
 
 impl VoteError {

@@ -89,28 +89,39 @@ impl WalletDocument {
         let line = join_line::encode(network).ok();
         let options = tool_options(coin, line.as_deref().unwrap_or("coin.toml"));
 
-        let choice = |weight: u8| {
-            let transaction = holder.transaction.as_ref()?;
-            let script = coin.script_of(reward).ok()?;
-            let data = transaction.data.as_ref()?;
-            Some(WeightChoice {
-                weight,
-                amount: (u64::from(weight) * network.collateral()).to_string(),
-                payload: hex::encode(&encode_payload(network, node, weight, &script, transaction)?),
-                command: format!(
-                    "{TOOL} register --reward {reward} --weight {weight} {options} {data}"
-                ),
-            })
-        };
+        let mut choices = Vec::new();
+        if let Some(transaction) = &holder.transaction
+            && let Ok(script) = coin.script_of(reward)
+            && let Some(data) = &transaction.data
+        {
+            for weight in 1..=WEIGHT_MAX {
+                let Some(payload) = encode_payload(network, node, weight, &script, transaction)
+                else {
+                    continue;
+                };
+                choices.push(WeightChoice {
+                    weight,
+                    amount: (u64::from(weight) * network.collateral()).to_string(),
+                    payload: hex::encode(&payload),
+                    command: format!(
+                        "{TOOL} register --reward {reward} --weight {weight} {options} {data}"
+                    ),
+                });
+            }
+        }
 
         // Leaving is offered only while there is no registration to send.
-        let entry = holder.registration.entry.as_ref().filter(|_| holder.transaction.is_none());
+        let leave_command = match &holder.registration.entry {
+            Some(entry) if holder.transaction.is_none() => {
+                Some(format!("{TOOL} leave {options} {}:{}:{node}", entry.ip, entry.port))
+            }
+            _ => None,
+        };
         Some(WalletDocument {
             coin: Some(coin.to_string()),
             unit: unit_of(network).to_owned(),
-            choices: (1..=WEIGHT_MAX).filter_map(choice).collect(),
-            leave_command: entry
-                .map(|it| format!("{TOOL} leave {options} {}:{}:{node}", it.ip, it.port)),
+            choices,
+            leave_command,
             network_file: line.is_none().then(|| network.to_toml()),
             release: None,
         })
@@ -126,9 +137,11 @@ impl<'a> AddressBook<'a> {
         typed: &str,
     ) -> Option<AddressBook<'a>> {
         let coin = Coin::of(network)?;
-        let own = Facts::gather(node, now).holder.and_then(|it| it.registration.entry);
-        let texts =
-            own.into_iter().flat_map(|it| [it.owner, it.reward]).chain([typed.trim().to_owned()]);
+        let own = Facts::gather(node, now).holder.and_then(|holder| holder.registration.entry);
+        let texts = own
+            .into_iter()
+            .flat_map(|entry| [entry.owner, entry.reward])
+            .chain([typed.trim().to_owned()]);
         let known = texts.filter_map(|text| Some((coin.read(&text)?, text))).collect();
         Some(AddressBook { coin, ledger: node.ledger().registry(), known })
     }
@@ -136,8 +149,10 @@ impl<'a> AddressBook<'a> {
     /// The address or outpoint that has this hash, which is in hex.
     pub(crate) fn find(&self, hash: &str) -> Option<String> {
         let hash = PowAddress::parse(hash)?;
-        let known = self.known.iter().find(|(it, _)| *it == hash);
-        self.coin.look_up(self.ledger, &hash).or_else(|| known.map(|(_, text)| text.clone()))
+        if let Some(text) = self.coin.look_up(self.ledger, &hash) {
+            return Some(text);
+        }
+        self.known.iter().find(|(known, _)| *known == hash).map(|(_, text)| text.clone())
     }
 }
 
@@ -148,13 +163,13 @@ pub fn describe_large_payees(
     payees: &[LargePayee],
     ledger: &Registry,
 ) -> Vec<String> {
-    let describe = |payee: &LargePayee| {
+    let mut sentences = Vec::new();
+    for payee in payees {
         let text = wallet_text(network, ledger, &payee.reward, &[]);
-        payee.describe(
-            &text.unwrap_or_else(|| format!("the reward address of {}", payee.first_node)),
-        )
-    };
-    payees.iter().map(describe).collect()
+        let text = text.unwrap_or_else(|| format!("the reward address of {}", payee.first_node));
+        sentences.push(payee.describe(&text));
+    }
+    sentences
 }
 
 /// Reads an owner or a reward address, also in the form of the network's coin.
@@ -170,16 +185,19 @@ pub(crate) fn wallet_text(
     address: &PowAddress,
     guesses: &[&str],
 ) -> Option<String> {
-    let read = |text: &str| match Coin::of(network) {
-        Some(coin) => coin.read(text),
-        None => network.address_forms().read(text),
+    let coin = Coin::of(network);
+    let is_text_of_address = |text: &str| match coin {
+        Some(coin) => coin.read(text) == Some(*address),
+        None => network.address_forms().read(text) == Some(*address),
     };
-    let known = match Coin::of(network) {
+
+    let known = match coin {
         Some(coin) => coin.look_up(ledger, address),
-        None => Some(ledger.text_of(address)).filter(|it| read(it) == Some(*address)),
+        None => Some(ledger.text_of(address)).filter(|text| is_text_of_address(text)),
     };
-    known
-        .or_else(|| guesses.iter().find(|it| read(it) == Some(*address)).map(|it| (*it).to_owned()))
+    known.or_else(|| {
+        guesses.iter().copied().find(|guess| is_text_of_address(guess)).map(str::to_owned)
+    })
 }
 
 /// The options that every command of the tool takes. It finds the node of a named coin by itself.
@@ -198,7 +216,8 @@ fn encode_payload(
     transaction: &RegisterTransaction,
 ) -> Option<Vec<u8>> {
     let tag = Sha256::digest(format!("hypernode {}", network.name));
-    let (key_hash, length) = (&node.0[1..21], u8::try_from(script.len()).ok()?);
+    let key_hash = &node.0[1..21];
+    let length = u8::try_from(script.len()).ok()?;
     let mut payload = [&tag[..4], key_hash, &[weight, length], script].concat();
     if let Some(ip) = transaction.ip.filter(|ip| !ip.is_unspecified()) {
         payload.extend_from_slice(&ip.octets());

@@ -142,7 +142,7 @@ impl WatchOrder {
     pub(crate) fn call(self) -> WatchCall {
         WatchCall {
             can_tell: self.can_tell,
-            sent: self.sent.into_iter().map(|it| (it.public_key, it.event)).collect(),
+            sent: self.sent.into_iter().map(|notice| (notice.public_key, notice.event)).collect(),
             mute_until: self.mute_until,
             is_test: self.test,
         }
@@ -154,7 +154,8 @@ impl WatchDocument {
     /// `owners`, `causes` and `delegation`, which the core does not know.
     pub(crate) fn new(node: &Node, now: Timestamp, notices: &[Notice]) -> WatchDocument {
         let names = node.names();
-        let (presence, watchers) = (node.presence(), node.watchers());
+        let presence = node.presence();
+        let watchers = node.watchers();
         let own = watchers.own_request();
         let there = presence.known_members().filter(|(_, is_there)| *is_there);
         WatchDocument {
@@ -193,10 +194,12 @@ impl OwnerDocument {
         preferences: AlertPreferences,
         board_name: Option<String>,
     ) -> OwnerDocument {
-        let (watchers, own) = (node.watchers(), *member == node.public_key());
-        let first = match own {
-            true => watchers.contact(),
-            false => watchers.request_of(member).and_then(|it| it.contact.as_ref()),
+        let watchers = node.watchers();
+        let own = *member == node.public_key();
+        let first = if own {
+            watchers.contact()
+        } else {
+            watchers.request_of(member).and_then(|request| request.contact.as_ref())
         };
         OwnerDocument {
             member: display_name(node.names(), member),

@@ -24,7 +24,8 @@ pub(crate) fn spawn_restore(
     apps: Vec<MountedApp>,
     handle: Rc<NodeHandle>,
 ) -> Task<()> {
-    let pending = read(&handle).inspect_err(|it| log::error!("{}", it.message)).unwrap_or_default();
+    let pending =
+        read(&handle).inspect_err(|error| log::error!("{}", error.message)).unwrap_or_default();
     let mut left_over = PendingRestore::default();
     match MountedApp::find_monitor_keeper(&apps) {
         Some(keeper) => {
@@ -63,21 +64,23 @@ async fn adopt_monitors(apps: &[MountedApp], handle: &NodeHandle) -> Result<bool
 
 pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
-    let progress = engine.node()?.restore_progress();
-    let stage = progress.as_ref().map(|it| it.stage);
-    let lists: [Vec<Address>; 2] = progress.map(|it| [it.answered, it.missing]).unwrap_or_default();
-    let [answered, missing] = lists.map(|it| titles(&engine, &it));
-    ok("hypernode.restore/1", RestoreDocument { stage, answered, missing })
+    let document = match engine.node()?.restore_progress() {
+        Some(progress) => RestoreDocument {
+            stage: Some(progress.stage),
+            answered: titles(&engine, &progress.answered),
+            missing: titles(&engine, &progress.missing),
+        },
+        None => RestoreDocument { stage: None, answered: Vec::new(), missing: Vec::new() },
+    };
+    ok("hypernode.restore/1", document)
 }
 
 /// The owner's word counts only for the members that the page has shown.
 pub(super) fn confirm(request: &ApiRequest<'_>) -> ApiResult {
     let RestoreConfirmation { gone } = request.parse_json_body("bad_order")?;
-    let progress = request
-        .engine()
-        .node()?
-        .restore_progress()
-        .filter(|it| it.stage.asks_owner() && titles(&request.engine(), &it.missing) == gone);
+    let progress = request.engine().node()?.restore_progress().filter(|progress| {
+        progress.stage.asks_owner() && titles(&request.engine(), &progress.missing) == gone
+    });
     let mut pending = read(request.handle)?;
     let Some((progress, wait)) = progress.zip(pending.wait.as_mut()) else {
         let message = "this is not what the board is waiting for";
@@ -90,14 +93,14 @@ pub(super) fn confirm(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 fn read(handle: &NodeHandle) -> Result<PendingRestore, ApiError> {
-    PendingRestore::read(data_dir(handle)?).map_err(|it| file_error(&it))
+    PendingRestore::read(data_dir(handle)?).map_err(|error| file_error(&error))
 }
 
 fn write(handle: &NodeHandle, pending: &PendingRestore) -> Result<(), ApiError> {
-    pending.write(data_dir(handle)?).map_err(|it| file_error(&it))
+    pending.write(data_dir(handle)?).map_err(|error| file_error(&error))
 }
 
 /// The names of these members, or else their addresses.
 fn titles(engine: &Engine, members: &[Address]) -> Vec<String> {
-    members.iter().map(|it| title(engine.names().at(it), &it.to_string())).collect()
+    members.iter().map(|address| title(engine.names().at(address), &address.to_string())).collect()
 }

@@ -47,18 +47,23 @@ enum Reply {
 impl Caller {
     /// Calls the contact's server, and then targets, until one answers.
     pub(super) async fn test(&mut self, contact: Option<Host>, targets: Vec<Host>) -> TestResult {
-        let (mut others, mut contact_ip) = (0, None);
+        let mut others = 0;
+        let mut contact_ip = None;
         if let Some(host) = &contact {
             match call(host, &self.home_ips).await {
                 Reply::Answered => {
                     self.proven_contact = contact;
                     return TestResult::Answered;
                 }
-                Reply::Silent(ip) => (others, contact_ip) = (1, Some(ip)),
+                Reply::Silent(ip) => {
+                    others = 1;
+                    contact_ip = Some(ip);
+                }
                 Reply::Unresolved(_) => others = 1 + usize::from(self.proven_contact == contact),
                 Reply::Private => {}
             }
         }
+
         let mut silent = Vec::new();
         for _ in 0..targets.len().min(TARGETS_PER_TEST_MAX) {
             self.next_target = (self.next_target + 1) % targets.len();
@@ -96,7 +101,9 @@ async fn call((host, port): &Host, home_ips: &[IpAddr]) -> Reply {
 /// Completes only if the server answers. A refusal has crossed the line too.
 async fn wait_for_answer(address: Option<&SocketAddr>) {
     let Some(address) = address else { return future::pending().await };
-    if TcpStream::connect(*address).await.is_err_and(|it| it.kind() != ErrorKind::ConnectionRefused)
+    if TcpStream::connect(*address)
+        .await
+        .is_err_and(|error| error.kind() != ErrorKind::ConnectionRefused)
     {
         future::pending::<()>().await;
     }

@@ -45,13 +45,15 @@ impl LineFiles {
             log::warn!("{} cannot be read, so old outages lack causes: {error}", path.display());
             Verdicts::default()
         });
+
         let file = File::open(dir.join(MARK_FILE)).ok();
         let slots = [0, 1].into_iter().filter_map(|slot| read_slot(file.as_ref()?, slot));
         let (number, mark) = slots.max_by_key(|(number, _)| *number).unzip();
-        let length = file.and_then(|it| it.metadata().ok()).map(|it| it.len());
-        if length.is_some_and(|it| it <= SLOT_DISTANCE_BYTES || mark.is_none()) {
+        let length = file.and_then(|file| file.metadata().ok()).map(|metadata| metadata.len());
+        if length.is_some_and(|length| length <= SLOT_DISTANCE_BYTES || mark.is_none()) {
             small_file::set_aside(&dir.join(MARK_FILE));
         }
+
         let files = LineFiles {
             dir,
             saved: verdicts.clone(),
@@ -66,28 +68,43 @@ impl LineFiles {
     /// disk, or a clean stop would look like a power cut.
     pub(super) fn save(&mut self, now: Monotonic, verdicts: &Verdicts, mark: Option<RunMark>) {
         let is_due = (mark.is_some() || now >= self.next_save) && *verdicts != self.saved;
-        let saved = is_due.then(|| {
-            self.next_save = now.plus(SAVE_PAUSE_MS);
-            json_file::write(&self.dir.join(VERDICTS_FILE), verdicts)
-                .map(|()| self.saved.clone_from(verdicts))
-        });
-        let marked = mark.map(|mark| self.write_mark(mark));
-        let Some(result) = saved.into_iter().chain(marked).reduce(Result::and) else { return };
-        let was_failing = std::mem::replace(&mut self.is_failing, result.is_err());
-        if let (Err(error), false) = (result, was_failing) {
+        if !is_due && mark.is_none() {
+            return;
+        }
+
+        let saved = if is_due { self.write_verdicts(now, verdicts) } else { Ok(()) };
+        let marked = match mark {
+            Some(mark) => self.write_mark(mark),
+            None => Ok(()),
+        };
+
+        let result = saved.and(marked);
+        if !self.is_failing
+            && let Err(error) = &result
+        {
             log::warn!("outages cannot be noted in {}: {error}", self.dir.display());
         }
+        self.is_failing = result.is_err();
+    }
+
+    fn write_verdicts(&mut self, now: Monotonic, verdicts: &Verdicts) -> io::Result<()> {
+        self.next_save = now.plus(SAVE_PAUSE_MS);
+        json_file::write(&self.dir.join(VERDICTS_FILE), verdicts)?;
+        self.saved.clone_from(verdicts);
+        Ok(())
     }
 
     fn write_mark(&mut self, mark: RunMark) -> io::Result<()> {
-        let (path, number) = (self.dir.join(MARK_FILE), self.mark_number.wrapping_add(1));
+        let path = self.dir.join(MARK_FILE);
+        let number = self.mark_number.wrapping_add(1);
         let mut body = codec::encode(&(number, mark));
         body.resize(SLOT_BYTES - CHECKSUM_BYTES, 0);
         let slot = [checksum(&body), body].concat();
-        let write = |file: &File| file.write_all_at(&slot, number % 2 * SLOT_DISTANCE_BYTES);
+        let offset = number % 2 * SLOT_DISTANCE_BYTES;
+
         if path.exists() {
             let file = File::options().write(true).open(path)?;
-            write(&file)?;
+            file.write_all_at(&slot, offset)?;
             file.sync_data()?;
         } else {
             // The file never exists without a mark, since that would count as damage.
@@ -95,7 +112,7 @@ impl LineFiles {
             directory::replace(&path, |file| {
                 file.write_all_at(&[0; SLOT_BYTES], 0)?;
                 file.write_all_at(&[0; SLOT_BYTES], SLOT_DISTANCE_BYTES)?;
-                write(file)
+                file.write_all_at(&slot, offset)
             })?;
         }
         self.mark_number = number;
@@ -114,7 +131,10 @@ fn read_slot(file: &File, slot: u64) -> Option<(u64, RunMark)> {
     let mut bytes = [0; SLOT_BYTES];
     file.read_exact_at(&mut bytes, slot * SLOT_DISTANCE_BYTES).ok()?;
     let (sum, body) = bytes.split_at(CHECKSUM_BYTES);
-    codec::decode_start(body).ok().filter(|_| checksum(body) == sum)
+    if checksum(body) != sum {
+        return None;
+    }
+    codec::decode_start(body).ok()
 }
 
 fn checksum(bytes: &[u8]) -> Vec<u8> {

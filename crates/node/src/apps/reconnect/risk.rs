@@ -14,15 +14,21 @@ pub(super) struct Home {
     pub mailbox: Option<MailboxChoice>,
 }
 
+impl Home {
+    fn may_have_open_port(&self) -> bool {
+        self.has_open_port != Some(false)
+    }
+}
+
 /// Returns a warning if the homes could not find each other again after their IP addresses change.
 pub(super) fn find_warning(own: &Home, others: &[Home]) -> Option<Reason> {
-    let all = || others.iter().chain([own]);
+    let all = others.iter().chain([own]);
     // A home with a DNS name can always be found, unless its port is closed.
-    if others.is_empty() || all().any(|it| it.has_name && it.has_open_port != Some(false)) {
+    if others.is_empty() || all.clone().any(|home| home.has_name && home.may_have_open_port()) {
         return None;
     }
 
-    let mut open = all().filter(|it| it.has_open_port == Some(true));
+    let mut open = all.filter(|home| home.has_open_port == Some(true));
     let risk = match (open.next(), open.next()) {
         (Some(only), None) => format!("if {}'s home gets a new internet address", only.member),
         // Two open ports rarely move at once, so an owner who has chosen is left in peace.
@@ -37,9 +43,10 @@ pub(super) fn find_warning(own: &Home, others: &[Home]) -> Option<Reason> {
         Some(MailboxChoice::Off) => ("mailbox_off", advice.to_owned()),
         Some(MailboxChoice::Server(ours)) => {
             // Two homes with closed ports could not dial each other anyway.
-            let is_useful = |it: &Home| [own, it].iter().any(|it| it.has_open_port != Some(false));
-            let Home { member, mailbox, .. } =
-                others.iter().find(|it| it.mailbox != own.mailbox && is_useful(it))?;
+            let Home { member, mailbox, .. } = others.iter().find(|other| {
+                other.mailbox != own.mailbox
+                    && (own.may_have_open_port() || other.may_have_open_port())
+            })?;
             let advice = match mailbox {
                 None => format!("Ask {member} to update the board, and to turn the mailbox on"),
                 Some(MailboxChoice::Off) => format!("Ask {member} to turn the mailbox on, too"),
