@@ -5,7 +5,6 @@
 
 use std::path::Path;
 
-use hypernode_core::node::Node;
 use hypernode_core::report::health::{Health, Reason};
 use hypernode_core::types::clock::{Now, Timestamp, words};
 use hypernode_core::types::text::plain;
@@ -26,7 +25,7 @@ mod payouts;
 
 /// What is wrong with the disk, with the journal, and with the last push to an archive.
 pub(crate) fn find_storage_problems(engine: &Engine, dir: Option<&Path>, now: Now) -> Vec<Reason> {
-    let push = dir.and_then(ArchiveState::read).and_then(|it| archive_push_problem(&it, now));
+    let push = dir.and_then(ArchiveState::read).and_then(|state| archive_push_problem(&state, now));
     let disk = (engine.node().is_err() && dir.is_some_and(is_read_only)).then(read_only_problem);
     engine.journal_problem().into_iter().chain(push).chain(disk).collect()
 }
@@ -37,20 +36,26 @@ pub(crate) fn find_database_damage(
     dir: Option<&Path>,
     now: Now,
 ) -> Option<Reason> {
-    let was_alone =
-        |dir| WayBack::read(dir, engine.network()).is_ok_and(|it| it.is_alone == Some(true));
-    let is_stuck = |node: &Node| {
-        node.has_lost_own_seals(now) && (node.sealed_height().0 > 0 || dir.is_some_and(was_alone))
-    };
-    if engine.node().is_ok_and(is_stuck) {
+    if let Ok(node) = engine.node()
+        && node.has_lost_own_seals(now)
+        && (node.sealed_height().0 > 0 || dir.is_some_and(|dir| was_alone(dir, engine)))
+    {
         let text = "the database has lost its newest seals, and the records in them. Restart the \
                     board on its page, which then offers the ways on";
         return Some(Reason::new("database_damaged", text));
     }
+
+    if !engine.has_found_damage() {
+        return None;
+    }
     let text =
         "the database is damaged. Restart the board on its page, which then offers the repair";
     let health = if engine.node().is_ok() { Health::Healthy } else { Health::StorageFailed };
-    engine.has_found_damage().then(|| Reason { health, ..Reason::new("database_damaged", text) })
+    Some(Reason { health, ..Reason::new("database_damaged", text) })
+}
+
+fn was_alone(dir: &Path, engine: &Engine) -> bool {
+    WayBack::read(dir, engine.network()).is_ok_and(|saved| saved.is_alone == Some(true))
 }
 
 fn read_only_problem() -> Reason {

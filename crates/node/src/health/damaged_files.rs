@@ -77,15 +77,17 @@ impl DamagedFiles {
             self.next_read = now.mono.plus(READ_INTERVAL_MS);
             // Reading a file repairs it, or leaves its remains for the search below. Other errors are
             // reported when the file is needed.
-            let _ = (LoginFile::in_dir(data_dir).read(), TokenFile::in_dir(data_dir).list());
-            let _ = (SettingsFile::in_dir(data_dir).read(), LastBackup::read(data_dir));
+            let _ = LoginFile::in_dir(data_dir).read();
+            let _ = TokenFile::in_dir(data_dir).list();
+            let _ = SettingsFile::in_dir(data_dir).read();
+            let _ = LastBackup::read(data_dir);
         }
 
         self.seen.retain(|(_, until)| now.mono < *until);
 
         let mut losses = Vec::new();
         let mut is_any_damaged = false;
-        let files = FILES.iter().map(|it| (data_dir, it)).chain([(updater_dir, &UPDATER_FILE)]);
+        let files = FILES.iter().map(|file| (data_dir, file)).chain([(updater_dir, &UPDATER_FILE)]);
         for (dir, (name, loss)) in files {
             let path = dir.join(name);
             let remains = Damage::Lost.remains_of(&path);
@@ -96,10 +98,12 @@ impl DamagedFiles {
             if is_lost && *loss != NOTHING_LOST {
                 losses.push(*loss);
             }
-            is_any_damaged |= self.is_recent(Damage::Repaired.remains_of(&path), now) || is_lost;
+            let is_repaired = self.is_recent(Damage::Repaired.remains_of(&path), now);
+            is_any_damaged |= is_repaired || is_lost;
         }
 
-        let repairs = Repair::ALL.into_iter().filter(|it| self.is_recent(it.path(data_dir), now));
+        let repairs =
+            Repair::ALL.into_iter().filter(|repair| self.is_recent(repair.path(data_dir), now));
         losses.extend(repairs.map(Repair::describe));
 
         if !is_any_damaged && losses.is_empty() {
@@ -120,8 +124,11 @@ impl DamagedFiles {
         }
         let found_ms = u64::try_from(metadata.mtime()).unwrap_or(0).saturating_mul(1_000);
         let left_ms = WARNING_MS.saturating_sub(now.wall.0.abs_diff(found_ms));
-        self.seen.extend((left_ms > 0).then(|| (remains, now.mono.plus(left_ms))));
-        left_ms > 0
+        if left_ms == 0 {
+            return false;
+        }
+        self.seen.push((remains, now.mono.plus(left_ms)));
+        true
     }
 }
 

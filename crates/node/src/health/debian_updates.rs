@@ -15,22 +15,18 @@ const INSTALLED_MS_MAX: u64 = 3 * DAY_MS;
 const LIST_MS_MAX: u64 = 14 * DAY_MS;
 
 pub(super) fn find_problem(apt_dir: &Path, now: Timestamp, uptime_ms: u64) -> Option<Reason> {
-    let age_ms = |path: &Path| {
-        let seconds = path.metadata().ok()?.mtime().try_into().ok()?;
-        Some(now.since(Timestamp::from_secs(seconds)))
-    };
+    if uptime_ms < INSTALLED_MS_MAX {
+        return None;
+    }
 
     let lists = std::fs::read_dir(apt_dir.join("lists")).into_iter().flatten().flatten();
-    let is_security = |name: &str| name.contains("security") && name.ends_with("Release");
-    let lists = lists.filter(|it| is_security(&it.file_name().to_string_lossy()));
-    let list_ms = lists.filter_map(|it| age_ms(&it.path())).min();
-    let installed_ms = age_ms(&apt_dir.join("periodic/upgrade-stamp"));
+    let lists = lists.filter(|list| is_security_list(&list.file_name().to_string_lossy()));
+    let list_ms = lists.filter_map(|list| read_age_ms(&list.path(), now)).min();
+    let installed_ms = read_age_ms(&apt_dir.join("periodic/upgrade-stamp"), now);
 
-    let why = if uptime_ms < INSTALLED_MS_MAX {
-        return None;
-    } else if list_ms.is_none_or(|it| it > LIST_MS_MAX) {
+    let why = if list_ms.is_none_or(|age_ms| age_ms > LIST_MS_MAX) {
         "the board cannot fetch Debian's security updates"
-    } else if installed_ms.is_none_or(|it| it > INSTALLED_MS_MAX) {
+    } else if installed_ms.is_none_or(|age_ms| age_ms > INSTALLED_MS_MAX) {
         "Debian's security updates have failed for three days"
     } else {
         return None;
@@ -38,6 +34,15 @@ pub(super) fn find_problem(apt_dir: &Path, now: Timestamp, uptime_ms: u64) -> Op
 
     let text = format!("{why}; `journalctl -u 'apt-daily*'` says more");
     Some(Reason::new("system_updates_stopped", text))
+}
+
+fn is_security_list(file_name: &str) -> bool {
+    file_name.contains("security") && file_name.ends_with("Release")
+}
+
+fn read_age_ms(path: &Path, now: Timestamp) -> Option<u64> {
+    let seconds = path.metadata().ok()?.mtime().try_into().ok()?;
+    Some(now.since(Timestamp::from_secs(seconds)))
 }
 
 #[cfg(test)]

@@ -80,20 +80,29 @@ impl MachineHealth {
 
 /// What is wrong with disk space, memory, temperature and power supply.
 pub fn find_hardware_problems(data_dir: Option<&Path>) -> Vec<Reason> {
-    let free = data_dir.and_then(|dir| gauges::read_free_bytes(dir).ok());
-    let disk = free.filter(|it| *it < gauges::DISK_FREE_WARNING_BYTES).map(|it| {
-        Reason::new("disk", format!("the disk has only {} MiB free. Make room", it >> 20))
-    });
+    let mut problems = Vec::new();
+    if let Some(dir) = data_dir
+        && let Ok(free) = gauges::read_free_bytes(dir)
+        && free < gauges::DISK_FREE_WARNING_BYTES
+    {
+        let text = format!("the disk has only {} MiB free. Make room", free >> 20);
+        problems.push(Reason::new("disk", text));
+    }
+
     let sys = Path::new(gauges::SYSFS_PATH);
-    let memory = gauges::read_available_memory(sys)
-        .filter(|it| *it < gauges::LOW_MEMORY_BYTES)
-        .map(|_| Reason::new("memory", "the board is short of memory. Stop what else runs on it"));
-    let heat = gauges::read_millidegrees(sys)
-        .filter(|it| *it >= gauges::HOT_MILLIDEGREES)
-        .map(|_| Reason::new("temperature", "the board is too hot. Give it a heat sink and air"));
-    let power = matches!(gauges::read_voltage(sys), Some(Voltage::Low | Voltage::WasLow))
-        .then(|| Reason::new("power", "the power supply is too weak. Use one made for the board"));
-    [disk, memory, heat, power].into_iter().flatten().collect()
+    if gauges::read_available_memory(sys).is_some_and(|bytes| bytes < gauges::LOW_MEMORY_BYTES) {
+        let text = "the board is short of memory. Stop what else runs on it";
+        problems.push(Reason::new("memory", text));
+    }
+    if gauges::read_millidegrees(sys).is_some_and(|heat| heat >= gauges::HOT_MILLIDEGREES) {
+        let text = "the board is too hot. Give it a heat sink and air";
+        problems.push(Reason::new("temperature", text));
+    }
+    if matches!(gauges::read_voltage(sys), Some(Voltage::Low | Voltage::WasLow)) {
+        let text = "the power supply is too weak. Use one made for the board";
+        problems.push(Reason::new("power", text));
+    }
+    problems
 }
 
 /// What would keep the node from starting again. It has its files open, so it runs on for now.
@@ -102,25 +111,24 @@ fn find_file_problem(
     own: PublicKey,
     dirs: &[&Path],
 ) -> Option<Reason> {
-    let is_unusable = |dir: &&Path| {
-        access(*dir, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK) == Err(Errno::ACCESS)
-            || file_permissions::stranger(dir).is_some()
-    };
     let text = match key {
         Err(KeyError::Wide { .. }) => "other users have access to the node's key",
         Err(KeyError::Io { error, .. }) if file_permissions::is_denied(&error) => {
             "the node may no longer read its key"
         }
-        Err(_) => {
-            return Some(key_problem());
-        }
+        Err(_) => return Some(key_problem()),
         Ok(found) if found.public() != own => return Some(key_problem()),
-        Ok(_) if dirs.iter().any(is_unusable) => {
+        Ok(_) if dirs.iter().any(|dir| is_unusable(dir)) => {
             "some of the node's files have a wrong owner or wrong permissions"
         }
         Ok(_) => return None,
     };
     Some(Reason::new("permissions", format!("{text}; `hypernode check` says more")))
+}
+
+fn is_unusable(dir: &Path) -> bool {
+    access(dir, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK) == Err(Errno::ACCESS)
+        || file_permissions::stranger(dir).is_some()
 }
 
 fn key_problem() -> Reason {
@@ -130,12 +138,17 @@ fn key_problem() -> Reason {
 }
 
 fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
-    let files = process::open_files_max()
-        .filter(|it| *it < gauges::LOW_OPEN_FILES_LIMIT)
-        .map(|it| Reason::new("open_files", format!("the node may open only {it} files")));
-    let system = OsSupport::of_machine()
-        .filter(|it| it.ends_soon(now))
-        .map(|it| Reason::new("system", it.sentence()));
+    let mut problems = Vec::new();
+    if let Some(limit) = process::open_files_max()
+        && limit < gauges::LOW_OPEN_FILES_LIMIT
+    {
+        problems.push(Reason::new("open_files", format!("the node may open only {limit} files")));
+    }
+    if let Some(support) = OsSupport::of_machine()
+        && support.ends_soon(now)
+    {
+        problems.push(Reason::new("system", support.sentence()));
+    }
 
     let uptime_ms = u64::try_from(sysinfo().uptime).unwrap_or_default() * 1000;
     let status = UpdateStatus::read(updater_dir)
@@ -144,16 +157,18 @@ fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
         Some(policy) => matches!(policy, "auto" | "notify"),
         None => Path::new(TRUSTED_FILE).exists(),
     };
-    let updates = why_updates_stopped(&status, now, uptime_ms).filter(|_| are_wanted).map(|why| {
-        Reason::new("updates_stopped", format!("{why}; `hypernode update status` says more"))
-    });
-    let expiry = find_expiry(&status, now);
+    if are_wanted && let Some(why) = why_updates_stopped(&status, now, uptime_ms) {
+        let text = format!("{why}; `hypernode update status` says more");
+        problems.push(Reason::new("updates_stopped", text));
+    }
+    problems.extend(find_expiry(&status, now));
 
-    let payouts = payouts::find_problem(&payouts::TimerFiles::installed(), now, uptime_ms);
-    let debian = runs_card_image()
-        .then(|| debian_updates::find_problem(Path::new(debian_updates::APT_DIR), now, uptime_ms));
-
-    [files, system, updates, expiry, debian.flatten(), payouts].into_iter().flatten().collect()
+    if runs_card_image() {
+        let apt_dir = Path::new(debian_updates::APT_DIR);
+        problems.extend(debian_updates::find_problem(apt_dir, now, uptime_ms));
+    }
+    problems.extend(payouts::find_problem(&payouts::TimerFiles::installed(), now, uptime_ms));
+    problems
 }
 
 /// The updater's own words are left out, since not every client may see them.
@@ -170,17 +185,21 @@ fn why_updates_stopped(status: &UpdateStatus, now: Timestamp, uptime_ms: u64) ->
 
     // A run that rejects a version also fails, but the next version is installed as usual.
     let problem = status.problem.as_ref()?;
-    let is_rejection = status.rejected.as_ref().is_some_and(|it| problem.contains(&it.why));
+    let is_rejection =
+        status.rejected.as_ref().is_some_and(|rejected| problem.contains(&rejected.why));
     (!is_rejection).then(|| "the board's last attempt to get updates has failed".to_owned())
 }
 
 fn find_expiry(status: &UpdateStatus, now: Timestamp) -> Option<Reason> {
-    let expires_at = status.expires_at.filter(|it| now < *it)?;
+    let expires_at = status.expires_at?;
+    if now >= expires_at || expires_at.since(now) > EXPIRY_WARNING_MS {
+        return None;
+    }
     let text = format!(
         "the release expires on {}, and boards then refuse it. Renew it, and have it signed again",
         format_day(expires_at)
     );
-    (expires_at.since(now) <= EXPIRY_WARNING_MS).then(|| Reason::new("release_expiring", text))
+    Some(Reason::new("release_expiring", text))
 }
 
 #[cfg(test)]

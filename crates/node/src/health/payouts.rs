@@ -63,41 +63,48 @@ impl TimerFiles {
 
 pub(super) fn find_problem(files: &TimerFiles, now: Timestamp, uptime_ms: u64) -> Option<Reason> {
     let is_silent_since = |at: Timestamp| now.since(at).min(uptime_ms) > SILENT_MS_MAX;
-    let stopped = |text: String| Some(Reason::new("payouts_stopped", text));
 
     let Ok(bytes) = files.read_status() else {
         if !is_silent_since(changed_at(&files.options)?) {
             return None;
         }
         if files.status.exists() {
-            return stopped(format!(
+            return Some(stopped(format!(
                 "the node may not read {}, so it cannot tell whether the payouts go on; set their \
                  timer up again with `sudo hypernode-wallet timer`",
                 files.status.display()
-            ));
+            )));
         }
-        return stopped(format!(
+        return Some(stopped(format!(
             "the payouts have options in {}, but their timer has never run; set it up with \
              `sudo hypernode-wallet timer`, or delete that file",
             files.options.display()
-        ));
+        )));
     };
 
     let status = json_file::parse::<Status>(&bytes);
-    let Some(status) = status.filter(|it| !is_silent_since(Timestamp::from_secs(it.checked_at)))
+    let Some(status) =
+        status.filter(|status| !is_silent_since(Timestamp::from_secs(status.checked_at)))
     else {
         let text = "the payouts no longer run; see `journalctl -t hypernode-pay`, or end them with \
                     `sudo hypernode-wallet timer-off`";
-        return stopped(text.to_owned());
+        return Some(stopped(text.to_owned()));
     };
 
-    let shown =
-        |text: &str| plain(&String::from_iter(text.chars().take(TEXT_CHARS_MAX))).to_string();
     if let Some(why) = status.stopped {
-        return stopped(format!("the payouts have stopped: {}", shown(&why)));
+        return Some(stopped(format!("the payouts have stopped: {}", shorten(&why))));
     }
-    let warning = shown(&status.warning?);
+    let warning = shorten(&status.warning?);
     Some(Reason::new("payouts_warning", format!("the payouts go on, but {warning}")))
+}
+
+fn stopped(text: String) -> Reason {
+    Reason::new("payouts_stopped", text)
+}
+
+/// Makes the timer's own words short, and safe to show.
+fn shorten(text: &str) -> String {
+    plain(&String::from_iter(text.chars().take(TEXT_CHARS_MAX))).to_string()
 }
 
 /// What the timer on this machine has last said about its wallet.
@@ -124,7 +131,7 @@ pub(crate) fn hide_wallet(verdict: &mut Verdict) {
 
 /// Says that a payout is overdue, unless one of the `known` problems already says why.
 pub(crate) fn find_overdue_payout(next: &NextPayoutDocument, known: &[Reason]) -> Option<Reason> {
-    if !next.is_overdue || known.iter().any(|it| it.code == "payouts_stopped") {
+    if !next.is_overdue || known.iter().any(|reason| reason.code == "payouts_stopped") {
         return None;
     }
     let text = format!(
@@ -145,7 +152,7 @@ pub(crate) fn find_missing_ledger(engine: &Engine) -> Option<Reason> {
 }
 
 fn changed_at(file: &Path) -> Option<Timestamp> {
-    let time = std::fs::metadata(file).and_then(|it| it.modified()).ok()?;
+    let time = std::fs::metadata(file).and_then(|metadata| metadata.modified()).ok()?;
     Some(Timestamp::from_secs(time.duration_since(UNIX_EPOCH).ok()?.as_secs()))
 }
 

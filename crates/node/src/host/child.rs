@@ -25,8 +25,10 @@ impl Drop for KillOnDrop {
 
 /// Runs a command until it ends or the future is dropped, and returns how it has ended.
 pub async fn run_once(command: &mut Command) -> String {
-    let how =
-        run(command).await.map_or_else(|error| error.to_string(), |status| status.to_string());
+    let how = match run(command).await {
+        Ok(status) => status.to_string(),
+        Err(error) => error.to_string(),
+    };
     Timer::after(EXIT_REPORT_DELAY).await;
     format!("its process has ended ({how})")
 }

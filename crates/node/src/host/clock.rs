@@ -77,9 +77,10 @@ impl SystemClock {
 /// like a clock that was set, and cost a slot.
 fn read_together<T>(monotonic: impl Fn() -> Instant, wall: impl Fn() -> T) -> (Instant, T) {
     loop {
-        let both = (monotonic(), wall());
-        if monotonic().duration_since(both.0) < READING_TIME_MAX {
-            return both;
+        let at = monotonic();
+        let wall_time = wall();
+        if monotonic().duration_since(at) < READING_TIME_MAX {
+            return (at, wall_time);
         }
     }
 }

@@ -28,7 +28,7 @@ fn is_in_bridge_range(ip: IpAddr) -> bool {
 /// Whether all interfaces are virtual. A container in the host's network sees the host's card.
 fn has_own_network() -> bool {
     std::fs::read_dir("/sys/class/net")
-        .is_ok_and(|all| all.flatten().all(|it| !it.path().join("device").exists()))
+        .is_ok_and(|all| all.flatten().all(|interface| !interface.path().join("device").exists()))
 }
 
 #[cfg(test)]

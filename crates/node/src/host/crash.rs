@@ -31,13 +31,15 @@ pub fn point() {
         return;
     }
     let crash_at = *CRASH_AT.get_or_init(|| std::env::var(VARIABLE).ok()?.parse().ok());
-    let is_waiting =
-        || std::env::var_os("HYPERNODE_CRASH_AFTER").is_some_and(|it| !Path::new(&it).exists());
-    if crash_at.is_none() || is_waiting() {
+    let Some(crash_at) = crash_at else { return };
+    if let Some(file) = std::env::var_os("HYPERNODE_CRASH_AFTER")
+        && !Path::new(&file).exists()
+    {
         return;
     }
+
     let here = PASSED.fetch_add(1, Ordering::Relaxed) + 1;
-    if crash_at == Some(here) {
+    if here == crash_at {
         std::process::abort();
     }
 }

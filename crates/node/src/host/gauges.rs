@@ -53,8 +53,12 @@ pub(crate) fn read_available_memory(sys: &Path) -> Option<u64> {
 /// What the kernel can take back from its caches. The root cgroup counts the whole machine.
 fn read_cache_bytes(sys: &Path) -> Option<u64> {
     let text = read(sys, "fs/cgroup/memory.stat")?;
-    let find = |name: &str| text.lines().find_map(|it| it.strip_prefix(name)?.parse::<u64>().ok());
-    ["active_file ", "inactive_file ", "slab_reclaimable "].into_iter().map(find).sum()
+    let names = ["active_file ", "inactive_file ", "slab_reclaimable "];
+    names.into_iter().map(|name| find_counter(&text, name)).sum()
+}
+
+fn find_counter(text: &str, name: &str) -> Option<u64> {
+    text.lines().find_map(|line| line.strip_prefix(name)?.parse().ok())
 }
 
 /// Parses the available bytes from the text of `/proc/meminfo`.
@@ -67,7 +71,7 @@ pub fn parse_available_memory(text: &str) -> Option<u64> {
 /// kernels without that driver.
 fn read_voltage_alarm(sys: &Path) -> Option<Voltage> {
     let mut monitors = entries(sys.join("class/hwmon"));
-    let monitor = monitors.find(|it| read(it, "name").as_deref() == Some("rpi_volt"))?;
+    let monitor = monitors.find(|monitor| read(monitor, "name").as_deref() == Some("rpi_volt"))?;
     match read(&monitor, "in0_lcrit_alarm")?.as_str() {
         "0" => Some(Voltage::GoodNow),
         "1" => Some(Voltage::Low),

@@ -45,20 +45,27 @@ impl RollCall {
 
     /// Notes a letter that the member has posted just now.
     pub(super) fn on_heard(&mut self, now: Monotonic) {
-        let first = self.heard_at.filter(|_| self.is_running(now)).map(|(first, _)| first);
+        let first = match self.heard_at {
+            Some((first, _)) if self.is_running(now) => Some(first),
+            _ => None,
+        };
         // Its first letter is always answered, since it may have subscribed after we wrote.
         self.owes_answer |= first.is_none() || !self.has_written_within(now, ANSWER_MS);
-        (self.heard_at, self.unanswered_calls) = (Some((first.unwrap_or(now), now)), 0);
+        self.heard_at = Some((first.unwrap_or(now), now));
+        self.unanswered_calls = 0;
     }
 
     /// Notes that the server has taken a letter of ours.
     pub(super) fn on_written(&mut self, now: Monotonic) {
-        self.unanswered_calls += u32::from(self.next_call_at().is_some_and(|at| at <= now));
-        (self.written_at, self.owes_answer) = (Some(now), false);
+        if self.is_time_to_call(now) {
+            self.unanswered_calls += 1;
+        }
+        self.written_at = Some(now);
+        self.owes_answer = false;
     }
 
     pub(super) fn needs_letter(&self, now: Monotonic) -> bool {
-        let needs_call = self.next_call_at().is_some_and(|at| at <= now)
+        let needs_call = self.is_time_to_call(now)
             && self.unanswered_calls < CALLS_MAX
             && !self.has_written_within(now, CALL_TIMEOUT_MS);
         now.since(self.missing_since) >= FIRST_CALL_AFTER_MS
@@ -75,6 +82,10 @@ impl RollCall {
     pub(super) fn is_blocked(&self, now: Monotonic) -> bool {
         self.is_running(now)
             && self.heard_at.is_some_and(|(first, last)| last.since(first) >= DIALLING_MS)
+    }
+
+    fn is_time_to_call(&self, now: Monotonic) -> bool {
+        self.next_call_at().is_some_and(|at| at <= now)
     }
 
     fn next_call_at(&self) -> Option<Monotonic> {

@@ -18,32 +18,37 @@ const SCHEMA: &str = "hypernode.reconnect/1";
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        get("/v1/reconnect", Write, Sync(|it| ok(SCHEMA, describe(it)?)))
+        get("/v1/reconnect", Write, Sync(|request| ok(SCHEMA, describe(request)?)))
             .summary("How members are found after a new address"),
-        post("/v1/reconnect", Write, Async(|it| Box::pin(change(it))))
+        post("/v1/reconnect", Write, Async(|request| Box::pin(change(request))))
             .summary("Set the mailbox or a DNS name, or make or paste a line"),
     ]
 }
 
 fn describe(request: &ApiRequest<'_>) -> Result<ReconnectDocument, ApiError> {
-    let (engine, settings) = (request.engine(), &request.handle.settings);
+    let engine = request.engine();
+    let settings = &request.handle.settings;
     if engine.network().source != Source::Members {
         let message = "on a public network, members find each other through the PoW ledger";
         return Err(ApiError::unprocessable("public", message, "there is nothing to set"));
     }
 
-    let configured = [
-        ("mailbox", settings.configured.mailbox.is_some()),
-        ("name", settings.configured.public_name().is_some()),
-    ];
-    let missing = engine.node()?.whereabouts().into_iter().filter(|it| it.is_missing);
+    let mut configured = Vec::new();
+    if settings.configured.mailbox.is_some() {
+        configured.push("mailbox".to_owned());
+    }
+    if settings.configured.public_name().is_some() {
+        configured.push("name".to_owned());
+    }
+
+    let missing = engine.node()?.whereabouts().into_iter().filter(|member| member.is_missing);
     Ok(ReconnectDocument {
-        mailbox: settings.in_force().mailbox.as_ref().map(|it| it.as_str().to_owned()),
+        mailbox: settings.in_force().mailbox.as_ref().map(|choice| choice.as_str().to_owned()),
         mailbox_error: request.app::<ReconnectApp>().error.borrow().clone(),
-        name: engine.public_host().filter(|it| it.name().is_some()).cloned(),
-        configured: configured.iter().filter(|it| it.1).map(|it| it.0.to_owned()).collect(),
-        warning: request.handle.address_warning.borrow().as_ref().map(|it| it.text.clone()),
-        missing: missing.map(|it| display_name(engine.names(), &it.key)).collect(),
+        name: engine.public_host().filter(|host| host.name().is_some()).cloned(),
+        configured,
+        warning: request.handle.address_warning.borrow().as_ref().map(|reason| reason.text.clone()),
+        missing: missing.map(|member| display_name(engine.names(), &member.key)).collect(),
         line: None,
         dialling: None,
         hosts: Vec::new(),
@@ -55,11 +60,16 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
     let ReconnectChange { mailbox, name, line_to, paste } =
         request.parse_json_body("bad_reconnect")?;
 
-    let is_changed =
-        |key: &&String| if *key == "name" { name.is_some() } else { mailbox.is_some() };
-    if let Some(key) = describe(request)?.configured.iter().find(is_changed) {
-        let message = format!("the node's configuration sets the {key}");
-        return Err(ApiError::conflict("configured", &message, "change it there, or take it out"));
+    for key in describe(request)?.configured {
+        let is_changed = if key == "name" { name.is_some() } else { mailbox.is_some() };
+        if is_changed {
+            let message = format!("the node's configuration sets the {key}");
+            return Err(ApiError::conflict(
+                "configured",
+                &message,
+                "change it there, or take it out",
+            ));
+        }
     }
 
     let mailbox = mailbox.as_deref().map(MailboxChoice::parse).transpose();
@@ -81,7 +91,7 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
             settings.mailbox = Some(mailbox.as_str().to_owned());
         }
         if let Some(name) = name {
-            settings.public_name = name.map(|it| it.to_string());
+            settings.public_name = name.map(|host| host.to_string());
         }
     })?;
 
@@ -103,15 +113,20 @@ fn parse_host(request: &ApiRequest<'_>, typed: &str) -> Result<Option<HostPort>,
     if typed.trim().is_empty() {
         return Ok(None);
     }
+
     let host = typed.split_once("://").map_or(typed, |(_, rest)| rest);
     let host = host.split('/').next().unwrap_or_default().trim();
     let own = request.handle.hosts_with(None);
     let port = own.iter().find_map(HostPort::endpoint).unwrap_or(request.engine().listen()).port;
     let spellings = [host.to_owned(), format!("{host}:{port}"), format!("[{host}]:{port}")];
-    spellings.iter().find_map(|it| it.parse().ok()).map(Some).ok_or_else(|| {
-        ApiError::bad_request("bad_address", "this is neither a name nor an internet address")
-            .with_advice("write it like anna.example.org or 203.0.113.1")
-    })
+    match spellings.iter().find_map(|spelling| spelling.parse().ok()) {
+        Some(host) => Ok(Some(host)),
+        None => Err(ApiError::bad_request(
+            "bad_address",
+            "this is neither a name nor an internet address",
+        )
+        .with_advice("write it like anna.example.org or 203.0.113.1")),
+    }
 }
 
 fn parse_name(request: &ApiRequest<'_>, typed: &str) -> Result<Option<HostPort>, ApiError> {
@@ -145,6 +160,7 @@ fn read_address_card(request: &ApiRequest<'_>, text: &str) -> Result<PeerRecord,
         ApiError::bad_request("bad_line", format!("this is no line to reconnect: {why}"))
             .with_advice("copy all of it, from hnat1 to its end")
     })?;
+
     let engine = request.engine();
     let is_member =
         engine.node()?.sealed_state().member(&engine.network().address_of(&record.key)).is_some();

@@ -65,7 +65,7 @@ struct Missing {
 
 impl Search {
     pub(super) fn set_missing(&mut self, now: Monotonic, keys: &[PublicKey]) {
-        self.missing.retain(|it| keys.contains(&it.key));
+        self.missing.retain(|member| keys.contains(&member.key));
         for &key in keys {
             if self.find(&key).is_none() {
                 let member = Missing {
@@ -88,20 +88,23 @@ impl Search {
         if !self.needs_subscription(now) {
             return None;
         }
-        (self.subscribed_at, self.next_subscription_at) = (now, now.plus(SUBSCRIPTION_GAP_MS));
+        self.subscribed_at = now;
+        self.next_subscription_at = now.plus(SUBSCRIPTION_GAP_MS);
         self.stored_letters = 0;
-        let subscribe = |member: &mut Missing| {
+
+        let mut keys = Vec::new();
+        for member in self.missing.iter_mut().take(SOUGHT_MAX) {
             member.is_subscribed = true;
-            member.key
-        };
-        Some(self.missing.iter_mut().take(SOUGHT_MAX).map(subscribe).collect())
+            keys.push(member.key);
+        }
+        Some(keys)
     }
 
     /// Whether the subscription is old, lacks a missing member, or is needed no more.
     pub(super) fn is_subscription_over(&self, now: Monotonic) -> bool {
         now.since(self.subscribed_at) >= SUBSCRIPTION_MS
             || self.needs_subscription(now)
-            || !self.missing.iter().any(|it| it.is_subscribed)
+            || !self.missing.iter().any(|member| member.is_subscribed)
     }
 
     pub(super) fn end_subscription(&mut self, now: Monotonic, was_refused: bool) {
@@ -132,7 +135,8 @@ impl Search {
         if member.their_hosts != hosts {
             member.next_dial_at = now;
         }
-        (member.their_hosts, member.dials_left) = (hosts, DIALS_PER_LETTER);
+        member.their_hosts = hosts;
+        member.dials_left = DIALS_PER_LETTER;
     }
 
     /// The next member to which we write that we are at these hosts.
@@ -145,8 +149,10 @@ impl Search {
         if hosts.is_empty() || now.0 < available_at {
             return None;
         }
-        let member =
-            self.missing.iter_mut().find(|it| it.is_subscribed && it.our_hosts != hosts)?;
+        let member = self
+            .missing
+            .iter_mut()
+            .find(|member| member.is_subscribed && member.our_hosts != hosts)?;
         member.our_hosts = hosts.to_vec();
         self.letters.spend(now.0, LETTER_INTERVAL_MS);
         Some(member.key)
@@ -154,39 +160,51 @@ impl Search {
 
     /// The next member to which we write only to show that we run, or to ask whether it does.
     pub(super) fn take_roll_call_recipient(&mut self, now: Monotonic) -> Option<PublicKey> {
-        let member =
-            self.missing.iter().find(|it| it.is_subscribed && it.roll_call.needs_letter(now))?;
+        let member = self
+            .missing
+            .iter()
+            .find(|member| member.is_subscribed && member.roll_call.needs_letter(now))?;
+        if self.stored_letters >= STORED_LETTERS_MAX {
+            return None;
+        }
+
         let capacity_ms = LETTERS_AT_ONCE * LETTER_INTERVAL_MS;
-        let may_write = self.stored_letters < STORED_LETTERS_MAX
-            && self.roll_call_letters.try_spend(now.0, LETTER_INTERVAL_MS, capacity_ms);
+        let may_write = self.roll_call_letters.try_spend(now.0, LETTER_INTERVAL_MS, capacity_ms);
         may_write.then_some(member.key)
     }
 
     pub(super) fn roll_call_mut(&mut self, member: &PublicKey) -> Option<&mut RollCall> {
-        self.find(member).map(|it| &mut it.roll_call)
+        self.find(member).map(|member| &mut member.roll_call)
     }
 
     /// The missing members whose roll calls pass this test.
     pub(super) fn missing_where(&self, test: impl Fn(&RollCall) -> bool) -> Vec<PublicKey> {
-        self.missing.iter().filter(|it| test(&it.roll_call)).map(|it| it.key).collect()
+        self.missing
+            .iter()
+            .filter(|member| test(&member.roll_call))
+            .map(|member| member.key)
+            .collect()
     }
 
     /// The next member to dial, with the hosts of its newest letter.
     pub(super) fn take_dial(&mut self, now: Monotonic) -> Option<(PublicKey, Vec<HostPort>)> {
-        let member =
-            self.missing.iter_mut().find(|it| it.dials_left > 0 && it.next_dial_at <= now)?;
+        let member = self
+            .missing
+            .iter_mut()
+            .find(|member| member.dials_left > 0 && member.next_dial_at <= now)?;
         member.dials_left -= 1;
         member.next_dial_at = now.plus(DIAL_INTERVAL_MS);
         Some((member.key, member.their_hosts.clone()))
     }
 
     fn needs_subscription(&self, now: Monotonic) -> bool {
-        let is_waiting = |it: &Missing| !it.is_subscribed && now.since(it.since) >= GRACE_MS;
-        now >= self.next_subscription_at && self.missing.iter().take(SOUGHT_MAX).any(is_waiting)
+        let mut sought = self.missing.iter().take(SOUGHT_MAX);
+        now >= self.next_subscription_at
+            && sought.any(|member| !member.is_subscribed && now.since(member.since) >= GRACE_MS)
     }
 
     fn find(&mut self, key: &PublicKey) -> Option<&mut Missing> {
-        self.missing.iter_mut().find(|it| it.key == *key)
+        self.missing.iter_mut().find(|member| member.key == *key)
     }
 }
 

@@ -8,6 +8,7 @@ use hypernode_core::contract::event::{Input, PeerId};
 use hypernode_core::node::Node;
 use hypernode_core::node::whereabouts::Whereabouts;
 use hypernode_core::types::clock::Monotonic;
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::network::Source;
@@ -20,10 +21,12 @@ use super::letter::Pair;
 use super::risk::{Home, describe_blocked_port, find_warning};
 use super::search::Search;
 use crate::documents::display_name;
+use crate::engine::Engine;
 use crate::host::random;
 use crate::http::api::NodeHandle;
 use crate::http::api::app::AppFrame;
 use crate::outbound::mailbox::{self, Events, MailboxError};
+use crate::settings::mailbox::MailboxChoice;
 
 /// How often a subscription looks whether it has a letter to write.
 const WRITE_INTERVAL: Duration = Duration::from_secs(2);
@@ -67,8 +70,14 @@ pub(crate) async fn run(app: Rc<ReconnectApp>, handle: Rc<NodeHandle>, frames: S
         return;
     }
 
-    let (search, server, told) = Default::default();
-    let task = Task { app, handle, frames, search, server, told };
+    let task = Task {
+        app,
+        handle,
+        frames,
+        search: RefCell::default(),
+        server: RefCell::default(),
+        told: RefCell::default(),
+    };
     loop {
         task.tick().await;
         let Some(server) = task.server.borrow().clone() else { continue };
@@ -83,13 +92,14 @@ pub(crate) async fn run(app: Rc<ReconnectApp>, handle: Rc<NodeHandle>, frames: S
             Ok(())
         };
         let error = until_over.or(task.exchange_letters(&server, members)).await.err();
-        let was_refused = error.as_ref().is_some_and(|it| !it.is_unreachable);
+        let was_refused = error.as_ref().is_some_and(|error| !error.is_unreachable);
         task.search.borrow_mut().end_subscription(task.now(), was_refused);
 
-        if let Some(MailboxError { message, .. }) = error
-            && task.app.error.replace(Some(message.clone())).is_none()
-        {
-            log::warn!("the mailbox at {server} cannot be used: {message}");
+        if let Some(MailboxError { message, .. }) = error {
+            let earlier = task.app.error.replace(Some(message.clone()));
+            if earlier.is_none() {
+                log::warn!("the mailbox at {server} cannot be used: {message}");
+            }
         }
     }
 }
@@ -106,7 +116,8 @@ impl Task {
         let server = self.handle.settings.in_force().mailbox_server();
         let mut search = self.search.borrow_mut();
         // With another server the search begins anew, and all members must be told of it.
-        if self.server.replace(server.clone()) != server {
+        if *self.server.borrow() != server {
+            self.server.borrow_mut().clone_from(&server);
             *search = Search::default();
             self.told.take();
         }
@@ -115,8 +126,8 @@ impl Task {
         let mut members_to_save = None;
         if let Ok(node) = engine.borrow().node() {
             let members = node.whereabouts();
-            let missing = members.iter().filter(|it| it.is_missing && server.is_some());
-            let mut missing: Vec<PublicKey> = missing.map(|it| it.key).collect();
+            let missing = members.iter().filter(|member| member.is_missing && server.is_some());
+            let mut missing: Vec<PublicKey> = missing.map(|member| member.key).collect();
             match node.restore_progress() {
                 // Without a mailbox, we search for nobody.
                 _ if server.is_none() => {}
@@ -126,7 +137,7 @@ impl Task {
                     missing.extend(&self.handle.settings.saved().mailbox_members)
                 }
                 Some(_) => {}
-                None => members_to_save = Some(members.iter().map(|it| it.key).collect()),
+                None => members_to_save = Some(members.iter().map(|member| member.key).collect()),
             }
 
             if missing.is_empty() {
@@ -154,7 +165,7 @@ impl Task {
         members.sort();
         let NodeHandle { settings, context, .. } = &*self.handle;
         // The node reports a failing disk by itself, and the next tick tries again.
-        let _ = settings.change(context, |it| it.mailbox_members = members);
+        let _ = settings.change(context, |saved| saved.mailbox_members = members);
     }
 
     /// Tells each connected member once which mailbox we use.
@@ -162,43 +173,49 @@ impl Task {
         let mut told = self.told.borrow_mut();
         told.retain(|(peer, _)| node.is_masternode_peer(*peer));
         for (peer, _) in node.connected_members() {
-            let send = || self.frames.try_send((peer, Message::Mailbox(server.into()))).is_ok();
-            if told.iter().all(|it| it.0 != peer) && send() {
+            if told.iter().any(|(told_peer, _)| *told_peer == peer) {
+                continue;
+            }
+            let sent = self.frames.try_send((peer, Message::Mailbox(server.into())));
+            if sent.is_ok() {
                 told.push((peer, self.now()));
             }
         }
     }
 
     fn update_warning(&self, node: &Node, members: &[Whereabouts]) {
-        let (engine, told) = (self.handle.engine(), self.told.borrow());
-        let describe = |it: &Whereabouts, mailbox| Home {
-            member: display_name(engine.names(), &it.key),
-            has_name: it.has_name,
-            has_open_port: it.has_open_port,
-            mailbox,
-        };
+        let engine = self.handle.engine();
+        let told = self.told.borrow();
         let others = node.connected_members().filter_map(|(peer, key)| {
-            let member =
-                members.iter().find(|it| it.key == key && (it.is_remote || it.has_name))?;
-            told.iter().find(|it| it.0 == peer && self.now().since(it.1) >= GREETING_MS)?;
-            Some(describe(member, self.app.choices.borrow().get(&peer).cloned()))
+            let member = members
+                .iter()
+                .find(|member| member.key == key && (member.is_remote || member.has_name))?;
+            told.iter().find(|(told_peer, at)| {
+                *told_peer == peer && self.now().since(*at) >= GREETING_MS
+            })?;
+            Some(describe_home(&engine, member, self.app.choices.borrow().get(&peer).cloned()))
         });
-        let own =
-            describe(&node.own_whereabouts(), self.handle.settings.in_force().mailbox.clone());
+        let own = describe_home(
+            &engine,
+            &node.own_whereabouts(),
+            self.handle.settings.in_force().mailbox.clone(),
+        );
         self.handle.address_warning.replace(find_warning(&own, &others.collect::<Vec<_>>()));
     }
 
     /// Tells the API which missing members run, and whether a port is to blame.
     fn report_roll_calls(&self, node: &Node, search: &Search, missing_count: usize) {
-        let (now, presence) = (self.now(), node.presence());
-        let mut blocked = search.missing_where(|it| it.is_blocked(now));
+        let now = self.now();
+        let presence = node.presence();
+        let mut blocked = search.missing_where(|call| call.is_blocked(now));
         if blocked.len() < missing_count {
             // If the home with the open port is down, no router is at fault for those behind it.
-            blocked.retain(|it| presence.away(it).or(presence.suspected_away(it)).is_some());
+            blocked.retain(|key| presence.away(key).or(presence.suspected_away(key)).is_some());
         }
-        let names: Vec<String> = blocked.iter().map(|it| display_name(node.names(), it)).collect();
+        let names: Vec<String> =
+            blocked.iter().map(|key| display_name(node.names(), key)).collect();
         let mut causes = self.handle.absence_causes.borrow_mut();
-        causes.running = search.missing_where(|it| it.is_running(now));
+        causes.running = search.missing_where(|call| call.is_running(now));
         causes.blocked_port = (!names.is_empty())
             .then(|| describe_blocked_port(&names, node.own_whereabouts().has_open_port));
     }
@@ -210,15 +227,24 @@ impl Task {
         members: Vec<PublicKey>,
     ) -> Result<(), MailboxError> {
         let engine = &self.handle.context.engine;
-        let pair = |key| Some((key, Pair::new(&engine.borrow().shared_secret(&key)?)));
         let own_key = engine.borrow().public_key();
-        let pairs: Vec<_> = members.into_iter().filter_map(pair).collect();
-        let newest_letters_s = vec![Cell::new(0); pairs.len()];
-        let (has_new_letter, has_written) = Default::default();
-        let subscription =
-            Subscription { server, own_key, pairs, newest_letters_s, has_new_letter, has_written };
+        let pairs: Vec<_> = members
+            .into_iter()
+            .filter_map(|key| {
+                let secret = engine.borrow().shared_secret(&key)?;
+                Some((key, Pair::new(&secret)))
+            })
+            .collect();
+        let subscription = Subscription {
+            server,
+            own_key,
+            newest_letters_s: vec![Cell::new(0); pairs.len()],
+            pairs,
+            has_new_letter: Cell::new(false),
+            has_written: Cell::new(false),
+        };
 
-        let topics: Vec<&str> = subscription.pairs.iter().map(|it| &*it.1.topic).collect();
+        let topics: Vec<&str> = subscription.pairs.iter().map(|(_, pair)| &*pair.topic).collect();
         let mut events = mailbox::subscribe(server, &topics)?;
         // Only the server's clock is used, since ours may be wrong after a power cut.
         let opened_at_s = events.next().await?["time"].as_u64().unwrap_or(0);
@@ -250,14 +276,12 @@ impl Task {
             Timer::after(READ_PAUSE).await;
             let event = events.next().await?;
 
-            let found = pairs
-                .iter()
-                .zip(&subscription.newest_letters_s)
-                .find(|((_, pair), _)| event["topic"] == pair.topic);
-            let Some((((member, pair), newest_s), text)) = found.zip(event["message"].as_str())
-            else {
+            let Some(text) = event["message"].as_str() else { continue };
+            let Some(at) = pairs.iter().position(|(_, pair)| event["topic"] == pair.topic) else {
                 continue;
             };
+            let (member, pair) = &pairs[at];
+            let newest_s = &subscription.newest_letters_s[at];
 
             if let Some(hosts) = pair.decrypt(member, text) {
                 let posted_at_s = event["time"].as_u64().unwrap_or(0);
@@ -272,12 +296,14 @@ impl Task {
                 search.on_letter(self.now(), member, hosts);
                 // Only a letter that was posted during this subscription shows that the member
                 // runs.
-                if let Some(call) =
-                    search.roll_call_mut(member).filter(|_| posted_at_s >= opened_at_s)
+                if posted_at_s >= opened_at_s
+                    && let Some(call) = search.roll_call_mut(member)
                 {
                     call.on_heard(self.now());
                 }
-            } else if let Some(hosts) = pair.decrypt(own_key, text).filter(|_| !has_written.get()) {
+            } else if !has_written.get()
+                && let Some(hosts) = pair.decrypt(own_key, text)
+            {
                 // The server still has an earlier letter of ours, so we may not need to write again.
                 let lasts_s = event["expires"].as_u64().unwrap_or(0).saturating_sub(opened_at_s);
                 self.search.borrow_mut().on_own_letter(
@@ -317,16 +343,11 @@ impl Task {
                 continue;
             }
 
-            let next_recipient = || {
-                let (mut search, now) = (self.search.borrow_mut(), self.now());
-                match search.take_recipient(now, &hosts) {
-                    Some(member) => Some((member, "its address")),
-                    None => Some((search.take_roll_call_recipient(now)?, "a sign of life")),
-                }
-            };
-            while let Some((member, what)) = next_recipient() {
-                let pair = pairs.iter().find(|it| it.0 == member);
-                let Some(((_, pair), nonce)) = pair.zip(random::bytes().ok()) else { continue };
+            while let Some((member, what)) = self.take_recipient(&hosts) {
+                let Ok(nonce) = random::bytes() else { continue };
+                let Some((_, pair)) = pairs.iter().find(|(key, _)| *key == member) else {
+                    continue;
+                };
 
                 has_written.set(true);
                 mailbox::publish(server, &pair.topic, &pair.encrypt(own_key, &hosts, nonce))
@@ -339,5 +360,24 @@ impl Task {
                 log::info!("{name} is missing, so this node has left {what} at {server}");
             }
         }
+    }
+
+    /// The next member to write to, and what the log calls that letter.
+    fn take_recipient(&self, hosts: &[HostPort]) -> Option<(PublicKey, &'static str)> {
+        let mut search = self.search.borrow_mut();
+        let now = self.now();
+        match search.take_recipient(now, hosts) {
+            Some(member) => Some((member, "its address")),
+            None => Some((search.take_roll_call_recipient(now)?, "a sign of life")),
+        }
+    }
+}
+
+fn describe_home(engine: &Engine, member: &Whereabouts, mailbox: Option<MailboxChoice>) -> Home {
+    Home {
+        member: display_name(engine.names(), &member.key),
+        has_name: member.has_name,
+        has_open_port: member.has_open_port,
+        mailbox,
     }
 }
