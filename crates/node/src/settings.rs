@@ -96,8 +96,11 @@ impl Settings {
     /// The TCP port of the API, if there is to be one.
     pub fn http_port(&self) -> Option<HttpPortConfig> {
         let port = self.http.as_ref().or(self.local_page.as_ref())?;
-        let (names, requires_token) = (self.http_names.clone(), self.requires_token);
-        Some(HttpPortConfig { names, requires_token, ..*port })
+        Some(HttpPortConfig {
+            names: self.http_names.clone(),
+            requires_token: self.requires_token,
+            ..*port
+        })
     }
 
     pub(crate) fn contacts(&self) -> [Option<Contact>; 2] {
@@ -108,9 +111,8 @@ impl Settings {
     /// watchers only if that is public. More boards can send to the web than by mail.
     pub(crate) fn contacts_by_reach(&self) -> [Option<Contact>; 2] {
         let [first, second] = self.contacts();
-        let second = second.filter(|it| Some(it) != first.as_ref());
-        let reach = |it: &Contact| (it.is_public(), it.web_host().is_some());
-        if second.as_ref().map(reach) > first.as_ref().map(reach) {
+        let second = second.filter(|second| Some(second) != first.as_ref());
+        if second.as_ref().map(rank_by_reach) > first.as_ref().map(rank_by_reach) {
             [second, first]
         } else {
             [first, second]
@@ -119,14 +121,22 @@ impl Settings {
 
     /// `public`, if that is a DNS name.
     pub(crate) fn public_name(&self) -> Option<&HostPort> {
-        self.public.as_ref().filter(|it| it.name().is_some())
+        self.public.as_ref().filter(|host| host.name().is_some())
     }
 
     pub(crate) fn mailbox_server(&self) -> Option<String> {
-        if let MailboxChoice::Server(url) = self.mailbox.clone()? { Some(url) } else { None }
+        match &self.mailbox {
+            Some(MailboxChoice::Server(url)) => Some(url.clone()),
+            Some(MailboxChoice::Off) | None => None,
+        }
     }
 
     pub(crate) fn has_registration(&self) -> bool {
         self.owner.is_some() || self.reward.is_some()
     }
+}
+
+/// The more boards can write to a contact, the higher it ranks.
+fn rank_by_reach(contact: &Contact) -> (bool, bool) {
+    (contact.is_public(), contact.web_host().is_some())
 }

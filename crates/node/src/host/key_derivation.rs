@@ -10,7 +10,8 @@ const RESERVED_BLOCKS: usize = 33 * 1024;
 
 /// Takes a small board seconds. `None` if the salt has less than 8 bytes.
 pub(crate) fn derive_key(password: &str, salt: &[u8], costs: Params) -> Option<[u8; 32]> {
-    let (mut key, mut blocks) = ([0; 32], Vec::with_capacity(RESERVED_BLOCKS));
+    let mut key = [0; 32];
+    let mut blocks = Vec::with_capacity(RESERVED_BLOCKS);
     blocks.resize(costs.block_count(), Block::default());
     Argon2::new(Algorithm::Argon2id, Version::V0x13, costs)
         .hash_password_into_with_memory(password.as_bytes(), salt, &mut key, &mut blocks)
@@ -23,15 +24,17 @@ pub(crate) fn derive_key(password: &str, salt: &[u8], costs: Params) -> Option<[
 pub(crate) fn unicode_forms(password: &str) -> Vec<String> {
     let composed = ComposingNormalizerBorrowed::new_nfc().normalize(password);
     let decomposed = DecomposingNormalizerBorrowed::new_nfd().normalize(password);
-    let others = [&*composed, &*decomposed].into_iter().filter(|it| *it != password);
+    let others = [&*composed, &*decomposed].into_iter().filter(|form| *form != password);
     [password].into_iter().chain(others).map(str::to_owned).collect()
 }
 
 /// The form in which a new password is used. Only one that mixes both forms is changed, since
 /// [`unicode_forms`] finds each of the two pure forms again.
 pub(crate) fn form_to_store(password: &str) -> String {
-    match DecomposingNormalizerBorrowed::new_nfd().normalize(password) == password {
-        true => password.to_owned(),
-        false => ComposingNormalizerBorrowed::new_nfc().normalize(password).into_owned(),
+    let is_decomposed = DecomposingNormalizerBorrowed::new_nfd().normalize(password) == password;
+    if is_decomposed {
+        password.to_owned()
+    } else {
+        ComposingNormalizerBorrowed::new_nfc().normalize(password).into_owned()
     }
 }

@@ -114,10 +114,10 @@ impl Tie {
             let kill = Some(rustix::process::Signal::KILL);
             rustix::process::set_parent_process_death_signal(kill)?;
             // If the parent exited just before that call, the signal will never come.
-            return match rustix::process::getppid() == Some(pid) {
-                true => Ok(Tie::Kernel),
-                false => Err(io::Error::other("the process that started this node is gone")),
-            };
+            if rustix::process::getppid() != Some(pid) {
+                return Err(io::Error::other("the process that started this node is gone"));
+            }
+            return Ok(Tie::Kernel);
         }
         match rustix::process::pidfd_open(pid, PidfdFlags::empty()) {
             Ok(process) => Async::new_nonblocking(process).map(Tie::Watch),

@@ -4,5 +4,6 @@
 #[allow(clippy::disallowed_methods, reason = "keys and tokens are made here")]
 pub fn bytes<const N: usize>() -> Result<[u8; N], getrandom::Error> {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map(|()| bytes)
+    getrandom::fill(&mut bytes)?;
+    Ok(bytes)
 }

@@ -1,6 +1,7 @@
 //! The service manager (systemd): tells it when the node is ready or stops, answers its watchdog,
 //! and shows a line of status.
 
+use std::ffi::OsStr;
 use std::io;
 use std::os::unix::net::UnixDatagram;
 
@@ -62,7 +63,7 @@ impl ServiceManager {
 
     /// When [`ServiceManager::turn`] has to ping the watchdog, if that is on.
     pub(crate) fn next_watchdog_ping(&self) -> Option<Monotonic> {
-        self.watchdog_interval_ms.map(|_| self.next_watchdog_ping)
+        self.watchdog_interval_ms.is_some().then_some(self.next_watchdog_ping)
     }
 
     /// Pings the watchdog and updates the status line, each if it is due. Called on each iteration
@@ -71,8 +72,10 @@ impl ServiceManager {
         if !self.is_ready_sent {
             self.ready();
         }
-        if let Some(every) = self.watchdog_interval_ms.filter(|_| now >= self.next_watchdog_ping) {
-            self.next_watchdog_ping = period_end(now, every);
+        if let Some(interval_ms) = self.watchdog_interval_ms
+            && now >= self.next_watchdog_ping
+        {
+            self.next_watchdog_ping = period_end(now, interval_ms);
             notify(NotifyState::Watchdog);
         }
         if now >= self.next_status_update {
@@ -97,16 +100,18 @@ impl Default for ServiceManager {
 #[allow(clippy::disallowed_methods, reason = "the service manager names its socket there")]
 fn notify(state: NotifyState<'_>) -> bool {
     let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return true };
-    let send = || {
-        let socket = UnixDatagram::unbound()?;
-        socket.set_nonblocking(true)?;
-        socket.send_to(state.to_string().as_bytes(), path)
-    };
-    match send() {
-        Ok(_) => true,
+    match send_without_blocking(&path, &state.to_string()) {
+        Ok(()) => true,
         Err(error) => {
             log::debug!("the service manager does not listen: {error}");
             error.kind() != io::ErrorKind::WouldBlock
         }
     }
+}
+
+fn send_without_blocking(socket_path: &OsStr, text: &str) -> io::Result<()> {
+    let socket = UnixDatagram::unbound()?;
+    socket.set_nonblocking(true)?;
+    socket.send_to(text.as_bytes(), socket_path)?;
+    Ok(())
 }

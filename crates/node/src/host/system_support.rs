@@ -33,11 +33,11 @@ impl OsSupport {
     fn find(system: &str, releases: &str) -> Option<OsSupport> {
         let version = os_release_value(system, "VERSION_ID")?;
         let mut lines = releases.lines();
-        let names: Vec<&str> = lines.next()?.split(',').collect();
+        let header = lines.next()?;
         // Some versions have a word behind them: 24.04 LTS.
         let row = lines.find(|line| line.split([',', ' ']).next() == Some(version))?;
-        let of = |name| row.split(',').nth(names.iter().position(|it| *it == name)?);
-        let until = of("eol-lts").or(of("eol")).filter(|day| !day.is_empty())?.to_owned();
+        let last_day = csv_field(header, row, "eol-lts").or(csv_field(header, row, "eol"));
+        let until = last_day.filter(|day| !day.is_empty())?.to_owned();
         let name = os_release_value(system, "NAME")?.split(' ').next()?;
         Some(OsSupport { system: format!("{name} {version}"), until })
     }
@@ -51,6 +51,12 @@ impl OsSupport {
     pub fn sentence(&self) -> String {
         format!("the last security updates of {} come on {}", self.system, self.until)
     }
+}
+
+/// The field of `row` in the column that `header` calls `column`.
+fn csv_field<'a>(header: &str, row: &'a str, column: &str) -> Option<&'a str> {
+    let position = header.split(',').position(|name| name == column)?;
+    row.split(',').nth(position)
 }
 
 /// The value of a key in the text of `/etc/os-release`, without quotes.

@@ -89,15 +89,18 @@ impl JobSupervisor {
 
     /// Runs a job as its policy says. An attempt returns why it has ended.
     pub async fn run(&self, job: Job, mut attempt: impl AsyncFnMut() -> String) {
-        let ((name, policy), clock, mut in_a_row) =
-            (job.name_and_policy(), SystemClock::start(), 0);
+        let (name, policy) = job.name_and_policy();
+        let clock = SystemClock::start();
+        let mut in_a_row = 0;
         loop {
             self.set_failure(job, None);
             let begun = clock.now().mono;
             let cause = attempt().await;
             self.set_failure(job, Some(&cause));
+
             let FailurePolicy::Restart { pause_ms, budget } = policy else {
-                return log::error!("the task {name} has ended: {cause}");
+                log::error!("the task {name} has ended: {cause}");
+                return;
             };
             if clock.now().mono.since(begun) > pause_ms << budget {
                 in_a_row = 0;
@@ -117,11 +120,17 @@ impl JobSupervisor {
     /// Marks a job as down with a cause, or as working with `None`. Jobs without a task of their
     /// own call only this.
     pub(crate) fn set_failure(&self, job: Job, down: Option<&str>) {
-        let ((name, policy), mut reports) = (job.name_and_policy(), self.0.borrow_mut());
-        let new = || TaskReport { name: name.to_owned(), restarts: 0, down: None };
-        let report = reports.entry(job).or_insert_with(new);
+        let (name, policy) = job.name_and_policy();
+        let mut reports = self.0.borrow_mut();
+        let report = reports.entry(job).or_insert_with(|| TaskReport {
+            name: name.to_owned(),
+            restarts: 0,
+            down: None,
+        });
         if report.down.as_deref() != down {
-            report.restarts += u64::from(down.is_none() && policy != FailurePolicy::Continue);
+            if down.is_none() && policy != FailurePolicy::Continue {
+                report.restarts += 1;
+            }
             report.down = down.map(str::to_owned);
         }
     }
@@ -134,9 +143,11 @@ impl JobSupervisor {
     /// Describes the failure of a job without which the node must exit, if there is one.
     pub(crate) fn fatal_failure(&self) -> Option<String> {
         let reports = self.0.borrow();
-        let mut needed =
-            reports.iter().filter(|(job, _)| job.name_and_policy().1 == FailurePolicy::End);
-        needed.find_map(|(_, it)| it.down.as_ref().and(it.describe()))
+        let (_, report) = reports.iter().find(|(job, report)| {
+            let (_, policy) = job.name_and_policy();
+            policy == FailurePolicy::End && report.down.is_some()
+        })?;
+        report.describe()
     }
 
     /// The status of each job of this node.

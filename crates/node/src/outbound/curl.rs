@@ -66,8 +66,8 @@ impl Curl {
         let ended = curl.wait_with_output()?;
         let stderr = String::from_utf8_lossy(&ended.stderr);
         let error =
-            stderr.lines().rfind(|it| it.starts_with("curl: (")).unwrap_or("curl has failed");
-        let status = stderr.lines().rev().find_map(|it| it.parse().ok()).unwrap_or(0);
+            stderr.lines().rfind(|line| line.starts_with("curl: (")).unwrap_or("curl has failed");
+        let status = stderr.lines().rev().find_map(|line| line.parse().ok()).unwrap_or(0);
         Ok((status, (!ended.status.success()).then(|| error.to_owned())))
     }
 }

@@ -4,9 +4,9 @@
 //! not enough for that: devices at home have public IPv6 addresses, and a router shows its settings
 //! to whoever calls its public address from inside.
 
-use std::fs;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Instant;
+use std::{fs, io};
 
 use hypernode_core::types::endpoint::{Endpoint, Family, is_public};
 use hypernode_core::types::host_port::is_home_name;
@@ -62,10 +62,13 @@ pub async fn resolve(
             .ok_or(HostError::UnknownName)?,
     };
 
-    found.iter_mut().for_each(|address| address.set_ip(address.ip().to_canonical()));
+    for address in &mut found {
+        address.set_ip(address.ip().to_canonical());
+    }
     found.retain(|address| allowed == Allowed::All || is_on_internet(address.ip()));
 
-    let (mut ipv4_count, mut ipv6_count) = (0, 0);
+    let mut ipv4_count = 0;
+    let mut ipv6_count = 0;
     found.retain(|address| {
         let count = if address.is_ipv6() { &mut ipv6_count } else { &mut ipv4_count };
         *count += 1;
@@ -76,7 +79,7 @@ pub async fn resolve(
 
     // Move an address of the other family to second place. If the first family does not work here,
     // the other is then tried before the time is up.
-    if let Some(other) = found.iter().position(|it| it.is_ipv6() != found[0].is_ipv6()) {
+    if let Some(other) = found.iter().position(|address| address.is_ipv6() != found[0].is_ipv6()) {
         found.swap(1, other);
     }
     if found.is_empty() { Err(HostError::Private) } else { Ok(found) }
@@ -99,20 +102,28 @@ pub fn refuse_own_home(
     allowed: Allowed<'_>,
 ) -> Result<(), HostError> {
     let Allowed::OutsideHome(own_ips) = allowed else { return Ok(()) };
-    // The systemd unit hides `/proc/net`. A kernel without IPv6 has only the first of these files.
-    let read = |name: &str| fs::read_to_string(format!("/proc/self/net/{name}"));
-    let routes = read("route").map_err(|_| HostError::UnknownHome)?;
-    let [routes_v6, interfaces] = ["ipv6_route", "if_inet6"].map(|it| read(it).unwrap_or_default());
+
+    // A kernel without IPv6 has only the first of these files.
+    let routes = read_net_table("route").map_err(|_| HostError::UnknownHome)?;
+    let routes_v6 = read_net_table("ipv6_route").unwrap_or_default();
+    let interfaces = read_net_table("if_inet6").unwrap_or_default();
+
     let machine = interfaces.lines().filter_map(|line| parse_hex_ipv6(line.get(..32)?));
     let home: Vec<IpPrefix> = machine
         .chain(own_ips.iter().map(IpAddr::to_canonical))
         .map(|ip| (ip, if ip.is_ipv6() { HOME_PREFIX_BITS } else { 32 }))
         .chain(routes.lines().chain(routes_v6.lines()).filter_map(on_link_prefix))
         .collect();
-    let is_at_home = |ip: IpAddr| {
+
+    let is_at_home = ips.any(|ip| {
         home.iter().any(|prefix| contains(*prefix, ip)) || source_ip((ip, 9).into()) == Some(ip)
-    };
-    if ips.any(is_at_home) { Err(HostError::InOwnHome) } else { Ok(()) }
+    });
+    if is_at_home { Err(HostError::InOwnHome) } else { Ok(()) }
+}
+
+fn read_net_table(name: &str) -> io::Result<String> {
+    // The systemd unit hides `/proc/net`.
+    fs::read_to_string(format!("/proc/self/net/{name}"))
 }
 
 /// The address to bind for sending to `target`.
@@ -126,11 +137,14 @@ fn family(address: SocketAddr) -> Family {
 
 /// Whether this machine has a route to the address, or at least to the rest of its family.
 pub fn has_route(target: SocketAddr) -> bool {
-    let is_link_local = |ip| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
     // Some routers announce themselves for IPv6 although they have no addresses to give out.
     source_ip(target)
         .or_else(|| local_ip(Endpoint::from(wildcard_for(target)), family(target)))
         .is_some_and(|source| !is_link_local(source) || is_link_local(target.ip()))
+}
+
+fn is_link_local(ip: IpAddr) -> bool {
+    matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
 }
 
 /// The address from which this machine would send to `target`. Nothing is sent to find it.
@@ -143,18 +157,22 @@ fn source_ip(target: SocketAddr) -> Option<IpAddr> {
 /// The destination in a line of one of the kernel's routing tables, if it needs no gateway. Very
 /// wide routes do not count, since they are a tunnel's way to the internet.
 fn on_link_prefix(line: &str) -> Option<IpPrefix> {
-    let hex = |text| u32::from_str_radix(text, 16).ok();
     match line.split_whitespace().collect::<Vec<_>>()[..] {
         // The kernel names the interface `*` for routes that discard their packets.
         [interface, to, "00000000", _, _, _, _, mask, _, _, _] if interface != "*" => {
-            let bits = hex(mask)?.count_ones();
-            (bits >= 16).then_some((hex(to)?.to_ne_bytes().into(), bits))
+            let bits = parse_hex(mask)?.count_ones();
+            (bits >= 16).then_some((parse_hex(to)?.to_ne_bytes().into(), bits))
         }
-        [to, bits, _, _, gateway, _, _, _, _, _] if hex(gateway) == Some(0) => {
-            Some((parse_hex_ipv6(to)?, hex(bits).filter(|bits| *bits >= 32)?))
+        [to, bits, _, _, gateway, _, _, _, _, _] if parse_hex(gateway) == Some(0) => {
+            let bits = parse_hex(bits)?;
+            (bits >= 32).then_some((parse_hex_ipv6(to)?, bits))
         }
         _ => None,
     }
+}
+
+fn parse_hex(text: &str) -> Option<u32> {
+    u32::from_str_radix(text, 16).ok()
 }
 
 fn parse_hex_ipv6(text: &str) -> Option<IpAddr> {

@@ -61,8 +61,11 @@ impl Events {
     }
 
     pub(crate) async fn next(&mut self) -> Result<Value, MailboxError> {
-        let deadline = instant() + std::mem::replace(&mut self.timeout, SILENCE_MAX);
-        let (mut line, mut limited) = (Vec::new(), (&mut self.lines).take(LINE_BYTES_MAX));
+        let deadline = instant() + self.timeout;
+        self.timeout = SILENCE_MAX;
+
+        let mut line = Vec::new();
+        let mut limited = (&mut self.lines).take(LINE_BYTES_MAX);
         match until(deadline, limited.read_until(b'\n', &mut line)).await.transpose()? {
             None => Err(MailboxError::new(true, "it does not answer")),
             Some(0) => Err(self.explain_end()?),
@@ -78,7 +81,7 @@ impl Events {
             stderr.read_to_string(&mut report)?;
         }
         let is_unreachable =
-            self.curl.0.wait()?.code().is_some_and(|it| CURL_UNREACHABLE.contains(&it));
+            self.curl.0.wait()?.code().is_some_and(|code| CURL_UNREACHABLE.contains(&code));
         Ok(MailboxError::new(is_unreachable, report.lines().next().unwrap_or("it has hung up")))
     }
 }

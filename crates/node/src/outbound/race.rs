@@ -14,8 +14,10 @@ const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
 
 /// The address that is the first to accept a connection.
 pub async fn first_reachable(all: &[SocketAddr], deadline: Instant) -> Option<SocketAddr> {
-    let connect = |it| async move { Async::<TcpStream>::connect(it).await.map(|_| it) };
-    first_success(all, deadline, connect).await.ok()
+    let connected = first_success(all, deadline, |address| async move {
+        Async::<TcpStream>::connect(address).await.map(|_| address)
+    });
+    connected.await.ok()
 }
 
 /// Tries all addresses, each a little after the one before. Returns the first success, or else the
@@ -26,21 +28,24 @@ pub async fn first_success<T, E, F: Future<Output = Result<T, E>>>(
     attempt: impl Fn(SocketAddr) -> F,
 ) -> Result<T, Option<E>> {
     let attempt = &attempt;
-    let delayed = |(position, address): (u32, SocketAddr)| {
-        Box::pin(async move {
+    let mut attempts = Vec::new();
+    for (position, &address) in (0_u32..).zip(addresses) {
+        attempts.push(Box::pin(async move {
             Timer::after(NEXT_ADDRESS_DELAY * position).await;
             attempt(address).await
-        })
-    };
-    let mut attempts: Vec<_> = (0..).zip(addresses.iter().copied()).map(delayed).collect();
+        }));
+    }
 
-    let (mut success, mut failure) = (None, None);
+    let mut success = None;
+    let mut failure = None;
     let race = future::poll_fn(|context| {
         attempts.retain_mut(|attempt| {
             match attempt.poll(context) {
                 Poll::Pending => return true,
                 Poll::Ready(Ok(value)) => success = Some(value),
-                Poll::Ready(Err(error)) => _ = failure.get_or_insert(error),
+                Poll::Ready(Err(error)) => {
+                    failure.get_or_insert(error);
+                }
             }
             false
         });

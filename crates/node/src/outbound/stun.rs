@@ -43,6 +43,7 @@ async fn ask(server: &HostPort, deadline: Instant) -> Option<IpAddr> {
     let address = addresses.into_iter().find(SocketAddr::is_ipv4)?;
     let socket = Async::<UdpSocket>::bind(guard::wildcard_for(address)).ok()?;
     socket.get_ref().connect(address).ok()?;
+
     let id: [u8; 12] = random::bytes().ok()?;
     let request = [&BINDING_REQUEST[..], &MAGIC_COOKIE.to_be_bytes(), &id].concat();
     let mut answer = [0; 576];

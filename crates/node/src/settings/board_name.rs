@@ -14,14 +14,17 @@ pub(crate) fn parse_board_name(text: &str) -> Result<String, String> {
 
     // "ü" becomes one character, however the keyboard has sent it. But composing also
     // splits some letters, so a name that needs no marks stays as it is.
+    if name.chars().all(stands_alone) && is_valid(&name) {
+        return Ok(name);
+    }
     let composed = ComposingNormalizerBorrowed::new_nfc().normalize(&name).into_owned();
-    let as_typed = Some(name).filter(|it| it.chars().all(stands_alone));
+    if is_valid(&composed) {
+        return Ok(composed);
+    }
 
-    as_typed.into_iter().chain([composed]).find(|it| is_valid(it)).ok_or_else(|| {
-        format!(
-            "a board's name has up to {CHARS_MAX} letters, digits, spaces and dashes, such as \"Attic 2\""
-        )
-    })
+    Err(format!(
+        "a board's name has up to {CHARS_MAX} letters, digits, spaces and dashes, such as \"Attic 2\""
+    ))
 }
 
 fn is_valid(name: &str) -> bool {

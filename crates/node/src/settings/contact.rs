@@ -22,14 +22,18 @@ pub fn parse_contact(text: &str) -> Result<Contact, String> {
 /// contact in its configuration must still start.
 pub(crate) fn parse_contact_leniently(text: &str) -> Result<Contact, String> {
     let whole = normalise(text);
-    Contact::parse_own(&whole).map_err(|error| match Webhook::new(&whole).check() {
-        _ if whole.split('/').nth(2).is_some_and(|host| host.contains('@')) => {
-            "a contact cannot have a login before an @; ntfy takes one as ?auth=, see https://docs.ntfy.sh/publish/#query-param".to_owned()
-        }
-        Err(why) => why,
-        Ok(()) if whole.contains('/') => error.to_string(),
-        Ok(()) => format!("{text:?}: {error}"),
-    })
+    let error = match Contact::parse_own(&whole) {
+        Ok(contact) => return Ok(contact),
+        Err(error) => error,
+    };
+
+    if whole.split('/').nth(2).is_some_and(|host| host.contains('@')) {
+        let why = "a contact cannot have a login before an @; ntfy takes one as ?auth=, see \
+                   https://docs.ntfy.sh/publish/#query-param";
+        return Err(why.to_owned());
+    }
+    Webhook::new(&whole).check()?;
+    if whole.contains('/') { Err(error.to_string()) } else { Err(format!("{text:?}: {error}")) }
 }
 
 /// Why no message could arrive at a contact, if its form shows that.
@@ -46,7 +50,9 @@ pub fn why_not_public(contact: &Contact) -> Option<&'static str> {
         Some(host) if host.parse::<IpAddr>().is_ok() => {
             "other members write only to a contact with a public name, not to an IP address"
         }
-        Some(host) if Contact::parse(&format!("https://{host}")).is_ok_and(|it| it.is_public()) => {
+        Some(host)
+            if Contact::parse(&format!("https://{host}")).is_ok_and(|bare| bare.is_public()) =>
+        {
             "other members do not write to a contact with a port"
         }
         Some(_) | None => "other members do not write to a contact in a private network",
@@ -56,9 +62,12 @@ pub fn why_not_public(contact: &Contact) -> Option<&'static str> {
 /// Adds a missing scheme, and writes the address of a known service in its one form.
 fn normalise(text: &str) -> String {
     // As mail programs show it: Anna <anna@example.org>.
-    let inner = text.trim().strip_suffix('>').and_then(|it| it.rsplit_once('<'));
-    let is_named = |(name, _): &(&str, &str)| !name.contains("://");
-    let bare = inner.filter(is_named).map_or(text.trim(), |(_, address)| address);
+    let named = text.trim().strip_suffix('>').and_then(|rest| rest.rsplit_once('<'));
+    let bare = match named {
+        Some((name, address)) if !name.contains("://") => address,
+        _ => text.trim(),
+    };
+
     let (scheme, rest) = bare.split_once(':').unwrap_or_default();
     let whole = match scheme.to_ascii_lowercase().as_str() {
         "mailto" => format!("mailto:{}", rest.trim_start_matches([' ', '/'])),
@@ -68,10 +77,13 @@ fn normalise(text: &str) -> String {
         _ => bare.to_owned(),
     };
     let whole = Webhook::new(&whole).normal_form().unwrap_or(whole);
+
     // Peers refuse a comma, as in ntfy's `?tags=red,house`.
-    match whole.split_once('?').filter(|(_, query)| !query.contains("://")) {
-        Some((page, query)) => format!("{page}?{}", query.replace(',', "%2C")),
-        None => whole,
+    match whole.split_once('?') {
+        Some((page, query)) if !query.contains("://") => {
+            format!("{page}?{}", query.replace(',', "%2C"))
+        }
+        _ => whole,
     }
 }
 

@@ -12,8 +12,8 @@ const QUOTED_CHARS_MAX: usize = 60;
 /// members, since an owner may follow a node before its registration counts.
 pub fn parse_followed(text: &str) -> Result<Vec<String>, String> {
     let mut list = Vec::new();
-    let is_separator = |it: char| it.is_whitespace() || it == ',' || it == ';';
-    for word in text.split(is_separator).filter(|word| !word.is_empty()) {
+    let words = text.split(|letter: char| letter.is_whitespace() || letter == ',' || letter == ';');
+    for word in words.filter(|word| !word.is_empty()) {
         let who = match (Name::parse(&word.to_lowercase()), Address::parse(word, 0)) {
             (Ok(name), _) => name.to_string(),
             // The configuration is read without the network file, which has the prefix.

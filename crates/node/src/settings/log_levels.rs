@@ -42,8 +42,8 @@ impl LogLevels {
 
     /// Gives a part its own level.
     pub(crate) fn set(&mut self, part: &str, level: LevelFilter) -> Result<(), String> {
-        let names = LOG_TARGETS_BY_PART.map(|it| it.0);
-        let at = names.iter().position(|it| it.eq_ignore_ascii_case(part));
+        let names = LOG_TARGETS_BY_PART.map(|(name, _)| name);
+        let at = names.iter().position(|name| name.eq_ignore_ascii_case(part));
         let at = at.ok_or_else(|| format!("{part:?} is none of the parts {}", names.join(", ")))?;
         self.overrides_by_part[at] = Some(level);
         Ok(())
@@ -72,7 +72,7 @@ impl LogLevels {
         }
         let part = LOG_TARGETS_BY_PART
             .iter()
-            .position(|it| it.1.iter().any(|start| target.starts_with(start)));
+            .position(|(_, prefixes)| prefixes.iter().any(|prefix| target.starts_with(prefix)));
         part.and_then(|at| self.overrides_by_part[at]).unwrap_or(self.general)
     }
 }
@@ -81,10 +81,11 @@ impl LogLevels {
 impl fmt::Display for LogLevels {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.general)?;
-        let mut own = LOG_TARGETS_BY_PART
-            .iter()
-            .zip(self.overrides_by_part)
-            .filter_map(|(part, it)| Some((part.0, it?)));
-        own.try_for_each(|(name, level)| write!(f, ",{name}={level}"))
+        for ((name, _), own_level) in LOG_TARGETS_BY_PART.iter().zip(self.overrides_by_part) {
+            if let Some(level) = own_level {
+                write!(f, ",{name}={level}")?;
+            }
+        }
+        Ok(())
     }
 }

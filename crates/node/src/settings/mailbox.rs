@@ -25,18 +25,18 @@ impl MailboxChoice {
             "off" | "false" | "no" => return Ok(MailboxChoice::Off),
             _ => {}
         }
+
         // Members are told the URL, so it must hold no password, and not the topic of a contact.
-        let origin = |url: Url| {
+        if let Ok(url) = Url::parse(text) {
             let origin = url.origin().ascii_serialization();
             let is_bare = url.as_str().strip_suffix('/') == Some(&origin);
-            (is_bare && origin.starts_with("http") && origin.len() <= URL_BYTES_MAX)
-                .then_some(origin)
-        };
-        Url::parse(text).ok().and_then(origin).map(MailboxChoice::Server).ok_or_else(|| {
-            "write on, off, or an ntfy server without topic or password, such as \
-             https://ntfy.example.org"
-                .to_owned()
-        })
+            if is_bare && origin.starts_with("http") && origin.len() <= URL_BYTES_MAX {
+                return Ok(MailboxChoice::Server(origin));
+            }
+        }
+        let advice = "write on, off, or an ntfy server without topic or password, such as \
+                      https://ntfy.example.org";
+        Err(advice.to_owned())
     }
 
     pub fn as_str(&self) -> &str {
@@ -53,16 +53,16 @@ pub(crate) fn parse_stun_servers(text: &str) -> Result<Vec<HostPort>, String> {
         return Ok(Vec::new());
     }
     let mut servers = Vec::new();
-    for word in text.split([',', ' ']).filter(|it| !it.is_empty()) {
+    for word in text.split([',', ' ']).filter(|word| !word.is_empty()) {
         let host = word.strip_prefix("stun:").unwrap_or(word);
         let server = host.parse().or_else(|_| format!("{host}:{STUN_PORT}").parse());
         let advice = "write servers such as stun.example.org:3478, or off";
         servers.push(server.map_err(|_| format!("{word:?}: {advice}"))?);
     }
-    match servers.len() {
-        ..=STUN_SERVERS_MAX => Ok(servers),
-        _ => Err(format!("name at most {STUN_SERVERS_MAX} servers")),
+    if servers.len() > STUN_SERVERS_MAX {
+        return Err(format!("name at most {STUN_SERVERS_MAX} servers"));
     }
+    Ok(servers)
 }
 
 #[cfg(test)]

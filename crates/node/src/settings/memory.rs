@@ -53,8 +53,10 @@ impl MemoryClass {
 
     /// The class of a machine with `bytes` of memory left after the kernel and graphics.
     pub fn of(bytes: u64, is_32_bit: bool) -> MemoryClass {
+        if is_32_bit {
+            return MemoryClass::Small32;
+        }
         match bytes / MIB {
-            _ if is_32_bit => MemoryClass::Small32,
             ..700 => MemoryClass::Small,
             700..3_000 => MemoryClass::Medium,
             3_000.. => MemoryClass::Large,
@@ -93,26 +95,57 @@ impl MemoryClass {
     /// The limits on a node's connections, queues and caches in this class.
     pub fn bounds(self) -> Bounds {
         let usual = Limits::default();
-        let (limits, dialled, sending, map) = match self {
-            MemoryClass::Small32 => {
-                let (messages, message_bytes) = (8_192, 2 << 20);
-                let verified = 8_192;
-                let peers = Limits { accepted: 32, observers: 8, greeting: 32, asked: 4, ..usual };
-                (Limits { messages, message_bytes, verified, ..peers }, 48, 8, 64)
-            }
-            MemoryClass::Small => {
-                let peers = Limits { accepted: 48, observers: 12, greeting: 32, asked: 4, ..usual };
-                let (messages, message_bytes) = (8_192, 3 << 20);
-                (Limits { messages, message_bytes, verified: 8_192, ..peers }, 48, 8, 64)
-            }
-            MemoryClass::Medium => (usual, 128, 32, 256),
-            MemoryClass::Large => {
-                let (messages, message_bytes) = (32_768, 8 << 20);
-                let verified = 65_536;
-                let peers = Limits { accepted: 192, observers: 48, asked: 32, ..usual };
-                (Limits { messages, message_bytes, verified, ..peers }, 256, 64, 1024)
-            }
-        };
-        Bounds { limits, dialled, sending_bytes: sending << 20, map_bytes: map * MIB }
+        match self {
+            MemoryClass::Small32 => Bounds {
+                limits: Limits {
+                    messages: 8_192,
+                    message_bytes: 2 << 20,
+                    verified: 8_192,
+                    accepted: 32,
+                    observers: 8,
+                    greeting: 32,
+                    asked: 4,
+                    ..usual
+                },
+                dialled: 48,
+                sending_bytes: 8 << 20,
+                map_bytes: 64 * MIB,
+            },
+            MemoryClass::Small => Bounds {
+                limits: Limits {
+                    messages: 8_192,
+                    message_bytes: 3 << 20,
+                    verified: 8_192,
+                    accepted: 48,
+                    observers: 12,
+                    greeting: 32,
+                    asked: 4,
+                    ..usual
+                },
+                dialled: 48,
+                sending_bytes: 8 << 20,
+                map_bytes: 64 * MIB,
+            },
+            MemoryClass::Medium => Bounds {
+                limits: usual,
+                dialled: 128,
+                sending_bytes: 32 << 20,
+                map_bytes: 256 * MIB,
+            },
+            MemoryClass::Large => Bounds {
+                limits: Limits {
+                    messages: 32_768,
+                    message_bytes: 8 << 20,
+                    verified: 65_536,
+                    accepted: 192,
+                    observers: 48,
+                    asked: 32,
+                    ..usual
+                },
+                dialled: 256,
+                sending_bytes: 64 << 20,
+                map_bytes: 1024 * MIB,
+            },
+        }
     }
 }

@@ -7,10 +7,13 @@ use sha2::{Digest, Sha256};
 
 /// Returns an address as the ledger writes it, or `None` for an empty text.
 fn parse_pow_address(typed: &str, forms: AddressForms) -> Result<Option<String>, String> {
+    if typed.trim().is_empty() {
+        return Ok(None);
+    }
+
     let text: String = mailed_words(typed).collect();
     let text = PowAddress::parse(&text.to_lowercase()).map_or(text, |hex| hex.to_string());
     let why = match forms.read(&text) {
-        _ if typed.trim().is_empty() => return Ok(None),
         Some(_) if has_bad_checksum(&text) => {
             "this Bis1 address is mistyped: its checksum is wrong"
         }
@@ -32,7 +35,7 @@ pub(crate) fn parse_reward(
     parse_pow_address(typed, AddressForms::Hex).or_else(|_| {
         let text: String = mailed_words(typed).collect();
         // A wallet's "copy" may give a URI, such as litecoin:ADDRESS?label=rewards.
-        let address = text.split('?').next().and_then(|it| it.rsplit(':').next());
+        let address = text.split('?').next().and_then(|uri| uri.rsplit(':').next());
         Ok(coin.address_of(&coin.script_of(address.unwrap_or_default())?))
     })
 }
