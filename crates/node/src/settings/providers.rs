@@ -86,7 +86,7 @@ impl<'a> Webhook<'a> {
         let (scheme, rest) = without_query.split_once("://").unwrap_or(("https", without_query));
         let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
         let authority = authority.to_ascii_lowercase();
-        let segments = path.split('/').filter(|it| !it.is_empty()).collect();
+        let segments = path.split('/').filter(|segment| !segment.is_empty()).collect();
         Webhook { whole, without_query, scheme, authority, segments, query }
     }
 
@@ -188,7 +188,10 @@ fn check_discord(url: &Webhook) -> Result<(), &'static str> {
 
 fn compose_discord(url: &Webhook, _subject: &str, text: &str) -> Post {
     let marks = ["\\", "[", "]", "*", "_", "~", "`", "|", "<", ">", "#", "@", "://", "- "];
-    let text = marks.iter().fold(text.to_owned(), |text, it| text.replace(it, &format!("\\{it}")));
+    let mut text = text.to_owned();
+    for mark in marks {
+        text = text.replace(mark, &format!("\\{mark}"));
+    }
     let thread = url.parameter("thread_id").map(|id| format!("&thread_id={id}"));
     json_post(
         // Without `wait`, Discord reports success also for a message that it drops.
@@ -222,7 +225,8 @@ fn check_telegram(url: &Webhook) -> Result<(), &'static str> {
     if !url.authority.starts_with("api.telegram.org") {
         return Err("a link to a chat of Telegram takes no messages: ask @BotFather for a bot");
     }
-    let token = url.segments.first().and_then(|it| it.strip_prefix("bot")?.split_once("%3A"));
+    let token =
+        url.segments.first().and_then(|segment| segment.strip_prefix("bot")?.split_once("%3A"));
     let Some((bot, _)) = token.filter(|(bot, secret)| is_number(bot) && is_word(secret)) else {
         return Err("Telegram needs the word bot and the bot's whole token, as in bot123:ABC");
     };
@@ -262,7 +266,7 @@ fn is_gotify(url: &Webhook) -> bool {
 
 fn check_gotify(url: &Webhook) -> Result<(), &'static str> {
     // Gotify's manual writes <apptoken> in the token's place.
-    if url.parameter("token").is_none_or(|it| it.is_empty() || it.starts_with('<')) {
+    if url.parameter("token").is_none_or(|token| token.is_empty() || token.starts_with('<')) {
         return Err("Gotify needs the token of an application, which its page shows under Apps");
     }
     match url.segments[..] {
@@ -276,7 +280,8 @@ fn compose_gotify(url: &Webhook, subject: &str, text: &str) -> Post {
     if check_gotify(url).is_err() {
         return compose_plain(url, subject, text);
     }
-    let priority: u64 = url.parameter("priority").and_then(|it| it.parse().ok()).unwrap_or(5);
+    let priority: u64 =
+        url.parameter("priority").and_then(|number| number.parse().ok()).unwrap_or(5);
     let body = json!({"title": subject, "message": shorten(text, 16_000), "priority": priority});
     json_post(url.whole, body)
 }

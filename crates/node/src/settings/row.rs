@@ -102,6 +102,10 @@ macro_rules! settings {
                     $(SettingKey::$key => $row),*
                 }
             }
+
+            fn default_value(self) -> Given<'static> {
+                Given::text(self.row().default.unwrap_or_default())
+            }
         }
 
         /// The checked value of each setting.
@@ -114,10 +118,9 @@ macro_rules! settings {
 
         impl Settings {
             pub fn defaults(network: Rc<Network>) -> Settings {
-                let default = |key: SettingKey| Given::text(key.row().default.unwrap_or_default());
                 Settings {
                     network,
-                    $($field: $parse(&default(SettingKey::$key)).expect("defaults are valid")),*
+                    $($field: $parse(&SettingKey::$key.default_value()).expect("defaults are valid")),*
                 }
             }
 

@@ -60,9 +60,12 @@ impl SavedSettings {
     /// The settings for a backup. A new board has no configuration, so these include the values
     /// that the page could set, and that this board has `configured`.
     pub fn for_backup(&self, configured: &Settings) -> SavedSettings {
-        let (mut settings, in_force) = (self.clone(), configured.with_saved(self));
-        SettingKey::on_page().for_each(|key| settings.copy(key, &in_force));
-        settings.mailbox = in_force.mailbox.as_ref().map(|it| it.as_str().to_owned());
+        let in_force = configured.with_saved(self);
+        let mut settings = self.clone();
+        for key in SettingKey::on_page() {
+            settings.copy(key, &in_force);
+        }
+        settings.mailbox = in_force.mailbox.as_ref().map(|choice| choice.as_str().to_owned());
         settings.public_name = in_force.public_name().map(ToString::to_string);
         settings.registration.owner = in_force.owner;
         settings.registration.reward = in_force.reward;
@@ -75,26 +78,32 @@ impl SavedSettings {
     /// where those are `None`.
     pub fn for_new_network(&self, mut chosen: SavedSettings) -> SavedSettings {
         // The form knows only on and off, and "on" must not replace a server of the owner's own.
-        let was_on = self.mailbox.as_deref().is_some_and(|it| it != "off");
-        chosen.mailbox.take_if(|it| was_on && it == "on");
-        let (old, mut merged) = (json!(self), json!(chosen));
-        for (key, value) in merged.as_object_mut().into_iter().flatten().filter(|it| it.1.is_null())
-        {
-            *value = old[key].clone();
+        let was_on = self.mailbox.as_deref().is_some_and(|choice| choice != "off");
+        chosen.mailbox.take_if(|choice| was_on && choice == "on");
+
+        let old = json!(self);
+        let mut merged = json!(chosen);
+        for (key, value) in merged.as_object_mut().into_iter().flatten() {
+            if value.is_null() {
+                *value = old[key].clone();
+            }
         }
+
         let is_restored = chosen.registration != IntendedRegistration::default();
-        let change = chosen.change.clone();
+        let mut change = chosen.change.clone();
         let mut merged = serde_json::from_slice(merged.to_string().as_bytes()).unwrap_or(chosen);
         for (key, value) in &self.others {
             merged.others.entry(key.clone()).or_insert_with(|| value.clone());
         }
 
         // A new key is the first step after a theft, and the other steps need the addresses.
-        let theft = self.change.clone().filter(|it| it.kind == ChangeKind::Stolen && !is_restored);
-        if theft.is_some() {
+        let is_after_theft =
+            self.change.as_ref().is_some_and(|goal| goal.kind == ChangeKind::Stolen);
+        if is_after_theft && !is_restored {
             merged.registration = self.registration.clone();
+            change.clone_from(&self.change);
         }
-        SavedSettings { name_before_leaving: None, change: theft.or(change), ..merged }
+        SavedSettings { name_before_leaving: None, change, ..merged }
     }
 }
 
@@ -102,9 +111,12 @@ impl Settings {
     /// Fills in the saved values wherever the configuration, `self`, has none. A saved value that is
     /// invalid on this machine, such as an unknown time zone, is ignored.
     pub(crate) fn with_saved(&self, saved: &SavedSettings) -> Settings {
-        let (mut settings, values) = (self.clone(), json!(saved));
+        let mut settings = self.clone();
+        let values = json!(saved);
         for key in SettingKey::on_page().chain([SettingKey::Mailbox]) {
-            if let Some(text) = key.text_of(&values[key.name()]).filter(|_| !self.is_set(key)) {
+            if let Some(text) = key.text_of(&values[key.name()])
+                && !self.is_set(key)
+            {
                 let _ = settings.set(key, &Given::text(&text));
             }
         }
@@ -113,8 +125,12 @@ impl Settings {
             settings.reward.clone_from(&saved.registration.reward);
         }
         // A saved name replaces a bare address.
-        let name = saved.public_name.as_ref().filter(|_| self.public_name().is_none());
-        settings.public = name.and_then(|it| it.parse().ok()).or(settings.public);
+        if self.public_name().is_none()
+            && let Some(name) = &saved.public_name
+            && let Ok(host) = name.parse()
+        {
+            settings.public = Some(host);
+        }
         settings
     }
 }

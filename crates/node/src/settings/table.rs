@@ -38,7 +38,7 @@ use super::{API_SOCKET, DATA_DIR, KEY_FILE, SIGN_DIR};
 
 settings! {
     /// The path of a network file, or else `main` or `test`.
-    Network => network_source: String = from_text(|it| Ok(it.to_owned())),
+    Network => network_source: String = from_text(|text| Ok(text.to_owned())),
         key("network", Path).reloads();
     Secret => key: PathBuf = path,
         key("key", Path).default(KEY_FILE);
@@ -57,7 +57,7 @@ settings! {
     Contact => contact: Option<Contact> = optional(parse_contact_leniently),
         key("contact", Text)
             .aliases(&["mail", "email", "notify", "alerts"])
-            .on_page("Where alerts go.", |it| to_strings(&it.contact));
+            .on_page("Where alerts go.", |settings| to_strings(&settings.contact));
     /// Whether the owner pays for traffic.
     Line => is_metered: bool = from_text(value::parse_is_metered),
         key("line", Text).default("unmetered");
@@ -105,17 +105,19 @@ settings! {
     Reward => reward: Option<String> = reward_address,
         key("reward", Text);
     SecondContact => second_contact: Option<Contact> = optional(parse_contact_leniently),
-        key("second_contact", Text)
-            .on_page("Gets a copy of every alert.", |it| to_strings(&it.second_contact));
+        key("second_contact", Text).on_page(
+            "Gets a copy of every alert.",
+            |settings| to_strings(&settings.second_contact),
+        );
     TimeZone => time_zone: Option<String> = from_text(time_zone::parse_name),
         key("time_zone", Text).on_page(
             "The zone in which alerts give times, such as `Europe/Berlin`.",
-            |it| to_strings(&it.time_zone),
+            |settings| to_strings(&settings.time_zone),
         );
     Follow => follow: Vec<String> = from_text(parse_followed),
         key("follow", List).on_page(
             "All members of a public network about which the owner gets alerts, by name or address.",
-            |it| to_strings(&it.follow),
+            |settings| to_strings(&settings.follow),
         );
     /// `None` until the owner has chosen, which counts as off. `/v1/reconnect` can set it.
     Mailbox => mailbox: Option<MailboxChoice> = optional(MailboxChoice::parse),
@@ -130,7 +132,7 @@ settings! {
     BoardName => board_name: Option<String> = optional(parse_board_name),
         key("board_name", Text).on_page(
             "What the page and the alerts call this board on a coin's network.",
-            |it| to_strings(&it.board_name),
+            |settings| to_strings(&settings.board_name),
         );
 }
 
@@ -142,7 +144,7 @@ fn from_text<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&Given) -> Resu
 fn optional<T>(
     parse: fn(&str) -> Result<T, String>,
 ) -> impl Fn(&Given) -> Result<Option<T>, String> {
-    move |given| (!given.text.is_empty()).then(|| parse(given.text)).transpose()
+    move |given| if given.text.is_empty() { Ok(None) } else { parse(given.text).map(Some) }
 }
 
 fn path(given: &Given) -> Result<PathBuf, String> {
@@ -162,5 +164,5 @@ fn reward_address(given: &Given) -> Result<Option<String>, String> {
 }
 
 fn to_strings(values: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
-    values.into_iter().map(|it| it.to_string()).collect()
+    values.into_iter().map(|value| value.to_string()).collect()
 }

@@ -40,18 +40,21 @@ pub struct HttpPortConfig {
 pub fn parse_listen(text: &str) -> Result<Endpoint, String> {
     let named =
         text.to_ascii_lowercase().replacen("localhost", &Ipv4Addr::LOCALHOST.to_string(), 1);
-    let port = named.trim_start_matches(['*', ':']);
-    let alone =
-        named.trim_matches(['[', ']']).parse::<IpAddr>().ok().map(|ip| Endpoint { ip, port: PORT });
-    let endpoint =
-        alone.or_else(|| named.parse().ok()).or_else(|| format!("[::]:{port}").parse().ok());
-    match endpoint {
-        Some(Endpoint { port: 0, .. }) => Err("0 is no port".to_owned()),
-        Some(endpoint) => Ok(endpoint),
-        None => {
-            Err(format!("{text:?} is neither a port nor IP:PORT, such as {PORT} or 0.0.0.0:{PORT}"))
-        }
+    let endpoint = if let Ok(ip) = named.trim_matches(['[', ']']).parse::<IpAddr>() {
+        Endpoint { ip, port: PORT }
+    } else if let Ok(endpoint) = named.parse() {
+        endpoint
+    } else {
+        let port = named.trim_start_matches(['*', ':']);
+        format!("[::]:{port}").parse().map_err(|_| {
+            format!("{text:?} is neither a port nor IP:PORT, such as {PORT} or 0.0.0.0:{PORT}")
+        })?
+    };
+
+    if endpoint.port == 0 {
+        return Err("0 is no port".to_owned());
     }
+    Ok(endpoint)
 }
 
 /// The TCP port of the API. A port alone is for this machine only, and `home` is for the home
@@ -113,11 +116,10 @@ pub fn parse_compact_after(text: &str) -> Result<CompactAfter, String> {
         number if parse_unsigned(number).is_ok() => {
             Err(format!("{text:?} has no unit: write {number}h for hours"))
         }
-        time => {
-            let age = duration::parse(time).ok().filter(|age| age.as_secs() >= 1);
-            let advice = || format!("{text:?}: write {AUTO}, off, or a time such as 12h or 30min");
-            age.map(CompactAfter::Age).ok_or_else(advice)
-        }
+        time => match duration::parse(time) {
+            Ok(age) if age.as_secs() >= 1 => Ok(CompactAfter::Age(age)),
+            _ => Err(format!("{text:?}: write {AUTO}, off, or a time such as 12h or 30min")),
+        },
     }
 }
 
@@ -125,16 +127,23 @@ pub fn parse_compact_after(text: &str) -> Result<CompactAfter, String> {
 pub fn parse_etcd_listen(text: &str) -> Result<Option<Endpoint>, String> {
     let lower = text.to_ascii_lowercase();
     let bare = lower.trim_start_matches("http://").trim_end_matches('/');
-    let is_off = bare.is_empty() || parse_bool(bare) == Ok(false);
-    let at = (!is_off).then(|| endpoint_or_localhost(bare, ETCD_PORT)).transpose();
-    at.map_err(|_| format!("{text:?}: write IP:PORT such as 127.0.0.1:{ETCD_PORT}, or off"))
+    if bare.is_empty() || parse_bool(bare) == Ok(false) {
+        return Ok(None);
+    }
+    match endpoint_or_localhost(bare, ETCD_PORT) {
+        Ok(at) => Ok(Some(at)),
+        Err(_) => Err(format!("{text:?}: write IP:PORT such as 127.0.0.1:{ETCD_PORT}, or off")),
+    }
 }
 
 /// Parses an address, a port, both, or `on`. The address defaults to localhost.
 fn endpoint_or_localhost(text: &str, default_port: u16) -> Result<Endpoint, String> {
+    if parse_bool(text) == Ok(true) {
+        return parse_listen(&format!("localhost:{default_port}"));
+    }
+
     let is_ip = text == "localhost" || text.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
     match parse_unsigned(text) {
-        _ if parse_bool(text) == Ok(true) => parse_listen(&format!("localhost:{default_port}")),
         Ok(port) => parse_listen(&format!("localhost:{port}")),
         Err(_) if is_ip => parse_listen(text).map(|at| Endpoint { port: default_port, ..at }),
         Err(_) => parse_listen(text),
@@ -143,17 +152,18 @@ fn endpoint_or_localhost(text: &str, default_port: u16) -> Result<Endpoint, Stri
 
 /// Parses a list of host names, dropping any scheme, port or path.
 pub(crate) fn parse_host_names(text: &str) -> Result<Vec<String>, String> {
-    let name = |word: &str| {
-        let host =
-            word.rsplit("://").next().unwrap_or(word).split([':', '/']).next().unwrap_or(word);
-        let is_plain =
-            host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
-        let name = host.trim_end_matches('.').to_ascii_lowercase();
-        (is_plain && !name.is_empty())
-            .then_some(name)
-            .ok_or_else(|| format!("{word:?} is no name such as node.example.org"))
-    };
-    text.split([',', ' ']).filter(|word| !word.is_empty()).map(name).collect()
+    text.split([',', ' ']).filter(|word| !word.is_empty()).map(parse_host_name).collect()
+}
+
+fn parse_host_name(word: &str) -> Result<String, String> {
+    let without_scheme = word.rsplit("://").next().unwrap_or(word);
+    let host = without_scheme.split([':', '/']).next().unwrap_or(word);
+    let is_plain = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
+    let name = host.trim_end_matches('.').to_ascii_lowercase();
+    if !is_plain || name.is_empty() {
+        return Err(format!("{word:?} is no name such as node.example.org"));
+    }
+    Ok(name)
 }
 
 /// Parses a boolean such as `on`, `yes` or `0`.
@@ -191,15 +201,17 @@ pub(crate) fn parse_memory_class(text: &str) -> Result<MemoryClass, String> {
     let joined = text.replace(' ', "");
     let named =
         MemoryClass::ALL.into_iter().find(|class| class.name().eq_ignore_ascii_case(&joined));
-    let sized = || {
-        parse_byte_size(text)
-            .filter(|bytes| *bytes >= MEMORY_BYTES_MIN)
-            .map(|it| MemoryClass::of(it, false))
-    };
-    named.or_else(sized).ok_or_else(|| {
-        let names = MemoryClass::ALL.map(MemoryClass::name).join(", ");
-        format!("{text:?} is not {AUTO}, nor one of {names}")
-    })
+    if let Some(class) = named {
+        return Ok(class);
+    }
+    if let Some(bytes) = parse_byte_size(text)
+        && bytes >= MEMORY_BYTES_MIN
+    {
+        return Ok(MemoryClass::of(bytes, false));
+    }
+
+    let names = MemoryClass::ALL.map(MemoryClass::name).join(", ");
+    Err(format!("{text:?} is not {AUTO}, nor one of {names}"))
 }
 
 /// Parses the size of LMDB's map into bytes, rounded up to whole MiB. `auto` gives `None`.
@@ -207,19 +219,22 @@ pub(crate) fn parse_map_size(text: &str) -> Result<Option<u64>, String> {
     if text.eq_ignore_ascii_case(AUTO) {
         return Ok(None);
     }
-    let bytes = parse_byte_size(text).filter(|bytes| *bytes >= MIB);
-    let bytes =
-        bytes.ok_or(format!("{text:?} is neither {AUTO} nor a size such as 512MiB or 1GiB"))?;
-    let what = match cfg!(target_pointer_width = "32") {
-        true => "a 32-bit process maps in one piece",
-        false => "a database may have",
+    let Some(bytes) = parse_byte_size(text).filter(|bytes| *bytes >= MIB) else {
+        return Err(format!("{text:?} is neither {AUTO} nor a size such as 512MiB or 1GiB"));
     };
-    match bytes <= MAP_MAX_BYTES {
-        true => Ok(Some(bytes.next_multiple_of(MIB))),
-        false => {
-            Err(format!("{text} is more than {}GiB, the most that {what}", MAP_MAX_BYTES >> 30))
-        }
+
+    if bytes > MAP_MAX_BYTES {
+        let what = if cfg!(target_pointer_width = "32") {
+            "a 32-bit process maps in one piece"
+        } else {
+            "a database may have"
+        };
+        return Err(format!(
+            "{text} is more than {}GiB, the most that {what}",
+            MAP_MAX_BYTES >> 30
+        ));
     }
+    Ok(Some(bytes.next_multiple_of(MIB)))
 }
 
 /// Parses how long blocks are kept. Pruning cannot be undone, so ambiguous values are refused.
@@ -227,7 +242,11 @@ pub(crate) fn parse_block_retention(text: &str) -> Result<Keep, String> {
     match text.to_ascii_lowercase().as_str() {
         AUTO | "" => Ok(Keep::Auto),
         "all" | "everything" | "forever" => Ok(Keep::All),
-        lower if lower.strip_suffix('m').is_some_and(|it| parse_unsigned(it.trim()).is_ok()) => {
+        lower
+            if lower
+                .strip_suffix('m')
+                .is_some_and(|number| parse_unsigned(number.trim()).is_ok()) =>
+        {
             let number = lower.trim_end_matches(['m', ' ']);
             Err(format!("{text:?} may be minutes or months: write {number}min or {number}months"))
         }

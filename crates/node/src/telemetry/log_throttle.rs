@@ -20,7 +20,8 @@ impl LogThrottle {
         if now.since(*last) >= RESET_AFTER_QUIET_MS {
             *count = 0;
         }
-        (*count, *last) = (*count + 1, now);
+        *count += 1;
+        *last = now;
         count.is_power_of_two().then_some(*count)
     }
 }

@@ -62,9 +62,9 @@ impl Write for LogWriter {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0
-            .flush()
-            .inspect(|()| IS_LOSING_LINES.store(self.0.has_unreported_drops(), Ordering::Relaxed))
+        self.0.flush()?;
+        IS_LOSING_LINES.store(self.0.has_unreported_drops(), Ordering::Relaxed);
+        Ok(())
     }
 }
 
@@ -74,9 +74,9 @@ impl Write for LogWriter {
     reason = "before the configuration is read there may be errors"
 )]
 fn is_stderr_journal() -> bool {
-    let named = std::env::var("JOURNAL_STREAM").ok();
-    let stderr = rustix::fs::fstat(io::stderr()).ok();
-    matches!((named, stderr), (Some(named), Some(stderr)) if named == format!("{}:{}", stderr.st_dev, stderr.st_ino))
+    let Ok(named) = std::env::var("JOURNAL_STREAM") else { return false };
+    let Ok(stderr) = rustix::fs::fstat(io::stderr()) else { return false };
+    named == format!("{}:{}", stderr.st_dev, stderr.st_ino)
 }
 
 /// Filters by the levels of the parts, and prepares each text for simplelog.
@@ -156,10 +156,14 @@ pub fn note(note: &Note, names: Names<'_>, log_throttle: &mut LogThrottle, now: 
     }
 
     let (level, line) = note_line(note, names);
-    match throttle_key(note).map(|kind| log_throttle.count(kind, now)) {
-        None | Some(Some(1)) => log::log!(target: target, level, "{line}"),
-        Some(Some(count)) => log::log!(target: target, level, "{line} ({count} of these lately)"),
-        Some(None) => log::debug!(target: target, "{line}"),
+    let count = match throttle_key(note) {
+        Some(kind) => log_throttle.count(kind, now),
+        None => Some(1),
+    };
+    match count {
+        Some(1) => log::log!(target: target, level, "{line}"),
+        Some(count) => log::log!(target: target, level, "{line} ({count} of these lately)"),
+        None => log::debug!(target: target, "{line}"),
     }
 }
 
@@ -317,7 +321,8 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
             (Level::Info, format!("the PoW ledger rolled back {blocks} blocks, now block {height}"))
         }
         Note::Jumped { from, seal, point } => {
-            let (index, block) = (seal.index, block_label(point));
+            let index = seal.index;
+            let block = block_label(point);
             (Level::Info, format!("jumped from seal {from} to seal {index}, block {block}"))
         }
         Note::JumpDisputed { seal } => {
@@ -332,7 +337,8 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         }
         Note::MessagesMoved { point, ids, is_undone } => {
             let what = if *is_undone { "left" } else { "joined" };
-            let (block, count) = (block_label(point), ids.len());
+            let block = block_label(point);
+            let count = ids.len();
             (Level::Debug, format!("block {block} has {what} the best chain; messages: {count}"))
         }
     }

@@ -108,14 +108,18 @@ impl NonblockingWriter {
     }
 
     fn write_piece(&self, text: &[u8]) -> io::Result<usize> {
-        let most = |most: usize| &text[..text.len().min(most)];
+        let chunk_bytes = match self.target {
+            Target::Open(_) | Target::Socket(_) => CHUNK_BYTES,
+            Target::PollFirst(_, chunk_bytes) => chunk_bytes,
+        };
+        let chunk = &text[..text.len().min(chunk_bytes)];
+
         match &self.target {
-            Target::Open(file) => (&mut &*file).write(most(CHUNK_BYTES)),
             Target::Socket(socket) => {
-                Ok(send(socket, most(CHUNK_BYTES), SendFlags::DONTWAIT | SendFlags::NOSIGNAL)?)
+                Ok(send(socket, chunk, SendFlags::DONTWAIT | SendFlags::NOSIGNAL)?)
             }
             Target::PollFirst(file, _) if !has_room(file, Duration::ZERO) => Ok(0),
-            Target::PollFirst(file, piece) => (&mut &*file).write(most(*piece)),
+            Target::Open(file) | Target::PollFirst(file, _) => (&mut &*file).write(chunk),
         }
     }
 }
@@ -124,9 +128,9 @@ impl NonblockingWriter {
 pub fn has_room(to: impl AsFd, time: Duration) -> bool {
     let to = to.as_fd();
     let time = Timespec::try_from(time).expect("some seconds");
-    let ask = || poll(&mut [PollFd::new(&to, PollFlags::OUT)], Some(&time));
+    let ready = retry_on_intr(|| poll(&mut [PollFd::new(&to, PollFlags::OUT)], Some(&time)));
     // A hang-up counts as ready too: the write then reports the error.
-    retry_on_intr(ask).is_ok_and(|count| count > 0)
+    ready.is_ok_and(|count| count > 0)
 }
 
 #[cfg(test)]

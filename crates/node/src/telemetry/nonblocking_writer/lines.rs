@@ -29,7 +29,9 @@ impl LineWriter {
             Ok(true) => self.writer.offer(line),
             other => other,
         };
-        self.unreported_dropped_lines += u64::from(!matches!(written, Ok(true)));
+        if !matches!(written, Ok(true)) {
+            self.unreported_dropped_lines += 1;
+        }
         written
     }
 
