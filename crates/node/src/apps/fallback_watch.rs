@@ -28,7 +28,8 @@ pub(super) async fn run(
         let has_alerts = may_have_alerts(&handle).unwrap_or(running.is_some());
 
         if !link.needs_fallback(now, has_alerts) {
-            if running.take().is_some() {
+            if running.is_some() {
+                running = None;
                 handle.tasks.forget(Job::Prober);
             }
             if has_alerts {

@@ -127,9 +127,8 @@ impl MasternodeDocument {
         let reward = given.intended.reward.as_deref().unwrap_or_default();
         let registered = status.registration.entry.as_ref().map_or("", |entry| &entry.reward);
         let guesses = [registered, reward, given.intended.owner.as_deref().unwrap_or_default()];
-        for shown in
-            shares.today.iter_mut().chain(&mut shares.week).flat_map(|period| &mut period.paid_to)
-        {
+        let periods = shares.today.iter_mut().chain(&mut shares.week);
+        for shown in periods.flat_map(|period| &mut period.paid_to) {
             if let Some(address) = PowAddress::from_shown(shown) {
                 let text = wallet_text(network, ledger, &address, &guesses);
                 *shown = text.unwrap_or_else(|| UNKNOWN_PAYEE.to_owned());
@@ -167,7 +166,10 @@ impl MasternodeDocument {
         let turn = &mut self.status.turn;
         let last_block = turns.recent.iter().rfind(|past| past.outcome == TurnOutcome::Forged);
         turn.last_block_at = last_block.map(|past| past.starts_at);
-        turn.message.extend(turns.describe_last_failure(now).map(|failure| format!(" {failure}")));
+        if let Some(failure) = turns.describe_last_failure(now) {
+            turn.message += &format!(" {failure}");
+        }
+
         for period in self.shares.today.iter_mut().chain(&mut self.shares.week) {
             let failed =
                 turns.recent.iter().filter(|past| past.has_failed() && past.round >= period.from);

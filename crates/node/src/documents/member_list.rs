@@ -194,10 +194,9 @@ impl MembersDocument {
 
     /// Replaces the hashes of owners and reward addresses with what a wallet shows.
     pub(crate) fn use_coin_addresses(&mut self, book: &AddressBook) {
-        for shown in
-            self.members.iter_mut().flat_map(|member| [&mut member.owner, &mut member.reward])
-        {
-            *shown = shown.as_deref().and_then(|hash| book.find(hash));
+        for member in &mut self.members {
+            member.owner = member.owner.as_deref().and_then(|hash| book.find(hash));
+            member.reward = member.reward.as_deref().and_then(|hash| book.find(hash));
         }
     }
 

@@ -87,9 +87,8 @@ impl OutagesDocument {
                 outages.push(OutageDocument { name, address: address.clone(), outage, verdict });
             }
 
-            for outage in
-                history.unattributed_outages().into_iter().filter(|outage| is_recent(outage.to))
-            {
+            let unattributed = history.unattributed_outages();
+            for outage in unattributed.into_iter().filter(|outage| is_recent(outage.to)) {
                 undecided.push(UnattributedOutageDocument {
                     name,
                     address: address.clone(),

@@ -120,7 +120,8 @@ macro_rules! settings {
             pub fn defaults(network: Rc<Network>) -> Settings {
                 Settings {
                     network,
-                    $($field: $parse(&SettingKey::$key.default_value()).expect("defaults are valid")),*
+                    $($field: $parse(&SettingKey::$key.default_value())
+                        .expect("defaults are valid")),*
                 }
             }
 

@@ -79,7 +79,9 @@ impl SavedSettings {
     pub fn for_new_network(&self, mut chosen: SavedSettings) -> SavedSettings {
         // The form knows only on and off, and "on" must not replace a server of the owner's own.
         let was_on = self.mailbox.as_deref().is_some_and(|choice| choice != "off");
-        chosen.mailbox.take_if(|choice| was_on && choice == "on");
+        if was_on && chosen.mailbox.as_deref() == Some("on") {
+            chosen.mailbox = None;
+        }
 
         let old = json!(self);
         let mut merged = json!(chosen);

@@ -242,11 +242,7 @@ pub(crate) fn parse_block_retention(text: &str) -> Result<Keep, String> {
     match text.to_ascii_lowercase().as_str() {
         AUTO | "" => Ok(Keep::Auto),
         "all" | "everything" | "forever" => Ok(Keep::All),
-        lower
-            if lower
-                .strip_suffix('m')
-                .is_some_and(|number| parse_unsigned(number.trim()).is_ok()) =>
-        {
+        lower if is_number_with_m(lower) => {
             let number = lower.trim_end_matches(['m', ' ']);
             Err(format!("{text:?} may be minutes or months: write {number}min or {number}months"))
         }
@@ -263,6 +259,10 @@ pub(crate) fn parse_block_retention(text: &str) -> Result<Keep, String> {
             Ok(Keep::For(u64::try_from(time.as_millis()).unwrap_or(u64::MAX)))
         }
     }
+}
+
+fn is_number_with_m(text: &str) -> bool {
+    text.strip_suffix('m').is_some_and(|number| parse_unsigned(number.trim()).is_ok())
 }
 
 /// Parses log levels such as `info,mempool=debug`.

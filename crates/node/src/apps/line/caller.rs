@@ -101,10 +101,11 @@ async fn call((host, port): &Host, home_ips: &[IpAddr]) -> Reply {
 /// Completes only if the server answers. A refusal has crossed the line too.
 async fn wait_for_answer(address: Option<&SocketAddr>) {
     let Some(address) = address else { return future::pending().await };
-    if TcpStream::connect(*address)
-        .await
-        .is_err_and(|error| error.kind() != ErrorKind::ConnectionRefused)
-    {
+    let is_silent = match TcpStream::connect(*address).await {
+        Ok(_) => false,
+        Err(error) => error.kind() != ErrorKind::ConnectionRefused,
+    };
+    if is_silent {
         future::pending::<()>().await;
     }
 }

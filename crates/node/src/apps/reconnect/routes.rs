@@ -64,11 +64,8 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
         let is_changed = if key == "name" { name.is_some() } else { mailbox.is_some() };
         if is_changed {
             let message = format!("the node's configuration sets the {key}");
-            return Err(ApiError::conflict(
-                "configured",
-                &message,
-                "change it there, or take it out",
-            ));
+            let action = "change it there, or take it out";
+            return Err(ApiError::conflict("configured", &message, action));
         }
     }
 
@@ -119,14 +116,12 @@ fn parse_host(request: &ApiRequest<'_>, typed: &str) -> Result<Option<HostPort>,
     let own = request.handle.hosts_with(None);
     let port = own.iter().find_map(HostPort::endpoint).unwrap_or(request.engine().listen()).port;
     let spellings = [host.to_owned(), format!("{host}:{port}"), format!("[{host}]:{port}")];
-    match spellings.iter().find_map(|spelling| spelling.parse().ok()) {
-        Some(host) => Ok(Some(host)),
-        None => Err(ApiError::bad_request(
-            "bad_address",
-            "this is neither a name nor an internet address",
-        )
-        .with_advice("write it like anna.example.org or 203.0.113.1")),
+    if let Some(host) = spellings.iter().find_map(|spelling| spelling.parse().ok()) {
+        return Ok(Some(host));
     }
+
+    Err(ApiError::bad_request("bad_address", "this is neither a name nor an internet address")
+        .with_advice("write it like anna.example.org or 203.0.113.1"))
 }
 
 fn parse_name(request: &ApiRequest<'_>, typed: &str) -> Result<Option<HostPort>, ApiError> {

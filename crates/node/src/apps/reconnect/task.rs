@@ -190,9 +190,12 @@ impl Task {
             let member = members
                 .iter()
                 .find(|member| member.key == key && (member.is_remote || member.has_name))?;
-            told.iter().find(|(told_peer, at)| {
-                *told_peer == peer && self.now().since(*at) >= GREETING_MS
-            })?;
+            let has_had_time = told
+                .iter()
+                .any(|(told_peer, at)| *told_peer == peer && self.now().since(*at) >= GREETING_MS);
+            if !has_had_time {
+                return None;
+            }
             Some(describe_home(&engine, member, self.app.choices.borrow().get(&peer).cloned()))
         });
         let own = describe_home(

@@ -131,10 +131,9 @@ impl Planner<'_> {
             None => format!("255.255.255.255:65535:{}", situation.node),
         };
 
-        match situation.wanted_reward(self.goal).filter(|reward| Some(*reward) != situation.owner())
-        {
-            Some(reward) => format!("{data},reward={reward}"),
-            None => data,
+        match situation.wanted_reward(self.goal) {
+            Some(reward) if Some(reward) != situation.owner() => format!("{data},reward={reward}"),
+            _ => data,
         }
     }
 
@@ -196,10 +195,12 @@ impl Planner<'_> {
         let step = self.new_end_step();
         let Some(data) = self.data_to_end() else { return step };
 
-        let knows_endpoint = situation.own.is_some()
-            || situation
-                .other_node()
-                .is_none_or(|other| situation.old_boards.iter().any(|old| old.address == *other));
+        let knows_endpoint = match situation.other_node() {
+            Some(other) if situation.own.is_none() => {
+                situation.old_boards.iter().any(|old| old.address == *other)
+            }
+            _ => true,
+        };
         let must_wait = situation.terms.needs_endpoint && !knows_endpoint;
 
         let step = self.with_transaction(step, OrderKind::Unregister, &data);
