@@ -105,7 +105,6 @@ impl MemoryClass {
                     observers: 8,
                     greeting: 32,
                     asked: 4,
-                    ..usual
                 },
                 dialled: 48,
                 sending_bytes: 8 << 20,
@@ -120,7 +119,6 @@ impl MemoryClass {
                     observers: 12,
                     greeting: 32,
                     asked: 4,
-                    ..usual
                 },
                 dialled: 48,
                 sending_bytes: 8 << 20,
