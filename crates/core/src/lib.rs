@@ -1,7 +1,7 @@
 //! The core of hypernode: all that a node decides, as a deterministic value in memory.
 //!
 //! It does no IO and reads no clock. It has no randomness, thread, environment, hash order or float
-//! either: `clippy.toml` and `tests/rust/it/tidy.rs` hold that.
+//! either: its `clippy.toml` holds that.
 //!
 //! This checks a proof that a record was sealed, without a node:
 //!

@@ -9,7 +9,8 @@
 //! - `day certificate VOTERS` measures the check of a certificate.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "figures and progress")]
-#![allow(clippy::disallowed_methods, reason = "it takes arguments")]
+#![allow(clippy::disallowed_methods, reason = "it takes arguments, and keeps files")]
+#![allow(clippy::disallowed_types, reason = "its figures are floats")]
 
 mod catch_up;
 mod coin;
