@@ -36,7 +36,7 @@ use hypernode_node::host::clock::SystemClock;
 use dead_end::DeadEnd;
 use description::Description;
 use machine::Machine;
-use memory::Memory;
+use memory::{Memory, Rejected};
 use next::{Facts, Next, next_step};
 use offer::Offer;
 use release::Package;
@@ -76,16 +76,20 @@ pub fn news() -> Vec<String> {
     let Ok(Memory { waiting, rejected, switched_off, .. }) = Memory::read() else {
         return Vec::new();
     };
-    let is_asked = Settings::read(None)
-        .is_ok_and(|it| it.policy == Policy::Notify || it.policy == Policy::Auto && switched_off);
-    let waiting = waiting.and_then(|waiting| waiting.version).filter(|_| is_asked);
-    let waiting = waiting
-        .map(|version| format!("Hypernode {version} is there. Allow it on your board's page."));
-    let rejected = rejected.map(|rejected| {
-        let (version, why) = (rejected.version, rejected.why);
-        format!("hypernode {version} did not work here, and the version before runs again: {why}.")
+    let must_ask_owner = Settings::read(None).is_ok_and(|settings| {
+        settings.policy == Policy::Notify || (settings.policy == Policy::Auto && switched_off)
     });
-    waiting.into_iter().chain(rejected).collect()
+
+    let mut news = Vec::new();
+    if must_ask_owner && let Some(version) = waiting.and_then(|waiting| waiting.version) {
+        news.push(format!("Hypernode {version} is there. Allow it on your board's page."));
+    }
+    if let Some(Rejected { version, why, .. }) = rejected {
+        news.push(format!(
+            "hypernode {version} did not work here, and the version before runs again: {why}."
+        ));
+    }
+    news
 }
 
 /// Whether the owner has switched automatic updates off on the page.
@@ -131,7 +135,7 @@ impl VerifiedRelease {
 
     /// Whether the release is newer than this program. Fails if this machine has no way to it.
     pub fn is_newer(&self) -> Result<bool, Failure> {
-        self.wanted_package().map(|it| it.is_some())
+        self.wanted_package().map(|package| package.is_some())
     }
 
     /// The package that this machine needs next, and where it is.
@@ -141,7 +145,7 @@ impl VerifiedRelease {
         // A bridge is kept even if another one must be installed first.
         if moved.is_some() {
             let package = self.machine.newer_package(release);
-            return Ok(package.map(|it| (it.clone(), self.source.clone())));
+            return Ok(package.map(|package| (package.clone(), self.source.clone())));
         }
 
         let facts = Facts {
@@ -158,11 +162,10 @@ impl VerifiedRelease {
             Next::Fetch | Next::Follow(..) | Next::AwaitFix(_) | Next::Rest => return Ok(None),
         };
 
-        let source = match candidate.is_kept {
-            true => {
-                bridge::find_package(candidate.release.version, candidate.package).into_source()
-            }
-            false => self.source.clone(),
+        let source = if candidate.is_kept {
+            bridge::find_package(candidate.release.version, candidate.package).into_source()
+        } else {
+            self.source.clone()
         };
         Ok(Some((candidate.package.clone(), source)))
     }

@@ -12,7 +12,7 @@ use hypernode_units::duration::words;
 
 use super::bridge::Whereabouts;
 use super::dead_end::DeadEnd;
-use super::memory::{self, Memory, Waiting};
+use super::memory::{self, Memory};
 use super::next::{Candidate, Facts, Next, next_step};
 use super::node_link::{self, Findings};
 use super::postpone::{Board, reason_to_postpone};
@@ -71,20 +71,20 @@ impl Run<'_> {
         let mut memory = read_or_recover_memory()?;
         if memory.trial.is_none() {
             install::clean_up();
-            if let Some(message) = self.go_up_to_trial(&mut memory)? {
+            if let Some(message) = self.run_until_trial(&mut memory)? {
                 return Ok(message);
             }
         }
 
         // A trial goes on whatever has become of the settings.
         let settings = Settings::read(self.config).ok();
-        let trial = settings.as_ref().map_or(settings::TRIAL, |it| it.trial);
-        node_link::publish(settings.map(|it| it.policy), Findings::default());
+        let trial = settings.as_ref().map_or(settings::TRIAL, |settings| settings.trial);
+        node_link::publish(settings.map(|settings| settings.policy), Findings::default());
         install::run_trial(memory, trial / HEALTH_CHECKS_MAX)
     }
 
     /// Returns the result in words if no trial has begun.
-    fn go_up_to_trial(&mut self, memory: &mut Memory) -> Result<Option<String>, Failure> {
+    fn run_until_trial(&mut self, memory: &mut Memory) -> Result<Option<String>, Failure> {
         let choice = node_link::owners_choice(memory);
         if choice.is_switched_off() != memory.switched_off {
             memory.switched_off = choice.is_switched_off();
@@ -105,7 +105,7 @@ impl Run<'_> {
 
     fn step(&mut self, memory: &mut Memory, allowed: Option<Version>) -> Result<Progress, Failure> {
         let settings = Settings::read(self.config)?;
-        let trust = self.config.is_none().then(bridge::read_trust).flatten();
+        let trust = if self.config.is_none() { bridge::read_trust() } else { None };
         let machine = status::describe_machine(&settings, memory);
         let kept_bridges = bridge::kept_bridges();
         let remembered = memory.clone();
@@ -149,7 +149,11 @@ impl Run<'_> {
                 bridge::forget_up_to(machine.version);
                 Ok(Progress::Done(found.up_to_date_message()))
             }
-            Next::Stop(why) => Err(self.dead_end.insert(why).failure()),
+            Next::Stop(why) => {
+                let failure = why.failure();
+                self.dead_end = Some(why);
+                Err(failure)
+            }
         }
     }
 
@@ -176,11 +180,14 @@ impl Run<'_> {
             return Ok(None);
         }
 
-        let is_pausing = |it: &&mut Waiting| it.pause > 0 && it.version == Some(release.version);
-        if let Some(waiting) = memory.waiting.as_mut().filter(is_pausing) {
+        if let Some(waiting) = &mut memory.waiting
+            && waiting.pause > 0
+            && waiting.version == Some(release.version)
+        {
             waiting.pause -= 1;
             let failure = Failure::new(Exit::Later, "update_refused", waiting.why.clone());
-            return memory.write().and(Err(failure));
+            memory.write()?;
+            return Err(failure);
         }
 
         let why = reason_to_postpone(release, board, memory, allowed);
@@ -198,9 +205,12 @@ impl Run<'_> {
         memory: &mut Memory,
     ) -> Result<(), Failure> {
         if let Some(why) = guards::find_obstacle() {
-            memory.waiting.iter_mut().for_each(|it| it.set_reason(&why));
+            if let Some(waiting) = &mut memory.waiting {
+                waiting.set_reason(&why);
+            }
+            memory.write()?;
             let message = not_now(candidate.release, &why);
-            return memory.write().and(Err(Failure::new(Exit::Later, "update_blocked", message)));
+            return Err(Failure::new(Exit::Later, "update_blocked", message));
         }
 
         if !self.is_unattended {
@@ -244,7 +254,8 @@ impl Run<'_> {
 
         let problem = match (&self.dead_end, result) {
             (Some(why), _) => {
-                let (failure, remedy) = (why.failure(), why.remedy().text());
+                let failure = why.failure();
+                let remedy = why.remedy().text();
                 Some(format!("{}. To get further releases, {remedy}", failure.message()))
             }
             (None, Err(failure)) if ending::is_inconclusive(failure) => silence,
@@ -253,9 +264,9 @@ impl Run<'_> {
             }
             (None, _) => silence,
         };
-        let remedy = self.dead_end.map(|it| it.remedy());
+        let remedy = self.dead_end.map(|dead_end| dead_end.remedy());
         let findings = Findings { problem, remedy, expires_at: self.expires_at };
-        node_link::publish(settings.map(|it| it.policy), findings);
+        node_link::publish(settings.map(|settings| settings.policy), findings);
     }
 }
 
@@ -265,7 +276,8 @@ fn read_or_recover_memory() -> Result<Memory, Failure> {
             print_stderr(failure.line());
             Memory::report_loss();
             let recovered = install::recover_state();
-            recovered.write().map(|()| recovered)
+            recovered.write()?;
+            Ok(recovered)
         }
         other => other,
     }

@@ -57,14 +57,14 @@ pub(super) fn read_trust() -> Option<Trust> {
 
 /// Puts the new publishers into the settings, and says so.
 pub(super) fn follow(moved: &Move, memory: &mut Memory) -> Result<String, Failure> {
-    let Some(text) = read(settings::FILE).and_then(|it| moved.to.put_into(&it)) else {
+    let Some(text) = read(settings::FILE).and_then(|text| moved.to.put_into(&text)) else {
         let message = format!("the publishers at {} do not fit into the settings", moved.to.source);
         return Err(Failure::new(Exit::Configuration, "configuration", message)
             .action(settings::SEE_MANUAL_ADVICE));
     };
 
-    // After a power cut before the settings are written, the next run follows again. After one
-    // behind that, `keep_settings_whole` does the rest.
+    // If the power fails before the settings are written, the next run follows again. If it fails
+    // afterwards, `keep_settings_whole` does the rest.
     memory.retire(moved);
     memory.write()?;
     file::replace_keeping_mode(Path::new(settings::FILE), &text)?;
@@ -81,7 +81,8 @@ pub(super) fn follow(moved: &Move, memory: &mut Memory) -> Result<String, Failur
 pub(super) fn keep_settings_whole() -> Result<(), Failure> {
     let path = Path::new(settings::FILE);
     let (Ok(bytes), Ok(mut memory)) = (fs::read(path), Memory::read()) else { return Ok(()) };
-    if let Some(kept) = memory.settings.as_ref().filter(|_| bytes.iter().all(|it| *it == 0)) {
+    let is_empty = bytes.iter().all(|byte| *byte == 0);
+    if is_empty && let Some(kept) = &memory.settings {
         print_stderr(format_args!("{} was empty, and is restored", settings::FILE));
         return file::replace_keeping_mode(path, kept);
     }
@@ -113,7 +114,7 @@ fn find_new_publishers(memory: &Memory, settings: &str) -> Option<PublisherSet> 
 /// The number below which releases are refused. Only root's next run notes that the owner has named
 /// other publishers, and the download comes before that.
 pub(super) fn sequence_in_force(memory: &Memory) -> u64 {
-    match read(settings::FILE).and_then(|it| find_new_publishers(memory, &it)) {
+    match read(settings::FILE).and_then(|text| find_new_publishers(memory, &text)) {
         Some(_) => 0,
         None => memory.sequence,
     }
@@ -135,7 +136,7 @@ pub(super) fn keep(
         print_stderr(format_args!("the bridge's package is fetched later, if it is needed: {why}"));
     }
 
-    let mut versions = Vec::from_iter(kept_bridges().iter().map(|it| it.version));
+    let mut versions = Vec::from_iter(kept_bridges().iter().map(|bridge| bridge.version));
     versions.sort_unstable();
     if let Some(newest_to_go) = versions.iter().rev().nth(KEPT_BRIDGES_MAX) {
         forget_up_to(*newest_to_go);
@@ -144,13 +145,13 @@ pub(super) fn keep(
 }
 
 pub(super) fn kept_bridges() -> Vec<Release> {
-    kept_versions().filter_map(read_kept).map(|it| it.release).collect()
+    kept_versions().filter_map(read_kept).map(|offer| offer.release).collect()
 }
 
 /// Where the package of a kept bridge is: here, or else still at the old address.
 pub(super) fn find_package(version: Version, package: &Package) -> Whereabouts {
     let dir = kept_directory(version);
-    let old_address = read_kept(version).and_then(|it| it.moved?.from.source.parse().ok());
+    let old_address = read_kept(version).and_then(|offer| offer.moved?.from.source.parse().ok());
     match old_address {
         Some(source) if !dir.join(&package.file).exists() => Whereabouts::OldAddress(source),
         _ => Whereabouts::Kept(Source::Directory(dir)),
@@ -165,7 +166,7 @@ fn read_kept(version: Version) -> Option<Offer> {
 
 /// Deletes the kept bridges that are not newer than this version.
 pub(super) fn forget_up_to(version: Version) {
-    for kept in kept_versions().filter(|it| *it <= version) {
+    for kept in kept_versions().filter(|kept| *kept <= version) {
         // One that stays only takes some space.
         let _ = fs::remove_dir_all(kept_directory(kept));
     }
@@ -177,5 +178,5 @@ fn kept_directory(version: Version) -> PathBuf {
 
 fn kept_versions() -> impl Iterator<Item = Version> {
     let entries = fs::read_dir(memory::path(BRIDGES_DIR)).into_iter().flatten().flatten();
-    entries.filter_map(|it| it.file_name().to_str()?.parse().ok())
+    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }

@@ -90,17 +90,18 @@ pub struct EarningCheck {
 impl EarningReport {
     /// `None` among friends.
     pub(super) fn read(status: &Value) -> Option<EarningReport> {
-        let holder = status.get("holder").filter(|it| it.is_object())?;
+        let holder = status.get("holder").filter(|holder| holder.is_object())?;
         let reasons = status["reasons"].as_array().map_or(&[][..], Vec::as_slice);
-        let has_reason = |code: &str| reasons.iter().any(|it| it["code"] == code);
 
         Some(EarningReport {
             time_ms: status["time"].as_u64()?,
             round: status["round"].as_u64()?,
             round_ms: status["round_ms"].as_u64()?,
             registration: Registration::read(&holder["registration"]),
-            is_waiting_after_restart: has_reason(WAITS_AFTER_RESTART),
-            is_unheard: has_reason("not_heard"),
+            is_waiting_after_restart: reasons
+                .iter()
+                .any(|reason| reason["code"] == WAITS_AFTER_RESTART),
+            is_unheard: reasons.iter().any(|reason| reason["code"] == "not_heard"),
             week: Figures::deserialize(&holder["shares"]["week"]).ok(),
         })
     }
@@ -136,8 +137,9 @@ impl EarningCheck {
     pub(super) fn record(&mut self, report: &EarningReport, is_cut_off: bool, every_ms: u64) {
         // A shorter break costs no round: the node sends its heartbeat before or after it.
         let longest_gap_ms = every_ms + self.round_ms / 4;
-        let has_run_on =
-            self.seen_at_ms.is_some_and(|it| it.abs_diff(report.time_ms) <= longest_gap_ms);
+        let has_run_on = self
+            .seen_at_ms
+            .is_some_and(|seen_at| seen_at.abs_diff(report.time_ms) <= longest_gap_ms);
         self.seen_at_ms = Some(report.time_ms);
         if !has_run_on || is_cut_off || report.is_waiting_after_restart {
             self.first_round = self.first_round.max(report.round.saturating_add(1));
@@ -146,7 +148,10 @@ impl EarningCheck {
         let Some(now) = report.week else { return };
         // Each midnight the week loses its first day, and then the sums cannot be compared.
         let before = self.last_figures.replace(now);
-        if let Some(before) = before.filter(|it| it.from == now.from && it.to < now.to) {
+        if let Some(before) = before
+            && before.from == now.from
+            && before.to < now.to
+        {
             self.count_growth(before, now, report.is_unheard);
         }
     }
@@ -155,11 +160,12 @@ impl EarningCheck {
         // One seal can cover several rounds. We do not know which of them the board has earned in,
         // so the rounds that do not count are taken off both sums.
         let uncounted = self.first_round.saturating_sub(before.to + 1);
-        let growth = |now: u64, before: u64| now.saturating_sub(before).saturating_sub(uncounted);
+        let earned_rounds = now.rounds.saturating_sub(before.rounds).saturating_sub(uncounted);
+        let missed_rounds =
+            now.missed_rounds.saturating_sub(before.missed_rounds).saturating_sub(uncounted);
 
-        let earned_rounds = growth(now.rounds, before.rounds);
         self.earned_rounds += earned_rounds;
-        self.missed_rounds += growth(now.missed_rounds, before.missed_rounds);
+        self.missed_rounds += missed_rounds;
         self.has_earned_by_heartbeat |= earned_rounds > now.blocks.saturating_sub(before.blocks);
 
         // After a long standstill, that would take off all that it has missed. But then the node
@@ -177,8 +183,10 @@ impl EarningCheck {
 
     /// The verdict by all looks so far, of which `latest` is the last.
     pub(super) fn verdict(&self, latest: Option<&EarningReport>) -> Verdict {
-        match latest.map_or(Registration::Unknown, |it| it.registration) {
-            _ if self.has_earned() => Verdict::Earns,
+        if self.has_earned() {
+            return Verdict::Earns;
+        }
+        match latest.map_or(Registration::Unknown, |report| report.registration) {
             Registration::Absent => Verdict::RegistrationEnded,
             // A new registration earns nothing at first.
             Registration::InForce { height, .. } if height != self.height => {

@@ -30,9 +30,9 @@ pub fn run() -> Result<String, Failure> {
     let Settings { source, keys, .. } = Settings::read(None)?;
     let due = keys.len() / 2 + 1;
     lines.push(format!("releases come from {source}, and {due} of these publishers must sign:"));
-    for it in Publishers::of_this_machine().signers {
-        let name = it.name.unwrap_or_default();
-        lines.push(format!("  {}  {name}", it.key.trim()).trim_end().to_owned());
+    for signer in Publishers::of_this_machine().signers {
+        let name = signer.name.unwrap_or_default();
+        lines.push(format!("  {}  {name}", signer.key.trim()).trim_end().to_owned());
     }
     lines.push(status::outlook().to_owned());
     Ok(lines.join("\n"))
@@ -40,18 +40,22 @@ pub fn run() -> Result<String, Failure> {
 
 /// The validated settings in the package, without their comments, which are for publishers.
 fn packaged_settings(path: &Path) -> Result<String, Failure> {
-    let none = |message: &str| Failure::new(Exit::Missing, "no_publishers", message);
     if !file::exists(path)? {
-        return Err(none("only the Debian package updates itself, and it is not installed here")
+        let message = "only the Debian package updates itself, and it is not installed here";
+        return Err(Failure::new(Exit::Missing, "no_publishers", message)
             .action("update this program in the way that you installed it"));
     }
+
     let text = stored_toml::read(path, FILE_BYTES_MAX, "publishers")?;
-    let is_setting = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with('#');
     // The replaced publishers follow in tables, which are no settings of this machine.
-    let own = text.lines().take_while(|line| !line.trim().starts_with("[["));
-    let lines: Vec<&str> = own.filter(is_setting).collect();
+    let lines: Vec<&str> = text
+        .lines()
+        .take_while(|line| !line.trim().starts_with("[["))
+        .filter(|line| !line.trim().is_empty() && !line.trim().starts_with('#'))
+        .collect();
     if lines.is_empty() {
-        return Err(none("whoever made this package has named no publishers")
+        let message = "whoever made this package has named no publishers";
+        return Err(Failure::new(Exit::Missing, "no_publishers", message)
             .action(settings::SEE_MANUAL_ADVICE));
     }
     Settings::read(Some(path))?;

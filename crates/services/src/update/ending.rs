@@ -24,7 +24,7 @@ pub(super) fn end_trial(memory: &mut Memory, result: TrialResult) -> Result<Stri
     match result {
         TrialResult::Good => {
             memory.sequence = sequence;
-            memory.rejected.take_if(|it| it.version == version);
+            memory.rejected.take_if(|rejected| rejected.version == version);
             let earnings = match earning {
                 Some(check) if check.has_earned() => ". The board earns with it",
                 Some(_) => ". The trial could not tell whether the board earns with it",
@@ -63,8 +63,11 @@ pub(super) fn is_inconclusive(failure: &Failure) -> bool {
 pub(super) fn begin_rollback(memory: &mut Memory, installed: Version, before: Version) -> Trial {
     let why = "you went back with `update rollback`";
     // By hand a release can be installed that was rejected before.
-    let rejected = memory.rejected.as_ref().filter(|it| it.version == installed);
-    let sequence = rejected.map_or(memory.sequence, |it| it.sequence.max(memory.sequence));
+    let rejected = memory.rejected.as_ref().filter(|rejected| rejected.version == installed);
+    let sequence = match rejected {
+        Some(rejected) => rejected.sequence.max(memory.sequence),
+        None => memory.sequence,
+    };
 
     let mut trial = memory.trial.take().unwrap_or_else(|| Trial::new(sequence, installed, before));
     trial.start_rollback(why.to_owned());

@@ -37,12 +37,17 @@ pub(super) fn find_unfinished_dependency(deb: &Path) -> Option<String> {
 pub(super) fn ask_apt(deb: &Path) -> Option<String> {
     let mut command = with_timeout(QUERY_TIMEOUT_SECONDS, "apt-get");
     command.args(WITHOUT_ARCHIVES).args(["--simulate", "--no-remove", "install"]).arg(deb);
+    let (status, stdout, stderr) = capture_output(&mut command).ok()?;
     // 100 is apt's refusal. Without apt, or if it takes too long, dpkg has to decide.
-    let (_, stdout, stderr) =
-        capture_output(&mut command).ok().filter(|it| it.0.code() == Some(100))?;
-    let is_conflict = |line: &&str| line.contains(" : ") || line.starts_with("E: ");
-    let why =
-        stdout.lines().chain(stderr.lines()).find(is_conflict).unwrap_or("it gives no reason");
+    if status.code() != Some(100) {
+        return None;
+    }
+
+    let why = stdout
+        .lines()
+        .chain(stderr.lines())
+        .find(|line| line.contains(" : ") || line.starts_with("E: "))
+        .unwrap_or("it gives no reason");
     Some(format!("apt would refuse it: {}", why.trim()))
 }
 
@@ -57,13 +62,21 @@ fn describe_unfinished(dependencies: &str) -> Option<String> {
 /// A dependency of which no alternative is configured, and one is on its way. `states` gives a line
 /// for each architecture for which a package is installed.
 fn first_unfinished<'a>(dependencies: &'a str, states: &dyn Fn(&str) -> String) -> Option<&'a str> {
-    let is_in = |name: &str, wanted: &[&str]| states(name).lines().any(|it| wanted.contains(&it));
-    dependencies.split(',').find_map(|choice| {
-        let names = choice.split('|').filter_map(|it| it.trim().split([' ', '(', ':']).next());
-        let mut names = names.filter(|it| !it.is_empty());
-        let is_met = names.clone().any(|it| is_in(it, &CONFIGURED));
-        names.find(|it| !is_met && is_in(it, &UNFINISHED))
+    dependencies.split(',').find_map(|alternatives| {
+        let mut names = alternatives
+            .split('|')
+            .filter_map(|alternative| alternative.trim().split([' ', '(', ':']).next())
+            .filter(|name| !name.is_empty());
+        if names.clone().any(|name| has_state(&states(name), &CONFIGURED)) {
+            return None;
+        }
+        names.find(|name| has_state(&states(name), &UNFINISHED))
     })
+}
+
+/// Whether one of the lines of `states` is among the `wanted` ones.
+fn has_state(states: &str, wanted: &[&str]) -> bool {
+    states.lines().any(|state| wanted.contains(&state))
 }
 
 fn query(package: &str, format: &str) -> String {

@@ -42,15 +42,16 @@ pub(crate) fn clean_up() {
 /// Rebuilds the state after its file was damaged. If files of a trial exist, its progress is
 /// unknown, so the previous version is restored. The release can be tried again later.
 pub(crate) fn recover_state() -> Memory {
-    let before = system::version_of(&memory::path(OLD_PACKAGE)).ok();
-    let before = before.filter(|_| memory::path(OLD_PROGRAM).exists());
-    let trial = before.map(|before| {
+    let mut memory = Memory::default();
+    if let Ok(before) = system::version_of(&memory::path(OLD_PACKAGE))
+        && memory::path(OLD_PROGRAM).exists()
+    {
         let now = system::installed_version().unwrap_or(before);
         let mut trial = Trial::new(0, now, before);
         trial.start_rollback("the memory of the update was damaged".to_owned());
-        trial
-    });
-    Memory { trial, ..Memory::default() }
+        memory.trial = Some(trial);
+    }
+    memory
 }
 
 /// Prepares everything that is needed to install a release and to take it back.
@@ -104,7 +105,7 @@ pub(crate) fn run_trial(mut memory: Memory, every: Duration) -> Result<String, F
     loop {
         let trial = memory.trial.as_mut().expect("a trial has begun");
         let installed = system::installed_version();
-        if installed.is_some_and(|it| it != trial.version && it != trial.before) {
+        if installed.is_some_and(|version| version != trial.version && version != trial.before) {
             return finish_trial(memory, TrialResult::Superseded);
         }
         match trial.step {
@@ -149,10 +150,11 @@ fn next_package(trial: &Trial) -> (&'static str, Version) {
 /// Fails while dpkg could not finish the next installation. The timer's next run goes on from here.
 fn check_dependencies(trial: &Trial) -> Result<(), Failure> {
     let (package, version) = next_package(trial);
-    guards::find_unfinished_dependency(&memory::path(package)).map_or(Ok(()), |why| {
+    if let Some(why) = guards::find_unfinished_dependency(&memory::path(package)) {
         let message = format!("hypernode {version} is not installed now: {why}");
-        Err(Failure::new(Exit::Later, "update_blocked", message))
-    })
+        return Err(Failure::new(Exit::Later, "update_blocked", message));
+    }
+    Ok(())
 }
 
 /// Installs the new version, or the one from before. After an error there is nothing better to do
@@ -174,25 +176,32 @@ fn install(trial: &mut Trial, pause: &mut Duration) {
 /// Waits, and then looks at the board. Returns the result if that ends the trial.
 fn check(trial: &mut Trial, every: Duration) -> Option<TrialResult> {
     sleep(every);
-    let (has_awaited_vote, has_awaited_earnings) = (trial.awaits_vote, trial.awaits_earnings);
-    let result = trial.record_check(&system::look(), milliseconds(every));
+    let has_awaited_vote = trial.awaits_vote;
+    let has_awaited_earnings = trial.awaits_earnings;
+    if let Some(result) = trial.record_check(&system::look(), milliseconds(every)) {
+        return Some(result);
+    }
 
-    let has_begun_to_wait = result.is_none() && trial.awaits_vote && !has_awaited_vote;
-    if let Some(voting) = trial.baseline.voting.filter(|_| has_begun_to_wait) {
+    if trial.awaits_vote
+        && !has_awaited_vote
+        && let Some(voting) = trial.baseline.voting
+    {
         let round = words(voting.round_ms);
         print_stderr(format_args!(
             "the node is well; it has yet to vote, which it does within {round}"
         ));
     }
 
-    let has_begun_to_wait = result.is_none() && trial.awaits_earnings && !has_awaited_earnings;
-    if let Some(earning) = trial.earning.as_ref().filter(|_| has_begun_to_wait) {
+    if trial.awaits_earnings
+        && !has_awaited_earnings
+        && let Some(earning) = &trial.earning
+    {
         let longest = words(EARNING_ROUNDS_MAX.saturating_mul(earning.round_ms));
         print_stderr(format_args!(
             "the node is well; the next seals show whether it earns, which takes {longest} at most"
         ));
     }
-    result
+    None
 }
 
 /// Records the result of a trial, deletes its files, and returns the result in words.
@@ -214,11 +223,13 @@ pub fn roll_back() -> Result<Version, Failure> {
     // old to read what that version has written.
     let is_update_on_trial = memory.trial.is_some();
     let is_last_update_installed = installed == memory.replaced_by;
-    let kept = system::version_of(&memory::path(OLD_PACKAGE)).ok();
-    let Some(before) = kept.filter(|_| is_update_on_trial || is_last_update_installed) else {
-        let message = "the version before the installed one is not kept here";
-        return Err(Failure::new(Exit::Missing, "no_version_before", message)
-            .action("install the package that you want with `apt install`"));
+    let before = match system::version_of(&memory::path(OLD_PACKAGE)) {
+        Ok(kept) if is_update_on_trial || is_last_update_installed => kept,
+        _ => {
+            let message = "the version before the installed one is not kept here";
+            return Err(Failure::new(Exit::Missing, "no_version_before", message)
+                .action("install the package that you want with `apt install`"));
+        }
     };
 
     let installed = installed.unwrap_or(Version::of_this_program());

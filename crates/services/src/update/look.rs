@@ -116,7 +116,7 @@ impl Look {
         match self {
             Look::Down | Look::Opening => false,
             Look::SetupPage { uptime_ms } => *uptime_ms >= ms,
-            Look::Running(node) => node.uptime_ms.is_none_or(|it| it >= ms),
+            Look::Running(node) => node.uptime_ms.is_none_or(|uptime| uptime >= ms),
         }
     }
 }
@@ -150,7 +150,7 @@ impl NodeReport {
         let is_outdated = faults.contains("update_needed")
             && outdated_since.is_some_and(|since| Some(since) <= status["time"].as_u64());
         Some(NodeReport {
-            version: status["version"].as_str().and_then(|it| it.parse().ok()),
+            version: status["version"].as_str().and_then(|version| version.parse().ok()),
             uptime_ms: status["uptime_ms"].as_u64(),
             health,
             own_health,
@@ -197,7 +197,7 @@ impl Baseline {
             Look::Opening => Baseline::default(),
             Look::SetupPage { .. } => Baseline { had_no_node: true, ..Baseline::default() },
             Look::Running(node) => Baseline {
-                health: Some(node.health).filter(|it| *it != Health::Healthy),
+                health: (node.health != Health::Healthy).then_some(node.health),
                 faults: node.faults.clone(),
                 voting: Voting::of(node),
                 ..Baseline::default()
@@ -241,12 +241,12 @@ impl Voting {
     pub(super) fn goes_on_with(&self, node: &NodeReport) -> bool {
         let Some(coin) = node.coin else { return false };
         // The version before may have cast a last vote after we had looked.
-        !coin.is_voter || coin.last_vote > self.last_vote && !coin.awaits_vote
+        !coin.is_voter || (coin.last_vote > self.last_vote && !coin.awaits_vote)
     }
 
     /// Whether the seal that the version before has voted on is still open. Then the seals had
     /// stopped before the update, and no further vote was due.
     pub(super) fn is_stalled(&self, node: &NodeReport) -> bool {
-        node.coin.is_some_and(|it| it.newest_seal < self.last_vote)
+        node.coin.is_some_and(|coin| coin.newest_seal < self.last_vote)
     }
 }

@@ -40,8 +40,10 @@ impl Machine {
     /// Refuses a release that may be an old copy, or was not meant for this machine.
     pub(super) fn check_freshness(&self, release: &Release) -> Result<(), Refusal> {
         if release.channel != self.channel {
-            let (theirs, ours) = (release.channel.clone(), self.channel.clone());
-            return Err(Refusal::OtherChannel { theirs, ours });
+            return Err(Refusal::OtherChannel {
+                theirs: release.channel.clone(),
+                ours: self.channel.clone(),
+            });
         }
         // Expiry is checked even for our own version, or a stale mirror would look like "there is
         // nothing newer".
@@ -76,7 +78,10 @@ impl Machine {
                 return Err(Refusal::Format { of, theirs, ours });
             }
         }
-        self.newer_package(release).map(Some).ok_or(Refusal::NoPackage(architecture()))
+        match self.newer_package(release) {
+            Some(package) => Ok(Some(package)),
+            None => Err(Refusal::NoPackage(architecture())),
+        }
     }
 
     /// The package for our processor if it is newer, even if another one must be installed first.

@@ -120,7 +120,11 @@ impl Waiting {
 
     /// The version and why it waits, if it is newer than the installed one.
     pub fn if_newer_than(&self, installed: Option<Version>) -> Option<(Version, &str)> {
-        Some((self.version.filter(|it| Some(*it) > installed)?, &self.why))
+        let version = self.version?;
+        if installed.is_some_and(|installed| version <= installed) {
+            return None;
+        }
+        Some((version, &self.why))
     }
 
     /// Records why the release waits. The text is partly untrusted, so it is sanitised and
@@ -134,11 +138,7 @@ impl Memory {
     /// Reads the file. Without one the memory is empty.
     pub fn read() -> Result<Memory, Failure> {
         let path = path(FILE);
-        let parse = |bytes: &[u8]| {
-            let text = std::str::from_utf8(bytes).ok().filter(|it| !it.trim().is_empty())?;
-            toml::from_str(text).ok()
-        };
-        match SmallFile::at(&path).readable_by_all().read(parse) {
+        match SmallFile::at(&path).readable_by_all().read(Memory::parse) {
             Ok(Contents::Valid(memory)) => Ok(memory),
             Ok(Contents::Missing) => Ok(Memory::default()),
             Ok(Contents::Lost) => {
@@ -151,6 +151,15 @@ impl Memory {
         }
     }
 
+    /// An empty file is valid TOML, but it has lost its contents.
+    fn parse(bytes: &[u8]) -> Option<Memory> {
+        let text = std::str::from_utf8(bytes).ok()?;
+        if text.trim().is_empty() {
+            return None;
+        }
+        toml::from_str(text).ok()
+    }
+
     /// Keeps the remains of a lost file, so that the node reports the loss. The file itself stays
     /// until it is rewritten: without it, the next run would not know that a trial may be open.
     pub(crate) fn report_loss() {
@@ -159,23 +168,27 @@ impl Memory {
 
     /// Remembers a release that did not work here, without forgetting earlier ones.
     pub(crate) fn reject(&mut self, rejected: Rejected) {
-        let earlier = self.rejected.replace(rejected).map(|it| it.version);
-        self.rejected_before.extend(earlier.filter(|it| !self.rejected_before.contains(it)));
+        let earlier = self.rejected.replace(rejected);
+        if let Some(earlier) = earlier
+            && !self.rejected_before.contains(&earlier.version)
+        {
+            self.rejected_before.push(earlier.version);
+        }
     }
 
     /// Why the timer must not install a release. A renewal has a higher sequence and the same
     /// packages, so the version counts as well.
     pub(crate) fn why_rejected(&self, release: &Release) -> Option<&str> {
-        match &self.rejected {
-            Some(it) if release.version == it.version || release.sequence <= it.sequence => {
-                Some(&it.why)
-            }
-            _ => self.rejected_before.contains(&release.version).then_some("it did not work here"),
+        if let Some(rejected) = &self.rejected
+            && (release.version == rejected.version || release.sequence <= rejected.sequence)
+        {
+            return Some(&rejected.why);
         }
+        self.rejected_before.contains(&release.version).then_some("it did not work here")
     }
 
     pub(super) fn has_rejected(&self, version: Version) -> bool {
-        self.rejected.as_ref().is_some_and(|it| it.version == version)
+        self.rejected.as_ref().is_some_and(|rejected| rejected.version == version)
             || self.rejected_before.contains(&version)
     }
 
@@ -193,7 +206,7 @@ impl Memory {
     }
 
     pub(super) fn has_retired(&self, publishers: &PublisherSet) -> bool {
-        self.retired.iter().any(|it| it.is_same_as(publishers))
+        self.retired.iter().any(|retired| retired.is_same_as(publishers))
     }
 
     /// Notes that the settings name other publishers than before. Their numbers have nothing to do
@@ -209,7 +222,8 @@ impl Memory {
         }
 
         // The owner may choose anybody, and the bridges then count from there.
-        let is_by_bridge = self.crossing.as_ref().is_some_and(|it| it.to.is_same_as(present));
+        let is_by_bridge =
+            self.crossing.as_ref().is_some_and(|crossing| crossing.to.is_same_as(present));
         if !is_by_bridge {
             self.retired.clear();
         }
@@ -217,7 +231,10 @@ impl Memory {
 
     /// The version that waits, and why. One that was installed by hand no longer does.
     pub(crate) fn pending(&self, installed: Option<Version>) -> Option<(Version, &str)> {
-        self.waiting.as_ref().filter(|_| self.trial.is_none())?.if_newer_than(installed)
+        if self.trial.is_some() {
+            return None;
+        }
+        self.waiting.as_ref()?.if_newer_than(installed)
     }
 
     /// Writes the state to disk, durably.
@@ -249,32 +266,37 @@ pub(crate) fn delete_files_except(kept: &[&str]) {
                 .iter()
                 .chain(kept)
                 .any(|kept| name == *kept);
+        if is_kept {
+            continue;
+        }
+
+        let path = file.path();
         // A file that cannot be deleted harms nobody.
-        let _ = match file.path().is_dir() {
-            _ if is_kept => Ok(()),
-            true => std::fs::remove_dir_all(file.path()),
-            false => std::fs::remove_file(file.path()),
-        };
+        let _ =
+            if path.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) };
     }
 }
 
 /// Makes the directory, and keeps other updates out until dropped.
 pub(crate) fn lock() -> Result<Lock, Failure> {
-    let denied = |error: &std::io::Error| match error.kind() {
-        ErrorKind::PermissionDenied => {
-            Failure::new(Exit::Permission, "permission", "only root can control updates")
-                .action("run it with sudo")
-        }
-        _ => io_failure("file", format!("{DIRECTORY} cannot be used"), error),
-    };
-    std::fs::create_dir_all(DIRECTORY).map_err(|error| denied(&error))?;
+    std::fs::create_dir_all(DIRECTORY).map_err(|error| directory_failure(&error))?;
     Lock::acquire(&path(LOCK_FILE)).map_err(|error| match error {
-        LockError::Io(error) => denied(&error),
+        LockError::Io(error) => directory_failure(&error),
         LockError::Held { .. } => {
             Failure::new(Exit::Later, "update_runs", "an update is going on already")
                 .action("`hypernode update status` shows how far it is; to interrupt it: sudo systemctl stop hypernode-update")
         }
     })
+}
+
+fn directory_failure(error: &std::io::Error) -> Failure {
+    match error.kind() {
+        ErrorKind::PermissionDenied => {
+            Failure::new(Exit::Permission, "permission", "only root can control updates")
+                .action("run it with sudo")
+        }
+        _ => io_failure("file", format!("{DIRECTORY} cannot be used"), error),
+    }
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use super::release::{Package, Refusal, Release};
 /// All that the decision depends on.
 #[derive(Clone, Copy)]
 pub(super) struct Facts<'a> {
-    /// `None` with another file of settings, which the updater never changes.
+    /// `None` if the updater was given another settings file. It never changes such a file.
     pub trust: Option<&'a Trust>,
     /// What the address in the settings serves, once that is fetched.
     pub offer: Option<&'a Offer>,
@@ -25,7 +25,7 @@ pub(super) struct Facts<'a> {
     pub kept_bridges: &'a [Release],
     pub machine: &'a Machine,
     pub memory: &'a Memory,
-    /// A person may try a version again that has failed here.
+    /// Whether the timer runs the updater. A person may retry a version that has failed here.
     pub is_unattended: bool,
 }
 
@@ -38,8 +38,10 @@ pub(super) struct Trust {
     pub packaged: Option<PackagedPublishers>,
 }
 
+/// The updater's next step.
 #[derive(Debug)]
 pub(super) enum Next<'a> {
+    /// Fetch the offer, and ask again.
     Fetch,
     /// Keep this package of the offer, if there is one, and change the settings.
     Follow(Move, Option<&'a Package>),
@@ -58,7 +60,8 @@ pub(super) struct Candidate<'a> {
     pub package: &'a Package,
     /// Whether it is one of the kept bridges, and not the offer.
     pub is_kept: bool,
-    /// What the trial counts as. A bridge's own number would outrank the releases that it leads to.
+    /// The sequence number that the trial records. For a bridge it is the board's present one,
+    /// because the bridge's own number would outrank the releases that it leads to.
     pub sequence: u64,
 }
 
@@ -68,11 +71,15 @@ impl Next<'_> {
     }
 }
 
+/// Chooses the next step. The first call has no offer, and usually returns [`Next::Fetch`].
 pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
+    // Why the board cannot follow its publishers. It stops for that only if it can install nothing.
     let mut dead_end = None;
 
+    // The installed package may name new publishers. That needs no answer from the old address.
     if let Some(trust) = facts.trust
-        && let Some(moved) = trust.packaged.as_ref().and_then(|it| it.move_from(&trust.present))
+        && let Some(packaged) = &trust.packaged
+        && let Some(moved) = packaged.move_from(&trust.present)
     {
         match check_move(&moved, trust, facts.memory) {
             Ok(()) => return Next::Follow(moved, None),
@@ -86,7 +93,10 @@ pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
         return Next::Stop(DeadEnd::Refused(why));
     }
 
-    if let Some((moved, trust)) = offer.moved.as_ref().zip(facts.trust) {
+    // The offer may be a bridge to new publishers.
+    if let Some(moved) = &offer.moved
+        && let Some(trust) = facts.trust
+    {
         match check_move(moved, trust, facts.memory) {
             Ok(()) => return Next::Follow(moved.clone(), facts.machine.newer_package(release)),
             Err(why) => dead_end = Some(why),
@@ -103,13 +113,14 @@ pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
     }
 }
 
+/// Checks whether the board may follow this move of its publishers.
 fn check_move(moved: &Move, trust: &Trust, memory: &Memory) -> Result<(), DeadEnd> {
     if !moved.from.is_same_as(&trust.present) {
         let is_crossed = moved.to.is_same_as(&trust.present) || memory.has_retired(&moved.from);
-        return Err(match is_crossed {
-            true => DeadEnd::CrossedBridge,
-            false => DeadEnd::OtherSettings(moved.to.clone()),
-        });
+        if is_crossed {
+            return Err(DeadEnd::CrossedBridge);
+        }
+        return Err(DeadEnd::OtherSettings(moved.to.clone()));
     }
     if memory.has_retired(&moved.to) {
         return Err(DeadEnd::LeadsBack(moved.to.clone()));
@@ -120,6 +131,7 @@ fn check_move(moved: &Move, trust: &Trust, memory: &Memory) -> Result<(), DeadEn
     Ok(())
 }
 
+/// Chooses the offer's package, or a kept bridge if the offer is too new to be installed directly.
 fn choose_package<'a>(facts: Facts<'a>, offer: &'a Offer) -> Next<'a> {
     let release = &offer.release;
     let package = match facts.machine.installable_package(release) {
@@ -127,21 +139,23 @@ fn choose_package<'a>(facts: Facts<'a>, offer: &'a Offer) -> Next<'a> {
         Ok(None) => return Next::Rest,
         Err(why) => {
             let needs_step_between = matches!(why, Refusal::TooNew { .. } | Refusal::Format { .. });
-            return match choose_kept_bridge(facts) {
-                Some(bridge) if needs_step_between => Next::Install(bridge),
-                _ => Next::Stop(DeadEnd::Refused(why)),
-            };
+            if needs_step_between && let Some(bridge) = choose_kept_bridge(facts) {
+                return Next::Install(bridge);
+            }
+            return Next::Stop(DeadEnd::Refused(why));
         }
     };
 
-    if let Some(why) = facts.memory.why_rejected(release).filter(|_| facts.is_unattended) {
+    if facts.is_unattended
+        && let Some(why) = facts.memory.why_rejected(release)
+    {
         return Next::AwaitFix(why);
     }
     let sequence = if offer.moved.is_some() { facts.memory.sequence } else { release.sequence };
     Next::Install(Candidate { release, package, is_kept: false, sequence })
 }
 
-/// The newest one that can be installed.
+/// The newest of the kept bridges that can be installed.
 fn choose_kept_bridge(facts: Facts<'_>) -> Option<Candidate<'_>> {
     let usable = facts.kept_bridges.iter().filter_map(|release| {
         if facts.is_unattended && facts.memory.has_rejected(release.version) {
@@ -150,7 +164,7 @@ fn choose_kept_bridge(facts: Facts<'_>) -> Option<Candidate<'_>> {
         let package = facts.machine.installable_package(release).ok()??;
         Some(Candidate { release, package, is_kept: true, sequence: facts.memory.sequence })
     });
-    usable.max_by_key(|it| it.release.version)
+    usable.max_by_key(|candidate| candidate.release.version)
 }
 
 #[cfg(test)]

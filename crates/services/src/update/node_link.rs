@@ -69,13 +69,15 @@ fn describe(memory: &Memory, policy: Option<Policy>, installed: Option<Version>)
         why: why.to_owned(),
         can_allow: matches!(word, Some("auto" | "notify")),
     });
-    let rejected = memory.rejected.as_ref().filter(|it| Some(it.version) > installed);
+    let rejected = memory.rejected.as_ref().filter(|rejected| Some(rejected.version) > installed);
     UpdateStatus {
         policy: word.map(str::to_owned),
         waiting,
-        installing: memory.trial.as_ref().map(|it| it.version.to_string()),
-        rejected: rejected
-            .map(|it| RejectedUpdate { version: it.version.to_string(), why: it.why.clone() }),
+        installing: memory.trial.as_ref().map(|trial| trial.version.to_string()),
+        rejected: rejected.map(|rejected| RejectedUpdate {
+            version: rejected.version.to_string(),
+            why: rejected.why.clone(),
+        }),
         ..UpdateStatus::default()
     }
 }

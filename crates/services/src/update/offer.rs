@@ -32,12 +32,15 @@ impl Offer {
     }
 
     fn complete(release: Release, text: &str) -> Result<Offer, Refusal> {
-        let malformed = |why: &str| Refusal::Malformed(format!("[moved]: {why}"));
-
-        let BridgeTable { moved } = toml::from_str(text).map_err(|it| malformed(it.message()))?;
+        let BridgeTable { moved } =
+            toml::from_str(text).map_err(|error| malformed_move(error.message()))?;
         if let Some(moved) = &moved {
-            moved.check().map_err(|why| malformed(&why))?;
+            moved.check().map_err(|why| malformed_move(&why))?;
         }
         Ok(Offer { release, moved })
     }
+}
+
+fn malformed_move(why: &str) -> Refusal {
+    Refusal::Malformed(format!("[moved]: {why}"))
 }

@@ -37,8 +37,7 @@ pub(crate) fn download(package: &Package, from: &Source, dir: &Path) -> Result<P
     }
 
     let path = dir.join(&package.file);
-    let is_there = || copy_and_hash(File::open(&path)?.take(package.size), &mut io::sink());
-    if is_there().is_ok_and(|found| found == package.blake2b) {
+    if hash_file(&path, package.size).is_ok_and(|found| found == package.blake2b) {
         return Ok(path);
     }
 
@@ -107,6 +106,11 @@ fn is_safe_from_other_users(dir: &Path) -> io::Result<bool> {
     let us = rustix::process::geteuid().as_raw();
     let is_shared = found.mode() & OTHERS_WRITE != 0 && found.mode() & STICKY == 0;
     Ok([0, us].contains(&found.uid()) && !is_shared)
+}
+
+/// The hash of the first `size` bytes of a file.
+fn hash_file(path: &Path, size: u64) -> io::Result<String> {
+    copy_and_hash(File::open(path)?.take(size), &mut io::sink())
 }
 
 /// Copies a file, and gives the hash of what was copied, as `b2sum --length 256` prints it.

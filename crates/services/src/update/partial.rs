@@ -29,13 +29,14 @@ impl<'a> PartialDownload<'a> {
 
     /// Whether there are bytes to go on from.
     pub(super) fn has_begun(&self) -> bool {
-        let is_ours =
-            |it: fs::Metadata| it.is_dir() && it.uid() == rustix::process::geteuid().as_raw();
-        let is_beginning =
-            |it: fs::Metadata| it.is_file() && (1..=self.full_size).contains(&it.len());
+        let Ok(outer) = self.dir.join(PARTIAL_DIR).symlink_metadata() else { return false };
+        let is_ours = outer.is_dir() && outer.uid() == rustix::process::geteuid().as_raw();
+        if !is_ours {
+            return false;
+        }
 
-        self.dir.join(PARTIAL_DIR).symlink_metadata().is_ok_and(is_ours)
-            && self.folder.join(DOWNLOADED_FILE).symlink_metadata().is_ok_and(is_beginning)
+        let Ok(file) = self.folder.join(DOWNLOADED_FILE).symlink_metadata() else { return false };
+        file.is_file() && (1..=self.full_size).contains(&file.len())
     }
 
     /// Returns the folder to download into. What is left of another package is deleted.

@@ -36,15 +36,11 @@ pub(super) fn reason_to_postpone(
     allowed: Option<Version>,
 ) -> Option<String> {
     let settings = board.settings;
-    let (is_paused, is_switched_off) = (memory.paused, memory.switched_off);
+    let is_paused = memory.paused;
+    let is_switched_off = memory.switched_off;
     let waiting = memory.waiting.get_or_insert_default();
     waiting.reset_if_newer(release);
     let is_allowed = allowed == Some(release.version);
-    let outside_window = || {
-        let window = settings.window.as_ref()?;
-        let is_open = system::time_of_day().is_ok_and(|now| window.has_run_at(&now));
-        (!is_open).then(|| "the time of day is not in the window of the settings".to_owned())
-    };
 
     let why = match settings.policy {
         Policy::Off => Some("policy is \"off\"".to_owned()),
@@ -58,17 +54,26 @@ pub(super) fn reason_to_postpone(
             Some("automatic updates are switched off on the page".to_owned())
         }
         Policy::Auto if !is_allowed => {
-            reason_not_our_turn(release, board, waiting).or_else(outside_window)
+            reason_not_our_turn(release, board, waiting).or_else(|| reason_outside_window(settings))
         }
         Policy::Auto | Policy::Notify => {
             // The owner has allowed this version. An inconclusive trial counts towards the limit only
             // if `unwell` is 0, so without this reset one consent could start trials without end.
             waiting.unwell = 0;
-            outside_window()
+            reason_outside_window(settings)
         }
     };
     waiting.set_reason(why.as_deref().unwrap_or("its turn has come"));
     why
+}
+
+/// Why the time of day forbids an update, if it does.
+fn reason_outside_window(settings: &Settings) -> Option<String> {
+    let window = settings.window.as_ref()?;
+    if system::time_of_day().is_ok_and(|now| window.has_run_at(&now)) {
+        return None;
+    }
+    Some("the time of day is not in the window of the settings".to_owned())
 }
 
 /// Why it is not this node's turn, if so. While a node is not healthy, it is hard to tell whether an
@@ -87,9 +92,9 @@ fn reason_not_our_turn(
         Look::Opening => None,
     };
 
-    let well = node.filter(|it| it.is_well() && it.version == Some(board.installed));
-    let members = node.and_then(|_| system::members());
-    let Some((node, members)) = well.zip(members.as_ref()) else {
+    let well = node.filter(|node| node.is_well() && node.version == Some(board.installed));
+    let members = if node.is_some() { system::members() } else { None };
+    let (Some(node), Some(members)) = (well, &members) else {
         waiting.unwell += 1;
         let message = "the node is not healthy: `hypernode status` says what it lacks";
         let runs = turn::runs_to_wait_unwell(release, members.as_ref());
@@ -97,7 +102,7 @@ fn reason_not_our_turn(
     };
 
     waiting.unwell = 0;
-    let proof_runs = turn::runs_to_prove_release(node.coin.map(|it| it.round_ms));
+    let proof_runs = turn::runs_to_prove_release(node.coin.map(|coin| coin.round_ms));
     turn::reason_to_wait(waiting, release, members, proof_runs)
 }
 

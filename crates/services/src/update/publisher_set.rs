@@ -42,18 +42,19 @@ impl PublisherSet {
     }
 
     fn has_keys_of(&self, other: &PublisherSet) -> bool {
-        other.keys.iter().all(|key| self.keys.iter().any(|it| it.trim() == key.trim()))
+        other.keys.iter().all(|key| self.keys.iter().any(|own| own.trim() == key.trim()))
     }
 
     /// The text of some settings with these publishers. All else in it stays, comments too.
     pub(super) fn put_into(&self, text: &str) -> Option<String> {
         let table = DeTable::parse(text).ok()?;
-        let is_ours = |name: &str| ["source", "keys", "names"].contains(&name);
-        let entries = table.get_ref().iter().filter(|(name, _)| is_ours(name.get_ref()));
+        let entries =
+            table.get_ref().iter().filter(|(name, _)| is_publishers_setting(name.get_ref()));
         let places =
             BTreeSet::from_iter(entries.map(|(name, value)| (name.span().start, value.span().end)));
 
-        let (mut text, first) = (text.to_owned(), places.first()?.0);
+        let first = places.first()?.0;
+        let mut text = text.to_owned();
         for (start, end) in places.into_iter().rev() {
             let end = end + usize::from(text[end..].starts_with('\n'));
             text.replace_range(start..end, "");
@@ -61,6 +62,10 @@ impl PublisherSet {
         text.insert_str(first, &toml::to_string(self).ok()?);
         Settings::parse(&text).is_ok().then_some(text)
     }
+}
+
+fn is_publishers_setting(name: &str) -> bool {
+    ["source", "keys", "names"].contains(&name)
 }
 
 impl Move {
@@ -77,7 +82,7 @@ impl Move {
 impl PackagedPublishers {
     /// The move that the package announces to a machine with these publishers.
     pub(super) fn move_from(&self, trusted: &PublisherSet) -> Option<Move> {
-        let is_replaced = self.replaces.iter().any(|it| it.is_same_as(trusted));
+        let is_replaced = self.replaces.iter().any(|replaced| replaced.is_same_as(trusted));
         if !is_replaced || self.present.is_same_as(trusted) {
             return None;
         }

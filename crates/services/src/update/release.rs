@@ -10,7 +10,6 @@
 //! whether that is good enough for a machine is decided in `machine`.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use jiff::civil::Date;
 use minisign_verify::{PublicKey, Signature};
@@ -82,39 +81,36 @@ pub struct Package {
 }
 
 /// Why a release must not be installed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// Too few publishers have signed the release.
-    Unsigned {
-        signed: usize,
-        due: usize,
-        keys: usize,
-    },
+    #[error("the release is signed by {signed} of {keys} publishers, and needs {due}")]
+    Unsigned { signed: usize, due: usize, keys: usize },
     /// The description is signed, but invalid.
+    #[error("the release is signed, but malformed: {0}")]
     Malformed(String),
+    #[error("the release is one of {0:?}, not of hypernode")]
     OtherProduct(String),
-    OtherChannel {
-        theirs: String,
-        ours: String,
-    },
+    #[error("the release is for the channel {theirs:?}, and this machine follows {ours:?}")]
+    OtherChannel { theirs: String, ours: String },
+    #[error("the release expired after {0}")]
     Expired(Date),
     /// A release with a higher sequence number was installed here before.
-    Older {
-        theirs: u64,
-        ours: u64,
-    },
+    #[error("the release has the number {theirs}, and number {ours} was installed here before")]
+    Older { theirs: u64, ours: u64 },
     /// Another version has to be installed first.
-    TooNew {
-        oldest: Version,
-        ours: Version,
-    },
+    #[error(
+        "the release can only be installed over hypernode {oldest} or later, and this is {ours}"
+    )]
+    TooNew { oldest: Version, ours: Version },
     /// The release writes the sign state or the database in a format that this version could not
     /// read after a rollback.
-    Format {
-        of: &'static str,
-        theirs: u32,
-        ours: u32,
-    },
+    #[error(
+        "the release writes the {of} in form {theirs}, and this version reads up to {ours}: there \
+         would be no way back from it"
+    )]
+    Format { of: &'static str, theirs: u32, ours: u32 },
+    #[error("the release has no package for {0}")]
     NoPackage(&'static str),
 }
 
@@ -167,8 +163,7 @@ impl Release {
 impl Package {
     /// Whether the file name ends in `.deb` and cannot lead out of the release's directory.
     fn has_safe_file_name(&self) -> bool {
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.+~".contains(&byte);
-        self.file.bytes().all(is_plain)
+        self.file.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.+~".contains(&byte))
             && !self.file.starts_with('.')
             && self.file.ends_with(".deb")
     }
@@ -190,10 +185,11 @@ pub fn signers(text: &str, signatures: &str, keys: &[PublicKey]) -> usize {
         .skip(1)
         .filter_map(|rest| Signature::decode(&format!("{SIGNATURE_PREFIX}{rest}")).ok())
         .collect();
-    let has_signed = |key: &&PublicKey| {
-        signatures.iter().any(|signature| key.verify(text.as_bytes(), signature, false).is_ok())
-    };
-    keys.iter().filter(has_signed).count()
+    keys.iter().filter(|key| has_signed(key, text, &signatures)).count()
+}
+
+fn has_signed(key: &PublicKey, text: &str, signatures: &[Signature]) -> bool {
+    signatures.iter().any(|signature| key.verify(text.as_bytes(), signature, false).is_ok())
 }
 
 /// A date without a time, such as 2027-03-01.
@@ -245,47 +241,6 @@ impl Refusal {
             }
             Refusal::TooNew { .. } | Refusal::Format { .. } => {
                 "first install the package of a version between with `apt install`, or restore a backup on the publishers' newest card".to_owned()
-            }
-        }
-    }
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Refusal::Unsigned { signed, due, keys } => {
-                write!(f, "the release is signed by {signed} of {keys} publishers, and needs {due}")
-            }
-            Refusal::Malformed(why) => write!(f, "the release is signed, but malformed: {why}"),
-            Refusal::OtherProduct(name) => {
-                write!(f, "the release is one of {name:?}, not of hypernode")
-            }
-            Refusal::OtherChannel { theirs, ours } => {
-                write!(
-                    f,
-                    "the release is for the channel {theirs:?}, and this machine follows {ours:?}"
-                )
-            }
-            Refusal::Expired(day) => write!(f, "the release expired after {day}"),
-            Refusal::Older { theirs, ours } => {
-                write!(
-                    f,
-                    "the release has the number {theirs}, and number {ours} was installed here before"
-                )
-            }
-            Refusal::TooNew { oldest, ours } => {
-                write!(
-                    f,
-                    "the release can only be installed over hypernode {oldest} or later, and this is {ours}"
-                )
-            }
-            Refusal::Format { of, theirs, ours } => write!(
-                f,
-                "the release writes the {of} in form {theirs}, and this version reads up to {ours}: there would \
-                 be no way back from it"
-            ),
-            Refusal::NoPackage(architecture) => {
-                write!(f, "the release has no package for {architecture}")
             }
         }
     }
