@@ -50,29 +50,38 @@ mod trouble;
 
 /// The main configuration file, also if the installed one has vanished.
 pub fn main_file(named: Option<&Path>) -> Option<PathBuf> {
+    if let Some(file) = config::main_file(named) {
+        return Some(file);
+    }
     let installed = Path::new(config::FILE);
-    config::main_file(named).or_else(|| has_lost_configuration(installed).then(|| installed.into()))
+    has_lost_configuration(installed).then(|| installed.into())
 }
 
 /// Whether a node's configuration has vanished, while its key or its sign state is still there.
 pub fn has_lost_configuration(config: &Path) -> bool {
-    let has_remains = |Review { layers, .. }| {
-        layers.key().exists() || layers.sign_state_dir().join(sign_state_file::FILE).exists()
-    };
-    !config.exists() && Review::of(config).is_ok_and(has_remains)
+    if config.exists() {
+        return false;
+    }
+    let Ok(Review { layers, .. }) = Review::of(config) else { return false };
+    layers.key().exists() || layers.sign_state_dir().join(sign_state_file::FILE).exists()
 }
 
 /// Where a node with a damaged configuration would answer. The package's watcher may not read the
 /// copy, and takes the usual place.
 pub fn find_socket(named: Option<&Path>) -> Option<PathBuf> {
     let config = main_file(named)?;
-    let usual = || (config == Path::new(config::FILE)).then(|| API_SOCKET.into());
-    Review::of(&config).and_then(|it| it.layers.api_socket()).ok().or_else(usual)
+    if let Ok(review) = Review::of(&config)
+        && let Ok(socket) = review.layers.api_socket()
+    {
+        return Some(socket);
+    }
+    (config == Path::new(config::FILE)).then(|| API_SOCKET.into())
 }
 
 /// Whether the node of this configuration cannot start, and has said so for its page.
 pub fn waits_on_its_page(named: &Path) -> bool {
-    find_socket(Some(named)).is_some_and(|it| RunMarkFile::beside(&it).read().trouble.is_some())
+    find_socket(Some(named))
+        .is_some_and(|socket| RunMarkFile::beside(&socket).read().trouble.is_some())
 }
 
 /// The package's first step of a start, which alone may write beside the configuration.
@@ -154,13 +163,16 @@ pub fn reload(config: &Path) -> Result<Layers, Failure> {
 pub fn save_good_files(config: &Path) {
     let (Ok(layers), Ok(review)) = (Layers::read(Some(config)), Review::of(config)) else { return };
     let Ok(copy) = LastGood::read(config) else { return };
-    let is_network_file_intact =
-        || examine::network_file(&layers, &copy).is_intact(examine::sign_state(&layers));
-    let is_intact = layers.settings().is_ok()
-        && review.finding.is_none()
-        && (install::is_starting_over(&layers) || is_network_file_intact());
+    if layers.settings().is_err() || review.finding.is_some() {
+        return;
+    }
+    if !install::is_starting_over(&layers)
+        && !examine::network_file(&layers, &copy).is_intact(examine::sign_state(&layers))
+    {
+        return;
+    }
 
-    if let Some(Err(failure)) = is_intact.then(|| LastGood::save(config, &layers)) {
+    if let Err(failure) = LastGood::save(config, &layers) {
         print_stderr(failure.after("the configuration has no up-to-date copy").message());
     }
 }
@@ -169,19 +181,39 @@ pub fn save_good_files(config: &Path) {
 /// since a wrong mode is damage too.
 fn review(config: &Path) -> Result<Review, Failure> {
     const READ: u32 = 0o400;
+    const READ_WRITE: u32 = 0o600;
+
     restore_owner_bits(&config.with_file_name("conf.d"), READ);
     let files = [vec![config.to_owned()], drop_in_files(config).unwrap_or_default()].concat();
-    files.iter().chain(&LastGood::paths(config)).for_each(|it| restore_owner_bits(it, READ));
-    let review = Review::of(config)?;
-    let (layers, data_dir) = (&review.layers, review.layers.data_dir());
-    layers.network_file().iter().chain([&layers.key()]).for_each(|it| restore_owner_bits(it, READ));
-    // The files in the data directory itself are replaced whole, and need not be writable.
-    let written = ["chain", "line", "monitors"].map(|it| data_dir.join(it));
-    let written = written.into_iter().chain([layers.sign_state_dir()]).map(|it| (it, 0o600));
-    for (dir, bits) in [(data_dir, READ)].into_iter().chain(written) {
-        restore_owner_bits(&dir, bits);
-        let files = fs::read_dir(dir).into_iter().flatten().flatten().map(|it| it.path());
-        files.filter(|it| it.is_file()).for_each(|it| restore_owner_bits(&it, bits));
+    for file in files.iter().chain(&LastGood::paths(config)) {
+        restore_owner_bits(file, READ);
     }
+
+    let review = Review::of(config)?;
+    let layers = &review.layers;
+    if let Some(network_file) = layers.network_file() {
+        restore_owner_bits(&network_file, READ);
+    }
+    restore_owner_bits(&layers.key(), READ);
+
+    // The files in the data directory itself are replaced whole, and need not be writable.
+    let data_dir = layers.data_dir();
+    restore_access_in(&data_dir, READ);
+    for name in ["chain", "line", "monitors"] {
+        restore_access_in(&data_dir.join(name), READ_WRITE);
+    }
+    restore_access_in(&layers.sign_state_dir(), READ_WRITE);
     Ok(review)
+}
+
+/// Restores the owner's `bits` of a directory, and of the files directly in it.
+fn restore_access_in(dir: &Path, bits: u32) {
+    restore_owner_bits(dir, bits);
+    let Ok(entries) = fs::read_dir(dir) else { return };
+    for entry in entries.flatten() {
+        let path = entry.path();
+        if path.is_file() {
+            restore_owner_bits(&path, bits);
+        }
+    }
 }

@@ -23,7 +23,8 @@ use crate::setup::restore::{BackupSummary, refuse};
 /// A backup of what is known without the chain. It lacks the chain's monitors, and a cold key. It
 /// needs no write, and no file but one with the key and one with the network.
 pub(super) fn gather(board: &Board<'_>) -> Result<Backup, Failure> {
-    let (key, network) = (board.own_key()?, board.own_network()?);
+    let key = board.own_key()?;
+    let network = board.own_network()?;
     let data_dir = board.layers().data_dir();
     let way_back = if_readable(WayBack::read(&data_dir, &network))?;
     let pending = if_readable(PendingRestore::read(&data_dir))?;
@@ -39,7 +40,7 @@ pub(super) fn gather(board: &Board<'_>) -> Result<Backup, Failure> {
         settings: saved.for_backup(&configured),
         payouts: if_readable(payout_file::read(&data_dir))?.map(PayoutBook::into_backup),
         // A board that is still being restored passes on what its own backup has brought.
-        seal: pending.wait.map_or(0, |it| it.seal),
+        seal: pending.wait.map_or(0, |wait| wait.seal),
         monitors: pending.monitors,
         name: None,
         others: Vec::new(),
@@ -62,7 +63,8 @@ pub(super) fn check_origin(
 ) -> Result<BackupSummary, ApiError> {
     let key = secret::parse(&backup.key, "the backup")?.public();
     let network = Network::parse(&backup.network).map_err(|_| refuse(BackupError::Newer))?;
-    let (summary, network) = (BackupSummary::new(backup, &network), network.id());
+    let summary = BackupSummary::new(backup, &network);
+    let network = network.id();
 
     let facts = board.facts();
     let fits_other_file = match part {

@@ -66,7 +66,8 @@ impl<'a> Board<'a> {
     /// A board whose owner has asked, so that it looks into all that a start would let pass.
     pub(super) fn for_command(config: &'a Path, review: Review) -> Result<Self, Failure> {
         let mut board = Board::new(config, review)?;
-        (board.requests.choice, board.requests.check) = (true, true);
+        board.requests.choice = true;
+        board.requests.check = true;
         Ok(board)
     }
 
@@ -89,14 +90,17 @@ impl<'a> Board<'a> {
             has_repair_failed: self.repair_failure.borrow().is_some(),
             failed_start: self.start_failure.borrow().as_ref().map(classify_failed_start),
         };
-        let check = self.checked.borrow().as_ref().map(|it| it.check);
+        let check = self.checked.borrow().as_ref().map(|checked| checked.check);
         let known = Known { requests: self.requests, attempts, check };
         examine::gather_facts(self.config, &self.review, known)
     }
 
     pub(super) fn check_database(&self) {
         // The check itself may die.
-        self.mark.update(|it| (it.needs_check, it.early_deaths) = (true, it.early_deaths + 1));
+        self.mark.update(|mark| {
+            mark.needs_check = true;
+            mark.early_deaths += 1;
+        });
         let checked = database::check(self.layers());
 
         self.mark.update(|mark| {
@@ -110,17 +114,20 @@ impl<'a> Board<'a> {
     pub(super) fn begin_run(&self) -> Rescue {
         RepairRequest::delete_all(&self.layers().data_dir());
         self.mark.update(|mark| {
-            (mark.needs_check, mark.trouble, mark.question) = (true, None, None);
+            mark.needs_check = true;
+            mark.trouble = None;
+            mark.question = None;
             mark.early_deaths += 1;
         });
         self.mark.count_early_panic();
 
+        let config = PathBuf::from(self.config);
         // A node whose request for a check was in vain would restart for ever.
-        let (config, may_ask) = (PathBuf::from(self.config), !self.requests.check);
+        let may_ask = !self.requests.check;
         let may_fetch_chain = move || {
             may_ask
                 && Review::of(&config)
-                    .is_ok_and(|it| examine::role(&it.layers).may_fetch_by_itself())
+                    .is_ok_and(|review| examine::role(&review.layers).may_fetch_by_itself())
         };
         let doubt = self.doubt();
         if let Some(doubt) = &doubt {
@@ -136,7 +143,8 @@ impl<'a> Board<'a> {
         self.mark.update(|mark| {
             mark.trouble = Some(trouble.describe().to_owned());
             mark.question = Some(question);
-            (mark.early_deaths, mark.repairs) = (0, 0);
+            mark.early_deaths = 0;
+            mark.repairs = 0;
         });
     }
 
@@ -145,7 +153,10 @@ impl<'a> Board<'a> {
     }
 
     pub(super) fn note_failed_start(&self, failure: Failure) {
-        self.mark.update(|it| (it.needs_check, it.early_deaths) = (false, 0));
+        self.mark.update(|mark| {
+            mark.needs_check = false;
+            mark.early_deaths = 0;
+        });
         self.start_failure.replace(Some(failure));
     }
 
@@ -156,7 +167,7 @@ impl<'a> Board<'a> {
     pub(super) fn forget_repairs(&self) {
         self.repair_failure.take();
         if self.mark.read().repairs > 0 {
-            self.mark.update(|it| it.repairs = 0);
+            self.mark.update(|mark| mark.repairs = 0);
         }
     }
 
@@ -180,7 +191,8 @@ impl<'a> Board<'a> {
     }
 
     fn take_step(&self, step: Step) -> Result<(), Failure> {
-        let (layers, data_dir) = (self.layers(), self.layers().data_dir());
+        let layers = self.layers();
+        let data_dir = layers.data_dir();
         match step {
             Step::CountRepair => {
                 let counted = self.mark.count_repair();
@@ -193,7 +205,7 @@ impl<'a> Board<'a> {
             Step::RestoreKey => repair::plan_key(layers, &self.own_key()?)?,
             Step::SalvageJournal => repair::salvage_journal(layers)?,
             Step::SetChainAside { is_automatic } => repair::set_chain_aside(layers, is_automatic)?,
-            Step::SkipCheck => self.mark.update(|it| it.needs_check = false),
+            Step::SkipCheck => self.mark.update(|mark| mark.needs_check = false),
             Step::BeginWait { is_chosen } => {
                 repair::begin_wait(layers, is_chosen || self.facts().has_own_chain())?;
             }
@@ -238,8 +250,9 @@ impl<'a> Board<'a> {
         if let Some(Finding::Doubt(text)) = &self.review.finding {
             return Some(text.clone());
         }
-        examine::network_file(self.layers(), &LastGood::read(self.config).ok()?).lost_end?;
-        Some(self.failure_of(Cause::NetworkFileCut).message_and_advice())
+        let copy = LastGood::read(self.config).ok()?;
+        let is_cut = examine::network_file(self.layers(), &copy).lost_end.is_some();
+        is_cut.then(|| self.failure_of(Cause::NetworkFileCut).message_and_advice())
     }
 
     /// The error for the log and the page: what was found, and what keeps it from being repaired.
@@ -261,26 +274,23 @@ impl<'a> Board<'a> {
     }
 
     pub(super) fn failure_of(&self, cause: Cause) -> Failure {
-        let (layers, data_dir) = (self.layers(), self.layers().data_dir());
-        let network_failure = |is: &str| {
-            let message = format!("{} {is}", layers.network_file().unwrap_or_default().display());
-            Failure::new(Exit::Configuration, "network", message)
-        };
+        let layers = self.layers();
+        let data_dir = layers.data_dir();
 
         let failure = match cause {
             Cause::Configuration => self.review.finding.as_ref().map(Finding::to_failure),
-            Cause::NetworkFileDamaged => Some(network_failure("is damaged")),
+            Cause::NetworkFileDamaged => Some(self.network_failure("is damaged")),
             Cause::NetworkFileUnusable => layers.network().err(),
-            Cause::NetworkFileCut => {
-                Some(network_failure("has lost its end").action(advice_for_an_edit(self.config)))
-            }
-            Cause::OtherNetwork => Some(network_failure("is not this node's network")),
+            Cause::NetworkFileCut => Some(
+                self.network_failure("has lost its end").action(advice_for_an_edit(self.config)),
+            ),
+            Cause::OtherNetwork => Some(self.network_failure("is not this node's network")),
             Cause::KeyUnusable | Cause::KeyExposed | Cause::OtherKey => {
                 Some(self.key_failure(cause))
             }
             Cause::DatabaseGone => Some(database::failure(&data_dir, "is missing or empty")),
             Cause::DatabaseDamaged | Cause::CheckFailed => {
-                self.checked.borrow().as_ref().and_then(|it| it.failure.clone())
+                self.checked.borrow().as_ref().and_then(|checked| checked.failure.clone())
             }
             Cause::RepairRequested => {
                 let is = "is damaged, or follows a restart of the network that was voided";
@@ -312,13 +322,15 @@ impl<'a> Board<'a> {
         failure.unwrap_or_else(|| disk_failure("a file could not be read a moment ago"))
     }
 
+    /// The error for a network file that `is` as these words say.
+    fn network_failure(&self, is: &str) -> Failure {
+        let path = self.layers().network_file().unwrap_or_default();
+        Failure::new(Exit::Configuration, "network", format!("{} {is}", path.display()))
+    }
+
     fn key_failure(&self, cause: Cause) -> Failure {
         let path = self.layers().key();
         let has_sign_state = SignStateFile::look(&self.layers().sign_state_dir()).is_ok();
-        let other_key = || {
-            let message = format!("{} does not hold this node's key", path.display());
-            Failure::new(Exit::Configuration, "key_format", message)
-        };
 
         match secret::read(&path) {
             Err(failure) if cause == Cause::KeyExposed => failure,
@@ -327,8 +339,15 @@ impl<'a> Board<'a> {
                 failure.action("put the node's own key there, or use the page")
             }
             Err(failure) => failure,
-            Ok(_) if has_sign_state => other_key(),
-            Ok(_) => other_key().action("if you have replaced it, run `hypernode sign-state wait`"),
+            Ok(_) => {
+                let message = format!("{} does not hold this node's key", path.display());
+                let failure = Failure::new(Exit::Configuration, "key_format", message);
+                if has_sign_state {
+                    failure
+                } else {
+                    failure.action("if you have replaced it, run `hypernode sign-state wait`")
+                }
+            }
         }
     }
 }

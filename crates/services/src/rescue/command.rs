@@ -45,9 +45,10 @@ impl<'a> StoppedNode<'a> {
 
         let board = Board::for_command(config, review)?;
         let on_page = board.mark.read().question;
-        let question = match on_page.and_then(|it| json_file::parse(it.to_string().as_bytes())) {
+        let question = match on_page.and_then(|json| json_file::parse(json.to_string().as_bytes()))
+        {
             Some(question) => Some(question),
-            None => find_trouble(&board)?.map(|it| board.question(it)),
+            None => find_trouble(&board)?.map(|trouble| board.question(trouble)),
         };
         Ok(StoppedNode { board, question })
     }
@@ -63,12 +64,14 @@ impl<'a> StoppedNode<'a> {
 
     /// Fails unless the page would have this button.
     pub fn choose(&self, way: Way) -> Result<ChosenWay<'_>, Failure> {
-        let offering = self.question.iter().map(|it| &it.trouble).find(|it| it.ways.contains(&way));
-        let trouble = offering.ok_or_else(|| {
-            Failure::new(Exit::Failed, "not_offered", "this repair does not fit the node's trouble")
-                .action("`hypernode repair` lists those that do")
-        })?;
-        Ok(ChosenWay { board: &self.board, trouble, way })
+        if let Some(Question { trouble, .. }) = &self.question
+            && trouble.ways.contains(&way)
+        {
+            return Ok(ChosenWay { board: &self.board, trouble, way });
+        }
+        let message = "this repair does not fit the node's trouble";
+        Err(Failure::new(Exit::Failed, "not_offered", message)
+            .action("`hypernode repair` lists those that do"))
     }
 }
 
@@ -95,7 +98,10 @@ impl ChosenWay<'_> {
             (_, None) => board.take_steps(steps_of_way(way, trouble))?,
         }
 
-        board.mark.update(|it| (it.question, it.commands) = (None, it.commands.wrapping_add(1)));
+        board.mark.update(|mark| {
+            mark.question = None;
+            mark.commands = mark.commands.wrapping_add(1);
+        });
         Ok(())
     }
 }

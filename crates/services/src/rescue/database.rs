@@ -58,7 +58,7 @@ pub(super) fn check(layers: &Layers) -> Checked {
     let (check, why) = match inspect(&dir, id).or_else(|_| inspect(&dir, id)) {
         Ok(Inspection { flaws, sealed, .. }) => {
             // The node copes with a damaged journal by itself.
-            let Some(flaw) = flaws.kept.iter().find(|it| it.table != "journal") else {
+            let Some(flaw) = flaws.kept.iter().find(|flaw| flaw.table != "journal") else {
                 let has_seals = sealed.is_some_and(|(seal_index, _)| seal_index > 0);
                 return Checked { check: Check::Intact { has_seals }, failure: None };
             };
@@ -84,8 +84,8 @@ pub(super) fn check(layers: &Layers) -> Checked {
 
     // A database of a later release or of another network may only look damaged to us.
     let StoreMetadata { format, network, .. } = metadata(&dir);
-    let is_foreign =
-        format.is_some_and(|it| it > lmdb::FORMAT) || network.is_some_and(|it| it != id);
+    let is_foreign = format.is_some_and(|format| format > lmdb::FORMAT)
+        || network.is_some_and(|network| network != id);
     let failure = Some(failure(&dir, &format!("is damaged: {why}")));
     Checked { check: if is_foreign { Check::Foreign } else { check }, failure }
 }
@@ -104,9 +104,12 @@ impl Checked {
 
 /// Inspects the database, and extends systemd's time limit for as long as that advances.
 fn inspect(dir: &Path, network: Hash) -> Result<Inspection, StoreError> {
-    let (manager, mut reported) = (ServiceManager::new(), None);
+    let manager = ServiceManager::new();
+    let mut reported = None;
     lmdb::inspect(dir, Some(network), Depth::Records, &mut |done, all| {
-        if reported.replace(done / PAGES_PER_REPORT) != Some(done / PAGES_PER_REPORT) {
+        let step = done / PAGES_PER_REPORT;
+        if reported != Some(step) {
+            reported = Some(step);
             let percent = 100 * done as u64 / all.max(1) as u64;
             manager.starting(&format!("checking the database: {percent} %"));
         }

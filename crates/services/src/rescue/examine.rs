@@ -6,6 +6,7 @@ use hypernode_base::exit::Exit;
 use hypernode_base::input::config::Layers;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::DAY_MS;
+use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::trust_list::ListMark;
 use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::sign::{ProtectionState, UnprovenReason};
@@ -40,7 +41,8 @@ pub(super) struct Known {
 
 pub(super) fn gather_facts(config: &Path, review: &Review, known: Known) -> Facts {
     let layers = &review.layers;
-    let (data_dir, sign_dir) = (layers.data_dir(), layers.sign_state_dir());
+    let data_dir = layers.data_dir();
+    let sign_dir = layers.sign_state_dir();
     let copy = LastGood::read(config);
     let pending = default_unless_shortage(PendingRestore::read(&data_dir));
     let key_copy = key_files(layers).read_copy();
@@ -74,23 +76,28 @@ pub(super) fn gather_facts(config: &Path, review: &Review, known: Known) -> Fact
 
 fn configuration(config: &Path, review: &Review, copy: &LastGood) -> Configuration {
     let changed = copy.changed_files(config);
-    let usable_for = |layers: Layers| {
-        let id = layers.settings().ok()?.network.id();
-        let is_damaged = copy.network_change(&layers) == Some(Change::Damaged);
-        (!is_damaged && layers.key().exists()).then_some(id)
-    };
     let as_they_are = Layers::read(Some(config)).ok();
     Configuration {
         state: ConfigurationState::of(review.finding.as_ref()),
         differs_from_copy: !changed.is_empty(),
-        is_cut: changed.iter().any(|it| it.change == Change::Cut),
-        lacks_page: as_they_are.as_ref().is_some_and(|it| would_lose_page(&review.layers, it)),
-        usable_for: as_they_are.and_then(usable_for),
+        is_cut: changed.iter().any(|file| file.change == Change::Cut),
+        lacks_page: as_they_are
+            .as_ref()
+            .is_some_and(|layers| would_lose_page(&review.layers, layers)),
+        usable_for: as_they_are.and_then(|layers| usable_network(&layers, copy)),
     }
 }
 
+/// The network of this configuration, if a node could start with it.
+fn usable_network(layers: &Layers, copy: &LastGood) -> Option<Hash> {
+    let id = layers.settings().ok()?.network.id();
+    let is_damaged = copy.network_change(layers) == Some(Change::Damaged);
+    (!is_damaged && layers.key().exists()).then_some(id)
+}
+
 pub(super) fn network_file(layers: &Layers, copy: &LastGood) -> NetworkFile {
-    let (found, change) = (layers.network(), copy.network_change(layers));
+    let found = layers.network();
+    let change = copy.network_change(layers);
     let good = copy.network.as_deref().and_then(|text| Network::parse(text).ok());
 
     let contents = match &found {
@@ -104,7 +111,7 @@ pub(super) fn network_file(layers: &Layers, copy: &LastGood) -> NetworkFile {
         (Ok(found), Some(good)) if change == Some(Change::Cut) => find_lost_end(found, good),
         _ => None,
     };
-    NetworkFile { contents, change, lost_end, copy: good.map(|it| it.id()) }
+    NetworkFile { contents, change, lost_end, copy: good.map(|network| network.id()) }
 }
 
 /// `None` if the end meant nothing, or if the file describes another network without it.
@@ -161,15 +168,14 @@ pub(super) fn sign_state(layers: &Layers) -> SignState {
 
 /// What cannot be read counts against an automatic repair.
 pub(super) fn role(layers: &Layers) -> Role {
-    let (Ok(network), data_dir) = (layers.network(), layers.data_dir()) else {
-        return Role::default();
-    };
+    let Ok(network) = layers.network() else { return Role::default() };
+    let data_dir = layers.data_dir();
     let way_back = WayBack::read(&data_dir, &network).unwrap_or_default();
     let network = way_back.network_in_force(network);
 
     let has_rare_chain = match (layers.settings(), key_file(layers).key()) {
-        (Ok(it), Some(key)) => {
-            it.ledger.is_some() || it.keep == Keep::All || network.is_reader(&key)
+        (Ok(settings), Some(key)) => {
+            settings.ledger.is_some() || settings.keep == Keep::All || network.is_reader(&key)
         }
         _ => true,
     };
@@ -188,6 +194,6 @@ pub(super) fn role(layers: &Layers) -> Role {
         has_fetched_lately: set_asides
             .iter()
             .any(|(_, at)| at.0.abs_diff(now.0) < SET_ASIDE_INTERVAL_MS),
-        is_update_on_trial: !updater.is_ok_and(|it| it.installing.is_none()),
+        is_update_on_trial: !updater.is_ok_and(|status| status.installing.is_none()),
     }
 }

@@ -235,16 +235,19 @@ impl Facts {
     /// and counts as none.
     pub(super) fn key_file_beside_copy(&self) -> Option<KeyFileState> {
         let (key, state) = self.key_copy?;
-        self.own_key().is_none_or(|own| own == key).then_some(state)
+        self.may_be_own_key(key).then_some(state)
+    }
+
+    fn may_be_own_key(&self, key: PublicKey) -> bool {
+        self.own_key().is_none_or(|own| own == key)
     }
 
     pub(super) fn key_origin(&self) -> Option<Origin> {
         let beside_copy = self.key_file_beside_copy();
-        let may_be_ours = |key| self.own_key().is_none_or(|own| own == key);
 
         // A key with a flipped bit still reads as a key.
         let is_damaged = beside_copy == Some(KeyFileState::Damaged);
-        if !is_damaged && self.key_file.key().is_some_and(may_be_ours) {
+        if !is_damaged && self.key_file.key().is_some_and(|key| self.may_be_own_key(key)) {
             return Some(Origin::File);
         }
         beside_copy.map(|_| Origin::Copy)

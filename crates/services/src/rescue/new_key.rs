@@ -38,8 +38,11 @@ pub(super) async fn plan(board: &Board<'_>, way: Way) -> Result<(), ApiError> {
         Some(why) => Err(ApiError::conflict("not_made", &why, "try again")),
         None => preparer.plan_start_over(),
     };
-    // Otherwise a later start would finish a change that the owner has seen fail.
-    planned.or_else(|error| preparer.cancel().and(Err(error)))
+    if planned.is_err() {
+        // Otherwise a later start would finish a change that the owner has seen fail.
+        preparer.cancel()?;
+    }
+    planned
 }
 
 /// Anybody may join a coin's network. Friends would have to invite the new key, so there it begins a
@@ -56,7 +59,7 @@ fn wish(settings: &Settings, way: Way) -> Result<Value, Failure> {
 
     // Only a board that was alone is known to be the founder.
     let name = match way {
-        Way::NewNetwork => network.founders.first().and_then(|it| it.name),
+        Way::NewNetwork => network.founders.first().and_then(|founder| founder.name),
         _ => host_name::from_hostname("").ok().or_else(|| Name::parse("board").ok()),
     };
     Ok(json!({ "network": network.name, "name": name }))

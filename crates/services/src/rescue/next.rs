@@ -42,6 +42,7 @@ pub(super) enum Next {
     Exit(Cause),
 }
 
+/// Chooses the next step. The caller carries it out, gathers the facts again, and asks again.
 pub(super) fn next_step(facts: &Facts) -> Next {
     // A node that has stopped for its twin must stay down, whatever else is known.
     let has_twin = facts.attempts.failed_start.is_some_and(|start| start.exit == Exit::Elsewhere);
@@ -83,12 +84,14 @@ fn can_make_backup(facts: &Facts) -> bool {
     facts.key_origin().is_some() && facts.network_origin().is_some()
 }
 
+/// The step for the first damaged part, or `None` if the node may start. The functions for the
+/// single parts return `None` in the same way.
 fn judge_files(facts: &Facts) -> Option<Next> {
     let next = judge_configuration(facts)
         .or_else(|| judge_network_file(facts))
         .or_else(|| judge_key(facts));
 
-    // The start says what else is wrong with the configuration, or that a disk is missing.
+    // The start itself reports other faults of the configuration, and a missing disk.
     if next.is_some() || !facts.is_database_in_reach {
         return next;
     }
@@ -96,12 +99,17 @@ fn judge_files(facts: &Facts) -> Option<Next> {
 }
 
 fn judge_configuration(facts: &Facts) -> Option<Next> {
-    let trouble = || configuration_trouble(facts, Cause::Configuration);
     match facts.configuration.state {
         ConfigurationState::Intact => None,
-        ConfigurationState::InDoubt => facts.requests.choice.then(|| Next::Ask(trouble())),
-        ConfigurationState::Damaged => Some(Next::Repair(Repair::Configuration, trouble())),
-        ConfigurationState::Unusable => Some(Next::Ask(trouble())),
+        // A node runs with a doubtful configuration, unless its owner has asked for the choice.
+        ConfigurationState::InDoubt if !facts.requests.choice => None,
+        ConfigurationState::InDoubt | ConfigurationState::Unusable => {
+            Some(Next::Ask(configuration_trouble(facts, Cause::Configuration)))
+        }
+        ConfigurationState::Damaged => {
+            let trouble = configuration_trouble(facts, Cause::Configuration);
+            Some(Next::Repair(Repair::Configuration, trouble))
+        }
     }
 }
 
@@ -145,7 +153,8 @@ fn judge_network_file(facts: &Facts) -> Option<Next> {
 }
 
 fn judge_key(facts: &Facts) -> Option<Next> {
-    let (origin, beside_copy) = (facts.key_origin(), facts.key_file_beside_copy());
+    let origin = facts.key_origin();
+    let beside_copy = facts.key_file_beside_copy();
     let is_known = facts.own_key().is_some() || beside_copy.is_some();
     let cause = match facts.key_file {
         KeyFile::Unknown => return None,
@@ -188,10 +197,11 @@ fn judge_database(facts: &Facts) -> Option<Next> {
     }
 
     // A lone board has no restarts, so its database is intact and has lost its end.
-    Some(Next::Ask(match facts.role.is_alone {
+    let trouble = match facts.role.is_alone {
         Some(true) => lone_trouble(facts, Cause::SealsLost, has_seals),
         Some(false) | None => database_trouble(facts, Cause::RepairRequested),
-    }))
+    };
+    Some(Next::Ask(trouble))
 }
 
 /// Whether a node that has had a chain finds an empty file in its place, or none. LMDB would take
@@ -266,10 +276,13 @@ fn judge_sign_state(facts: &Facts) -> Option<Next> {
     let Some(check) = facts.database.check else { return Some(Next::CheckDatabase) };
     let mut trouble = lone_trouble(facts, cause, check == Check::Intact { has_seals: true });
 
-    // If the files are an old copy, somebody may have joined since. A copy has no sign state.
-    let is_likely = facts.sign_state == SignState::Missing;
-    let loses_all = trouble.ways.iter().position(|it| *it == Way::NewNetwork);
-    let place = if is_likely { 0 } else { loses_all.unwrap_or(trouble.ways.len()) };
+    // A copied folder has no sign state. If the files are such an old copy, somebody may have joined
+    // since, so listening comes first. Otherwise it comes just before the button that loses all.
+    let place = if facts.sign_state == SignState::Missing {
+        0
+    } else {
+        trouble.ways.iter().position(|way| *way == Way::NewNetwork).unwrap_or(trouble.ways.len())
+    };
     trouble.ways.insert(place, Way::Listen);
     Some(Next::Ask(trouble))
 }
@@ -302,7 +315,7 @@ fn may_be_alone(facts: &Facts) -> bool {
 fn judge_failed_start(facts: &Facts, failure: FailedStart) -> Next {
     let FailedStart { exit, is_about_database } = failure;
     let is_explained =
-        exit == Exit::Later || exit == Exit::Storage && facts.disk != DiskState::Writable;
+        exit == Exit::Later || (exit == Exit::Storage && facts.disk != DiskState::Writable);
     if is_about_database && !is_explained {
         let Some(check) = facts.database.check else { return Next::CheckDatabase };
         if let Some(next) = judge_check(facts, check) {

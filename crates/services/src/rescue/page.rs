@@ -25,7 +25,7 @@ pub(super) fn serve(board: &Board<'_>, trouble: Trouble) -> Result<AfterStop, Fa
     let routes = RescueRoutes::new(board, trouble);
     let failure = routes.failure();
     let Ok(Some(port)) = board.layers().http() else {
-        board.mark.update(|it| it.question = None);
+        board.mark.update(|mark| mark.question = None);
         return Err(failure);
     };
 
@@ -57,14 +57,18 @@ pub(super) fn serve(board: &Board<'_>, trouble: Trouble) -> Result<AfterStop, Fa
         smol::block_on(server.serve_during(listener, keep_trying(board, &routes).or(signalled)));
 
     if after == AfterStop::Exit {
-        board.mark.update(|it| (it.trouble, it.question) = (None, None));
+        board.mark.update(|mark| {
+            mark.trouble = None;
+            mark.question = None;
+        });
     }
     Ok(after)
 }
 
 /// Returns when the owner or the board has made a repair, or when another start is worth a try.
 async fn keep_trying(board: &Board<'_>, routes: &RescueRoutes<'_>) -> AfterStop {
-    let (mut manager, clock) = (ServiceManager::new(), SystemClock::start());
+    let mut manager = ServiceManager::new();
+    let clock = SystemClock::start();
     // The updater is patient with a service that is still starting, so ours must not seem to be.
     manager.ready();
 

@@ -36,17 +36,20 @@ pub struct Offer {
     pub text: &'static str,
 }
 
+impl Offer {
+    fn new(way: Way) -> Offer {
+        let (title, text) = way.describe();
+        Offer { way, title, text }
+    }
+}
+
 impl Question {
     pub(super) fn to_document(&self) -> Trouble {
-        let offer = |&way: &Way| {
-            let (title, text) = way.describe();
-            Offer { way, title, text }
-        };
         Trouble {
             damage: self.trouble.damage(),
             text: self.trouble.describe(),
             details: self.details.clone(),
-            ways: self.trouble.ways.iter().map(offer).collect(),
+            ways: self.trouble.ways.iter().copied().map(Offer::new).collect(),
         }
     }
 }

@@ -32,8 +32,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The route `/rescue`.
 pub(super) struct RescueRoutes<'a> {
     board: &'a Board<'a>,
-    /// What the page shows, and the error for its details.
-    shown: RefCell<(Trouble, Failure)>,
+    shown: RefCell<Shown>,
     disk_at_first: DiskState,
     /// Held during a repair, so that two browsers cannot mix their repairs.
     repairing: Mutex<()>,
@@ -42,6 +41,13 @@ pub(super) struct RescueRoutes<'a> {
     is_done: Cell<bool>,
     /// Whether the owner has looked at the page since the last try.
     was_visited: Cell<bool>,
+}
+
+/// What the page shows.
+struct Shown {
+    trouble: Trouble,
+    /// The error for the page's details.
+    failure: Failure,
 }
 
 /// The body of `POST /rescue`.
@@ -76,14 +82,15 @@ impl Routes for RescueRoutes<'_> {
                 let order: RescueOrder = server.read_order(head, body).await?;
                 // As on the node, a token alone can neither take the key nor give it up.
                 if order.way == Way::Download
-                    || order.way.is_irreversible() && server.requires_password()?
+                    || (order.way.is_irreversible() && server.requires_password()?)
                 {
                     server.check_password(&order.password).await?;
                 }
                 self.carry_out(order).await
             }
             _ => {
-                let (status, message) = (StatusCode::SERVICE_UNAVAILABLE, "the node cannot start");
+                let status = StatusCode::SERVICE_UNAVAILABLE;
+                let message = "the node cannot start";
                 Err(ApiError::new(status, "cannot_start", message, "reload its page to repair it"))
             }
         }
@@ -96,7 +103,7 @@ impl<'a> RescueRoutes<'a> {
         let failure = board.explain(&trouble);
         RescueRoutes {
             board,
-            shown: RefCell::new((trouble, failure)),
+            shown: RefCell::new(Shown { trouble, failure }),
             disk_at_first: board.facts().disk,
             repairing: Mutex::default(),
             cipher_turn: Arc::default(),
@@ -111,20 +118,22 @@ impl<'a> RescueRoutes<'a> {
     }
 
     pub(super) fn failure(&self) -> Failure {
-        self.shown.borrow().1.clone()
+        self.shown.borrow().failure.clone()
     }
 
     fn trouble(&self) -> Trouble {
-        self.shown.borrow().0.clone()
+        self.shown.borrow().trouble.clone()
     }
 
     /// Looks whether the trouble has passed, unless the owner is busy with it at this moment.
     pub(super) fn try_again(&self) {
         let Some(_turn) = self.repairing.try_lock() else { return };
-        let (trouble, was_visited) = (self.trouble(), self.was_visited.take());
+        let trouble = self.trouble();
+        let was_visited = self.was_visited.take();
         self.board.forget_repairs();
         if trouble.part != Damage::Unknown {
-            return self.decide_again();
+            self.decide_again();
+            return;
         }
 
         // Only another start can tell. That closes the page, and ends a login that the disk could
@@ -137,22 +146,28 @@ impl<'a> RescueRoutes<'a> {
         let mut next = self.board.next_step();
         if let Next::Repair(repair, trouble) = &next {
             if self.board.repair_by_itself(*repair, trouble) {
-                return self.is_done.set(true);
+                self.is_done.set(true);
+                return;
             }
             next = self.board.next_step();
         }
 
-        let Next::Ask(trouble) = next else { return self.is_done.set(true) };
+        let Next::Ask(trouble) = next else {
+            self.is_done.set(true);
+            return;
+        };
         if trouble != self.trouble() {
             self.board.begin_asking(&trouble);
         }
         let failure = self.board.explain(&trouble);
-        self.shown.replace((trouble, failure));
+        self.shown.replace(Shown { trouble, failure });
     }
 
     fn state(&self, is_owner: bool) -> FullResponse {
-        self.was_visited.set(self.was_visited.get() || is_owner);
-        let (trouble, failure) = &*self.shown.borrow();
+        if is_owner {
+            self.was_visited.set(true);
+        }
+        let Shown { trouble, failure } = &*self.shown.borrow();
         let question = Question { trouble: trouble.clone(), details: failure.message_and_advice() };
         let trouble = is_owner.then(|| question.to_document());
         json("hypernode.rescue/1", &RescueDocument { trouble })
@@ -180,15 +195,17 @@ impl<'a> RescueRoutes<'a> {
                 if preview {
                     return Ok(json("hypernode.setup_backup/1", &summary));
                 }
-                backup::restore(self.board, trouble.part, &opened).map_err(|it| self.on_failure(it))
+                backup::restore(self.board, trouble.part, &opened)
+                    .map_err(|failure| self.on_failure(failure))
             }
             // If the disk is the cause of a failure, the page says so from now on.
             Way::NewNetwork | Way::NewKey => {
                 new_key::plan(self.board, way).await.inspect_err(|_| self.decide_again())
             }
-            _ => {
-                self.board.take_steps(steps_of_way(way, &trouble)).map_err(|it| self.on_failure(it))
-            }
+            _ => self
+                .board
+                .take_steps(steps_of_way(way, &trouble))
+                .map_err(|failure| self.on_failure(failure)),
         };
         repaired?;
 
@@ -207,7 +224,8 @@ impl<'a> RescueRoutes<'a> {
     }
 
     async fn download(&self, password: String) -> Result<FullResponse, ApiError> {
-        let (backup, salt) = (backup::gather(self.board)?, random::bytes()?);
+        let backup = backup::gather(self.board)?;
+        let salt = random::bytes()?;
         let file = run_in_turn(&self.cipher_turn, move || backup.encrypt(&password, salt)).await;
         Ok(json("hypernode.backup_file/1", &serde_json::json!({ "file": file })))
     }

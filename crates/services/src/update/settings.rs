@@ -4,6 +4,7 @@
 //! and the directory of that configuration belongs to the node's user. Somebody who has taken over
 //! a node must not be able to name himself as a publisher.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
@@ -92,46 +93,64 @@ impl TryFrom<String> for Window {
     type Error = String;
 
     fn try_from(text: String) -> Result<Window, String> {
-        let minute = |text: &str| {
-            let (hours, minutes) =
-                text.trim().split_once([':', '.']).unwrap_or((text.trim(), "00"));
-            let (hours, minutes) = (
-                parse_unsigned(hours).ok()?,
-                parse_unsigned(minutes).ok().filter(|_| minutes.len() == 2)?,
-            );
-            (hours < 24 && minutes < 60 || (hours, minutes) == (24, 0))
-                .then(|| hours % 24 * 60 + minutes)
+        let Some((from, until)) = parse_span(&text) else {
+            return Err(format!("{text:?} is no window such as 02:00-05:00"));
         };
-        let parts = text.split_once(['-', '–', '—']).or_else(|| text.split_once(" to "));
-        let window = parts.and_then(|(from, until)| Some((minute(from)?, minute(until)?)));
-        let window = window.filter(|(from, until)| from != until);
-        let (from, until) = window.ok_or(format!("{text:?} is no window such as 02:00-05:00"))?;
+
         // A run of the timer counts by the start of its quarter of an hour.
         if from.next_multiple_of(15) >= from + (until + DAY_MINUTES - from) % DAY_MINUTES {
             return Err(format!(
                 "the window {text:?} would never open: it must contain a full quarter of an hour, such as 02:15"
             ));
         }
-        let digits = |minute: u64| format!("{:02}{:02}", minute / 60, minute % 60);
-        Ok(Window { from: digits(from), until: digits(until) })
+        Ok(Window { from: format_minute(from), until: format_minute(until) })
     }
+}
+
+/// The start and the end of a window, as minutes of the day. `None` if they are the same.
+fn parse_span(text: &str) -> Option<(u64, u64)> {
+    let (from, until) = text.split_once(['-', '–', '—']).or_else(|| text.split_once(" to "))?;
+    let from = parse_minute(from)?;
+    let until = parse_minute(until)?;
+    (from != until).then_some((from, until))
+}
+
+/// The minute of the day for a time such as `2`, `02:15` or `2.15`. `24:00` is minute 0.
+fn parse_minute(text: &str) -> Option<u64> {
+    let text = text.trim();
+    let (hours, minutes) = text.split_once([':', '.']).unwrap_or((text, "00"));
+    if minutes.len() != 2 {
+        return None;
+    }
+
+    let hours = parse_unsigned(hours).ok()?;
+    let minutes = parse_unsigned(minutes).ok()?;
+    match (hours, minutes) {
+        (0..24, 0..60) => Some(hours * 60 + minutes),
+        (24, 0) => Some(0),
+        _ => None,
+    }
+}
+
+/// A minute of the day as `HHMM`.
+fn format_minute(minute: u64) -> String {
+    format!("{:02}{:02}", minute / 60, minute % 60)
 }
 
 impl Window {
     /// Whether a time such as `0215` lies in the window.
     pub(crate) fn has(&self, now: &str) -> bool {
-        let (from, until) = (self.from.as_str(), self.until.as_str());
-        match from <= until {
-            true => from <= now && now < until,
-            false => from <= now || now < until,
-        }
+        let from = self.from.as_str();
+        let until = self.until.as_str();
+        if from <= until { from <= now && now < until } else { from <= now || now < until }
     }
 
     /// Whether a run of the timer at this time may begin an update. Each board has its own minute
     /// of the quarter hour, so a short window would never open for some if we went by that minute.
     pub(super) fn has_run_at(&self, now: &str) -> bool {
         let Ok(time) = parse_unsigned(now) else { return false };
-        let (hours, minutes) = (time / 100, time % 100);
+        let hours = time / 100;
+        let minutes = time % 100;
         self.has(&format!("{hours:02}{:02}", minutes / 15 * 15))
     }
 }
@@ -166,8 +185,10 @@ impl Settings {
             toml::from_str(text).map_err(|error| toml_error::describe(text, &error))?;
         let RawSettings { source, keys, names, channel, policy, window, trial, .. } = written;
 
-        let trial = trial.map_or(Ok(TRIAL), |trial| duration::parse(&trial));
-        let trial = trial.map_err(|why| format!("trial: {why}"))?;
+        let trial = match trial {
+            Some(trial) => duration::parse(&trial).map_err(|why| format!("trial: {why}"))?,
+            None => TRIAL,
+        };
         if trial < TRIAL_DURATION_MIN {
             return Err("trial: the node needs some time to start".to_owned());
         }
@@ -175,33 +196,49 @@ impl Settings {
         if keys.is_empty() || keys.len() > PUBLISHER_KEYS_MAX {
             return Err(format!("keys: expected 1 to {PUBLISHER_KEYS_MAX} keys"));
         }
-        if keys.iter().any(|it| is_secret_key(it)) {
+        if keys.iter().any(|key| is_secret_key(key)) {
             return Err(
                 "keys: one of them is a secret key; take the line of minisign.pub".to_owned()
             );
         }
-        let is_name = |it: &String| !it.trim().is_empty() && !it.contains(char::is_control);
-        if names.is_some_and(|names| names.len() != keys.len() || !names.iter().all(is_name)) {
+        if let Some(names) = names
+            && (names.len() != keys.len() || !names.iter().all(|name| is_valid_name(name)))
+        {
             return Err("names: expected one name for each key, and none empty".to_owned());
         }
 
-        let parse = |key: &String| {
-            PublicKey::from_base64(key.trim()).map_err(|_| {
-                format!("keys: {key:?} is no public key of minisign, such as RWQf6LRC…")
-            })
-        };
-        let parsed: Vec<PublicKey> = keys.iter().map(parse).collect::<Result<_, String>>()?;
-        // With a duplicate key, one signature would count twice. Keys are compared without their
-        // ids.
-        let key = |at: usize| keys[at].trim().get(KEY_ID_CHARS..);
-        if let Some(twice) = (1..keys.len()).find(|at| (0..*at).any(|it| key(it) == key(*at))) {
-            return Err(format!("keys: {} is listed twice", keys[twice]));
+        let parsed = keys.iter().map(|key| parse_key(key)).collect::<Result<Vec<_>, _>>()?;
+        // With a duplicate key, one signature would count twice.
+        if let Some(key) = find_duplicate_key(&keys) {
+            return Err(format!("keys: {key} is listed twice"));
         }
 
         let channel = channel.unwrap_or_else(|| "stable".to_owned());
         let policy = policy.unwrap_or(Policy::Auto);
         Ok(Settings { source, keys: parsed, channel, policy, window, trial })
     }
+}
+
+fn is_valid_name(name: &str) -> bool {
+    !name.trim().is_empty() && !name.contains(char::is_control)
+}
+
+fn parse_key(key: &str) -> Result<PublicKey, String> {
+    PublicKey::from_base64(key.trim())
+        .map_err(|_| format!("keys: {key:?} is no public key of minisign, such as RWQf6LRC…"))
+}
+
+/// The first key that repeats an earlier one. Keys are compared without their ids.
+fn find_duplicate_key(keys: &[String]) -> Option<&String> {
+    let mut seen = BTreeSet::new();
+    for key in keys {
+        let without_id = key.trim().get(KEY_ID_CHARS..);
+        if seen.contains(&without_id) {
+            return Some(key);
+        }
+        seen.insert(without_id);
+    }
+    None
 }
 
 /// What is wrong with the owner or the mode of [`FILE`], if anything.
@@ -221,9 +258,10 @@ pub(super) fn permission_problem() -> Option<Failure> {
 
 /// The next step on a machine without settings.
 pub fn how_to_trust_publishers() -> &'static str {
-    match Publishers::of_this_machine().state == PublishersState::Offered {
-        true => "`sudo hypernode update enable` trusts the package's publishers",
-        false => SEE_MANUAL_ADVICE,
+    if Publishers::of_this_machine().state == PublishersState::Offered {
+        "`sudo hypernode update enable` trusts the package's publishers"
+    } else {
+        SEE_MANUAL_ADVICE
     }
 }
 

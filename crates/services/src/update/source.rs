@@ -9,7 +9,7 @@
 //! which they must copy the bytes that they verify.
 
 use std::fmt;
-use std::fs::{File, OpenOptions};
+use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -45,15 +45,16 @@ impl FromStr for Source {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Source, String> {
-        let is_web = text.starts_with("https://") || text.starts_with("http://");
-        match text {
-            _ if is_web => Ok(Source::Web(text.trim_end_matches('/').to_owned())),
-            "" => Err("the place is empty".to_owned()),
-            _ if text.contains("://") => {
-                Err(format!("{text:?} begins neither with https:// nor with http://"))
-            }
-            _ => std::path::absolute(text).map(Source::Directory).map_err(|it| it.to_string()),
+        if text.starts_with("https://") || text.starts_with("http://") {
+            return Ok(Source::Web(text.trim_end_matches('/').to_owned()));
         }
+        if text.is_empty() {
+            return Err("the place is empty".to_owned());
+        }
+        if text.contains("://") {
+            return Err(format!("{text:?} begins neither with https:// nor with http://"));
+        }
+        std::path::absolute(text).map(Source::Directory).map_err(|error| error.to_string())
     }
 }
 
@@ -78,8 +79,9 @@ impl Source {
     /// Reads a text file of the release, of at most `most` bytes.
     pub(crate) fn text(&self, name: &str, most: u64) -> Result<String, Failure> {
         let mut text = String::new();
-        let read = self.open(name, most)?.take(most).read_to_string(&mut text);
-        read.map(|_| text).map_err(|error| self.failure(name, &error))
+        let file = self.open(name, most)?;
+        file.take(most).read_to_string(&mut text).map_err(|error| self.failure(name, &error))?;
+        Ok(text)
     }
 
     /// Opens a file of the release. An attacker may still be writing to it, so read it only once,
@@ -96,20 +98,15 @@ impl Source {
         name: &str,
         most: u64,
     ) -> Result<File, Failure> {
-        let download_into = |folder: &Path| download(&format!("{self}/{name}"), most + 1, folder);
+        let address = format!("{self}/{name}");
         let opened = match (self, folder) {
             (Source::Directory(directory), _) => open(&directory.join(name)),
-            (Source::Web(_), Some(folder)) => download_into(folder),
-            (Source::Web(_), None) => tempfile::tempdir().and_then(|it| download_into(it.path())),
+            (Source::Web(_), Some(folder)) => download(&address, most + 1, folder),
+            (Source::Web(_), None) => {
+                tempfile::tempdir().and_then(|folder| download(&address, most + 1, folder.path()))
+            }
         };
-        let checked = opened.and_then(|file| match file.metadata()?.len() {
-            // apt gets nothing from a server that does not say how long a file is, and calls that a
-            // success.
-            0 => Err(io::Error::other("it is empty")),
-            size if size > most => Err(io::Error::other(format!("it is larger than {most} bytes"))),
-            _ => Ok(file),
-        });
-        checked.map_err(|error| self.failure(name, &error))
+        opened.and_then(|file| check_size(file, most)).map_err(|error| self.failure(name, &error))
     }
 
     fn failure(&self, name: &str, error: &io::Error) -> Failure {
@@ -132,18 +129,31 @@ pub(super) fn check_absolute(source: &str) -> Result<(), String> {
     Ok(())
 }
 
+fn check_size(file: File, most: u64) -> io::Result<File> {
+    match file.metadata()?.len() {
+        // apt gets nothing from a server that does not say how long a file is, and calls that a
+        // success.
+        0 => Err(io::Error::other("it is empty")),
+        size if size > most => Err(io::Error::other(format!("it is larger than {most} bytes"))),
+        _ => Ok(file),
+    }
+}
+
 /// Opens a plain file. A pipe would make us wait for ever, and to open a device can do anything.
 fn open(path: &Path) -> io::Result<File> {
-    let is_file = |it: std::fs::Metadata| match it.is_file() {
-        true => Ok(()),
-        false => Err(io::Error::other("it is no plain file")),
-    };
-    path.symlink_metadata().and_then(is_file)?;
+    check_plain_file(&path.symlink_metadata()?)?;
     let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK;
     let flags = i32::try_from(flags.bits()).map_err(io::Error::other)?;
     let file = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
-    file.metadata().and_then(is_file)?;
+    check_plain_file(&file.metadata()?)?;
     Ok(file)
+}
+
+fn check_plain_file(metadata: &Metadata) -> io::Result<()> {
+    if !metadata.is_file() {
+        return Err(io::Error::other("it is no plain file"));
+    }
+    Ok(())
 }
 
 /// apt asks only for the rest of a file that has begun, if that has the date of the server's file.
@@ -174,7 +184,9 @@ fn download(address: &str, most: u64, folder: &Path) -> io::Result<File> {
 
     let file = open(&folder.join(DOWNLOADED_FILE));
     // apt does not say that a file has reached its limit, and calls it an error of the disk.
-    let is_full = file.as_ref().is_ok_and(|file| file.metadata().is_ok_and(|it| it.len() >= most));
+    let is_full = file
+        .as_ref()
+        .is_ok_and(|file| file.metadata().is_ok_and(|metadata| metadata.len() >= most));
     if output.status.success() || is_full {
         return file;
     }

@@ -69,8 +69,12 @@ impl UpdaterReport {
                 Prospect { moved_to: None, problem }
             }
         };
-        let Prospect { moved_to, problem } = prospect;
-        let problem = settings::permission_problem().filter(|_| config.is_none()).or(problem);
+        let Prospect { moved_to, mut problem } = prospect;
+        if config.is_none()
+            && let Some(failure) = settings::permission_problem()
+        {
+            problem = Some(failure);
+        }
 
         let Memory { paused, trial, waiting, rejected, .. } = memory;
         let node = ApiClient::from_options(None, None).and_then(|api| api.version());
@@ -108,9 +112,10 @@ impl Prospect {
     fn of(settings: &Settings, can_move: bool, memory: &Memory) -> Prospect {
         let source = Source::Directory(FETCH_DIR.into());
         let fetched = fetched_ms().map(|_| VerifiedRelease::fetch(settings, Some(source)));
-        let offer = fetched.as_ref().and_then(|it| it.as_ref().ok()).map(|it| &it.offer);
+        let offer =
+            fetched.as_ref().and_then(|result| result.as_ref().ok()).map(|release| &release.offer);
 
-        let trust = can_move.then(bridge::read_trust).flatten();
+        let trust = if can_move { bridge::read_trust() } else { None };
         let dead_end = next_step(Facts {
             trust: trust.as_ref(),
             offer,
@@ -121,13 +126,13 @@ impl Prospect {
         })
         .into_dead_end();
 
-        let packaged = trust.and_then(|it| it.packaged?.move_from(&it.present));
-        let moved = offer.and_then(|it| it.moved.clone()).or(packaged);
+        let packaged = trust.and_then(|trust| trust.packaged?.move_from(&trust.present));
+        let moved = offer.and_then(|offer| offer.moved.clone()).or(packaged);
         let dead_end =
             dead_end.or_else(|| description::last_refusal(settings).map(DeadEnd::Refused));
         Prospect {
-            moved_to: moved.map(|it| it.to.source),
-            problem: dead_end.map(|it| it.failure()).or(fetched.and_then(Result::err)),
+            moved_to: moved.map(|moved| moved.to.source),
+            problem: dead_end.map(|dead_end| dead_end.failure()).or(fetched.and_then(Result::err)),
         }
     }
 }
@@ -144,8 +149,8 @@ pub(super) fn describe_machine(settings: &Settings, memory: &Memory) -> Machine 
 
 /// Says whether this machine now updates itself, after a command that should make it do so.
 pub fn outlook() -> &'static str {
-    let is_automatic = Settings::read(None).is_ok_and(|it| it.policy == Policy::Auto)
-        && !Memory::read().is_ok_and(|it| it.paused)
+    let is_automatic = Settings::read(None).is_ok_and(|settings| settings.policy == Policy::Auto)
+        && !Memory::read().is_ok_and(|memory| memory.paused)
         && !is_switched_off()
         && !system::is_timer_disabled();
     if settings::permission_problem().is_some() {

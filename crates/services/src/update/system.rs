@@ -133,7 +133,8 @@ pub(super) fn look_closely(every: Duration) -> Look {
         if let Some(result) = survey.record(look()) {
             return result;
         }
-        if !std::mem::replace(&mut has_said_so, true) {
+        if !has_said_so {
+            has_said_so = true;
             print_stderr("the node has not been running for long, so it is watched first");
         }
         sleep(every);
@@ -190,26 +191,28 @@ pub(super) fn run(command: &mut Command) -> Result<String, String> {
 fn find_reason(stderr: &str) -> Option<String> {
     let lines = Vec::from_iter(stderr.lines().filter(|line| !line.trim().is_empty()));
     let Some(at) = lines.iter().position(|line| line.contains("error")) else {
-        return lines.last().map(|it| (*it).to_owned());
+        return lines.last().map(|line| (*line).to_owned());
     };
 
     let mut reason = lines[at].to_owned();
     if reason.ends_with(':') {
-        reason.extend(lines[at + 1..].iter().copied().take_while(|it| it.starts_with(' ')));
+        reason.extend(lines[at + 1..].iter().copied().take_while(|line| line.starts_with(' ')));
     }
     Some(reason)
 }
 
 pub(super) fn capture_output(command: &mut Command) -> io::Result<(ExitStatus, String, String)> {
-    let [stdout, stderr] = [tempfile::tempfile()?, tempfile::tempfile()?];
+    let stdout = tempfile::tempfile()?;
+    let stderr = tempfile::tempfile()?;
     let status = command.stdout(stdout.try_clone()?).stderr(stderr.try_clone()?).status()?;
-    let text = |mut file: File| {
-        let mut bytes = Vec::new();
-        file.rewind()?;
-        file.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
-        io::Result::Ok(String::from_utf8_lossy(&bytes).into_owned())
-    };
-    Ok((status, text(stdout)?, text(stderr)?))
+    Ok((status, read_output(stdout)?, read_output(stderr)?))
+}
+
+fn read_output(mut file: File) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    file.rewind()?;
+    file.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 #[cfg(test)]

@@ -128,10 +128,10 @@ impl Trial {
     /// Makes the trial expect a board that is as well as in this look.
     pub(crate) fn compared_with(self, look: &Look) -> Trial {
         Trial {
-            needs_others: look.node().is_some_and(|it| it.has_members),
-            was_outdated: look.node().is_some_and(|it| it.is_outdated),
+            needs_others: look.node().is_some_and(|node| node.has_members),
+            was_outdated: look.node().is_some_and(|node| node.is_outdated),
             baseline: Baseline::of(look),
-            earning: look.node().and_then(|it| EarningCheck::after(it.earning.as_ref()?)),
+            earning: look.node().and_then(|node| EarningCheck::after(node.earning.as_ref()?)),
             ..self
         }
     }
@@ -216,7 +216,7 @@ impl Trial {
 
     fn record_earnings(&mut self, look: &Look, every_ms: u64) {
         let expected = Some(self.expected_version());
-        let Some(node) = look.node().filter(|it| it.version == expected) else { return };
+        let Some(node) = look.node().filter(|node| node.version == expected) else { return };
         if let (Some(check), Some(report)) = (&mut self.earning, &node.earning) {
             check.record(report, self.needs_others && !node.has_members, every_ms);
         }
@@ -253,21 +253,27 @@ impl Trial {
         let is_over = has_lasted(self.count, every_ms, VOTE_ROUNDS_MAX, voting.round_ms);
         let owes_no_vote = look
             .node()
-            .is_some_and(|it| voting.goes_on_with(it) || is_over && voting.is_stalled(it));
+            .is_some_and(|node| voting.goes_on_with(node) || (is_over && voting.is_stalled(node)));
 
-        match owes_no_vote {
-            true if self.healthy > 0 => self.check_earnings(look, every_ms),
-            _ if !is_over => None,
-            true => self.fail("the node did not stay healthy with it"),
-            false => self.fail("the node did not vote with it"),
+        if owes_no_vote && self.healthy > 0 {
+            return self.check_earnings(look, every_ms);
+        }
+        if !is_over {
+            return None;
+        }
+        if owes_no_vote {
+            self.fail("the node did not stay healthy with it")
+        } else {
+            self.fail("the node did not vote with it")
         }
     }
 
     fn check_earnings(&mut self, look: &Look, every_ms: u64) -> Option<TrialResult> {
         let Some(check) = self.earning.clone() else { return Some(self.pass()) };
-        (self.awaits_vote, self.awaits_earnings) = (false, true);
+        self.awaits_vote = false;
+        self.awaits_earnings = true;
 
-        let verdict = check.verdict(look.node().and_then(|it| it.earning.as_ref()));
+        let verdict = check.verdict(look.node().and_then(|node| node.earning.as_ref()));
         if verdict == Verdict::EarnsNothing {
             let result = self.fail("the board earned nothing with it");
             // The new version is to blame only if the board earns with the old one.
@@ -276,18 +282,18 @@ impl Trial {
         }
 
         // A node that is unwell just when the time is up gets as long to recover as after its start.
-        let is_over = |checks| has_lasted(checks, every_ms, EARNING_ROUNDS_MAX, check.round_ms);
         if self.healthy == 0 {
-            let has_given_up = is_over(self.count.saturating_sub(HEALTH_CHECKS_MAX));
-            return match has_given_up {
-                true => self.fail("the node did not stay healthy with it"),
-                false => None,
-            };
+            let checks = self.count.saturating_sub(HEALTH_CHECKS_MAX);
+            if has_lasted(checks, every_ms, EARNING_ROUNDS_MAX, check.round_ms) {
+                return self.fail("the node did not stay healthy with it");
+            }
+            return None;
         }
 
+        let is_over = has_lasted(self.count, every_ms, EARNING_ROUNDS_MAX, check.round_ms);
         match verdict {
             Verdict::Earns => Some(self.pass()),
-            Verdict::Unknown if !is_over(self.count) => None,
+            Verdict::Unknown if !is_over => None,
             _ if self.step == Step::Compare => Some(self.inconclusive()),
             _ => Some(TrialResult::Good),
         }
@@ -321,7 +327,9 @@ impl Trial {
         self.step = step;
         self.awaits_vote = false;
         self.awaits_earnings = false;
-        self.earning.iter_mut().for_each(EarningCheck::reset);
+        if let Some(check) = &mut self.earning {
+            check.reset();
+        }
         self.count = 0;
         self.healthy = 0;
         self.down = 0;

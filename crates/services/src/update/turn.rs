@@ -53,17 +53,21 @@ pub(crate) fn reason_to_wait(
 ) -> Option<String> {
     waiting.looks += 1;
     // If this node is no member, or the only one, nobody depends on it.
-    let own = known.members.iter().find(|it| it.address == known.own);
-    let own_rank = rank_of(release, own.filter(|_| known.members.len() > 1)?);
-    let others = || known.members.iter().filter(|member| member.address != known.own);
+    let own = known.members.iter().find(|member| member.address == known.own)?;
+    if known.members.len() == 1 {
+        return None;
+    }
+
+    let own_rank = rank_of(release, own);
+    let others = known.members.iter().filter(|member| member.address != known.own);
     let versions: Vec<Version> =
-        others().filter_map(|member| member.version.as_ref()?.parse().ok()).collect();
+        others.clone().filter_map(|member| member.version.as_ref()?.parse().ok()).collect();
     let view = View {
-        before: count(others().filter(|it| rank_of(release, it) < own_rank)),
-        others: count(others()),
+        before: count(others.clone().filter(|member| rank_of(release, member) < own_rank)),
+        others: count(others.clone()),
         seen: count(versions.iter()),
         running: count(versions.iter().filter(|version| **version >= release.version)),
-        have_quorum: others_have_quorum(others(), &known.members),
+        have_quorum: others_have_quorum(others, &known.members),
         proof_runs,
     };
     view.reason_to_wait(waiting, release)
@@ -72,13 +76,14 @@ pub(crate) fn reason_to_wait(
 /// For how many runs of the timer a node waits while it is not healthy. One that is no member, or
 /// cannot list the members, has no turn to wait for.
 pub(super) fn runs_to_wait_unwell(release: &Release, known: Option<&MembersDocument>) -> u32 {
-    let delay = known.and_then(|known| {
-        let own = known.members.iter().find(|it| it.address == known.own)?;
-        let own_rank = rank_of(release, own);
-        let before = count(known.members.iter().filter(|it| rank_of(release, it) < own_rank));
-        Some(before * TIMER_RUNS_PER_DAY / count(known.members.iter()))
-    });
-    TIMER_RUNS_PER_DAY + delay.unwrap_or(0)
+    let Some(known) = known else { return TIMER_RUNS_PER_DAY };
+    let Some(own) = known.members.iter().find(|member| member.address == known.own) else {
+        return TIMER_RUNS_PER_DAY;
+    };
+
+    let own_rank = rank_of(release, own);
+    let before = count(known.members.iter().filter(|member| rank_of(release, member) < own_rank));
+    TIMER_RUNS_PER_DAY + before * TIMER_RUNS_PER_DAY / count(known.members.iter())
 }
 
 /// What a member knows about the others.
@@ -109,8 +114,12 @@ impl View {
                 "{due} of the other members install it first, and run it for {time}; {running} have it now"
             ));
         }
-        let message = "without this node the others could not seal, so it waits for a day longer";
-        (!have_quorum && waiting.looks <= patience + TIMER_RUNS_PER_DAY).then(|| message.to_owned())
+        if !have_quorum && waiting.looks <= patience + TIMER_RUNS_PER_DAY {
+            let message =
+                "without this node the others could not seal, so it waits for a day longer";
+            return Some(message.to_owned());
+        }
+        None
     }
 }
 
@@ -129,9 +138,14 @@ fn others_have_quorum<'a>(
     others: impl Iterator<Item = &'a MemberDocument>,
     all: &[MemberDocument],
 ) -> bool {
-    let votes = |member: &MemberDocument| u32::from(member.weight) * u32::from(member.votes);
-    let there = others.filter(|member| member.state == MemberState::Up).map(votes).sum::<u32>();
-    there * 3 > all.iter().map(votes).sum::<u32>() * 2
+    let running = others.filter(|member| member.state == MemberState::Up);
+    let running_weight: u32 = running.map(voting_weight).sum();
+    let total_weight: u32 = all.iter().map(voting_weight).sum();
+    running_weight * 3 > total_weight * 2
+}
+
+fn voting_weight(member: &MemberDocument) -> u32 {
+    u32::from(member.weight) * u32::from(member.votes)
 }
 
 /// A member's pseudo-random rank for a release. The lowest rank installs first.

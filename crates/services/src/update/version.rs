@@ -26,10 +26,12 @@ impl FromStr for Version {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Version, String> {
-        let plain = semver::Version::parse(text).ok();
-        let plain = plain.filter(|it| it.pre.is_empty() && it.build.is_empty());
-        let numbers = plain.map(|it| [it.major, it.minor, it.patch]);
-        numbers.map(Version).ok_or_else(|| format!("{text:?} is no version such as 0.2.0"))
+        match semver::Version::parse(text) {
+            Ok(version) if version.pre.is_empty() && version.build.is_empty() => {
+                Ok(Version([version.major, version.minor, version.patch]))
+            }
+            _ => Err(format!("{text:?} is no version such as 0.2.0")),
+        }
     }
 }
 
