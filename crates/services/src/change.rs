@@ -88,16 +88,19 @@ impl NextFolder {
     fn read_plan(&self) -> Result<Option<Plan>, Failure> {
         let path = self.join(PLAN_FILE);
         // A folder that this user may not enter is no damage, and the start reports it.
-        let is_absent = |error: io::Error| {
-            matches!(error.kind(), NotFound | NotADirectory) || file_permissions::is_denied(&error)
-        };
-        if fs::symlink_metadata(&path).is_err_and(is_absent) {
+        if let Err(error) = fs::symlink_metadata(&path)
+            && (matches!(error.kind(), NotFound | NotADirectory)
+                || file_permissions::is_denied(&error))
+        {
             return Ok(None);
         }
 
-        let plan = Plan::parse(&file::read(&path, PLAN_BYTES_MAX, "plan")?);
-        let message = format!("{} is damaged", path.display());
-        plan.map(Some).ok_or_else(|| Failure::new(Exit::Damaged, "file", message))
+        let text = file::read(&path, PLAN_BYTES_MAX, "plan")?;
+        let Some(plan) = Plan::parse(&text) else {
+            let message = format!("{} is damaged", path.display());
+            return Err(Failure::new(Exit::Damaged, "file", message));
+        };
+        Ok(Some(plan))
     }
 
     fn write_plan(&self, plan: Plan) -> Result<(), Failure> {
@@ -116,10 +119,15 @@ impl NextFolder {
 
     /// Deletes the folder. It is renamed first, since a part of it could pass for a prepared node.
     fn clear(&self) -> Result<(), Failure> {
+        self.rename_and_delete().map_err(|error| file::write_failure(&self.0, &error))
+    }
+
+    fn rename_and_delete(&self) -> io::Result<()> {
         let waste = self.0.with_extension("done");
-        let delete = || if_found(fs::remove_dir_all(&waste)).map(drop);
-        let cleared = delete().and_then(|()| move_if_found(&self.0, &waste));
-        cleared.and_then(|()| delete()).map_err(|error| file::write_failure(&self.0, &error))
+        if_found(fs::remove_dir_all(&waste))?;
+        move_if_found(&self.0, &waste)?;
+        if_found(fs::remove_dir_all(&waste))?;
+        Ok(())
     }
 }
 
@@ -131,8 +139,9 @@ fn old_folder(dir: &Path, number: u32) -> PathBuf {
 /// The first number that no folder for old files has.
 fn free_number(layers: &Layers) -> u32 {
     let dirs = [layers.sign_state_dir(), layers.data_dir()];
-    let is_free = |number: &u32| dirs.iter().all(|dir| !old_folder(dir, *number).exists());
-    (1..).find(is_free).expect("there are more numbers than folders")
+    (1..)
+        .find(|number| dirs.iter().all(|dir| !old_folder(dir, *number).exists()))
+        .expect("there are more numbers than folders")
 }
 
 /// Copies those of these files that can be read into a new folder for old files, and returns its
@@ -163,7 +172,8 @@ fn lock(path: &Path, if_held: &str) -> Result<Lock, Failure> {
 
 /// Writes a file that only its owner may read, and makes its folder if needed.
 fn write_private(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    directory::make(directory::folder_of(path)).map_err(|it| file::write_failure(path, &it))?;
+    directory::make(directory::folder_of(path))
+        .map_err(|error| file::write_failure(path, &error))?;
     file::replace(path, bytes, 0o600)
 }
 
@@ -182,5 +192,6 @@ fn move_if_found(from: &Path, to: &Path) -> io::Result<()> {
     }
     directory::make(directory::folder_of(to))?;
     fs::rename(from, to)?;
-    [to, from].into_iter().try_for_each(|it| directory::sync(directory::folder_of(it)))
+    directory::sync(directory::folder_of(to))?;
+    directory::sync(directory::folder_of(from))
 }

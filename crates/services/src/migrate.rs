@@ -49,7 +49,10 @@ pub struct Migration {
 
 pub fn migrate(layers: &Layers) -> Result<Migration, Failure> {
     // Whatever can be refused is refused before the first file changes.
-    let old_network = layers.network_file().map(|it| OldNetwork::read(&it)).transpose()?.flatten();
+    let old_network = match layers.network_file() {
+        Some(path) => OldNetwork::read(&path)?,
+        None => None,
+    };
     let network: Network = match &old_network {
         Some(old) => old.successor.clone(),
         None => layers.network()?,
@@ -125,13 +128,23 @@ fn detach_from_devnet(layers: &Layers) -> Result<Option<PathBuf>, Failure> {
 
 /// An old file or directory of a node, if it has one, and the node's configuration file.
 pub fn find_old_file(layers: &Layers) -> Option<(PathBuf, Option<PathBuf>)> {
-    // The sign state is migrated last, so if it has the current format, the database does too.
-    let of_state = || {
-        let (sign_dir, data_dir) = (layers.sign_state_dir(), layers.data_dir());
-        SignStateFile::look(&sign_dir).err()?;
-        let old_sign_dir = sign_state::is_old(&sign_dir).then_some(sign_dir);
-        old_sign_dir.or_else(|| chain::is_old(&data_dir).then_some(data_dir))
+    let old = match layers.network_file() {
+        Some(file) if network::is_old(&file) => file,
+        _ => find_old_directory(layers)?,
     };
-    let old = layers.network_file().filter(|file| network::is_old(file)).or_else(of_state)?;
     Some((old, layers.raw.files().first().cloned()))
+}
+
+/// The directory of the sign state or of the data, if it has an old format.
+fn find_old_directory(layers: &Layers) -> Option<PathBuf> {
+    let sign_dir = layers.sign_state_dir();
+    // The sign state is migrated last, so if it has the current format, the database does too.
+    if SignStateFile::look(&sign_dir).is_ok() {
+        return None;
+    }
+    if sign_state::is_old(&sign_dir) {
+        return Some(sign_dir);
+    }
+    let data_dir = layers.data_dir();
+    chain::is_old(&data_dir).then_some(data_dir)
 }

@@ -136,12 +136,12 @@ impl Server {
     /// Returns the path of the network file. A node that exists keeps its own, which may be newer
     /// than the line.
     pub fn write_network_file(&self) -> Result<PathBuf, Failure> {
-        if let Some(path) = self.machine.node.as_ref().and_then(|it| it.network_file.clone()) {
+        if let Some(path) = self.machine.node.as_ref().and_then(|node| node.network_file.clone()) {
             return Ok(path);
         }
 
         let path = Path::new(config::FILE).with_file_name("network.toml");
-        if network_file::load_file(&path).is_ok_and(|it| it == self.network) {
+        if network_file::load_file(&path).is_ok_and(|found| found == self.network) {
             return Ok(path);
         }
         if file::exists(&path)? {
@@ -173,7 +173,7 @@ impl Server {
 
         let updates = enable_updates()?;
         systemctl::run(&["enable", "--now", "hypernode", "hypernode-watch"])
-            .map_err(|it| it.action("`journalctl -u hypernode` shows the cause"))?;
+            .map_err(|failure| failure.action("`journalctl -u hypernode` shows the cause"))?;
 
         Ok(ServerOutcome {
             id: self.network.id().to_string(),
@@ -194,8 +194,11 @@ impl Server {
         let mut progress = Progress::new();
         for host in join_line::hosts(&self.network) {
             progress.show(format_args!("asking whether {host} has this key "));
-            let ask = async |client: &mut PeerClient<'_>| Ok(client.hello.key);
-            if with_peer(self.network.id(), &host, ask).is_ok_and(|key| key == self.public_key) {
+            let answer =
+                with_peer(self.network.id(), &host, async |client: &mut PeerClient<'_>| {
+                    Ok(client.hello.key)
+                });
+            if answer.is_ok_and(|key| key == self.public_key) {
                 let message =
                     format!("the node at {host} runs with this key, and two must never sign");
                 return Err(Failure::new(Exit::Elsewhere, "key_elsewhere", message).action(
@@ -211,8 +214,10 @@ impl Server {
     /// *missing*, so the key does not sign too early even after a power cut. The pending restore
     /// lets the node end that wait by itself (`restored_key.rs` in the core).
     fn restore_key(&self) -> Result<bool, Failure> {
-        let saved_key = self.options.saved_key.as_ref();
-        let Some(key) = saved_key.filter(|_| self.machine.key.is_none()) else { return Ok(false) };
+        let Some(key) = &self.options.saved_key else { return Ok(false) };
+        if self.machine.key.is_some() {
+            return Ok(false);
+        }
         sign_state::mark_missing(Path::new(SIGN_DIR), &self.network, self.public_key)?;
 
         let data_dir = Path::new(DATA_DIR);
@@ -253,8 +258,8 @@ fn observe_machine() -> Result<Machine, Failure> {
         });
     }
 
-    let key = file::exists(&key_file)?.then(|| secret::read(&key_file)).transpose()?;
-    Ok(Machine { key: key.map(|it| it.public()), node })
+    let key = if file::exists(&key_file)? { Some(secret::read(&key_file)?.public()) } else { None };
+    Ok(Machine { key, node })
 }
 
 /// Where the installed node sends its alerts.

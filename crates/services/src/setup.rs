@@ -78,17 +78,23 @@ pub enum Ending {
 impl SetupPage {
     /// Serves the page until the node exists. The port is free when this returns.
     pub fn run(self) -> Result<Ending, Failure> {
-        let maker = self.commands.as_ref().map(|it| NodeMaker {
+        let maker = self.commands.as_ref().map(|arguments| NodeMaker {
             config: self.config.clone(),
             data_dir: self.data_dir.clone(),
             wish_files: WishFiles::in_dir(&self.data_dir),
             pending: self.data_dir.join(PENDING_FILE),
-            arguments: it.clone(),
+            arguments: arguments.clone(),
         });
-        if !file::exists(&self.config)? && self.serve(maker.as_ref())? == Ending::Stopped {
-            return Ok(Ending::Stopped);
+        if !file::exists(&self.config)? {
+            let ending = self.serve(maker.as_ref())?;
+            if ending == Ending::Stopped {
+                return Ok(Ending::Stopped);
+            }
         }
-        maker.as_ref().map_or(Ok(()), NodeMaker::clean_up)?;
+
+        if let Some(maker) = &maker {
+            maker.clean_up()?;
+        }
         for name in [ADDRESS_FILE, LOCK_FILE] {
             // Nothing reads these files once the node exists.
             let _ = std::fs::remove_file(self.data_dir.join(name));
@@ -97,7 +103,8 @@ impl SetupPage {
     }
 
     fn serve(&self, maker: Option<&NodeMaker>) -> Result<Ending, Failure> {
-        let (dir, at) = (&self.data_dir, self.port.at);
+        let dir = &self.data_dir;
+        let at = self.port.at;
         directory::make(dir).map_err(|error| {
             file::write_failure(dir, &error).action("use sudo, or name a directory with --dir")
         })?;
@@ -107,13 +114,10 @@ impl SetupPage {
                 .action("end the other `hypernode setup`, or name another directory with --dir")
         })?;
 
-        let cannot_listen = |error: io::Error| {
-            Failure::new(Exit::Later, "listen", format!("cannot listen on {at}"))
-                .with_cause(&error)
-                .action(how_to_change_address())
-        };
-        let mut signals = ControlSignals::new().map_err(cannot_listen)?;
-        let listener = tcp::bind(at).and_then(TryInto::try_into).map_err(cannot_listen)?;
+        let mut signals = ControlSignals::new().map_err(|error| listen_failure(at, &error))?;
+        let listener = tcp::bind(at)
+            .and_then(TryInto::try_into)
+            .map_err(|error| listen_failure(at, &error))?;
         file::replace(&dir.join(ADDRESS_FILE), at.to_string().as_bytes(), 0o600)?;
 
         let routes = SetupRoutes::new(self);
@@ -136,22 +140,24 @@ impl SetupPage {
 
     /// Opens the owner's way in, and returns the address at which it begins.
     fn admit_owner(&self) -> Result<String, Failure> {
-        let (dir, url) = (&self.data_dir, port_url(self.port.at));
+        let dir = &self.data_dir;
+        let url = port_url(self.port.at);
         let is_card = self.commands.is_none();
         if is_card {
-            return open_first_claim(dir).map(|()| url);
+            open_first_claim(dir)?;
+            return Ok(url);
         }
 
         let logins = LoginFile::in_dir(dir);
-        if logins.read().is_ok_and(|it| it.password_hash.is_some()) {
+        if logins.read().is_ok_and(|login| login.password_hash.is_some()) {
             return Ok(url);
         }
         let token = TokenFile::in_dir(dir).replace_setup_link(SystemClock::start().now().wall);
-        let token =
-            token.map_err(|it| file::write_failure(dir, &io::Error::other(it.to_string())))?;
+        let token = token
+            .map_err(|error| file::write_failure(dir, &io::Error::other(error.to_string())))?;
         logins
             .reserve_claim(TokenFile::digest(&token))
-            .map_err(|it| file::write_failure(dir, &it))?;
+            .map_err(|error| file::write_failure(dir, &error))?;
         Ok(format!("{url}/#token={token}"))
     }
 
@@ -161,6 +167,12 @@ impl SetupPage {
         }
         Ok(())
     }
+}
+
+fn listen_failure(at: Endpoint, error: &io::Error) -> Failure {
+    Failure::new(Exit::Later, "listen", format!("cannot listen on {at}"))
+        .with_cause(error)
+        .action(how_to_change_address())
 }
 
 /// The variable overrides `--http`, and the container's command takes no options.
@@ -197,6 +209,7 @@ async fn make_node(maker: &NodeMaker) -> Result<(), Failure> {
         while !attempt.has_ended() {
             Timer::after(POLL_INTERVAL).await;
         }
+
         let outcome = attempt.wait();
         let before = maker.wish_files.progress();
         maker.conclude(&outcome)?;
@@ -205,6 +218,7 @@ async fn make_node(maker: &NodeMaker) -> Result<(), Failure> {
             Err(_) if maker.wish_files.progress() == before => {}
             Err(failure) => print_stderr(failure.message()),
         }
+
         for _ in 0..RETRY_POLLS {
             if outcome.is_ok() || maker.wish_files.has_wish() {
                 break;

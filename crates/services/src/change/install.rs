@@ -87,7 +87,9 @@ pub fn all(layers: &Layers) -> Result<Installed, Failure> {
             // This plan alone goes even after an `Err`, since the page can offer it again.
             let kept = keep_configuration(layers);
             let cleared = next.clear();
-            kept.and(cleared).map(|()| Installed::All)
+            kept?;
+            cleared?;
+            Ok(Installed::All)
         }
         Ok(Some(plan)) => replace_node_files(layers, &next, plan),
     }
@@ -96,13 +98,19 @@ pub fn all(layers: &Layers) -> Result<Installed, Failure> {
 /// The plan, also if its file was lost in the middle of starting over. The old node cannot run on
 /// then, since it has the new key already. After any other change that was cut short, it can.
 fn find_plan(layers: &Layers, next: &NextFolder) -> Result<Option<Plan>, Failure> {
-    next.read_plan().or_else(|failure| {
-        let has_new_key = next.join(CONFIG_FILE_NAME).exists()
-            && read_new_key(next).is_ok_and(|key| has_text(&(layers.key(), key)));
-        // The newest folder for old files was made together with the plan.
-        let number = (free_number(layers) - 1).max(1);
-        if has_new_key { Ok(Some(Plan::StartOver(number))) } else { Err(failure) }
-    })
+    let failure = match next.read_plan() {
+        Ok(plan) => return Ok(plan),
+        Err(failure) => failure,
+    };
+
+    let has_new_key = next.join(CONFIG_FILE_NAME).exists()
+        && read_new_key(next).is_ok_and(|key| has_text(&(layers.key(), key)));
+    if !has_new_key {
+        return Err(failure);
+    }
+    // The newest folder for old files was made together with the plan.
+    let number = (free_number(layers) - 1).max(1);
+    Ok(Some(Plan::StartOver(number)))
 }
 
 /// Lets the key wait for the members' answers. Opening the sign state takes the node's lock.
@@ -135,7 +143,7 @@ fn replace_node_files(
         Err(failure) => return give_up(next, failure),
     };
     if let Err(failure) = replace_files(&files) {
-        let is_nothing_replaced = files.first().is_some_and(|it| !has_text(it));
+        let is_nothing_replaced = files.first().is_some_and(|first| !has_text(first));
         if is_nothing_replaced {
             return give_up(next, failure.action(INSTALL_ADVICE));
         }
@@ -206,12 +214,14 @@ fn new_configuration(
         Plan::ReplaceKey => return Ok(vec![(layers.key(), read_new_key(next)?)]),
         Plan::RestoreConfiguration | Plan::RevertConfiguration => {
             let mut files = LastGood::read(&config)?.changed_files(&config);
-            files.retain(|it| it.change == Change::Damaged || plan == Plan::RevertConfiguration);
-            return Ok(files.into_iter().map(|it| (it.path, it.good_text)).collect());
+            files
+                .retain(|file| file.change == Change::Damaged || plan == Plan::RevertConfiguration);
+            return Ok(files.into_iter().map(|file| (file.path, file.good_text)).collect());
         }
         Plan::SignAgain | Plan::FetchChain | Plan::KeepConfiguration => return Ok(Vec::new()),
         Plan::StartOver(_) | Plan::ReplaceNetworkFile => {}
     }
+
     network_file::load_file(&next.join(NETWORK_FILE))?;
     let network = network_file::read(&next.join(NETWORK_FILE))?;
     // A network file in another place may serve other nodes too, so a new network gets its own.
@@ -219,9 +229,10 @@ fn new_configuration(
     if plan == Plan::ReplaceNetworkFile {
         return Ok(vec![(layers.network_file().unwrap_or(beside), network)]);
     }
+
     let key = read_new_key(next)?;
     let made = Raw::read(&next.join(CONFIG_FILE_NAME))?;
-    let peers = made.get(SettingKey::Peers).and_then(|it| parse_peers(&it.text).ok());
+    let peers = made.get(SettingKey::Peers).and_then(|setting| parse_peers(&setting.text).ok());
     let old_text = stored_toml::read(&config, TEXT_BYTES_MAX, "configuration")?;
     let text = with_new_network(&old_text, &peers.unwrap_or_default());
     Ok(vec![(layers.key(), key), (beside, network), (config, text)])
@@ -229,20 +240,25 @@ fn new_configuration(
 
 fn read_new_key(next: &NextFolder) -> Result<String, Failure> {
     let key = file::read(&next.join(KEY_FILE), TEXT_BYTES_MAX, "key")?;
-    secret::parse(&key, "the new key").map(|_| key)
+    secret::parse(&key, "the new key")?;
+    Ok(key)
 }
 
 /// Rewrites a configuration for a new network. The owner's other lines stay as they are.
 fn with_new_network(text: &str, peers: &[HostPort]) -> String {
     let (table, _) = DeTable::parse_recoverable(text);
     let is_replaced = |line: usize| {
-        let line_of = |at| toml_error::line_of(text, at);
         table.get_ref().iter().any(|(name, value)| {
-            NETWORK_KEYS.contains(&name.get_ref().as_ref())
-                && (line_of(name.span().start)..=line_of(value.span().end - 1)).contains(&line)
+            if !NETWORK_KEYS.contains(&name.get_ref().as_ref()) {
+                return false;
+            }
+            let first_line = toml_error::line_of(text, name.span().start);
+            let last_line = toml_error::line_of(text, value.span().end - 1);
+            (first_line..=last_line).contains(&line)
         })
     };
     let kept = (1..).zip(text.lines()).filter(|(number, _)| !is_replaced(*number));
+
     let mut text: String = kept.flat_map(|(_, line)| [line, "\n"]).collect();
     text += &format!("network = \"{NETWORK_FILE}\"\n");
     if !peers.is_empty() {
@@ -264,35 +280,38 @@ fn is_key(text: &str) -> bool {
 
 /// Replaces the files that differ, and none of them if one is in a folder that we cannot write.
 fn replace_files(files: &[(PathBuf, String)]) -> Result<(), Failure> {
-    let differing = || files.iter().filter(|it| !has_text(it));
-    let target = |path: &Path| fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-    for (path, _) in differing() {
+    let differing = files.iter().filter(|file| !has_text(file));
+    for (path, _) in differing.clone() {
         // `conf.d` may have vanished with its files, and the watcher has to read it.
         let folder = directory::folder_of(path);
         if fs::create_dir(folder).is_ok() {
             let _ = fs::set_permissions(folder, Permissions::from_mode(0o750));
         }
-        Draft::create_beside(&target(path)).map_err(|error| file::write_failure(path, &error))?;
+        Draft::create_beside(&resolve_links(path))
+            .map_err(|error| file::write_failure(path, &error))?;
     }
-    differing().try_for_each(|(path, text)| match path.exists() {
-        _ if is_key(text) => write_private(&target(path), text.as_bytes()),
-        true => file::replace_keeping_mode(path, text),
-        false => file::replace(path, text.as_bytes(), 0o640),
-    })
+
+    for (path, text) in differing {
+        if is_key(text) {
+            write_private(&resolve_links(path), text.as_bytes())?;
+        } else if path.exists() {
+            file::replace_keeping_mode(path, text)?;
+        } else {
+            file::replace(path, text.as_bytes(), 0o640)?;
+        }
+    }
+    Ok(())
+}
+
+/// The real path of a file, or `path` itself if that cannot be found.
+fn resolve_links(path: &Path) -> PathBuf {
+    fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())
 }
 
 /// Moves the old node's data away, and puts the new sign state and settings in place.
 fn replace_data(layers: &Layers, next: &NextFolder, number: u32) -> Result<(), Failure> {
-    let (data_dir, sign_dir) = (layers.data_dir(), layers.sign_state_dir());
-    let move_all = |names: &[&str], from: &Path, to: &Path| {
-        let moved = names.iter().try_for_each(|name| {
-            let [from, to] = [from, to].map(|dir| dir.join(name));
-            // A second copy that stayed behind would show its original as lost.
-            let [from_copy, to_copy] = [&from, &to].map(|it| SmallFile::at(it).copy_path());
-            move_if_found(&from_copy, &to_copy).and_then(|()| move_if_found(&from, &to))
-        });
-        moved.map_err(|error| file::write_failure(to, &error))
-    };
+    let data_dir = layers.data_dir();
+    let sign_dir = layers.sign_state_dir();
     if !file::exists(&next.join(MOVED_MARKER_FILE))? {
         for (names, dir) in [(NETWORK_DATA, &data_dir), (KEY_DATA, &sign_dir)] {
             let old = old_folder(dir, number);
@@ -302,6 +321,7 @@ fn replace_data(layers: &Layers, next: &NextFolder, number: u32) -> Result<(), F
         write_private(&next.join(MOVED_MARKER_FILE), b"")?;
     }
     move_all(KEY_DATA, &next.join("sign"), &sign_dir)?;
+
     let [old, chosen] = [&data_dir, &next.join(DATA_DIR_NAME)].map(|dir| {
         let settings = default_unless_shortage(SettingsFile::in_dir(dir).read());
         settings.map_err(|error| read_failure(dir, &error))
@@ -310,14 +330,28 @@ fn replace_data(layers: &Layers, next: &NextFolder, number: u32) -> Result<(), F
     written.map_err(|error| file::write_failure(&data_dir, &error))
 }
 
+/// Moves the files with these names from one folder to another, each with its second copy.
+fn move_all(names: &[&str], from_dir: &Path, to_dir: &Path) -> Result<(), Failure> {
+    for name in names {
+        let from = from_dir.join(name);
+        let to = to_dir.join(name);
+        // A second copy that stayed behind would show its original as lost.
+        move_if_found(&SmallFile::at(&from).copy_path(), &SmallFile::at(&to).copy_path())
+            .and_then(|()| move_if_found(&from, &to))
+            .map_err(|error| file::write_failure(to_dir, &error))?;
+    }
+    Ok(())
+}
+
 /// Copies what was prepared for the data directory, which may be on another disk.
 fn copy_new_data(from: &Path, to: &Path) -> Result<(), Failure> {
-    let unreadable = |error| read_failure(from, &error);
-    let Some(entries) = if_found(fs::read_dir(from)).map_err(unreadable)? else { return Ok(()) };
+    let entries = if_found(fs::read_dir(from)).map_err(|error| read_failure(from, &error))?;
+    let Some(entries) = entries else { return Ok(()) };
 
     for entry in entries {
-        let name = entry.map_err(unreadable)?.file_name();
-        let (source, target) = (from.join(&name), to.join(&name));
+        let name = entry.map_err(|error| read_failure(from, &error))?.file_name();
+        let source = from.join(&name);
+        let target = to.join(&name);
         // `replace_data` has merged the settings, and a small file gets a new second copy when it
         // is first read.
         if name == settings::FILE || source.extension() == Some(COPY_EXTENSION.as_ref()) {

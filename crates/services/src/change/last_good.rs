@@ -83,31 +83,29 @@ impl LastGood {
     }
 
     fn last_edit(&self) -> Option<(i64, i64)> {
-        self.stamps.values().map(|it| it.modified).max()
+        self.stamps.values().map(|stamp| stamp.modified).max()
     }
 
     pub fn paths(config: &Path) -> [PathBuf; 2] {
-        ["last-good", "last-good.copy"].map(|it| config.with_extension(it))
+        ["last-good", "last-good.copy"].map(|extension| config.with_extension(extension))
     }
 
     pub fn exists(config: &Path) -> bool {
-        LastGood::paths(config).iter().any(|it| it.exists())
+        LastGood::paths(config).iter().any(|path| path.exists())
     }
 
     /// Copies the files of `layers`, unless the copy has them already.
     pub(crate) fn save(config: &Path, layers: &Layers) -> Result<(), Failure> {
         let mut copy = LastGood::default();
-        // The stamp is taken first, so that an edit at this moment does not look like damage.
-        let mut read = |name: &str, path: &Path| {
-            let stamp = fs::metadata(path).ok().map(|it| (name.to_owned(), Stamp::of(&it)));
-            copy.stamps.extend(stamp);
-            read_text(path)
-        };
-        copy.network = layers.network_file().map(|it| read(NETWORK_STAMP, &it)).transpose()?;
+        if let Some(path) = layers.network_file() {
+            copy.network = Some(copy.stamp_and_read(NETWORK_STAMP, &path)?);
+        }
         for path in layers.raw.files() {
             let name = path.strip_prefix(folder_of(config)).unwrap_or(path).to_string_lossy();
-            copy.configuration.insert(name.to_string(), read(&name, path)?);
+            let text = copy.stamp_and_read(&name, path)?;
+            copy.configuration.insert(name.to_string(), text);
         }
+
         let bytes = serde_json::to_vec(&(copy.checksum(), &copy)).expect("it is plain data");
         for path in LastGood::paths(config) {
             if LastGood::read_file(&path)?.as_ref() != Some(&copy) {
@@ -117,14 +115,24 @@ impl LastGood {
         Ok(())
     }
 
+    /// The stamp is taken first, so that an edit at this moment does not look like damage.
+    fn stamp_and_read(&mut self, name: &str, path: &Path) -> Result<String, Failure> {
+        if let Ok(metadata) = fs::metadata(path) {
+            self.stamps.insert(name.to_owned(), Stamp::of(&metadata));
+        }
+        read_text(path)
+    }
+
     /// The configuration files that differ from their copies. A new drop-in is not among them.
     pub(crate) fn changed_files(&self, config: &Path) -> Vec<ChangedFile> {
-        let compare = |(name, good): (&String, &String)| {
+        let mut changed = Vec::new();
+        for (name, good) in &self.configuration {
             let path = config.with_file_name(name);
-            let change = find_change(&path, good, self.stamps.get(name))?;
-            Some(ChangedFile { path, change, good_text: good.clone() })
-        };
-        self.configuration.iter().filter_map(compare).collect()
+            if let Some(change) = find_change(&path, good, self.stamps.get(name)) {
+                changed.push(ChangedFile { path, change, good_text: good.clone() });
+            }
+        }
+        changed
     }
 
     pub(crate) fn network_change(&self, layers: &Layers) -> Option<Change> {
@@ -184,7 +192,7 @@ impl Change {
 fn find_change(path: &Path, good: &str, before: Option<&Stamp>) -> Option<Change> {
     // The text is read first, so that an edit at this moment does not look like damage.
     let found = read_text(path);
-    let is_untouched = match (before, fs::metadata(path).map(|it| Stamp::of(&it))) {
+    let is_untouched = match (before, fs::metadata(path).map(|metadata| Stamp::of(&metadata))) {
         (Some(before), Ok(now)) => before.inode == now.inode && before.modified == now.modified,
         _ => false,
     };
@@ -193,7 +201,7 @@ fn find_change(path: &Path, good: &str, before: Option<&Stamp>) -> Option<Change
 
 /// Blanks do not count, since reading an invalid file may change them.
 fn is_mere_beginning(text: &str, whole: &str) -> bool {
-    let [text, whole] = [text, whole].map(|it| String::from_iter(it.split_whitespace()));
+    let [text, whole] = [text, whole].map(|text| String::from_iter(text.split_whitespace()));
     text != whole && whole.starts_with(&text)
 }
 

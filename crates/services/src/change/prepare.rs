@@ -37,12 +37,15 @@ pub struct Preparer {
 
 impl Preparer {
     pub fn new(layers: Layers, config: &Settings) -> Preparer {
-        let (next, network) = (NextFolder::in_dir(&config.sign_dir), &config.network);
-        let (dir, listen) = (next.0.to_string_lossy(), config.listen.to_string());
+        let next = NextFolder::in_dir(&config.sign_dir);
+        let network = &config.network;
+        let dir = next.0.to_string_lossy();
+        let listen = config.listen.to_string();
         let slot = format!("{}s", network.clock.slot_ms / 1000);
         let rounds =
             ["--slot", &slot, "--slots", &network.clock.slots.to_string()].map(String::from);
         let is_for_friends = network.profile == Some(Profile::Friends);
+
         let maker = NodeMaker {
             config: next.join(CONFIG_FILE_NAME),
             data_dir: next.join(DATA_DIR_NAME),
@@ -68,7 +71,7 @@ impl Preparer {
             SettingKey::Reward,
         ]
         .into_iter()
-        .filter_map(|key| self.layers.raw.get(key).map(|it| (key, &it.source)));
+        .filter_map(|key| self.layers.raw.get(key).map(|setting| (key, &setting.source)));
         for (key, source) in sources {
             let (message, action) = match source {
                 _ if key == SettingKey::LivesWith => {
@@ -112,7 +115,9 @@ impl ChangeFiles for Preparer {
                 let summary = serde_json::to_value(NetworkSummary::new(&network));
                 Ok((None, summary.expect("it is plain data")))
             }
-            Err(it) => Err(ApiError::bad_request("bad_invitation", it.message_and_advice())),
+            Err(failure) => {
+                Err(ApiError::bad_request("bad_invitation", failure.message_and_advice()))
+            }
         }
     }
 
@@ -127,9 +132,10 @@ impl ChangeFiles for Preparer {
         self.check_configuration()?;
         let mut wish: Wish = parse(wish)?;
         wish.local_clock |= self.is_clock_local && wish.network.is_some();
-        let wish = wish.validated().map_err(|it| ApiError::bad_request(it.code(), it.why))?;
+        let wish =
+            wish.validated().map_err(|error| ApiError::bad_request(error.code(), error.why))?;
         self.cancel()?;
-        directory::make(&self.next.0).map_err(|it| file::write_failure(&self.next.0, &it))?;
+        directory::make(&self.next.0).map_err(|error| file::write_failure(&self.next.0, &error))?;
         Ok(self.maker.wish_files.leave(&wish)?)
     }
 
@@ -143,12 +149,19 @@ impl ChangeFiles for Preparer {
         if self.attempt.is_some() {
             return Ok(None);
         }
-        let with_reason = ChangeProgress::with_reason;
-        Ok(Some(match self.maker.wish_files.progress() {
-            _ if file::exists(&self.maker.config)? => ChangeState::Restarting.into(),
+
+        let progress = self.maker.wish_files.progress();
+        if file::exists(&self.maker.config)? {
+            return Ok(Some(ChangeState::Restarting.into()));
+        }
+        Ok(Some(match progress {
             Progress::New | Progress::Working => ChangeState::Idle.into(),
-            Progress::Waiting { code, message } => with_reason(ChangeState::Waiting, code, message),
-            Progress::Failed { code, message } => with_reason(ChangeState::Failed, code, message),
+            Progress::Waiting { code, message } => {
+                ChangeProgress::with_reason(ChangeState::Waiting, code, message)
+            }
+            Progress::Failed { code, message } => {
+                ChangeProgress::with_reason(ChangeState::Failed, code, message)
+            }
         }))
     }
 
@@ -157,7 +170,8 @@ impl ChangeFiles for Preparer {
     }
 
     fn plan_start_over(&mut self) -> Result<(), ApiError> {
-        let (key, network) = (self.layers.key(), self.network_file()?);
+        let key = self.layers.key();
+        let network = self.network_file()?;
         let new_key = secret::read(&self.next.join(KEY_FILE))?.public();
         if secret::read(&key).is_ok_and(|old| old.public() == new_key) {
             let message = "this board has the key of that backup already";
@@ -167,9 +181,11 @@ impl ChangeFiles for Preparer {
                 "keep the file for a new card",
             ));
         }
+
         let mut files = vec![(key.as_path(), KEY_FILE), (&network, NETWORK_FILE)];
-        files.extend(self.layers.file.as_deref().map(|it| (it, CONFIG_FILE_NAME)));
-        Ok(self.next.write_plan(Plan::StartOver(keep(&self.layers, &files)?))?)
+        files.extend(self.layers.file.as_deref().map(|file| (file, CONFIG_FILE_NAME)));
+        let number = keep(&self.layers, &files)?;
+        Ok(self.next.write_plan(Plan::StartOver(number))?)
     }
 
     fn plan_checkpoint(&mut self, listing: &ListingDocument) -> Result<(), ApiError> {
@@ -180,8 +196,9 @@ impl ChangeFiles for Preparer {
         let JoinTarget::Public(given) = JoinTarget::parse(text)? else {
             return Err(ApiError::bad_request("bad_invitation", "this is no join line"));
         };
-        let updated = network_file::updated(&self.network_file()?, &given)
-            .map_err(|it| ApiError::bad_request("bad_invitation", it.message_and_advice()))?;
+        let updated = network_file::updated(&self.network_file()?, &given).map_err(|failure| {
+            ApiError::bad_request("bad_invitation", failure.message_and_advice())
+        })?;
         let text = updated.ok_or_else(|| {
             let message = "this board has that join line already";
             ApiError::unprocessable("own_network", message, "leave it running")

@@ -43,7 +43,12 @@ pub(crate) fn set_chain_aside(layers: &Layers, is_automatic: bool) -> Result<(),
 
     // The mark moves with the database, so that no automatic repair goes uncounted.
     let mark = data_dir.join(AUTOMATIC_MARK_FILE);
-    if is_automatic { write_private(&mark, b"") } else { file::remove(&mark) }?;
+    if is_automatic {
+        write_private(&mark, b"")?;
+    } else {
+        file::remove(&mark)?;
+    }
+
     let earlier = find_automatic_set_asides(&data_dir);
     let old = old_folder(&data_dir, free_number(layers));
     if let Err(error) = move_if_found(&chain, &old.join("chain")) {
@@ -68,13 +73,19 @@ pub(crate) fn salvage_journal(layers: &Layers) -> Result<(), Failure> {
 
 /// The folders with databases that the board has set aside by itself, and when it did.
 pub(crate) fn find_automatic_set_asides(data_dir: &Path) -> Vec<(PathBuf, Timestamp)> {
-    let folders = (fs::read_dir(data_dir.join("old")).into_iter().flatten().flatten())
-        .filter(|it| it.file_type().is_ok_and(|it| it.is_dir()));
-    let with_date = |folder: PathBuf| {
-        let seconds = fs::metadata(folder.join(AUTOMATIC_MARK_FILE)).ok()?.mtime();
-        Some((folder, Timestamp::from_secs(seconds.try_into().unwrap_or_default())))
-    };
-    folders.map(|it| it.path()).filter_map(with_date).collect()
+    let Ok(entries) = fs::read_dir(data_dir.join("old")) else { return Vec::new() };
+
+    let mut found = Vec::new();
+    for entry in entries.flatten() {
+        let folder = entry.path();
+        if entry.file_type().is_ok_and(|kind| kind.is_dir())
+            && let Ok(mark) = fs::metadata(folder.join(AUTOMATIC_MARK_FILE))
+        {
+            let seconds = mark.mtime().try_into().unwrap_or_default();
+            found.push((folder, Timestamp::from_secs(seconds)));
+        }
+    }
+    found
 }
 
 /// Treats the key like one from a backup file, which signs once the other members have answered.
@@ -84,17 +95,22 @@ pub(crate) fn begin_wait(layers: &Layers, has_kept_chain: bool) -> Result<(), Fa
         // A wait from before, such as that of a restored backup, is not shortened.
         pending.has_kept_chain =
             has_kept_chain && (pending.wait.is_none() || pending.has_kept_chain);
-        pending.wait = Some(RestoredKey::new(pending.wait.as_ref().map_or(0, |it| it.seal), None));
+        pending.wait =
+            Some(RestoredKey::new(pending.wait.as_ref().map_or(0, |wait| wait.seal), None));
     })
 }
 
 pub(crate) fn end_wait(layers: &Layers) -> Result<(), Failure> {
-    change_pending_restore(layers, |pending| (pending.wait, pending.has_kept_chain) = (None, false))
+    change_pending_restore(layers, |pending| {
+        pending.wait = None;
+        pending.has_kept_chain = false;
+    })
 }
 
 /// Makes the sign state say that it lacks signatures. Call [`begin_wait`] first, or nothing ends that.
 pub(crate) fn mark_sign_state_incomplete(layers: &Layers) -> Result<(), Failure> {
-    let (settings, key) = (layers.settings()?, secret::read(&layers.key())?.public());
+    let settings = layers.settings()?;
+    let key = secret::read(&layers.key())?.public();
     sign_state::mark(&settings, key, ProtectionState::Unproven(UnprovenReason::Missing)).map(drop)
 }
 
@@ -108,20 +124,22 @@ pub(crate) fn put_sign_state_aside(layers: &Layers) -> Result<(), Failure> {
 
 /// Makes an empty sign state, from which the key signs after the usual listening.
 pub(crate) fn begin_sign_state(layers: &Layers) -> Result<(), Failure> {
-    let (network, key) = (layers.network()?.id(), secret::read(&layers.key())?.public());
+    let network = layers.network()?.id();
+    let key = secret::read(&layers.key())?.public();
     SignStateFile::create_waiting(&layers.sign_state_dir(), network, key)
         .map_err(sign_state::sign_state_failure)
 }
 
 /// Empties the database's mirror of the sign state.
 pub(crate) fn forget_votes(layers: &Layers) -> Result<(), Failure> {
-    let (settings, key) = (layers.settings()?, secret::read(&layers.key())?.public());
+    let settings = layers.settings()?;
+    let key = secret::read(&layers.key())?.public();
     let store = Store::open(&settings.data_dir, settings.network.id(), settings.bounds().map_bytes);
     let forgotten = store.and_then(|mut store| {
         store.mirror_sign_state(sign_state_mirror::encode(key, &SignState::default()));
         store.close()
     });
-    forgotten.map_err(|it| Failure::from_run_error("the votes stay", &RunError::Store(it)))
+    forgotten.map_err(|error| Failure::from_run_error("the votes stay", &RunError::Store(error)))
 }
 
 fn change_pending_restore(
@@ -155,7 +173,8 @@ pub(crate) fn plan_configuration(
     is_only_damage: bool,
 ) -> Result<(), Failure> {
     let changed = LastGood::read(config)?.changed_files(config);
-    let named = changed.iter().filter_map(|it| Some((&*it.path, it.path.file_name()?.to_str()?)));
+    let named =
+        changed.iter().filter_map(|file| Some((&*file.path, file.path.file_name()?.to_str()?)));
     let plan = if is_only_damage { Plan::RestoreConfiguration } else { Plan::RevertConfiguration };
     begin(layers, &Vec::from_iter(named))?.write_plan(plan)
 }
@@ -168,14 +187,19 @@ pub(crate) fn plan_keeping_configuration(layers: &Layers) -> Result<(), Failure>
 fn begin(layers: &Layers, damaged: &[(&Path, &str)]) -> Result<NextFolder, Failure> {
     // A repair that does not last is tried each minute, and must not fill the disk with copies.
     let newest = old_folder(&layers.sign_state_dir(), free_number(layers) - 1);
-    let is_kept = |(path, name): &(&Path, &str)| {
-        read_small(path).is_ok_and(|bytes| read_small(&newest.join(name)).ok() == Some(bytes))
-    };
-    let new = Vec::from_iter(damaged.iter().copied().filter(|it| !is_kept(it)));
+    let new = Vec::from_iter(
+        damaged.iter().copied().filter(|(path, name)| !has_copy(path, &newest.join(name))),
+    );
     keep(layers, &new)?;
 
     let next = NextFolder::in_dir(&layers.sign_state_dir());
-    next.clear().map(|()| next)
+    next.clear()?;
+    Ok(next)
+}
+
+/// Whether both files can be read, and have the same bytes.
+fn has_copy(path: &Path, copy: &Path) -> bool {
+    read_small(path).is_ok_and(|bytes| read_small(copy).is_ok_and(|copied| copied == bytes))
 }
 
 #[cfg(test)]

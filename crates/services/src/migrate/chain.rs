@@ -163,8 +163,9 @@ impl OldDatabase {
         )?;
         exporter.flush_height()?;
         for flaw in &flaws.kept {
-            let (key, why) = (flaw.key.clone(), &flaw.why);
-            exporter.write_line(&Line::Damaged { table: "tree", key, value: None, why })?;
+            let line =
+                Line::Damaged { table: "tree", key: flaw.key.clone(), value: None, why: &flaw.why };
+            exporter.write_line(&line)?;
         }
         exporter.writer.flush()?;
         Ok(Export { damaged: exporter.summary.damaged + flaws.count, ..exporter.summary })
@@ -183,29 +184,37 @@ impl OldDatabase {
 impl<W: Write> Exporter<W> {
     fn export_row(&mut self, place: &[u8], stored: &[u8]) -> io::Result<()> {
         let (table, key) = table_and_key(place).unwrap_or(("unknown", place.to_vec()));
-        let read = match (table, strip_checksum(table, &key, stored)) {
+        let is_intact = match (table, strip_checksum(table, &key, stored)) {
             ("main" | "headers" | "bodies", Some(value)) => {
                 self.add_block_row(table, &key, value)?
             }
             ("seals", Some(value)) => self.export_seal(value)?,
             (_, Some(value)) => {
-                let (key, value) = (hex::encode(&key), hex::encode(value));
-                self.write_line(&Line::Row { table, key, value }).map(|()| true)?
+                self.write_line(&Line::Row {
+                    table,
+                    key: hex::encode(&key),
+                    value: hex::encode(value),
+                })?;
+                true
             }
             (_, None) => false,
         };
-        if read {
+        if is_intact {
             return Ok(());
         }
+
         self.summary.damaged += 1;
-        let (key, value) = (Some(hex::encode(&key)), Some(hex::encode(stored)));
+        let key = Some(hex::encode(&key));
+        let value = Some(hex::encode(stored));
         self.write_line(&Line::Damaged { table, key, value, why: "it is not what was written" })
     }
 
+    /// Writes a seal's line. Returns false if the row cannot be decoded.
     fn export_seal(&mut self, value: &[u8]) -> io::Result<bool> {
         let Some(seal) = decode(value) else { return Ok(false) };
         self.summary.seals += 1;
-        self.write_line(&Line::Seal(&seal)).map(|()| true)
+        self.write_line(&Line::Seal(&seal))?;
+        Ok(true)
     }
 
     /// Adds a row to the current height. Returns false if the row cannot be decoded.
@@ -220,11 +229,16 @@ impl<W: Write> Exporter<W> {
             self.height.best_block = value.first_chunk().copied().map(Hash);
             return Ok(self.height.best_block.is_some());
         };
+
         let (header, body) = self.height.blocks.entry(hash).or_default();
-        Ok(match table {
-            "headers" => decode(value).map(|it| *header = Some(it)).is_some(),
-            _ => decode(value).map(|it| *body = Some(it)).is_some(),
-        })
+        if table == "headers" {
+            let Some(decoded) = decode(value) else { return Ok(false) };
+            *header = Some(decoded);
+        } else {
+            let Some(decoded) = decode(value) else { return Ok(false) };
+            *body = Some(decoded);
+        }
+        Ok(true)
     }
 
     fn flush_height(&mut self) -> io::Result<()> {

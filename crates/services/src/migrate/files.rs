@@ -43,8 +43,8 @@ pub(crate) fn replace_with_backup(
     // Replace a symlink's target and not the link, since other nodes may share the file.
     let path = &fs::canonicalize(path).map_err(|error| write_failure(path, &error))?;
     let kept = with_suffix(path, suffix);
-    let copy = |to: &mut File| io::copy(&mut File::open(path)?, to).map(|_| ());
-    commit_draft(write_draft(&kept, path, copy)?, &kept)?;
+    let copy = write_draft(&kept, path, |to| io::copy(&mut File::open(path)?, to).map(drop))?;
+    commit_draft(copy, &kept)?;
     write_draft(path, path, write)?.persist(path).map_err(|error| write_failure(path, &error))?;
     Ok(kept)
 }
@@ -79,8 +79,11 @@ fn have_same_contents(one: &Path, other: &Path) -> io::Result<bool> {
         for (file, piece) in files.iter_mut().zip(&mut pieces) {
             file.take(64 * 1024).read_to_end(piece)?;
         }
-        if pieces[0] != pieces[1] || pieces[0].is_empty() {
-            return Ok(pieces[0] == pieces[1]);
+        if pieces[0] != pieces[1] {
+            return Ok(false);
+        }
+        if pieces[0].is_empty() {
+            return Ok(true);
         }
     }
 }

@@ -94,12 +94,16 @@ fn decode(page: &[u8]) -> Option<(u32, OldContent)> {
     let (format, rest) = rest.split_first_chunk()?;
     let (length, rest) = rest.split_first_chunk()?;
     let bytes = rest.get(..usize::try_from(u32::from_be_bytes(*length)).ok()?)?;
+    if hash("sign-state", &[body]).0 != *checksum {
+        return None;
+    }
+
     match u32::from_be_bytes(*format) {
-        _ if hash("sign-state", &[body]).0 != *checksum => None,
-        1 => codec::decode(bytes, PAGE_BYTES).ok().map(|head| {
-            (1, OldContent { head, vote: None, standing: Standing::Proven, born: None })
-        }),
-        2 => codec::decode(bytes, PAGE_BYTES).ok().map(|content| (2, content)),
+        1 => {
+            let head = codec::decode(bytes, PAGE_BYTES).ok()?;
+            Some((1, OldContent { head, vote: None, standing: Standing::Proven, born: None }))
+        }
+        2 => Some((2, codec::decode(bytes, PAGE_BYTES).ok()?)),
         _ => None,
     }
 }
@@ -115,12 +119,14 @@ impl OldSignState {
         let Some((format, OldContent { head, standing, born, .. })) = read_newest_page(dir) else {
             return Ok(None);
         };
+
         let path = dir.join(FILE);
         if head.key != key {
             let message = format!("{} belongs to another key, {}", path.display(), head.key);
             return Err(Failure::new(Exit::Configuration, "sign_state", message)
                 .action("correct `key` or `sign_dir`; nothing has been changed"));
         }
+
         // That the key lives on another machine holds for the new network, too.
         let reason = match standing {
             Standing::Unproven(Doubt::Copied) => Some(UnprovenReason::Copied),

@@ -57,17 +57,18 @@ impl CoinNode {
             command.arg("--cookie").arg(cookie);
         }
 
-        let failed = |why: &str| {
-            let message =
-                format!("the coin's chain cannot be followed as the user {}: {why}", self.user);
-            Failure::new(Exit::Unreachable, "coin_node", message)
-                .action("nothing is changed; correct that, and run this again")
-        };
         let done = command.current_dir("/").stdin(Stdio::null()).output();
-        let done = done.map_err(|error| failed(&format!("runuser: {error}")))?;
+        let done = done.map_err(|error| self.failure(&format!("runuser: {error}")))?;
         serde_json::from_slice(&done.stdout).map_err(|_| {
             let said = String::from_utf8_lossy(&done.stderr);
-            failed(said.trim().trim_start_matches("error: "))
+            self.failure(said.trim().trim_start_matches("error: "))
         })
+    }
+
+    fn failure(&self, why: &str) -> Failure {
+        let message =
+            format!("the coin's chain cannot be followed as the user {}: {why}", self.user);
+        Failure::new(Exit::Unreachable, "coin_node", message)
+            .action("nothing is changed; correct that, and run this again")
     }
 }

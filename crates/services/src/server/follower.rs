@@ -100,7 +100,8 @@ fn wait_for_block(network: &Network, unit: &str, wanted: u64) -> Result<(), Fail
     let mut file = LedgerFile::new(Path::new(LEDGER_FILE));
     let mut follower = LedgerFollower::new(Rc::new(network.clone()));
     let mut progress = Progress::new();
-    let (mut last_height, mut idle_polls) = (0, 0);
+    let mut last_height = 0;
+    let mut idle_polls = 0;
     loop {
         // A file that is missing or locked is no fault yet, since the service is just making it.
         follower.receive(&file.read(follower.tip(), POLL_INTERVAL));

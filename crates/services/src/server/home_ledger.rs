@@ -29,8 +29,10 @@ pub(super) fn show_to_service(ledger: &Path) -> Result<(), Failure> {
         return Ok(());
     }
 
-    let folders: Vec<_> = folders.iter().map(|it| it.to_string_lossy()).collect();
-    folders.iter().try_for_each(|it| systemctl::require_plain_word(it))?;
+    let folders: Vec<_> = folders.iter().map(|folder| folder.to_string_lossy()).collect();
+    for folder in &folders {
+        systemctl::require_plain_word(folder)?;
+    }
     let text = format!(
         "# `hypernode network serve` has written this, so that the node can read its ledger.\n\
          [Service]\nProtectHome=tmpfs\nBindReadOnlyPaths=-{}\n",

@@ -6,15 +6,13 @@ use hypernode_base::exit::Exit;
 use hypernode_base::failure::Failure;
 
 pub(super) fn run(arguments: &[&str]) -> Result<(), Failure> {
-    let failed = |why: &str| {
-        let message = format!("`systemctl {}` has failed: {why}", arguments.join(" "));
-        Failure::new(Exit::Failed, "service", message).action("correct that, and run this again")
+    let why = match Command::new("systemctl").arg("--quiet").args(arguments).output() {
+        Ok(done) if done.status.success() => return Ok(()),
+        Ok(done) => String::from_utf8_lossy(&done.stderr).trim().to_owned(),
+        Err(error) => error.to_string(),
     };
-    let done = Command::new("systemctl").arg("--quiet").args(arguments).output();
-    match done.map_err(|error| failed(&error.to_string()))? {
-        done if done.status.success() => Ok(()),
-        done => Err(failed(String::from_utf8_lossy(&done.stderr).trim())),
-    }
+    let message = format!("`systemctl {}` has failed: {why}", arguments.join(" "));
+    Err(Failure::new(Exit::Failed, "service", message).action("correct that, and run this again"))
 }
 
 pub(super) fn is_active(unit: &str) -> bool {
@@ -32,12 +30,14 @@ pub(super) fn last_logged(identifier: &str) -> String {
         .args(["--quiet", "--output=cat", "--lines=1", "--identifier", identifier])
         .stdin(Stdio::null())
         .output();
-    done.map(|it| String::from_utf8_lossy(&it.stdout).trim().to_owned()).unwrap_or_default()
+    done.map(|done| String::from_utf8_lossy(&done.stdout).trim().to_owned()).unwrap_or_default()
 }
 
 /// Fails unless systemd reads this text back as one word, in a unit and in a file of variables.
 pub(super) fn require_plain_word(text: &str) -> Result<(), Failure> {
-    if !text.is_empty() && text.chars().all(|it| it.is_alphanumeric() || "/._-:[],".contains(it)) {
+    if !text.is_empty()
+        && text.chars().all(|letter| letter.is_alphanumeric() || "/._-:[],".contains(letter))
+    {
         return Ok(());
     }
     Err(Failure::usage(format!("a service cannot take {text:?}"))

@@ -57,7 +57,7 @@ impl BackupSummary {
 
         // Without a reward address the owner is paid, unless that is an output of the coin.
         let given = &backup.settings.registration;
-        let owner = given.owner.as_ref().filter(|_| Coin::of(network).is_none());
+        let owner = if Coin::of(network).is_none() { given.owner.as_ref() } else { None };
         let reward = backup.registered_reward.as_ref().or(given.reward.as_ref()).or(owner);
 
         BackupSummary {
@@ -65,8 +65,8 @@ impl BackupSummary {
             is_public,
             name: backup.name.clone(),
             board_name: board_name.and_then(Value::as_str).map(str::to_owned),
-            address: key.map(|it| network.address_of(&it.public()).to_string()),
-            reward: reward.filter(|_| is_public).cloned(),
+            address: key.map(|key| network.address_of(&key.public()).to_string()),
+            reward: if is_public { reward.cloned() } else { None },
             made_at: backup.made_at,
             others: backup.others.clone(),
             monitors: backup.monitors.len(),
@@ -78,9 +78,12 @@ impl BackupSummary {
 /// Names the board within a sentence.
 impl fmt::Display for BackupSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = self.board_name.iter().chain(&self.name).chain(&self.address).next();
+        let name = self.board_name.as_ref().or(self.name.as_ref()).or(self.address.as_ref());
         write!(f, "{} in {}", plain(name.map_or("a board", String::as_str)), self.network)?;
-        self.reward.iter().try_for_each(|it| write!(f, ", whose rewards go to {}", plain(it)))
+        if let Some(reward) = &self.reward {
+            write!(f, ", whose rewards go to {}", plain(reward))?;
+        }
+        Ok(())
     }
 }
 
@@ -103,7 +106,8 @@ impl RestoreOrder {
             (Some("new_network"), _) if !summary.is_public => {
                 wish.local_clock =
                     self.local_clock || network.constants.clock == ClockSource::Local;
-                (wish.network, wish.name) = (Some(network.name), backup.name);
+                wish.network = Some(network.name);
+                wish.name = backup.name;
             }
             _ => {
                 return Err(ApiError::bad_request(

@@ -66,23 +66,24 @@ impl Routes for SetupRoutes<'_> {
         match (head.uri.path(), &head.method) {
             ("/setup", &Method::GET | &Method::HEAD) => Ok(self.state(server.is_owner(head)?)),
             ("/setup", &Method::POST) => {
-                self.leave(server.read_order(head, body).await?).map(|()| self.state(true))
+                self.leave(server.read_order(head, body).await?)?;
+                Ok(self.state(true))
             }
             ("/setup/preview", &Method::POST) => preview(&server.read_order(head, body).await?),
             ("/setup/restore", &Method::POST) => {
                 let order: RestoreOrder = server.read_order(head, body).await?;
                 let password = order.password.clone();
                 let (summary, wish) = run_in_turn(&self.decrypting, move || order.open()).await?;
-                match wish {
-                    Some(mut wish) => {
-                        wish.has_other_password = server.check_password(&password).await.is_err();
-                        self.leave(wish).map(|()| self.state(true))
-                    }
-                    None => Ok(json("hypernode.setup_backup/1", &summary)),
-                }
+                let Some(mut wish) = wish else {
+                    return Ok(json("hypernode.setup_backup/1", &summary));
+                };
+                wish.has_other_password = server.check_password(&password).await.is_err();
+                self.leave(wish)?;
+                Ok(self.state(true))
             }
             _ => {
-                let (status, message) = (StatusCode::SERVICE_UNAVAILABLE, "there is no node yet");
+                let status = StatusCode::SERVICE_UNAVAILABLE;
+                let message = "there is no node yet";
                 Err(ApiError::new(status, "not_set_up", message, "open / in a browser"))
             }
         }
@@ -107,9 +108,12 @@ impl<'a> SetupRoutes<'a> {
 
     fn leave(&self, mut wish: Wish) -> Result<(), ApiError> {
         wish.local_clock |= self.page.is_clock_local && wish.network.is_some();
-        let wish = wish.validated().map_err(|it| ApiError::bad_request(it.code(), it.why))?;
+        let wish =
+            wish.validated().map_err(|error| ApiError::bad_request(error.code(), error.why))?;
         let left = self.wish_files.leave(&wish);
-        left.map_err(|it| ApiError::storage_failed(it.message(), it.advice().unwrap_or_default()))
+        left.map_err(|failure| {
+            ApiError::storage_failed(failure.message(), failure.advice().unwrap_or_default())
+        })
     }
 }
 

@@ -75,7 +75,8 @@ impl<'a, R: Routes> Server<'a, R> {
         listener: TcpListener,
         work: impl Future<Output = T>,
     ) -> T {
-        let (executor, connections) = (Rc::new(LocalExecutor::new()), Connections::default());
+        let executor = Rc::new(LocalExecutor::new());
+        let connections = Connections::default();
         let next = async || {
             let (stream, client) = listener.accept().await?;
             Ok(((stream, client.ip()), api::client_id(client.ip())))
@@ -101,7 +102,7 @@ impl<'a, R: Routes> Server<'a, R> {
     }
 
     async fn serve_connection(&self, mut stream: TcpStream, client: IpAddr) {
-        let local_ip = stream.local_addr().map_or(self.port.at.ip, |it| it.ip());
+        let local_ip = stream.local_addr().map_or(self.port.at.ip, |address| address.ip());
         let is_refused = Cell::new(false);
         let respond = async |request| {
             let answer = self.answer(request, client, local_ip).await;
@@ -146,7 +147,7 @@ impl<'a, R: Routes> Server<'a, R> {
             path if path.starts_with("/page/") => self.page.find(path, &head.headers),
             _ => None,
         };
-        if let Some(file) = file.filter(|_| is_get) {
+        if is_get && let Some(file) = file {
             return Ok(exchange::file_response(StatusCode::OK, file));
         }
 
@@ -165,13 +166,13 @@ impl<'a, R: Routes> Server<'a, R> {
             }
             (path @ ("/login" | "/claim"), true) => {
                 let PasswordOrder { password } = read_json(&head, body, BODY_BYTES_MAX).await?;
-                let session = match path {
-                    "/claim" => self.login.claim(visitor, &password).await?,
-                    _ => self.login.log_in(visitor, &password).await?,
-                };
-                if path == "/claim" {
+                let session = if path == "/claim" {
+                    let session = self.login.claim(visitor, &password).await?;
                     print_stderr(format_args!("{} has set the password", client.to_canonical()));
-                }
+                    session
+                } else {
+                    self.login.log_in(visitor, &password).await?
+                };
                 Ok(json("hypernode.session/1", &session))
             }
             _ => self.routes.answer(self, &head, body).await,
@@ -184,12 +185,12 @@ impl<'a, R: Routes> Server<'a, R> {
         head: &Parts,
         body: Incoming,
     ) -> Result<T, ApiError> {
-        if self.is_owner(head)? {
-            let most = usize::try_from(WISH_BYTES_MAX).expect("it is a few MiB");
-            return read_json(head, body, most).await;
+        if !self.is_owner(head)? {
+            let message = "only the owner may do this";
+            return Err(ApiError::new(StatusCode::UNAUTHORIZED, "no_token", message, "log in"));
         }
-        let (status, message) = (StatusCode::UNAUTHORIZED, "only the owner may do this");
-        Err(ApiError::new(status, "no_token", message, "log in"))
+        let most = usize::try_from(WISH_BYTES_MAX).expect("it is a few MiB");
+        read_json(head, body, most).await
     }
 
     /// Whether the page has a password, or has lost it.
@@ -218,7 +219,8 @@ async fn read_json<T: DeserializeOwned>(
     let bytes = exchange::read_body(body, most).await?;
     login::require_json(head)?;
     body::check_json_size(&bytes)?;
-    serde_json::from_slice(&bytes).map_err(|it| ApiError::bad_request("bad_body", it.to_string()))
+    serde_json::from_slice(&bytes)
+        .map_err(|error| ApiError::bad_request("bad_body", error.to_string()))
 }
 
 /// A successful answer with this document.

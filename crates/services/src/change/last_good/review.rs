@@ -35,14 +35,14 @@ const PAGE: [SettingKey; 3] = [SettingKey::Http, SettingKey::LocalPage, SettingK
 type Openness = fn(Settings) -> u8;
 /// The settings that guard a node.
 const GUARDS: [(SettingKey, Openness); 7] = [
-    (SettingKey::RequireToken, |it| u8::from(!it.requires_token)),
-    (SettingKey::Listen, |it| reach_of(Some(it.listen))),
-    (SettingKey::Etcd, |it| reach_of(it.etcd_listen)),
-    (SettingKey::PortMapping, |it| u8::from(it.port_mapping)),
-    (SettingKey::LocalDiscovery, |it| u8::from(it.local_discovery)),
-    (SettingKey::ProbeForOthers, |it| u8::from(it.probes_for_others)),
+    (SettingKey::RequireToken, |settings| u8::from(!settings.requires_token)),
+    (SettingKey::Listen, |settings| reach_of(Some(settings.listen))),
+    (SettingKey::Etcd, |settings| reach_of(settings.etcd_listen)),
+    (SettingKey::PortMapping, |settings| u8::from(settings.port_mapping)),
+    (SettingKey::LocalDiscovery, |settings| u8::from(settings.local_discovery)),
+    (SettingKey::ProbeForOthers, |settings| u8::from(settings.probes_for_others)),
     // An owner names readers in order not to trust those of the network file.
-    (SettingKey::Readers, |it| u8::from(it.readers.is_empty())),
+    (SettingKey::Readers, |settings| u8::from(settings.readers.is_empty())),
 ];
 
 /// The configuration that is in force.
@@ -95,8 +95,11 @@ impl Review {
         };
 
         let failure = describe(&found, texts.describe_cut(), config);
-        let good = texts.copies.contains_key(config).then(|| merge(config, texts.copies.clone()));
-        let Some(Ok(mut good)) = good else { return Err(failure) };
+        if !texts.copies.contains_key(config) {
+            return Err(failure);
+        }
+        let Ok(mut good) = merge(config, texts.copies.clone()) else { return Err(failure) };
+
         // The owner may have closed the page in the same edit in which a line was mistyped.
         if let Ok(found) = found {
             for key in PAGE {
@@ -144,34 +147,36 @@ impl Finding {
 
 impl Texts {
     fn read(config: &Path) -> Result<Texts, Failure> {
-        let read_all = |drop_ins: Vec<PathBuf>| {
+        let copy = LastGood::read(config)?;
+        let found = drop_in_files(config).map(|drop_ins| {
             let paths = [config.to_owned()].into_iter().chain(drop_ins);
             paths.map(|path| (path.clone(), read_text(&path))).collect()
-        };
-        let copy = LastGood::read(config)?;
-        let with_path =
-            |(name, text): (&String, &String)| (config.with_file_name(name), text.clone());
-        Ok(Texts {
-            found: drop_in_files(config).map(read_all),
-            copies: copy.configuration.iter().map(with_path).collect(),
-            changed: copy.changed_files(config),
-        })
+        });
+        let copies = copy
+            .configuration
+            .iter()
+            .map(|(name, text)| (config.with_file_name(name), text.clone()))
+            .collect();
+        Ok(Texts { found, copies, changed: copy.changed_files(config) })
     }
 
     /// The failure of a read for which the machine had no memory or descriptor.
     fn find_shortage(&self) -> Option<&Failure> {
-        let is_shortage = |failure: &&Failure| failure.exit() == Exit::Later;
         match &self.found {
-            Ok(files) => files.values().filter_map(|text| text.as_ref().err()).find(is_shortage),
-            Err(failure) => Some(failure).filter(is_shortage),
+            Ok(files) => files
+                .values()
+                .filter_map(|text| text.as_ref().err())
+                .find(|failure| failure.exit() == Exit::Later),
+            Err(failure) if failure.exit() == Exit::Later => Some(failure),
+            Err(_) => None,
         }
     }
 
     /// The settings of the files, with their copies in place of those that have these changes.
     fn merge_with_copies(&self, config: &Path, changes: &[Change]) -> Result<Layers, Failure> {
-        let replaced = self.changed.iter().filter(|it| changes.contains(&it.change));
+        let replaced = self.changed.iter().filter(|file| changes.contains(&file.change));
         let mut texts =
-            BTreeMap::from_iter(replaced.map(|it| (it.path.clone(), it.good_text.clone())));
+            BTreeMap::from_iter(replaced.map(|file| (file.path.clone(), file.good_text.clone())));
         for (path, text) in self.found.clone()? {
             if let Entry::Vacant(entry) = texts.entry(path) {
                 entry.insert(text?);
@@ -189,14 +194,15 @@ impl Texts {
         for file in &mut texts.changed {
             let rest = match (file.change, found.get(&file.path)) {
                 (Change::Cut, Some(Ok(text))) if !parse(&file.path, text).faults().is_empty() => {
-                    text.trim_end().rsplit_once('\n').map_or("", |it| it.0)
+                    text.trim_end().rsplit_once('\n').map_or("", |(whole_lines, _)| whole_lines)
                 }
                 (Change::Edited, Some(Err(_))) => "",
                 _ => continue,
             };
-            let [kept, good] = [rest, &file.good_text].map(|it| parse(&file.path, it));
-            let is_lost = |key: &SettingKey| text_of(&kept, *key) != text_of(&good, *key);
-            let lost = Vec::from_iter(SettingKey::all().filter(is_lost));
+            let [kept, good] = [rest, &file.good_text].map(|text| parse(&file.path, text));
+            let lost = Vec::from_iter(
+                SettingKey::all().filter(|key| text_of(&kept, *key) != text_of(&good, *key)),
+            );
 
             if !lost.is_empty() && lost.iter().all(|key| PAGE.contains(key)) {
                 found.insert(file.path.clone(), Ok(rest.to_owned()));
@@ -214,18 +220,26 @@ impl Texts {
         found: &'a Layers,
         before: &Layers,
     ) -> Option<&'a Setting> {
-        let setting = found.raw.get(key).filter(|_| PAGE.contains(&key))?;
+        if !PAGE.contains(&key) {
+            return None;
+        }
+        let setting = found.raw.get(key)?;
         let Source::Line(path, _) = &setting.source else { return None };
-        let is_cut = self.changed.iter().any(|it| it.path == *path && it.change == Change::Cut);
+        let is_cut =
+            self.changed.iter().any(|file| file.path == *path && file.change == Change::Cut);
         let copy = parse(path, self.copies.get(path).map_or("", String::as_str));
         let is_edit = !is_cut && text_of(&copy, key) != Some(setting.text.as_str());
+        if !is_edit {
+            return None;
+        }
 
-        let reach = |it: &Layers| it.value(key, |it| reach_of_page(it.http.or(it.local_page))).ok();
-        (is_edit && reach(found)? < reach(before)?).then_some(setting)
+        let reach_now = reach_by_setting(found, key)?;
+        let reach_before = reach_by_setting(before, key)?;
+        (reach_now < reach_before).then_some(setting)
     }
 
     fn first_with(&self, change: Change) -> Option<&Path> {
-        self.changed.iter().find(|it| it.change == change).map(|it| &*it.path)
+        self.changed.iter().find(|file| file.change == change).map(|file| &*file.path)
     }
 
     fn describe_cut(&self) -> Option<String> {
@@ -235,9 +249,10 @@ impl Texts {
 
 fn describe_doubt(cut: &str, lost: &[SettingKey], config: &Path) -> String {
     let names = Vec::from_iter(lost.iter().map(|key| key.name())).join(", ");
-    let exception = match lost.iter().any(|key| is_guard(*key)) {
-        true => ", except where a new value lets fewer people in",
-        false => "",
+    let exception = if lost.iter().any(|key| is_guard(*key)) {
+        ", except where a new value lets fewer people in"
+    } else {
+        ""
     };
     let advice = advice_for_an_edit(config);
     format!("{cut}, which set {names}. The last values count until you choose{exception}; {advice}")
@@ -252,10 +267,13 @@ pub(crate) fn advice_for_an_edit(config: &Path) -> String {
 /// Whether a phone that finds the page of the settings `in_force` would not find that of the files
 /// `as_they_are`.
 pub(crate) fn would_lose_page(in_force: &Layers, as_they_are: &Layers) -> bool {
-    let port_for_phones = |layers: &Layers| {
-        layers.http().ok().flatten().filter(|it| !it.at.ip.is_loopback()).map(|it| it.at.port)
-    };
     port_for_phones(in_force).is_some_and(|port| port_for_phones(as_they_are) != Some(port))
+}
+
+/// The number of the page's port, unless only this machine can reach it.
+fn port_for_phones(layers: &Layers) -> Option<u16> {
+    let Ok(Some(page)) = layers.http() else { return None };
+    (!page.at.ip.is_loopback()).then_some(page.at.port)
 }
 
 /// The error for files that cannot be used. It names the line of a mistake.
@@ -268,7 +286,7 @@ fn describe(found: &Result<Layers, Failure>, cut: Option<String>, config: &Path)
         (Some(mistake), None) => mistake,
         (Some(mistake), Some(cut)) => mistake.after(&cut),
         // Whoever deletes the copy of a configuration without its key is left with nothing.
-        (None, cut) if !found.as_ref().is_ok_and(|it| it.key().exists()) => {
+        (None, cut) if !found.as_ref().is_ok_and(|layers| layers.key().exists()) => {
             configuration_failure(cut.unwrap_or_default()).action("put its copy back on the page")
         }
         (None, cut) => {
@@ -287,7 +305,7 @@ fn is_usable(layers: &Layers) -> bool {
 
 /// The first mistake with which not even the page could be served. The start finds the others.
 fn find_mistake(layers: &Layers) -> Option<Failure> {
-    let fault = layers.raw.faults().first().map(|it| it.clone().failure());
+    let fault = layers.raw.faults().first().map(|fault| fault.clone().failure());
     fault.or_else(|| layers.http().err()).or_else(|| layers.api_socket().err())
 }
 
@@ -307,13 +325,15 @@ fn parse(path: &Path, text: &str) -> Raw {
 }
 
 fn text_of(raw: &Raw, key: SettingKey) -> Option<&str> {
-    raw.get(key).map(|it| it.text.as_str())
+    raw.get(key).map(|setting| setting.text.as_str())
 }
 
 /// Those of these settings whose values differ.
 fn differing(keys: &[SettingKey], one: &Layers, other: &Layers) -> Vec<SettingKey> {
-    let differs = |key: &SettingKey| one.text_and_source(*key).0 != other.text_and_source(*key).0;
-    keys.iter().copied().filter(differs).collect()
+    keys.iter()
+        .copied()
+        .filter(|key| one.text_and_source(*key).0 != other.text_and_source(*key).0)
+        .collect()
 }
 
 fn is_guard(key: SettingKey) -> bool {
@@ -344,9 +364,14 @@ fn reach_of(endpoint: Option<Endpoint>) -> u8 {
     }
 }
 
+/// How far one setting opens the page. `None` if its value is invalid.
+fn reach_by_setting(layers: &Layers, key: SettingKey) -> Option<u8> {
+    layers.value(key, |settings| reach_of_page(settings.http.or(settings.local_page))).ok()
+}
+
 fn reach_of_page(port: Option<HttpPortConfig>) -> u8 {
     match port {
         Some(port) if port.is_home_network_only => 2,
-        port => reach_of(port.map(|it| it.at)),
+        port => reach_of(port.map(|port| port.at)),
     }
 }
