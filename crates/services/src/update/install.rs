@@ -6,6 +6,7 @@
 //! program. The timer starts that copy as long as it is there. So the old version judges the new
 //! one, also after a power cut, and even if the new one cannot start.
 
+use std::fmt::Display;
 use std::fs;
 use std::time::Duration;
 
@@ -63,10 +64,6 @@ pub(super) fn prepare_trial(
 ) -> Result<(), Failure> {
     let Candidate { release, package, sequence, .. } = candidate;
     let version = release.version;
-    let failed = |why: String| {
-        let message = format!("hypernode {version} is not installed: {why}");
-        Failure::new(Exit::Failed, "update_refused", message).action("nothing was changed")
-    };
 
     let path = package::download(package, source, &memory::path(""))?;
     let new = memory::path(NEW_PACKAGE);
@@ -74,28 +71,37 @@ pub(super) fn prepare_trial(
 
     // These obstacles are on this machine and may pass, so the release is not rejected for them.
     if let Some(why) = guards::find_unfinished_dependency(&new).or_else(|| guards::ask_apt(&new)) {
-        return Err(failed(why));
+        return Err(not_installed(version, why));
     }
     // A defect is in the package itself, so the timer must not try it again.
-    if let Some(why) = system::find_defect(&new, version).map_err(failed)? {
+    let defect =
+        system::find_defect(&new, version).map_err(|error| not_installed(version, error))?;
+    if let Some(why) = defect {
         memory.reject(Rejected { sequence, version, why: why.clone() });
         memory.waiting = None;
         memory.write()?;
-        return Err(failed(why));
+        return Err(not_installed(version, why));
     }
 
     // The package of the version before is about to be overwritten, so `rollback` must not use it.
     memory.replaced_by = None;
     memory.write()?;
-    system::repack_installed(&memory::path(OLD_PACKAGE)).map_err(failed)?;
-    let program = fs::read("/proc/self/exe")
-        .map_err(|error| failed(format!("the running program cannot be read: {error}")))?;
+    system::repack_installed(&memory::path(OLD_PACKAGE))
+        .map_err(|error| not_installed(version, error))?;
+    let program = fs::read("/proc/self/exe").map_err(|error| {
+        not_installed(version, format!("the running program cannot be read: {error}"))
+    })?;
     memory::write_file(OLD_PROGRAM, 0o755, &program)?;
 
     let before = system::installed_version().unwrap_or(Version::of_this_program());
     memory.trial = Some(Trial::new(sequence, version, before).compared_with(&look()));
     memory.replaced_by = Some(version);
     memory.write()
+}
+
+fn not_installed(version: Version, why: impl Display) -> Failure {
+    let message = format!("hypernode {version} is not installed: {why}");
+    Failure::new(Exit::Failed, "update_refused", message).action("nothing was changed")
 }
 
 /// Runs the current trial to its end, saving the state after each step. Returns the result in

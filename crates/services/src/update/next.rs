@@ -71,7 +71,7 @@ impl Next<'_> {
     }
 }
 
-/// Chooses the next step. The first call has no offer, and usually returns [`Next::Fetch`].
+/// Chooses the next step. Without an offer, that is usually [`Next::Fetch`].
 pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
     // Why the board cannot follow its publishers. It stops for that only if it can install nothing.
     let mut dead_end = None;

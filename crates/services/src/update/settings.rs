@@ -233,10 +233,10 @@ fn find_duplicate_key(keys: &[String]) -> Option<&String> {
     let mut seen = BTreeSet::new();
     for key in keys {
         let without_id = key.trim().get(KEY_ID_CHARS..);
-        if seen.contains(&without_id) {
+        let is_new = seen.insert(without_id);
+        if !is_new {
             return Some(key);
         }
-        seen.insert(without_id);
     }
     None
 }

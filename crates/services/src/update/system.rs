@@ -36,31 +36,48 @@ const INSTALL_TIMEOUT_SECONDS: u32 = 3600;
 const OUTPUT_BYTES_MAX: u64 = 16 << 20;
 const REPACK_SCRIPT: &str = include_str!("keep-installed.sh");
 
+/// Why a command has given no result.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CommandError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// It has ended with an error, for this reason.
+    #[error("{0}")]
+    Failed(String),
+    /// It has printed something that cannot be parsed, for this reason.
+    #[error("{0}")]
+    BadOutput(String),
+}
+
 /// Makes a package of what is installed now.
-pub(crate) fn repack_installed(to: &Path) -> Result<(), String> {
+pub(crate) fn repack_installed(to: &Path) -> Result<(), CommandError> {
     let mut command = with_timeout(INSTALL_TIMEOUT_SECONDS, "sh");
     run(command.args(["-c", REPACK_SCRIPT, "sh"]).arg(to)).map(|_| ())
 }
 
 /// Unpacks a package, and checks that it has the update timer and that its program reports
 /// `version`. Returns the defect, if there is one.
-pub(crate) fn find_defect(deb: &Path, version: Version) -> Result<Option<String>, String> {
-    let unpacked = tempfile::tempdir_in(memory::path("")).map_err(|error| error.to_string())?;
+pub(crate) fn find_defect(deb: &Path, version: Version) -> Result<Option<String>, CommandError> {
+    let unpacked = tempfile::tempdir_in(memory::path(""))?;
     let place = unpacked.path();
     run(with_timeout(INSTALL_TIMEOUT_SECONDS, "dpkg-deb").arg("--extract").args([deb, place]))?;
     if !place.join(TIMER).exists() {
         return Ok(Some(format!("it has no {TIMER}, so it would be the last update")));
     }
+
     let program = place.join("usr/bin/hypernode");
     let said = run(with_timeout(QUERY_TIMEOUT_SECONDS, program).args(["version", "--json"]));
     let said: Value =
         serde_json::from_slice(said.unwrap_or_default().as_bytes()).unwrap_or_default();
     let is_right = said["version"] == version.to_string();
-    Ok((!is_right).then(|| format!("its program says that it is version {}", said["version"])))
+    if !is_right {
+        return Ok(Some(format!("its program says that it is version {}", said["version"])));
+    }
+    Ok(None)
 }
 
 /// Installs a package, newer or older than what is there. It restarts the node between two duties.
-pub(crate) fn install(deb: &Path) -> Result<(), String> {
+pub(crate) fn install(deb: &Path) -> Result<(), CommandError> {
     let mut command = with_timeout(INSTALL_TIMEOUT_SECONDS, "dpkg");
     run(command.args(["--force-confold", "--install"]).arg(deb))?;
     // The package restarts a node that runs. One that has failed or hangs does not run, but it did
@@ -150,19 +167,21 @@ pub(crate) fn installed_version() -> Option<Version> {
 }
 
 /// The version of a Debian package.
-pub(crate) fn version_of(deb: &Path) -> Result<Version, String> {
+pub(crate) fn version_of(deb: &Path) -> Result<Version, CommandError> {
+    let full = package_fields(deb, "${Version}")?;
     // The part after the dash is the Debian revision.
-    package_fields(deb, "${Version}")?.split('-').next().unwrap_or_default().parse()
+    let version = full.split('-').next().unwrap_or_default();
+    version.parse().map_err(CommandError::BadOutput)
 }
 
 /// Fills the fields of a Debian package into `format`.
-pub(super) fn package_fields(deb: &Path, format: &str) -> Result<String, String> {
+pub(super) fn package_fields(deb: &Path, format: &str) -> Result<String, CommandError> {
     let mut command = with_timeout(QUERY_TIMEOUT_SECONDS, "dpkg-deb");
     run(command.args(["--showformat", format, "--show"]).arg(deb))
 }
 
 /// The time of day where the machine is: `0215`.
-pub(crate) fn time_of_day() -> Result<String, String> {
+pub(crate) fn time_of_day() -> Result<String, CommandError> {
     run(with_timeout(QUERY_TIMEOUT_SECONDS, "date").arg("+%H%M"))
 }
 
@@ -178,12 +197,14 @@ pub(super) fn with_timeout(seconds: u32, program: impl AsRef<std::ffi::OsStr>) -
 ///
 /// It prints into files. A pipe would stay open as long as any process below the command lives, and
 /// we would wait for that.
-pub(super) fn run(command: &mut Command) -> Result<String, String> {
-    let (status, stdout, stderr) = capture_output(command).map_err(|error| error.to_string())?;
+pub(super) fn run(command: &mut Command) -> Result<String, CommandError> {
+    let (status, stdout, stderr) = capture_output(command)?;
     if status.success() {
         return Ok(stdout.trim_end().to_owned());
     }
-    Err(find_reason(&stderr).unwrap_or_else(|| format!("{:?}: {status}", command.get_program())))
+    let reason =
+        find_reason(&stderr).unwrap_or_else(|| format!("{:?}: {status}", command.get_program()));
+    Err(CommandError::Failed(reason))
 }
 
 /// The first error in what a command has printed, or else its last line. dpkg ends with the name of the
