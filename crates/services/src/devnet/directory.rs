@@ -37,7 +37,8 @@ impl Directory {
             let made = DirBuilder::new().recursive(true).mode(0o755).create(&path);
             made.map_err(|error| failure(&path, "cannot be made", &error))?;
             file::create(&path.join(MARKER_FILE), MARKER_TEXT, 0o644, "marker")?;
-        } else if !fs::read(path.join(MARKER_FILE)).is_ok_and(|it| it == MARKER_TEXT.as_bytes()) {
+        } else if !fs::read(path.join(MARKER_FILE)).is_ok_and(|text| text == MARKER_TEXT.as_bytes())
+        {
             let message = format!("{} is not empty and no devnet made it", path.display());
             return Err(Failure::new(Exit::Failed, "directory_foreign", message)
                 .action("choose another with --dir; it has not been touched"));
@@ -61,22 +62,25 @@ impl Directory {
 
     /// Deletes the entries whose names `is_ours` accepts, and leaves the user's own files alone.
     pub(crate) fn clear(&self, is_ours: impl Fn(&str) -> bool) -> Result<(), Failure> {
-        let remove = || -> io::Result<()> {
-            for entry in fs::read_dir(&self.path)? {
-                let entry = entry?;
-                let path = entry.path();
-                if !entry.file_name().to_str().is_some_and(&is_ours) {
-                    continue;
-                }
-                // A link is removed, not what it leads to.
-                match entry.file_type()?.is_dir() {
-                    true => fs::remove_dir_all(&path)?,
-                    false => fs::remove_file(&path)?,
-                }
+        self.remove_entries(is_ours)
+            .map_err(|error| failure(&self.path, "cannot be cleared", &error))
+    }
+
+    fn remove_entries(&self, is_ours: impl Fn(&str) -> bool) -> io::Result<()> {
+        for entry in fs::read_dir(&self.path)? {
+            let entry = entry?;
+            let path = entry.path();
+            if !entry.file_name().to_str().is_some_and(&is_ours) {
+                continue;
             }
-            Ok(())
-        };
-        remove().map_err(|error| failure(&self.path, "cannot be cleared", &error))
+            // A link is removed, not what it leads to.
+            if entry.file_type()?.is_dir() {
+                fs::remove_dir_all(&path)?;
+            } else {
+                fs::remove_file(&path)?;
+            }
+        }
+        Ok(())
     }
 
     /// Refuses a directory in which this socket's path would be too long for the kernel.

@@ -61,7 +61,8 @@ pub enum Kind {
 
 impl Kind {
     pub fn of(network: &Network) -> Kind {
-        let first_name = network.founders.first().and_then(|it| it.name).map(|it| it.to_string());
+        let first_name = network.founders.first().and_then(|founder| founder.name);
+        let first_name = first_name.map(|name| name.to_string());
         match network.source {
             Source::Members => Kind::Members,
             Source::Ledger if first_name == Some(node_name(NEWCOMER + 1)) => Kind::Coin,
@@ -74,7 +75,10 @@ impl Kind {
     }
 
     fn weight(self, number: usize) -> u8 {
-        COIN_WEIGHTS.get(number).copied().filter(|_| self == Kind::Coin).unwrap_or(1)
+        match self {
+            Kind::Coin => COIN_WEIGHTS.get(number).copied().unwrap_or(1),
+            Kind::Members | Kind::Ledger => 1,
+        }
     }
 }
 
@@ -139,7 +143,10 @@ impl DevnetNode {
 
 /// The name and the key of the new board, if `config` is that of a node in a coin's devnet.
 pub fn find_newcomer(network: &Network, config: &Path) -> Option<(Name, PublicKey)> {
-    let name = (Kind::of(network) == Kind::Coin).then(|| node_name(NEWCOMER))?;
+    if Kind::of(network) != Kind::Coin {
+        return None;
+    }
+    let name = node_name(NEWCOMER);
     let key = secret::read(&folder_of(config).join("..").join(&name).join(KEY_FILE)).ok()?;
     Some((Name::parse(&name).ok()?, key.public()))
 }
@@ -217,8 +224,9 @@ impl DevnetFiles {
         // An endpoint is missing only if somebody has edited the network file.
         let fallback = Endpoint { ip: Ipv4Addr::LOCALHOST.into(), port: PORT };
         let founders = network.founders.iter();
-        let mut keys: Vec<_> =
-            founders.map(|it| (it.public_key, it.endpoint.unwrap_or(fallback))).collect();
+        let mut keys: Vec<_> = founders
+            .map(|founder| (founder.public_key, founder.endpoint.unwrap_or(fallback)))
+            .collect();
         if kind == Kind::Coin {
             let key = secret::read(&root.join(node_name(NEWCOMER)).join(KEY_FILE))?.public();
             let at = match keys[0].1.ip {
@@ -229,7 +237,8 @@ impl DevnetFiles {
         }
         let mut nodes = Vec::new();
         for (number, (public_key, endpoint)) in keys.into_iter().enumerate() {
-            let (name, address) = (node_name(number), network.address_of(&public_key));
+            let name = node_name(number);
+            let address = network.address_of(&public_key);
             let node = DevnetNode { dir: root.join(&name), name, endpoint, public_key, address };
             write(&node.config(), &config_text(&node, kind, number))?;
             nodes.push(node);
@@ -249,11 +258,11 @@ fn endpoint((r, s): Subnet, number: u8) -> Endpoint {
 fn pick_subnet(nodes: u8) -> Result<Subnet, Failure> {
     for _ in 0..SUBNET_ATTEMPTS {
         let [r, s] = secret::random::<2>()?.map(|byte| byte % 254 + 1);
-        let is_free = |number| {
+        let are_all_free = (0..nodes).all(|number| {
             let Endpoint { ip, port } = endpoint((r, s), number);
             TcpListener::bind((ip, port)).is_ok()
-        };
-        if (0..nodes).all(is_free) {
+        });
+        if are_all_free {
             return Ok((r, s));
         }
     }
@@ -275,9 +284,9 @@ fn new_network(
         network.set_readers(readers.collect()).expect(VALID);
     }
     let network = match options.kind {
-        Kind::Members => {
-            network.with_todays_rules(Profile::Devnet).and_then(|it| it.with_private_records())
-        }
+        Kind::Members => network
+            .with_todays_rules(Profile::Devnet)
+            .and_then(|network| network.with_private_records()),
         Kind::Ledger | Kind::Coin => network.with_todays_rules(Profile::Ledger),
     };
     Ok(network.expect(VALID))
@@ -315,7 +324,8 @@ forge_peers_min = 0
     }
     let founders = nodes.iter().enumerate().filter(|(number, _)| options.kind.is_founder(*number));
     for (number, (key, endpoint)) in founders {
-        let (name, weight) = (node_name(number), options.kind.weight(number));
+        let name = node_name(number);
+        let weight = options.kind.weight(number);
         text += &format!(
             "\n[[founders]]\nname = \"{name}\"\npublic_key = \"{key}\"\nweight = {weight}\n\
              endpoint = \"{endpoint}\"\n"

@@ -53,38 +53,38 @@ pub(super) fn create_ledger(
     network: &Network,
     holders: &[Holder],
 ) -> Result<(), Failure> {
-    let begin = || -> Result<(), DummyError> {
-        let mut at =
-            Timestamp(network.clock.origin.0 - (CONFIRMATIONS + 4) * PREMINED_BLOCK_GAP_MS);
-        let mut ledger = DummyLedger::create(path, at)?;
-        let mut mine = |ledger: &mut DummyLedger| {
-            at = at.plus(PREMINED_BLOCK_GAP_MS);
-            ledger.mine("miner", at).map(|_| ())
-        };
+    premine(path, network, holders).map_err(|error| ledger_failure(path, &error))
+}
 
-        for holder in holders {
-            let stake = i128::from(holder.weight) * i128::from(network.collateral());
-            ledger.send(&Sent {
-                sender: "faucet".to_owned(),
-                recipient: holder.owner.to_string(),
-                amount: (stake + COINS_FOR_FEES) * COIN,
-                fee: 0,
-                operation: String::new(),
-                data: String::new(),
-            })?;
-        }
-        mine(&mut ledger)?;
+/// Creates the ledger, funds the holders, and mines and confirms their registrations.
+fn premine(path: &Path, network: &Network, holders: &[Holder]) -> Result<(), DummyError> {
+    let mut at = Timestamp(network.clock.origin.0 - (CONFIRMATIONS + 4) * PREMINED_BLOCK_GAP_MS);
+    let mut ledger = DummyLedger::create(path, at)?;
 
-        for holder in holders {
-            let Some(data) = holder.registration.clone() else { continue };
-            let sender = holder.owner.to_string();
-            ledger.send(&registry_transaction(sender, OrderKind::Register, data))?;
-        }
+    for holder in holders {
+        let stake = i128::from(holder.weight) * i128::from(network.collateral());
+        ledger.send(&Sent {
+            sender: "faucet".to_owned(),
+            recipient: holder.owner.to_string(),
+            amount: (stake + COINS_FOR_FEES) * COIN,
+            fee: 0,
+            operation: String::new(),
+            data: String::new(),
+        })?;
+    }
+    at = at.plus(PREMINED_BLOCK_GAP_MS);
+    ledger.mine("miner", at)?;
 
-        (0..=CONFIRMATIONS).try_for_each(|_| mine(&mut ledger))
-    };
-
-    begin().map_err(|error| ledger_failure(path, &error))
+    for holder in holders {
+        let Some(data) = holder.registration.clone() else { continue };
+        let sender = holder.owner.to_string();
+        ledger.send(&registry_transaction(sender, OrderKind::Register, data))?;
+    }
+    for _ in 0..=CONFIRMATIONS {
+        at = at.plus(PREMINED_BLOCK_GAP_MS);
+        ledger.mine("miner", at)?;
+    }
+    Ok(())
 }
 
 impl Miner {
@@ -102,7 +102,9 @@ impl Miner {
         }
         self.next_block_at = now.plus(self.block_interval_ms);
         let mined = self.ledger.mine("miner", now);
-        if let (Err(error), false) = (&mined, self.is_failing) {
+        if !self.is_failing
+            && let Err(error) = &mined
+        {
             print_stderr(format_args!("the PoW ledger stands still: {error}"));
         }
         self.is_failing = mined.is_err();

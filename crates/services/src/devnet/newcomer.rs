@@ -66,35 +66,37 @@ impl Newcomer {
         board: Option<&MasternodeDocument>,
         new_blocks: &[RecentBlock],
     ) -> Option<String> {
-        let registration = board.map(|it| &it.status.registration);
-        let (progress, text) = match (self.progress, registration.map(|it| it.stage)) {
-            (Progress::Started, Some(Stage::NotSent)) => {
-                (Progress::NotRegistered { since: now }, format!("{}: not registered", STEPS[0]))
-            }
-            (Progress::NotRegistered { since }, Some(stage))
-                if now.since(since) >= OWNER_DELAY_MS =>
-            {
-                match stage {
-                    Stage::NotSent => self.send_registration(board?)?,
-                    // The user has been faster.
-                    Stage::Seen | Stage::Counted | Stage::Active => {}
-                    _ => return None,
+        let registration = board.map(|board| &board.status.registration);
+        let (progress, text) =
+            match (self.progress, registration.map(|registration| registration.stage)) {
+                (Progress::Started, Some(Stage::NotSent)) => (
+                    Progress::NotRegistered { since: now },
+                    format!("{}: not registered", STEPS[0]),
+                ),
+                (Progress::NotRegistered { since }, Some(stage))
+                    if now.since(since) >= OWNER_DELAY_MS =>
+                {
+                    match stage {
+                        Stage::NotSent => self.send_registration(board?)?,
+                        // The user has been faster.
+                        Stage::Seen | Stage::Counted | Stage::Active => {}
+                        _ => return None,
+                    }
+                    (Progress::Sent, STEPS[1].to_owned())
                 }
-                (Progress::Sent, STEPS[1].to_owned())
-            }
-            (Progress::Sent, Some(Stage::Counted | Stage::Active)) => {
-                let height = registration?.height?;
-                (
-                    Progress::Member,
-                    format!("{}: it is registered in ledger block {height}", STEPS[2]),
-                )
-            }
-            (Progress::Member, _) => {
-                let block = new_blocks.iter().find(|it| it.forger == self.key)?;
-                (Progress::Forged, format!("{}: block {}", STEPS[3], block.point.height))
-            }
-            _ => return None,
-        };
+                (Progress::Sent, Some(Stage::Counted | Stage::Active)) => {
+                    let height = registration?.height?;
+                    (
+                        Progress::Member,
+                        format!("{}: it is registered in ledger block {height}", STEPS[2]),
+                    )
+                }
+                (Progress::Member, _) => {
+                    let block = new_blocks.iter().find(|block| block.forger == self.key)?;
+                    (Progress::Forged, format!("{}: block {}", STEPS[3], block.point.height))
+                }
+                _ => return None,
+            };
 
         self.progress = progress;
         Some(format!("{:>4} s  {text}", now.since(self.started_at) / 1000))
@@ -104,7 +106,9 @@ impl Newcomer {
     fn send_registration(&self, board: &MasternodeDocument) -> Option<()> {
         let data = board.status.transaction.as_ref()?.data.clone()?;
         // A transaction that is not mined yet may be the registration of an earlier run.
-        self.ledger.waiting().ok().filter(|waiting| *waiting == 0)?;
+        if self.ledger.waiting().ok()? != 0 {
+            return None;
+        }
         let owner = owner_address(&self.key).to_string();
         self.ledger.send(&registry_transaction(owner, OrderKind::Register, data)).ok()
     }

@@ -150,11 +150,13 @@ fn spawn(binary: &Path, member: &DevnetNode, has_etcd: bool) -> std::io::Result<
     parent::make_child_exit_with_us(&mut command);
     // A devnet's files name no HTTP port, unless their user has added one.
     let layers = Layers::read(Some(&member.config())).ok();
-    let own = layers.as_ref().and_then(|it| it.raw.get(SettingKey::Http));
-    if !own.is_some_and(|it| matches!(it.source, Source::Line(..))) {
+    let own = layers.as_ref().and_then(|layers| layers.raw.get(SettingKey::Http));
+    if !own.is_some_and(|setting| matches!(setting.source, Source::Line(..))) {
         command.env("HYPERNODE_HTTP", member.http().to_string());
     }
-    command.envs(has_etcd.then(|| ("HYPERNODE_ETCD", member.etcd().to_string())));
+    if has_etcd {
+        command.env("HYPERNODE_ETCD", member.etcd().to_string());
+    }
     // A group of its own: Ctrl-C in the terminal reaches the devnet alone, which then stops its
     // nodes in order.
     command.process_group(0);
@@ -180,10 +182,10 @@ fn stop_restarted_node(member: &DevnetNode) {
     let mut asked = None;
     for _ in 0..STOP_POLLS {
         // No lock file: there has been no database.
-        let holder = match lock.exists().then(|| Lock::acquire(&lock)) {
-            Some(Err(LockError::Held { by: Some(process) })) => process,
-            Some(Ok(_) | Err(LockError::Held { by: None } | LockError::Io(_))) | None => return,
-        };
+        if !lock.exists() {
+            return;
+        }
+        let Err(LockError::Held { by: Some(holder) }) = Lock::acquire(&lock) else { return };
         if asked != Some(holder) {
             terminate(holder);
             asked = Some(holder);

@@ -120,8 +120,9 @@ impl Observations {
                 news.seal = self.seals.observe(status.time, &status.seal);
             }
         }
-        if let Some(place) = self.statuses.get_mut(answer.node) {
-            (*place, self.health[answer.node]) = (answer.status, answer.health);
+        if let Some(status) = self.statuses.get_mut(answer.node) {
+            *status = answer.status;
+            self.health[answer.node] = answer.health;
             self.holders[answer.node] = answer.holder;
         }
         for block in answer.blocks {
@@ -153,8 +154,10 @@ impl Observations {
 
     /// The node that has named this slot as its next turn. That is known before the slot begins.
     pub(crate) fn expected_juror(&self, round: Round, slot: Slot) -> Option<usize> {
-        let next_turn = |node| self.status(node)?.duties.next.map(|it| (it.round, it.slot));
-        (0..self.statuses.len()).find(|node| next_turn(*node) == Some((round, slot)))
+        (0..self.statuses.len()).find(|node| {
+            let next_turn = self.status(*node).and_then(|status| status.duties.next);
+            next_turn.is_some_and(|turn| turn.round == round && turn.slot == slot)
+        })
     }
 
     /// Whether every node has answered.
@@ -171,24 +174,19 @@ impl Observations {
     /// Whether all nodes have found their peers, and are in round 0 or have a recent block.
     /// Otherwise a node refuses writes.
     pub(crate) fn are_nodes_up_to_date(&self) -> bool {
-        let is_up_to_date = |status: &Status| {
-            status.peers.dial_list >= status.peers.to_dial
-                && status
-                    .round
-                    .is_some_and(|now| now <= status.tip.round.map_or(Round(0), Round::next))
-        };
         self.statuses.iter().all(|status| status.as_deref().is_some_and(is_up_to_date))
     }
 
     fn record_status(&mut self, node: usize, status: &Status) {
         if let Some(place) = status.round.zip(status.slot) {
             self.nodes_heard_in_slot.insert((place.0, place.1, node));
-            let address = status.juror.map(|key| self.network.address_of(&key));
-            let of = |address| self.members.iter().position(|(_, member)| *member == address);
             // A node that lacks blocks may not know the newest seal, nor the jurors that follow
             // from it.
-            let sure = !status.sync.behind || !self.jurors.contains_key(&place);
-            if let Some(juror) = address.and_then(of).filter(|_| sure) {
+            let is_reliable = !status.sync.behind || !self.jurors.contains_key(&place);
+            if is_reliable
+                && let Some(key) = status.juror
+                && let Some(juror) = self.find_node(self.network.address_of(&key))
+            {
                 self.jurors.insert(place, juror);
             }
         }
@@ -198,6 +196,10 @@ impl Observations {
                 self.duties.insert(place, *duty);
             }
         }
+    }
+
+    fn find_node(&self, address: Address) -> Option<usize> {
+        self.members.iter().position(|(_, member)| *member == address)
     }
 
     /// The node whose slot it is, as far as anybody has said; nobody in seal slots.
@@ -210,15 +212,19 @@ impl Observations {
     }
 
     pub(crate) fn short_address(&self, node: usize) -> String {
-        self.members.get(node).map_or(String::new(), |(_, it)| shorten_address(&it.to_string()))
+        self.members
+            .get(node)
+            .map_or(String::new(), |(_, address)| shorten_address(&address.to_string()))
     }
 
     /// The name of the node that forged a block.
     pub(crate) fn forger(&self, block: &RecentBlock) -> String {
         let address = self.network.address_of(&block.forger);
-        let node = self.members.iter().find(|(_, member)| *member == address);
-        // Members that joined later are no nodes of this devnet.
-        node.map_or_else(|| title(block.forger_name, &address.to_string()), |node| node.0.clone())
+        match self.find_node(address) {
+            Some(node) => self.name(node).to_owned(),
+            // Members that joined later are no nodes of this devnet.
+            None => title(block.forger_name, &address.to_string()),
+        }
     }
 
     /// Whether a block of this slot was seen.
@@ -241,10 +247,12 @@ impl Observations {
         let late = open.filter(|open| open.late && open.index > sealed);
         let open = late.max_by_key(|open| (open.view, open.open_ms))?;
 
-        // Members that joined later are no nodes of this devnet.
-        let node_name = |address: &str| self.members.iter().find(|it| it.1.to_string() == address);
         let names = open.missing_members().map(|(name, address)| {
-            node_name(address).map_or_else(|| title(name, address), |it| it.0.clone())
+            match self.members.iter().find(|(_, member)| member.to_string() == address) {
+                Some((node_name, _)) => node_name.clone(),
+                // Members that joined later are no nodes of this devnet.
+                None => title(name, address),
+            }
         });
         Some((open, names.collect()))
     }
@@ -252,10 +260,14 @@ impl Observations {
     /// The newest blocks, and slots before this one that have none, newest first.
     pub(crate) fn newest_slots(&self, now: (Round, Slot), most: usize) -> Vec<SeenSlot<'_>> {
         let blocks = self.blocks.iter().rev().take(most);
-        let blocks = blocks.map(|((round, slot, _), it)| ((*round, *slot), SeenSlot::Block(it)));
+        let blocks =
+            blocks.map(|((round, slot, _), block)| ((*round, *slot), SeenSlot::Block(block)));
         // The juror of a seal slot forges only for records.
-        let is_forging = |slot: &Slot| self.network.clock.is_forging(*slot);
-        let before = self.jurors.range(..now).rev().filter(|((_, slot), _)| is_forging(slot));
+        let before = self
+            .jurors
+            .range(..now)
+            .rev()
+            .filter(|((_, slot), _)| self.network.clock.is_forging(*slot));
         let empty =
             before.filter(|((round, slot), _)| !self.slot_has_block(*round, *slot)).take(most);
         let missed = empty.map(|(place @ &(round, slot), juror)| {
@@ -299,9 +311,9 @@ impl Observations {
         }
         let blocks = counted.iter().filter(|place| filled.contains(place)).count() as u64;
 
-        let is_fork = |seen: &&RecentBlock| {
-            (from..until).contains(&seen.round) && !on_chain.contains(&seen.point.hash)
-        };
+        let forks = self.blocks.values().filter(|block| {
+            (from..until).contains(&block.round) && !on_chain.contains(&block.point.hash)
+        });
         let seals = self.seals.summarise(from..until, chain);
         let names = self.members.iter().map(|(name, _)| name.clone());
 
@@ -311,7 +323,7 @@ impl Observations {
             forging_slots: counted.len() as u64,
             blocks,
             missed,
-            forks: self.blocks.values().filter(is_fork).count() as u64,
+            forks: forks.count() as u64,
             sealed_rounds: seals.rounds,
             seal_delay_ms: seals.delay_ms,
             seal_delay_max_ms: seals.delay_max_ms,
@@ -334,12 +346,10 @@ impl Observations {
     }
 
     fn first_kept(&self) -> Round {
-        match self.blocks.len() < SLOTS_AND_BLOCKS_KEPT_MAX {
-            true => Round(0),
-            false => {
-                self.blocks.first_key_value().map_or(Round(0), |((round, ..), _)| round.next())
-            }
+        if self.blocks.len() < SLOTS_AND_BLOCKS_KEPT_MAX {
+            return Round(0);
         }
+        self.blocks.first_key_value().map_or(Round(0), |((round, ..), _)| round.next())
     }
 
     fn evict_oldest(&mut self) {
@@ -356,6 +366,11 @@ impl Observations {
             self.nodes_heard_in_slot.pop_first();
         }
     }
+}
+
+fn is_up_to_date(status: &Status) -> bool {
+    status.peers.dial_list >= status.peers.to_dial
+        && status.round.is_some_and(|now| now <= status.tip.round.map_or(Round(0), Round::next))
 }
 
 /// The tip that most nodes have. In a tie the higher one wins.

@@ -24,23 +24,26 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Pays in a thread of its own until the process ends. `reader` is the socket of a reader.
 #[allow(clippy::disallowed_methods, reason = "the client and the ledger block")]
 pub(super) fn start(reader: PathBuf, ledger: PathBuf) -> io::Result<()> {
-    let work = move || {
-        let mut next = None;
-        let mut announced = None;
-        loop {
-            sleep(POLL_INTERVAL);
-            next = next.or_else(|| find_first_unpaid_round(&reader));
-            let Some(from) = next else { continue };
+    let thread = std::thread::Builder::new().name("payer".to_owned());
+    thread.spawn(move || pay_forever(&reader, &ledger))?;
+    Ok(())
+}
 
-            // After a late payout, the periods begin at other rounds than the last plan says.
-            let phase = Some(from.0 % ROUNDS_PER_PAYOUT);
-            if announced != phase && write(&reader, &plan_from(from).to_record()) {
-                announced = phase;
-            }
-            next = pay(&reader, &ledger, from).or(next);
+fn pay_forever(reader: &Path, ledger: &Path) {
+    let mut next = None;
+    let mut announced = None;
+    loop {
+        sleep(POLL_INTERVAL);
+        next = next.or_else(|| find_first_unpaid_round(reader));
+        let Some(from) = next else { continue };
+
+        // After a late payout, the periods begin at other rounds than the last plan says.
+        let phase = Some(from.0 % ROUNDS_PER_PAYOUT);
+        if announced != phase && write(reader, &plan_from(from).to_record()) {
+            announced = phase;
         }
-    };
-    std::thread::Builder::new().name("payer".to_owned()).spawn(work).map(drop)
+        next = pay(reader, ledger, from).or(next);
+    }
 }
 
 fn plan_from(first_round: Round) -> PayoutPlan {
@@ -56,20 +59,20 @@ fn plan_from(first_round: Round) -> PayoutPlan {
 /// Returns whether the reader has taken the record.
 fn write(reader: &Path, record: &NewRecord) -> bool {
     let body = serde_json::to_vec(record).expect("it is plain data");
-    client::post(reader, "/v1/records", None, &body).is_ok_and(|it| it.status < 300)
+    client::post(reader, "/v1/records", None, &body).is_ok_and(|answer| answer.status < 300)
 }
 
 /// A devnet that was kept goes on after its last payout.
 fn find_first_unpaid_round(reader: &Path) -> Option<Round> {
     let holder: MasternodeDocument = get(reader, "/v1/masternode").ok()?;
-    Some(holder.shares.last_payout.map_or(Round(0), |it| it.report.to.next()))
+    Some(holder.shares.last_payout.map_or(Round(0), |payout| payout.report.to.next()))
 }
 
 /// Pays for the sealed rounds that begin at `from`. Returns the first round of the next payout, or
 /// `None` if this one cannot be made yet.
 fn pay(reader: &Path, ledger: &Path, from: Round) -> Option<Round> {
     let period: FiguresDocument = get(reader, &format!("/v1/figures?from={from}&left=1")).ok()?;
-    let (from, to, rounds) = (period.from, period.to, period.rounds);
+    let FiguresDocument { from, to, rounds, .. } = period;
     let amount = i128::from(rounds * COINS_PER_ROUND) * COIN;
     let payees = period.into_payees();
     let total = amount.try_into().ok()?;
@@ -100,7 +103,7 @@ fn pay(reader: &Path, ledger: &Path, from: Round) -> Option<Round> {
         to,
         amount: coins(amount),
         at_least: coins(0),
-        all_shares: payees.iter().map(|it| it.shares).sum(),
+        all_shares: payees.iter().map(|payee| payee.shares).sum(),
         // The ledger of a devnet has no ids.
         transactions: Vec::new(),
         except: unpaid,

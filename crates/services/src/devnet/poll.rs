@@ -99,10 +99,15 @@ fn poll_forever(
 
     loop {
         let answer: Option<StatusDocument> = get(socket, "/v1/status").ok();
-        let health = answer.as_ref().map(|it| it.verdict.health);
-        let lost = answer.as_ref().and_then(|it| it.turns.as_ref()).map_or(0, |it| it.counts.lost);
-        let (mut status, holder) =
-            answer.map_or((None, None), |it| (it.status, it.holder.map(Box::new)));
+        let health = answer.as_ref().map(|answer| answer.verdict.health);
+        let lost = answer
+            .as_ref()
+            .and_then(|answer| answer.turns.as_ref())
+            .map_or(0, |turns| turns.counts.lost);
+        let (mut status, holder) = match answer {
+            Some(answer) => (answer.status, answer.holder.map(Box::new)),
+            None => (None, None),
+        };
         // The display counts a turn whose block the chain has left out as missed.
         if let Some(status) = &mut status {
             status.duties.missed += lost;
@@ -110,7 +115,8 @@ fn poll_forever(
 
         let mut blocks = Vec::new();
         if let Some(status) = &status {
-            let has_tip_moved = tip.replace(status.tip.point) != Some(status.tip.point);
+            let has_tip_moved = tip != Some(status.tip.point);
+            tip = Some(status.tip.point);
             if has_tip_moved || polls.is_multiple_of(POLLS_PER_BLOCK_FETCH) {
                 let path = format!("/v1/blocks/recent?count={BLOCKS_PER_REQUEST}");
                 blocks =
@@ -135,8 +141,8 @@ fn poll_forever(
 
 /// Has a node write a sample record. Returns whether the node accepted it.
 fn write_sample_record(socket: &Path, status: &Status) -> bool {
-    let (others, height) =
-        (format_count(status.peers.masternodes as u64, "member"), status.tip.point.height);
+    let others = format_count(status.peers.masternodes as u64, "member");
+    let height = status.tip.point.height;
     let content = format!("I am connected to {others}, and our chain has {height} blocks");
     let record = NewRecord { topic: "devnet".to_owned(), content, number: None };
     let body = serde_json::to_vec(&record).expect("plain data");

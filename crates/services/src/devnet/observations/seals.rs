@@ -52,13 +52,12 @@ impl SealLog {
         }
         let seen_ms = time.since(self.clock.end_of_forging(seal.round));
         let delay_ms = seal.delay_ms.unwrap_or(seen_ms);
-        let (index, round, height) = (seal.index, seal.round, seal.height);
-        let new = SeenSeal { index, round, height, delay_ms };
-        if let Some(held) = self.seen.get_mut(&index) {
+        let new = SeenSeal { index: seal.index, round: seal.round, height: seal.height, delay_ms };
+        if let Some(held) = self.seen.get_mut(&seal.index) {
             held.delay_ms = held.delay_ms.min(delay_ms);
             return None;
         }
-        self.seen.insert(index, new);
+        self.seen.insert(seal.index, new);
         while self.seen.len() > SEALS_KEPT_MAX {
             self.seen.pop_first();
         }
@@ -105,7 +104,8 @@ impl SealLog {
 
 fn median(mut values: Vec<u64>) -> Option<u64> {
     values.sort();
-    let (low, high) = (values.len().checked_sub(1)? / 2, values.len() / 2);
+    let low = values.len().checked_sub(1)? / 2;
+    let high = values.len() / 2;
     Some(values[low].midpoint(values[high]))
 }
 
