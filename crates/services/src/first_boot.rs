@@ -88,19 +88,23 @@ impl PageState {
     /// Looks at the system under `root`. On a new card this opens the hour in which the first
     /// visitor sets the password. That happens here, before a wish on the card can make the node.
     fn open(root: &Path) -> Result<PageState, Failure> {
-        let place = |path: &str| root.join(path.trim_start_matches('/'));
-        if !file::exists(&place(SETUP_UNIT))? {
+        if !file::exists(&below_root(root, SETUP_UNIT))? {
             return Ok(PageState::Absent);
         }
-        if file::exists(&place(config::FILE))? {
+        if file::exists(&below_root(root, config::FILE))? {
             return Ok(PageState::WithNode);
         }
         // The owner's settings matter more, since they may be needed to repair this.
-        if let Err(failure) = open_first_claim(&place(settings::DATA_DIR)) {
+        if let Err(failure) = open_first_claim(&below_root(root, settings::DATA_DIR)) {
             print_stderr(failure.line());
         }
         Ok(PageState::WithoutNode)
     }
+}
+
+/// Where an absolute path lies in the system under `root`.
+fn below_root(root: &Path, path: &str) -> PathBuf {
+    root.join(path.trim_start_matches('/'))
 }
 
 /// Lets the first visitor set the page's password, unless this data directory has had its hour.
@@ -131,8 +135,10 @@ impl Preseed {
         let is_set_up = !self.is_dry_run && file::exists(&report)?;
         let has_file = file::exists(&self.file)?;
         let warnings = self.ignored_file_warnings();
-        let network_file = card_network::find_copied_file(folder_of(&self.file))
-            .filter(|_| page == PageState::WithoutNode);
+        let network_file = match page {
+            PageState::WithoutNode => card_network::find_copied_file(folder_of(&self.file)),
+            PageState::Absent | PageState::WithNode => None,
+        };
         if is_set_up && !has_file && warnings.is_empty() && network_file.is_none() {
             return Ok(None);
         }
@@ -151,7 +157,7 @@ impl Preseed {
             let may_have_chosen = (has_file && !is_file_used)
                 || results.failed_sections.contains_key("hypernode")
                 || Path::new(join::PENDING_JOIN_FILE).exists();
-            if let Some(name) = network_file.filter(|_| !may_have_chosen) {
+            if !may_have_chosen && let Some(name) = network_file {
                 match card_network::save_wish(&self.file.with_file_name(name)) {
                     Ok(()) => results.applied.push(name.to_owned()),
                     Err(why) => results.mistakes.push(format!("{name}: {why}")),
@@ -190,8 +196,9 @@ impl Preseed {
         if self.file.with_extension("toml.txt").exists() {
             mistakes.push(format!("{name}.txt was not read: rename it to {name}"));
         }
-        let is_there = |old: &&str| self.file.with_file_name(old).exists();
-        let old = OLD_IMAGER_FILES.into_iter().filter(is_there).collect::<Vec<_>>().join(" and ");
+        let old_files =
+            OLD_IMAGER_FILES.into_iter().filter(|old| self.file.with_file_name(old).exists());
+        let old = old_files.collect::<Vec<_>>().join(" and ");
         if !old.is_empty() {
             mistakes.push(format!(
                 "An older Raspberry Pi Imager has put your answers into {old}, which this board does not read. Write the card \
@@ -224,7 +231,8 @@ impl Preseed {
         let file = self.file.file_name().unwrap_or_default().to_string_lossy();
         let of_this_machine = true;
         let accounts = Accounts::new(&Table::new(), of_this_machine);
-        let login_user = accounts.login_user().filter(|_| Path::new(SSHD_CONFIG_FILE).exists());
+        let login_user =
+            if Path::new(SSHD_CONFIG_FILE).exists() { accounts.login_user() } else { None };
 
         let mut text = format!("This board is called {name}.\n");
         if page != PageState::Absent {
@@ -253,14 +261,10 @@ impl Preseed {
             ),
         };
 
-        let mut list = |title: &str, names: &[String]| {
-            if !names.is_empty() {
-                text += &format!("\n{title}\n  {}\n", names.join("\n  "));
-            }
-        };
-        list("Taken in:", &results.applied);
-        list("Means nothing on this board:", &results.ignored);
-        list(&format!("Correct this in {file}, and start the board again:"), &results.mistakes);
+        push_list(&mut text, "Taken in:", &results.applied);
+        push_list(&mut text, "Means nothing on this board:", &results.ignored);
+        let title = format!("Correct this in {file}, and start the board again:");
+        push_list(&mut text, &title, &results.mistakes);
         text
     }
 
@@ -284,6 +288,13 @@ impl Preseed {
     }
 }
 
+/// Appends a list under its title to the report, unless the list is empty.
+fn push_list(text: &mut String, title: &str, entries: &[String]) {
+    if !entries.is_empty() {
+        *text += &format!("\n{title}\n  {}\n", entries.join("\n  "));
+    }
+}
+
 /// Validates each section, and applies it if `changes_system` is set. Files that a section names
 /// are looked for in `folder`.
 fn apply_sections(mut sections: Table, folder: &Path, changes_system: bool) -> SectionResults {
@@ -300,7 +311,7 @@ fn apply_sections(mut sections: Table, folder: &Path, changes_system: bool) -> S
         };
         let parsed = complete.and_then(|section| section::parse(&name, section, &accounts));
         let outcome = parsed.and_then(|parsed| {
-            if let (ParsedSection::Changes(changes), true) = (&parsed, changes_system) {
+            if changes_system && let ParsedSection::Changes(changes) = &parsed {
                 changes.iter().try_for_each(change::SystemChange::apply)?;
             }
             Ok(parsed)

@@ -113,14 +113,13 @@ impl NewNode {
     /// Makes key and directories.
     fn prepare(options: NodeOptions) -> Result<NewNode, Failure> {
         let dir = options.dir.as_deref();
-        let place = |name, installed| place(dir, name, installed);
         let (config, data_dir) = config_and_data_dir(dir)?;
         let mut node = NewNode {
             config,
-            key: place("key.pem", settings::KEY_FILE)?,
+            key: place(dir, "key.pem", settings::KEY_FILE)?,
             data_dir,
-            sign_state_dir: place("sign", settings::SIGN_DIR)?,
-            api_socket: place("api.sock", settings::API_SOCKET)?,
+            sign_state_dir: place(dir, "sign", settings::SIGN_DIR)?,
+            api_socket: place(dir, "api.sock", settings::API_SOCKET)?,
             public_key: PublicKey([0; 32]),
             key_existed: false,
             config_existed: false,
@@ -202,7 +201,7 @@ impl NewNode {
     }
 
     pub fn is_founder(&self, network: &Network) -> bool {
-        network.founders.iter().any(|it| it.public_key == self.public_key)
+        network.founders.iter().any(|founder| founder.public_key == self.public_key)
     }
 
     pub fn network_file(&self) -> PathBuf {
@@ -222,7 +221,8 @@ impl NewNode {
     /// A power cut while the key was written can leave an empty file, which would stop every
     /// further attempt.
     fn remove_unfinished_key(&self) {
-        let is_empty = std::fs::symlink_metadata(&self.key).is_ok_and(|it| it.len() == 0);
+        let is_empty =
+            std::fs::symlink_metadata(&self.key).is_ok_and(|metadata| metadata.len() == 0);
         if is_empty && self.sign_state_dir.join(UNUSED_KEY_MARKER_FILE).exists() {
             // If this fails, reading the key says what is wrong.
             let _ = std::fs::remove_file(&self.key);
@@ -338,7 +338,10 @@ pub fn config_and_data_dir(dir: Option<&Path>) -> Result<(PathBuf, PathBuf), Fai
 }
 
 fn place(dir: Option<&Path>, name: &str, installed: &str) -> Result<PathBuf, Failure> {
-    dir.map_or_else(|| Ok(installed.into()), |dir| absolute(&dir.join(name)))
+    match dir {
+        Some(dir) => absolute(&dir.join(name)),
+        None => Ok(installed.into()),
+    }
 }
 
 /// The address of the page of a node that listens at `listen`: 16969 for 6969. So nodes on one
@@ -358,7 +361,7 @@ pub fn contact_warning(contact: &Contact) -> Option<String> {
 
 /// Where the node with this key listens by default. A founder takes the port in the network file.
 fn default_listen(network: &Network, key: &PublicKey) -> Endpoint {
-    let founder = network.founders.iter().find(|it| it.public_key == *key);
+    let founder = network.founders.iter().find(|founder| founder.public_key == *key);
     match founder.and_then(|founder| founder.endpoint) {
         Some(endpoint) if endpoint.ip.is_loopback() => endpoint,
         // Behind a router the public address is not ours to listen on.

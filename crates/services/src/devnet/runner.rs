@@ -126,11 +126,11 @@ impl Runner {
     ) -> Result<Runner, Failure> {
         let mut runner = Runner::new(directory, files, options)?;
         let deadline = runner.now().plus(FIRST_ANSWER_TIMEOUT_MS);
-        match runner.wait_for_answers(deadline)? {
-            true => Ok(runner),
-            false => Err(Failure::new(Exit::Failed, "not_ready", "not all nodes answer")
-                .action("see their logs, node-K/node.log")),
+        if !runner.wait_for_answers(deadline)? {
+            return Err(Failure::new(Exit::Failed, "not_ready", "not all nodes answer")
+                .action("see their logs, node-K/node.log"));
         }
+        Ok(runner)
     }
 
     /// Runs the devnet for `rounds`, or until it is interrupted, and stops the nodes. Returns the
@@ -189,21 +189,15 @@ impl Runner {
         files: DevnetFiles,
         options: RunOptions,
     ) -> Result<Runner, Failure> {
-        let failed = |error: io::Error| {
-            Failure::new(Exit::Failed, "system", "the system gives no signals or threads")
-                .with_cause(&error)
-                .action("end other programs")
-        };
-
         // Catch signals before starting any node, so that the nodes are always stopped with us.
         let signals = Signals::new([Signal::Int, Signal::Term, Signal::Hup, Signal::Quit]);
-        let signals = signals.map_err(failed)?;
+        let signals = signals.map_err(system_failure)?;
 
         let clock = SystemClock::start();
         let ledger = directory.path().join(LEDGER_FILE);
         let is_coin = files.kind == Kind::Coin;
         let newcomer =
-            is_coin.then(|| Newcomer::open(&ledger, &files, clock.now().wall)).transpose()?;
+            if is_coin { Some(Newcomer::open(&ledger, &files, clock.now().wall)?) } else { None };
         let miner = match files.network.source {
             Source::Ledger if options.mining => Some(Miner::open(&ledger, &files.network)?),
             Source::Ledger | Source::Members => None,
@@ -212,17 +206,21 @@ impl Runner {
         let processes = NodeProcesses::start(&files.nodes, options.etcd)?;
         let pause = Duration::from_millis(POLL_MS_MAX.min(files.network.clock.slot_ms / 8));
         let sockets = files.nodes.iter().map(|node| node.socket()).collect();
-        let answers = poll::start(sockets, pause, options.records && !is_coin).map_err(failed)?;
+        let answers =
+            poll::start(sockets, pause, options.records && !is_coin).map_err(system_failure)?;
 
         // The hints name a node that the user may stop, usually the second. In a coin's devnet that
         // one is a reader, so they name the last, which is an ordinary member.
-        let victim = if is_coin { files.nodes.len() } else { files.nodes.len().min(2) } - 1;
+        let victim = if is_coin { files.nodes.len() - 1 } else { files.nodes.len().min(2) - 1 };
         let hints = hints(&files, options, victim, processes.id(victim));
-        let view = DevnetView::new(&files, options.json, hints).map_err(failed)?;
+        let view = DevnetView::new(&files, options.json, hints).map_err(system_failure)?;
 
-        let reader = files.nodes.get(NEWCOMER + 1).filter(|_| is_coin && options.mining);
+        let payments = match files.nodes.get(NEWCOMER + 1) {
+            Some(reader) if is_coin && options.mining => Some((reader.socket(), ledger)),
+            _ => None,
+        };
         Ok(Runner {
-            payments: reader.map(|it| (it.socket(), ledger)),
+            payments,
             observed: Observations::new(&files),
             view,
             process_states: vec![ProcessState::Running; files.nodes.len()],
@@ -244,14 +242,13 @@ impl Runner {
     fn page_hints(&self) -> String {
         let node = &self.files.nodes[0];
         let page = format!("the page: http://{}/", node.http());
-        let log_in = || TokenFile::in_dir(&node.data_dir()).add_login(self.now()).ok();
-        match (self.files.kind == Kind::Coin).then(log_in).flatten() {
-            Some(token) => format!("{page}#token={token}\n"),
-            None => {
-                let command = pasteable_command("page --api", &node.socket());
-                format!("{page}\nlog in there: {command}\n")
-            }
+        if self.files.kind == Kind::Coin
+            && let Ok(token) = TokenFile::in_dir(&node.data_dir()).add_login(self.now())
+        {
+            return format!("{page}#token={token}\n");
         }
+        let command = pasteable_command("page --api", &node.socket());
+        format!("{page}\nlog in there: {command}\n")
     }
 
     /// Says when the devnet is ready, and prints the commands to try as soon as they work. The members
@@ -262,11 +259,9 @@ impl Runner {
         }
         let has_pace = self.observed.has_pace();
         let has_ledger = self.files.network.source == Source::Ledger;
-        let mut etcd_ports = self.files.nodes.iter().map(|node| node.etcd());
         self.is_ready = (has_pace || has_ledger)
             && self.observed.are_nodes_up_to_date()
-            && (!self.options.etcd
-                || etcd_ports.all(|at| TcpStream::connect((at.ip, at.port)).is_ok()));
+            && (!self.options.etcd || self.are_etcd_ports_open());
         if self.is_ready || !has_pace || self.clock.now().mono.0 >= HINTS_DELAY_MS_MAX {
             self.view.print_hints_once();
             self.view.show_readiness(match (self.is_ready, has_pace) {
@@ -277,6 +272,11 @@ impl Runner {
                 (false, _) => "starting: the nodes connect, and wait for a block",
             });
         }
+    }
+
+    fn are_etcd_ports_open(&self) -> bool {
+        let mut endpoints = self.files.nodes.iter().map(|node| node.etcd());
+        endpoints.all(|endpoint| TcpStream::connect((endpoint.ip, endpoint.port)).is_ok())
     }
 
     fn now(&self) -> Timestamp {
@@ -337,9 +337,12 @@ impl Runner {
         while let Ok(answer) = self.answers.try_recv() {
             let news = self.observed.observe(answer);
             self.view.print_news(&news, &self.observed);
-            let (now, board) = (self.now(), self.observed.holder(NEWCOMER));
-            let newcomer = self.newcomer.as_mut().filter(|_| self.has_started);
-            if let Some(line) = newcomer.and_then(|it| it.advance(now, board, &news.blocks)) {
+            let now = self.now();
+            let board = self.observed.holder(NEWCOMER);
+            if self.has_started
+                && let Some(newcomer) = &mut self.newcomer
+                && let Some(line) = newcomer.advance(now, board, &news.blocks)
+            {
                 self.view.add_to_story(line);
             }
         }
@@ -403,15 +406,14 @@ impl Runner {
 
     /// Whether there are living nodes, and all of them share one tip.
     fn live_nodes_share_tip(&self, tips: &[Option<Point>]) -> bool {
-        let common = common_tip(tips);
-        let agrees = |node: usize| match (tips[node], self.process_states[node]) {
-            (tip @ Some(_), _) => tip == common,
+        let Some(common) = common_tip(tips) else { return false };
+        (0..tips.len()).all(|node| match (tips[node], self.process_states[node]) {
+            (Some(tip), _) => tip == common,
             (None, ProcessState::Running) => false,
             (None, ProcessState::Stopped) => true,
             // A node that was restarted by hand still answers, so wait for its tip.
             (None, ProcessState::Ended(_)) => self.observed.status(node).is_none(),
-        };
-        common.is_some() && (0..tips.len()).all(agrees)
+        })
     }
 
     /// Fetches the headers of the most common chain, from round `from` on.
@@ -432,23 +434,30 @@ impl Runner {
     }
 }
 
+fn system_failure(error: io::Error) -> Failure {
+    Failure::new(Exit::Failed, "system", "the system gives no signals or threads")
+        .with_cause(&error)
+        .action("end other programs")
+}
+
 /// The commands to try, one on each line. `victim` is the node to end, which has `process_id`.
 fn hints(files: &DevnetFiles, options: RunOptions, victim: usize, process_id: u32) -> String {
     let node = &files.nodes[0];
     let command = |words| pasteable_command(&format!("{words} --api"), &node.socket());
-    let has_store = options.has_store && files.network.source == Source::Members;
+
+    let mut hints = format!("ask a node: {}\n", command("status"));
     // A coin's devnet needs the room for its story.
-    let has_room = files.kind != Kind::Coin;
-    let hints = [
-        Some(format!("ask a node: {}", command("status"))),
-        has_room.then(|| format!("read what members write: {}", command("read --follow"))),
-        has_room.then(|| format!("write something: {} hello", command("write"))),
-        has_store.then(|| format!("store a value: {} door open", command("kv put"))),
-        options
-            .etcd
-            .then(|| format!("put a key: etcdctl --endpoints {} put door open", node.etcd())),
-        // A pattern for `pkill` would also match an editor, or the nodes of another devnet.
-        Some(format!("end a node: kill -9 {process_id}  # {}", files.nodes[victim].name)),
-    ];
-    hints.into_iter().flatten().map(|line| line + "\n").collect()
+    if files.kind != Kind::Coin {
+        hints += &format!("read what members write: {}\n", command("read --follow"));
+        hints += &format!("write something: {} hello\n", command("write"));
+    }
+    if options.has_store && files.network.source == Source::Members {
+        hints += &format!("store a value: {} door open\n", command("kv put"));
+    }
+    if options.etcd {
+        hints += &format!("put a key: etcdctl --endpoints {} put door open\n", node.etcd());
+    }
+    // A pattern for `pkill` would also match an editor, or the nodes of another devnet.
+    hints += &format!("end a node: kill -9 {process_id}  # {}\n", files.nodes[victim].name);
+    hints
 }

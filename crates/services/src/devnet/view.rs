@@ -114,7 +114,9 @@ impl DevnetView {
 
     /// Shows whether the devnet is ready: in the frame, or as a line whenever that changes.
     pub(crate) fn show_readiness(&mut self, line: &'static str) {
-        if std::mem::replace(&mut self.readiness, line) != line && !self.is_terminal {
+        let has_changed = self.readiness != line;
+        self.readiness = line;
+        if has_changed && !self.is_terminal {
             self.write(&format!("{line}\n"));
         }
     }
@@ -163,10 +165,10 @@ impl DevnetView {
         if self.is_terminal {
             return;
         }
-        let waiting = observed.late_seal_and_missing_voters();
-        let Some((open, missing)) = waiting.filter(|(_, missing)| !missing.is_empty()) else {
+        let Some((open, missing)) = observed.late_seal_and_missing_voters() else { return };
+        if missing.is_empty() {
             return;
-        };
+        }
         let text = format!("{}\n", seal::describe_late_with_names(open, &missing));
         let now = Some((open.index, missing));
         if self.reported_missing_voters != now {
@@ -183,7 +185,7 @@ impl DevnetView {
             ProcessState::Ended(_) => {
                 // Its process id must not be shown again, since another process may get it.
                 let lines = self.hints.split_inclusive('\n');
-                self.hints = lines.filter(|it| !it.ends_with(&format!("# {name}\n"))).collect();
+                self.hints = lines.filter(|line| !line.ends_with(&format!("# {name}\n"))).collect();
                 let again = pasteable_command("run --config", &member.dir);
                 self.hints.insert_str(0, &format!("start it again: {again}  # {name}\n"));
                 format!("{name}: {state}; this starts it again: {}", self.style.bold(again))
@@ -206,13 +208,16 @@ impl DevnetView {
             return;
         }
         let size @ (width, height) = terminal_size();
-        if std::mem::replace(&mut self.terminal_size, size) != size && self.drawn_lines > 0 {
+        let is_resized = self.terminal_size != size;
+        self.terminal_size = size;
+        if is_resized && self.drawn_lines > 0 {
             // A resize rewraps the lines, so the position of the old frame is unknown. Clear the
             // screen.
             let hints = if self.are_hints_printed { &self.hints } else { "" };
             self.write(&format!("\x1b[H\x1b[2J{hints}"));
-            (self.drawn_lines, self.frame) = (0, String::new());
+            self.forget_frame();
         }
+
         let mut lines = self.lines(snapshot, observed, height);
         // A line that has scrolled away cannot be drawn over.
         lines.truncate(height.saturating_sub(1));
@@ -225,7 +230,8 @@ impl DevnetView {
         if frame != self.frame {
             let text = format!("{}{frame}\x1b[J", self.cursor_to_top());
             if self.write(&text) {
-                (self.drawn_lines, self.frame) = (lines.len(), frame);
+                self.drawn_lines = lines.len();
+                self.frame = frame;
             }
         }
     }
@@ -234,8 +240,14 @@ impl DevnetView {
     fn erase(&mut self) {
         let text = format!("{}\x1b[J", self.cursor_to_top());
         if self.is_terminal && self.write(&text) {
-            (self.drawn_lines, self.frame) = (0, String::new());
+            self.forget_frame();
         }
+    }
+
+    /// Notes that the frame is no longer on the terminal.
+    fn forget_frame(&mut self) {
+        self.drawn_lines = 0;
+        self.frame.clear();
     }
 
     /// The escape code that moves the cursor to the frame's first line.
@@ -316,7 +328,8 @@ impl DevnetView {
             });
         }
         let mut lines: Vec<String> = table.render().lines().map(str::to_owned).collect();
-        if let more @ 1.. = snapshot.process_states.len().saturating_sub(most) {
+        let more = snapshot.process_states.len().saturating_sub(most);
+        if more > 0 {
             lines.push(self.style.dim(format!("… and {more} more")));
         }
         lines
@@ -335,7 +348,8 @@ impl DevnetView {
 
     /// The round as a bar of slots: filled, empty, now, to come; then the seal slots.
     fn round_line(&self, snapshot: &FrameInput<'_>, observed: &Observations) -> String {
-        let (clock, style) = (snapshot.clock, self.style);
+        let clock = snapshot.clock;
+        let style = self.style;
         let Some((round, now)) = clock.at(snapshot.now) else {
             return format!("round 0 starts in {}", countdown(clock.origin.since(snapshot.now)));
         };
@@ -355,10 +369,12 @@ impl DevnetView {
         }
         bar.push(' ');
         for slot in (clock.slots..clock.slots + clock.seal_slots).map(Slot) {
-            bar += &match observed.seals().is_sealed(round) {
-                true => style.good("◆"),
-                false if slot == now => style.warn("▷"),
-                false => style.dim("·"),
+            bar += &if observed.seals().is_sealed(round) {
+                style.good("◆")
+            } else if slot == now {
+                style.warn("▷")
+            } else {
+                style.dim("·")
             };
         }
         let left = countdown(clock.end_of(round, now).since(snapshot.now));
@@ -407,17 +423,24 @@ fn terminal_size() -> (usize, usize) {
 
 /// Truncates a line to `width` visible characters. Colour codes do not count.
 fn truncate(line: &str, width: usize) -> String {
-    let (mut text, mut used, mut coloured, mut escape) = (String::new(), 0, false, false);
+    let mut text = String::new();
+    let mut visible = 0;
+    let mut has_colour = false;
+    let mut is_in_escape = false;
     for character in line.chars() {
-        match (character, escape) {
-            ('\x1b', _) => (escape, coloured) = (true, true),
-            (_, true) => escape = character != 'm',
-            (_, false) if used == width => break,
-            (_, false) => used += 1,
+        if character == '\x1b' {
+            is_in_escape = true;
+            has_colour = true;
+        } else if is_in_escape {
+            is_in_escape = character != 'm';
+        } else if visible == width {
+            break;
+        } else {
+            visible += 1;
         }
         text.push(character);
     }
-    if coloured {
+    if has_colour {
         text.push_str("\x1b[0m");
     }
     text
@@ -460,16 +483,20 @@ fn holder_row(
     snapshot: &FrameInput<'_>,
     observed: &Observations,
 ) -> Vec<String> {
-    let (name, state) = (observed.name(node).to_owned(), snapshot.process_states[node]);
+    let name = observed.name(node).to_owned();
+    let state = snapshot.process_states[node];
     let address = observed.short_address(node);
-    let answer = observed.status(node).zip(observed.holder(node));
-    let Some((status, holder)) = answer.filter(|_| state != ProcessState::Stopped) else {
-        return [vec![name, address], vec![String::new(); 4], vec![state.to_string()]].concat();
+    let (status, holder) = match (observed.status(node), observed.holder(node)) {
+        (Some(status), Some(holder)) if state != ProcessState::Stopped => (status, holder),
+        _ => {
+            return [vec![name, address], vec![String::new(); 4], vec![state.to_string()]].concat();
+        }
     };
 
-    let (registration, week) = (&holder.status.registration, holder.shares.week.as_ref());
-    let entry = registration.entry.as_ref().filter(|_| registration.stage != Stage::Ended);
-    let stake = entry.map_or(0, |it| collateral.saturating_mul(u64::from(it.weight)));
+    let registration = &holder.status.registration;
+    let week = holder.shares.week.as_ref();
+    let entry = if registration.stage == Stage::Ended { None } else { registration.entry.as_ref() };
+    let stake = entry.map_or(0, |entry| collateral.saturating_mul(u64::from(entry.weight)));
     let standing = match observed.health[node].filter(|health| *health > Health::Starting) {
         Some(health) => format!("{}, {}", registration.title, health.name()),
         // A founder does not know of its registration until it has read the ledger.
@@ -482,11 +509,14 @@ fn holder_row(
         address,
         stake.to_string(),
         // The node's own counters begin again when it is restarted.
-        week.map_or(String::new(), |it| {
-            format!("{} of {}", it.blocks, it.blocks + it.missed_slots)
+        week.map_or(String::new(), |week| {
+            format!("{} of {}", week.blocks, week.blocks + week.missed_slots)
         }),
-        week.map_or(String::new(), |it| it.shares.to_string()),
-        status.duties.next.map_or(String::new(), |it| describe_wait(it.starts_at, snapshot.now)),
+        week.map_or(String::new(), |week| week.shares.to_string()),
+        status
+            .duties
+            .next
+            .map_or(String::new(), |turn| describe_wait(turn.starts_at, snapshot.now)),
         standing,
     ]
 }
@@ -512,11 +542,11 @@ fn describe_wait(until: Timestamp, now: Timestamp) -> String {
 fn describe_next_duty(status: &Status, now: Timestamp) -> String {
     let Some(next) = status.duties.next else { return String::new() };
     let when = describe_wait(next.starts_at, now);
-    let place = match status.round == Some(next.round) {
-        true => format!("slot {}", next.slot),
-        false => format!("round {}", next.round),
-    };
-    format!("forges {place} {when}")
+    if status.round == Some(next.round) {
+        format!("forges slot {} {when}", next.slot)
+    } else {
+        format!("forges round {} {when}", next.round)
+    }
 }
 
 /// Formats a countdown in whole seconds, since milliseconds would flicker.
@@ -538,7 +568,8 @@ fn slot_line(slot: &SeenSlot<'_>, observed: &Observations, style: Style) -> Stri
 
 fn block_line(block: &RecentBlock, observed: &Observations) -> String {
     let RecentBlock { point, round, slot, .. } = block;
-    let (hash, forger) = (point.hash.0.short(), observed.forger(block));
+    let hash = point.hash.0.short();
+    let forger = observed.forger(block);
     let messages = format_count(u64::from(block.messages), "message");
     format!("block {} {hash}  round {round} slot {slot}  {forger}  {messages}", point.height)
 }

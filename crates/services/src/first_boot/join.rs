@@ -15,7 +15,7 @@ use hypernode_base::exit::Exit;
 use hypernode_base::failure::{CommandResult, Failure};
 use hypernode_base::input::{config, file};
 use hypernode_node::disk::payout_file;
-use hypernode_node::disk::restore_file::{Return, Unpacked, unpack};
+use hypernode_node::disk::restore_file::{Unpacked, unpack};
 use hypernode_node::disk::settings::SettingsFile;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::settings;
@@ -137,7 +137,8 @@ impl NodeMaker {
             Failure::new(Exit::Configuration, "first_boot", message)
         })?;
         if !has_node {
-            self.write_data_files(&wish).map_err(|it| file::write_failure(&self.data_dir, &it))?;
+            self.write_data_files(&wish)
+                .map_err(|error| file::write_failure(&self.data_dir, &error))?;
         }
         let (mut words, input) = wish.command_args_and_stdin();
         if wish.network.is_some() {
@@ -157,19 +158,16 @@ impl NodeMaker {
         words.push("--json".to_owned());
         words.extend_from_slice(&self.arguments.both);
         let child =
-            spawn_with_input("/proc/self/exe", &words, input).map_err(|it| no_start(&it))?;
+            spawn_with_input("/proc/self/exe", &words, input).map_err(|error| no_start(&error))?;
         Ok(Attempt::Running(wish, child))
     }
 
     /// Writes what the node is to find in its data directory, and replaces what an earlier wish has
     /// left there. Settings do not go into the configuration, which the page could not change.
     fn write_data_files(&self, wish: &Wish) -> std::io::Result<()> {
-        let way = wish.returning().map(|_| match wish.cold_key {
-            Some(_) => Return::ByColdKey,
-            None => Return::WithSameKey,
-        });
+        let way = wish.returning().map(|(way, _)| way);
         let Unpacked { mut pending, mut last, payouts } =
-            wish.backup().map(|it| unpack(it, way)).unwrap_or_default();
+            wish.backup().map(|backup| unpack(backup, way)).unwrap_or_default();
         last.has_other_password = last.made_at.is_some() && wish.has_other_password;
         pending.is_by_cold_key = wish.cold_key.is_some();
 
@@ -184,11 +182,14 @@ impl NodeMaker {
         let is_final = !outcome.as_ref().is_err_and(|failure| failure.exit() == Exit::Later);
         match outcome {
             Err(failure) if !file::exists(&self.config)? => {
-                let (code, message) = (failure.code().to_owned(), failure.message().to_owned());
-                self.wish_files.report(&match is_final {
-                    true => Progress::Failed { code, message },
-                    false => Progress::Waiting { code, message },
-                })?;
+                let code = failure.code().to_owned();
+                let message = failure.message().to_owned();
+                let progress = if is_final {
+                    Progress::Failed { code, message }
+                } else {
+                    Progress::Waiting { code, message }
+                };
+                self.wish_files.report(&progress)?;
             }
             _ => self.wish_files.clear()?,
         }
@@ -197,7 +198,8 @@ impl NodeMaker {
 
     /// Deletes the wish and its progress, when the node exists.
     pub(crate) fn clean_up(&self) -> Result<(), Failure> {
-        self.wish_files.clear().and_then(|()| file::remove(&self.pending))
+        self.wish_files.clear()?;
+        file::remove(&self.pending)
     }
 }
 
@@ -215,9 +217,13 @@ impl Attempt {
     pub(crate) fn wait(self) -> Result<String, Failure> {
         match self {
             Attempt::Running(wish, child) => {
-                let told = interpret(&child.wait_with_output().map_err(|it| no_start(&it))?)?;
-                let warning = wish.contact().ok().flatten().as_ref().and_then(contact_warning);
-                Ok(told + &warning.map(|it| it + "\n").unwrap_or_default())
+                let told = interpret(&child.wait_with_output().map_err(|error| no_start(&error))?)?;
+                if let Ok(Some(contact)) = wish.contact()
+                    && let Some(warning) = contact_warning(&contact)
+                {
+                    return Ok(format!("{told}{warning}\n"));
+                }
+                Ok(told)
             }
             Attempt::Ended(outcome) => outcome,
         }
@@ -239,8 +245,11 @@ fn interpret(output: &Output) -> Result<String, Failure> {
     let answers = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
     match answers.map_while(Result::ok).last() {
         Some(Answer::Failed { error }) => {
-            let failure = Failure::new(exit, error.code, error.message);
-            Err(error.action.into_iter().fold(failure, Failure::action))
+            let mut failure = Failure::new(exit, error.code, error.message);
+            if let Some(action) = error.action {
+                failure = failure.action(action);
+            }
+            Err(failure)
         }
         Some(Answer::Made(outcome)) => Ok(describe(&outcome) + "\n"),
         None => Err(Failure::new(exit, "first_boot", String::from_utf8_lossy(&output.stderr))),
@@ -261,10 +270,12 @@ fn describe(outcome: &NodeOutcome) -> String {
                  Its node has the address {address}. The board's page shows how to register it."
             )
         }
-        NodeOutcome::Joined(it) if it.member => {
-            format!("This board is a member of {} already.", it.network)
+        NodeOutcome::Joined(standing) if standing.member => {
+            format!("This board is a member of {} already.", standing.network)
         }
-        NodeOutcome::Joined(it) => it.describe_request("They admit you on their page, or with"),
+        NodeOutcome::Joined(standing) => {
+            standing.describe_request("They admit you on their page, or with")
+        }
         NodeOutcome::Restored { restored } => {
             format!("This board takes the place of your old one in {restored}.")
         }

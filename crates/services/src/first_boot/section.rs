@@ -121,13 +121,12 @@ pub(crate) fn parse(
     section: Value,
     accounts: &Accounts,
 ) -> Result<ParsedSection, String> {
-    let has_code = |value: &Value| value.as_str().is_some_and(|it| it.contains(char::is_control));
-    let mut values = section.as_table().into_iter().flatten().filter(|(key, _)| *key != "join");
-    if let Some((key, _)) =
-        values.find(|(_, value)| KNOWN_SECTIONS.contains(&name) && has_code(value))
+    if KNOWN_SECTIONS.contains(&name)
+        && let Some(key) = find_key_with_control_character(&section)
     {
         return Err(format!("{key}: {}", stored_toml::BACKSLASH_ERROR));
     }
+
     let changes = match name {
         "system" => read::<SystemSection>(section)?.changes(),
         "locale" => read::<LocaleSection>(section)?.changes(),
@@ -142,20 +141,33 @@ pub(crate) fn parse(
     changes.map(ParsedSection::Changes)
 }
 
+/// The first key whose text has a control character. `join` may have several lines, and is skipped.
+fn find_key_with_control_character(section: &Value) -> Option<&str> {
+    for (key, value) in section.as_table()? {
+        if key != "join" && value.as_str().is_some_and(|text| text.contains(char::is_control)) {
+            return Some(key.as_str());
+        }
+    }
+    None
+}
+
+fn is_type_error(message: &str) -> bool {
+    message.starts_with("invalid type")
+}
+
 fn read<T: DeserializeOwned>(section: Value) -> Result<T, String> {
     let error = match section.clone().try_into::<T>() {
         Ok(known) => return Ok(known),
         Err(error) => error.message().replace('`', "\""),
     };
-    let is_of_type = |error: &str| error.starts_with("invalid type");
-    if !is_of_type(&error) {
+    if !is_type_error(&error) {
         return Err(toml_error::without_value(&error));
     }
     // That message shows the value, and it may be a password without its quotes. So we try each key
     // alone, to name the wrong one.
     let wrong = section.as_table().into_iter().flatten().find_map(|(key, value)| {
         let alone = Table::from_iter([(key.clone(), value.clone())]);
-        let error = alone.try_into::<T>().err().filter(|error| is_of_type(error.message()))?;
+        let error = alone.try_into::<T>().err().filter(|error| is_type_error(error.message()))?;
         Some((key, error.message().rsplit("expected ").next()?.to_owned()))
     });
     Err(match wrong.as_ref().map(|(key, expected)| (key, expected.as_str())) {
@@ -175,7 +187,9 @@ fn hypernode_section_changes(mut section: Value) -> Result<Vec<SystemChange>, St
         match table.remove("reset_password") {
             None => {}
             Some(Value::Boolean(is_wanted)) => {
-                changes.extend(is_wanted.then_some(SystemChange::OpenClaim));
+                if is_wanted {
+                    changes.push(SystemChange::OpenClaim);
+                }
                 if table.is_empty() {
                     return Ok(changes);
                 }
@@ -191,33 +205,54 @@ fn hypernode_section_changes(mut section: Value) -> Result<Vec<SystemChange>, St
 /// The section `[update]` becomes the settings of `hypernode update`, word for word.
 fn update_section_changes(section: &Table) -> Result<Vec<SystemChange>, String> {
     let text = section.to_string();
-    // The number of the line points into a file that the owner has never seen.
-    let without_line = |why: &str| Some(why.strip_prefix("line ")?.split_once(": ")?.1.to_owned());
-    Settings::parse(&text).map_err(|why| without_line(&why).unwrap_or(why))?;
+    if let Err(why) = Settings::parse(&text) {
+        // The number of the line points into a file that the owner has never seen.
+        return Err(strip_line_number(&why).unwrap_or(&why).to_owned());
+    }
     Ok(vec![SystemChange::file(settings::FILE, text)])
+}
+
+/// The rest of a message that begins with "line N: ".
+fn strip_line_number(message: &str) -> Option<&str> {
+    let (_, rest) = message.strip_prefix("line ")?.split_once(": ")?;
+    Some(rest)
 }
 
 impl Accounts {
     /// Finds the login user. This machine's accounts are read only if `of_this_machine` is set.
     pub(crate) fn new(sections: &Table, of_this_machine: bool) -> Accounts {
-        let read = |path| match of_this_machine {
-            true => std::fs::read_to_string(path).unwrap_or_default(),
-            false => String::new(),
+        let read = |path| {
+            if of_this_machine {
+                std::fs::read_to_string(path).unwrap_or_default()
+            } else {
+                String::new()
+            }
         };
-        let (etc_passwd, etc_group) = (read("/etc/passwd"), read("/etc/group"));
-        let mut accounts = Accounts { etc_passwd, etc_group, ..Accounts::default() };
-        let of_user = |key| sections.get("user").and_then(|user| user.get(key)?.as_str());
-        let mut persons = accounts.etc_passwd.lines().filter_map(|line| {
-            let uid = uid(line)?;
-            line.split(':').next().filter(|_| USER_IDS.contains(&uid))
-        });
-        let login_user = of_user("name").or_else(|| persons.next()).map(str::to_owned);
-        accounts.login_user = login_user.filter(|name| accounts.check_user_name(name).is_ok());
-        accounts.has_password = accounts.login_user().is_some_and(|name| {
-            let is_hash = |line: &str| line.starts_with(&format!("{name}:$"));
-            of_user("password").is_some() || read("/etc/shadow").lines().any(is_hash)
-        });
+        let mut accounts = Accounts {
+            etc_passwd: read("/etc/passwd"),
+            etc_group: read("/etc/group"),
+            ..Accounts::default()
+        };
+
+        let login_user = user_setting(sections, "name").or_else(|| accounts.first_person());
+        if let Some(name) = login_user.map(str::to_owned)
+            && accounts.check_user_name(&name).is_ok()
+        {
+            let hash_prefix = format!("{name}:$");
+            accounts.has_password = user_setting(sections, "password").is_some()
+                || read("/etc/shadow").lines().any(|line| line.starts_with(&hash_prefix));
+            accounts.login_user = Some(name);
+        }
         accounts
+    }
+
+    /// The name of the first account on this machine that belongs to a person.
+    fn first_person(&self) -> Option<&str> {
+        let line = self
+            .etc_passwd
+            .lines()
+            .find(|line| uid(line).is_some_and(|uid| USER_IDS.contains(&uid)))?;
+        line.split(':').next()
     }
 
     pub(crate) fn login_user(&self) -> Option<&str> {
@@ -226,17 +261,19 @@ impl Accounts {
 
     /// Whether a person can have this name here.
     fn check_user_name(&self, name: &str) -> Result<(), String> {
-        let is_plain =
-            |letter: char| letter.is_ascii_lowercase() || "0123456789_-".contains(letter);
-        let begins = name.starts_with(|letter: char| letter.is_ascii_lowercase() || letter == '_');
-        if !begins || !name.chars().all(is_plain) {
+        let is_plain = name
+            .chars()
+            .all(|letter| letter.is_ascii_lowercase() || "0123456789_-".contains(letter));
+        let begins_well =
+            name.starts_with(|letter: char| letter.is_ascii_lowercase() || letter == '_');
+        if !begins_well || !is_plain {
             return Err(format!("name: {name:?} has to be of small letters and digits"));
         }
         if name.len() > 32 {
             return Err(format!("name: {name:?} is too long; Linux allows 32 characters"));
         }
-        let is_system =
-            SYSTEM_ACCOUNTS.split(' ').any(|it| it == name) || name.starts_with("systemd-");
+        let is_system = SYSTEM_ACCOUNTS.split(' ').any(|account| account == name)
+            || name.starts_with("systemd-");
         if is_system || self.uid_of(name).is_some_and(|uid| !USER_IDS.contains(&uid)) {
             return Err(format!("name: {name:?} is no account for a person; choose another"));
         }
@@ -252,6 +289,11 @@ impl Accounts {
     }
 }
 
+/// The text of a key in the section `[user]`.
+fn user_setting<'a>(sections: &'a Table, key: &str) -> Option<&'a str> {
+    sections.get("user")?.get(key)?.as_str()
+}
+
 /// The user id in a line of `/etc/passwd`.
 fn uid(line: &str) -> Option<u32> {
     line.split(':').nth(2)?.parse().ok()
@@ -260,12 +302,8 @@ fn uid(line: &str) -> Option<u32> {
 impl SystemSection {
     fn changes(self) -> Result<Vec<SystemChange>, String> {
         let name = self.hostname;
-        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || letter == '-';
-        if name.is_empty()
-            || name.len() > 63
-            || !name.chars().all(is_plain)
-            || name.starts_with('-')
-        {
+        let is_plain = name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-');
+        if name.is_empty() || name.len() > 63 || !is_plain || name.starts_with('-') {
             return Err(format!("hostname: {name:?} has to be of letters, digits and dashes"));
         }
         let file = SystemChange::file("/etc/hostname", format!("{name}\n"));
@@ -278,8 +316,9 @@ impl LocaleSection {
         let Some(zone) = self.timezone else { return Ok(Vec::new()) };
         let path = Path::new(ZONEINFO_DIR).join(&zone);
         let is_plain = zone.split('/').all(|part| !part.is_empty() && !part.starts_with('.'));
-        let is_rare = RARE_ZONES.split(' ').any(|it| it == zone);
-        if !is_plain || Path::new(ZONEINFO_DIR).is_dir() && !path.is_file() && !is_rare {
+        let is_rare = RARE_ZONES.split(' ').any(|rare| rare == zone);
+        let is_unknown = Path::new(ZONEINFO_DIR).is_dir() && !path.is_file() && !is_rare;
+        if !is_plain || is_unknown {
             return Err(format!("timezone: there is no {zone:?}; one is Europe/Berlin"));
         }
         let path = path.display().to_string();

@@ -9,6 +9,7 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::is_name;
 use hypernode_core::types::toml_size;
 use hypernode_node::disk::backup_file::Backup;
+use hypernode_node::disk::restore_file::Return;
 use hypernode_node::settings::contact::parse_contact;
 use hypernode_node::settings::saved::SavedSettings;
 use serde::{Deserialize, Serialize};
@@ -48,7 +49,8 @@ pub(crate) struct Wish {
 }
 
 /// Why a wish is refused.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}{why}", .key.map(|key| format!("{key}: ")).unwrap_or_default())]
 pub(crate) struct Mistake {
     /// The key whose value is wrong; `None` if the keys do not go together.
     pub key: Option<&'static str>,
@@ -58,27 +60,26 @@ pub(crate) struct Mistake {
 impl Wish {
     /// Checks every value. In the result `join` is a bare invitation, or a network file.
     pub(crate) fn validated(mut self) -> Result<Wish, Mistake> {
-        let mistake = |key, why: &str| Mistake { key, why: why.to_owned() };
         match (&self.join, &self.network) {
             (Some(_), Some(_)) => {
-                return Err(mistake(None, "has either join or network, not both"));
+                return Err(Mistake::new(None, "has either join or network, not both"));
             }
             (None, None) if self.returning().is_some() => {}
             (None, None) => {
-                return Err(mistake(
+                return Err(Mistake::new(
                     None,
                     "needs join = \"INVITATION\", or a public network's line there",
                 ));
             }
             (Some(_), None) if self.local_clock => {
-                return Err(mistake(
+                return Err(Mistake::new(
                     Some("local_clock"),
                     "only a new network can choose its clock",
                 ));
             }
             (Some(text), None) => {
                 let target = JoinTarget::parse(text)
-                    .map_err(|it| mistake(Some("join"), &it.message_and_advice()))?;
+                    .map_err(|failure| Mistake::new(Some("join"), &failure.message_and_advice()))?;
                 if matches!(target, JoinTarget::Public(_)) {
                     self.name = None;
                 }
@@ -88,19 +89,21 @@ impl Wish {
                 // The value is not shown, because it may be an invitation.
                 let why = "has to be a short name of letters, digits and dashes; an invitation \
                            or a network file belongs after join =";
-                return Err(mistake(Some("network"), why));
+                return Err(Mistake::new(Some("network"), why));
             }
             (None, Some(_)) => {}
         }
 
-        self.name().map_err(|why| mistake(Some("name"), &why))?;
-        self.contact().map_err(|why| mistake(Some("contact"), &why))?;
+        self.name().map_err(|why| Mistake::new(Some("name"), &why))?;
+        self.contact().map_err(|why| Mistake::new(Some("contact"), &why))?;
         if self.backup.is_some() && self.backup().is_none() {
-            return Err(mistake(Some("backup"), "choose the backup file on the board's page"));
+            return Err(Mistake::new(Some("backup"), "choose the backup file on the board's page"));
         }
 
-        let peer = self.peer.as_deref().map(HostPort::typed).transpose();
-        self.peer = peer.map_err(|why| mistake(Some("peer"), &why))?.map(|it| it.to_string());
+        if let Some(typed) = &self.peer {
+            let peer = HostPort::typed(typed).map_err(|why| Mistake::new(Some("peer"), &why))?;
+            self.peer = Some(peer.to_string());
+        }
         Ok(self)
     }
 
@@ -121,23 +124,31 @@ impl Wish {
 
     pub(super) fn contact(&self) -> Result<Option<Contact>, String> {
         let text = self.contact.as_deref().unwrap_or_default().trim();
-        (!text.is_empty()).then(|| parse_contact(text)).transpose()
+        if text.is_empty() {
+            return Ok(None);
+        }
+        parse_contact(text).map(Some)
     }
 
     pub(super) fn backup(&self) -> Option<Backup> {
         Backup::from_json(self.backup.as_deref()?.as_bytes())
     }
 
-    /// If the board returns to a network: the value of `join --restore`, and that command's input.
-    pub(super) fn returning(&self) -> Option<(&'static str, &str)> {
-        let by_cold_key = self.cold_key.as_deref().map(|text| ("cold-key", text));
-        let way = by_cold_key.or(self.backup.as_deref().map(|text| ("key", text)));
-        way.filter(|_| self.join.is_none() && self.network.is_none())
+    /// If the board returns to a network: how it does, and the input of `join --restore`.
+    pub(super) fn returning(&self) -> Option<(Return, &str)> {
+        if self.join.is_some() || self.network.is_some() {
+            return None;
+        }
+        match (&self.cold_key, &self.backup) {
+            (Some(cold_key), _) => Some((Return::ByColdKey, cold_key.as_str())),
+            (None, Some(backup)) => Some((Return::WithSameKey, backup.as_str())),
+            (None, None) => None,
+        }
     }
 
     /// The settings with which the node begins.
     pub(super) fn settings(&self) -> SavedSettings {
-        let old = self.backup().map(|it| it.settings).unwrap_or_default();
+        let old = self.backup().map(|backup| backup.settings).unwrap_or_default();
         let mailbox = self.mailbox.map(|is_on| if is_on { "on" } else { "off" }.to_owned());
         SavedSettings {
             contact: self.contact().ok().flatten().or(old.contact),
@@ -151,10 +162,15 @@ impl Wish {
     /// invitation goes into the input, since all users can see arguments.
     pub(super) fn command_args_and_stdin(&self) -> (Vec<String>, &str) {
         if let Some((way, input)) = self.returning() {
+            let way = match way {
+                Return::ByColdKey => "cold-key",
+                Return::WithSameKey => "key",
+            };
             let peer = self.peer.iter().flat_map(|peer| ["--peer", peer]);
             let words = ["join", "--restore", way].into_iter().chain(peer);
             return (words.map(str::to_owned).collect(), input);
         }
+
         let (mut words, as_whom, input) = match (&self.join, &self.network) {
             (Some(invitation), _) => (vec!["join"], "--name", invitation.as_str()),
             (None, network) => {
@@ -165,8 +181,9 @@ impl Wish {
         if self.local_clock {
             words.extend(["--clock", "local"]);
         }
-        let is_public = || matches!(JoinTarget::parse(input), Ok(JoinTarget::Public(_)));
-        if let Some(peer) = self.peer.as_deref().filter(|_| is_public()) {
+        if let Some(peer) = self.peer.as_deref()
+            && matches!(JoinTarget::parse(input), Ok(JoinTarget::Public(_)))
+        {
             words.extend(["--peer", peer]);
         }
         let mut words: Vec<String> = words.into_iter().map(str::to_owned).collect();
@@ -178,6 +195,10 @@ impl Wish {
 }
 
 impl Mistake {
+    fn new(key: Option<&'static str>, why: &str) -> Mistake {
+        Mistake { key, why: why.to_owned() }
+    }
+
     /// The code under which a page's request is refused.
     pub(crate) fn code(&self) -> &'static str {
         match self.key {
@@ -185,15 +206,6 @@ impl Mistake {
             Some("network") => "bad_network",
             Some("name") => "bad_name",
             _ => "bad_wish",
-        }
-    }
-}
-
-impl std::fmt::Display for Mistake {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.key {
-            Some(key) => write!(f, "{key}: {}", self.why),
-            None => f.write_str(&self.why),
         }
     }
 }

@@ -66,7 +66,7 @@ impl WishFiles {
             return Progress::Working;
         }
         let stored =
-            self.read(PROGRESS_FILE).and_then(|it| serde_json::from_slice(it.as_bytes()).ok());
+            self.read(PROGRESS_FILE).and_then(|text| serde_json::from_slice(text.as_bytes()).ok());
         stored.unwrap_or(Progress::New)
     }
 
@@ -102,7 +102,9 @@ impl WishFiles {
 
     /// Deletes both files, when the node exists.
     pub(super) fn clear(&self) -> Result<(), Failure> {
-        [WISH_FILE, PROGRESS_FILE].iter().try_for_each(|it| file::remove(&self.data_dir.join(it)))
+        [WISH_FILE, PROGRESS_FILE]
+            .iter()
+            .try_for_each(|name| file::remove(&self.data_dir.join(name)))
     }
 
     fn read(&self, name: &str) -> Option<String> {

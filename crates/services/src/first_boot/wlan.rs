@@ -131,12 +131,12 @@ fn parse_country_code(typed: &str) -> Result<String, String> {
         "UK" => "GB".to_owned(),
         code => code.to_owned(),
     };
-    match COUNTRIES.split(' ').any(|it| it == code) {
-        true => Ok(code),
-        false => Err(format!(
+    if !COUNTRIES.split(' ').any(|country| country == code) {
+        return Err(format!(
             "country: {typed:?} has to be the two letters of a country, such as DE, GB or US"
-        )),
+        ));
     }
+    Ok(code)
 }
 
 fn is_hex(text: &str) -> bool {

@@ -14,18 +14,20 @@ pub(super) fn repair(text: &str) -> String {
     if DeTable::parse(text).is_ok() {
         return text.to_owned();
     }
-    let (mut lines, mut rest) = (Vec::new(), text.lines().map(with_straight_quotes).peekable());
+    let mut lines = Vec::new();
+    let mut rest = text.lines().map(with_straight_quotes).peekable();
     while let Some(mut line) = rest.next() {
         let mut joined = 0;
         let is_invitation =
-            ["hn1", "hnet1"].iter().any(|it| line.to_ascii_lowercase().contains(it))
+            ["hn1", "hnet1"].iter().any(|prefix| line.to_ascii_lowercase().contains(prefix))
                 && line.trim_start().starts_with("join");
         while is_invitation && (has_open_quote(&line) || line.matches(CURLY_QUOTES).count() == 1) {
             if joined == JOINED_LINES_MAX {
                 break;
             }
             let Some(next) = rest.next_if(|next| !next.contains(['=', '[', '#'])) else { break };
-            (line, joined) = (with_straight_quotes(&(line + next.trim())), joined + 1);
+            line = with_straight_quotes(&(line + next.trim()));
+            joined += 1;
         }
         lines.push(line + &"\n".repeat(joined + 1));
     }
@@ -38,8 +40,9 @@ fn with_straight_quotes(line: &str) -> String {
     let Some((key, value)) = line.split_once('=') else { return line.to_owned() };
     let straight = value.replace(CURLY_QUOTES, "\"");
     let parts: Vec<&str> = straight.split('"').collect();
-    let is_between = |part: &&str| part.chars().all(|it| it.is_whitespace() || "[,]".contains(it));
-    let is_sure = parts.len() % 2 == 1 && parts.iter().step_by(2).all(is_between);
+    let mut outside_quotes = parts.iter().step_by(2).flat_map(|part| part.chars());
+    let is_sure = parts.len() % 2 == 1
+        && outside_quotes.all(|letter| letter.is_whitespace() || "[,]".contains(letter));
     if is_sure { format!("{key}={straight}") } else { line.to_owned() }
 }
 

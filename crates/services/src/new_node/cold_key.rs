@@ -31,10 +31,10 @@ pub(super) fn reclaim_membership(
 ) -> Result<ColdAnswer, Failure> {
     let mut refusal = None;
     for host in hosts {
-        let talk = async |client: &mut PeerClient<'_>| {
+        let answer = with_peer(file.network.id(), host, async |client: &mut PeerClient<'_>| {
             send_cold_order(client, file, board, takeover).await
-        };
-        match with_peer(file.network.id(), host, talk) {
+        });
+        match answer {
             Ok(cold) => return Ok(cold),
             Err(failure) if failure.exit() == Exit::Unreachable => print_stderr(failure.message()),
             Err(failure) if failure.has_code("running") => return Err(failure),

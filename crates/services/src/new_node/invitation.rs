@@ -35,10 +35,10 @@ pub(super) fn ask_members(
 ) -> Result<JoinAnswer, Failure> {
     let mut failures: Vec<Failure> = Vec::new();
     for host in &invitation.endpoints {
-        let talk = async |client: &mut PeerClient<'_>| {
+        let answer = with_peer(invitation.network_id, host, async |client: &mut PeerClient<'_>| {
             request_join(client, invitation, applicant, name).await
-        };
-        match with_peer(invitation.network_id, host, talk) {
+        });
+        match answer {
             Ok(answer) => return Ok(answer),
             Err(failure) => failures.push(failure),
         }
@@ -119,16 +119,17 @@ fn build_invited_network(
     checkpoint: Option<Checkpoint>,
     recoveries: &str,
 ) -> Result<Network, Failure> {
-    let other = || invitation_failure("other_network", "the member describes another network");
     if hash("network", &[definition]) != invitation.network_id {
-        return Err(other());
+        return Err(other_network());
     }
-    let bare = Network::from_definition(definition).map_err(|error| other().with_cause(&error))?;
+    let bare =
+        Network::from_definition(definition).map_err(|error| other_network().with_cause(&error))?;
     let mut network = Network::parse(&format!("{}\n{recoveries}", bare.to_toml()))
-        .map_err(|error| other().with_cause(&error))?;
+        .map_err(|error| other_network().with_cause(&error))?;
     if network.id() != bare.id() {
-        return Err(other());
+        return Err(other_network());
     }
+
     let last = network.checkpoints.last().map(|listed| listed.checkpoint);
     if last != checkpoint {
         if last.is_some_and(|last| last.index >= invitation.seal.index) {
@@ -139,7 +140,11 @@ fn build_invited_network(
         network.checkpoints.extend(checkpoint.map(Listed::new));
     }
     // Read again as the node will read it, which checks the listed seal, too.
-    Network::parse(&network.to_toml()).map_err(|error| other().with_cause(&error))
+    Network::parse(&network.to_toml()).map_err(|error| other_network().with_cause(&error))
+}
+
+fn other_network() -> Failure {
+    invitation_failure("other_network", "the member describes another network")
 }
 
 fn invitation_failure(code: &'static str, message: &str) -> Failure {

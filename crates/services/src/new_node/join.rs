@@ -37,7 +37,8 @@ impl NewNode {
                     .action("choose another place with --dir, and another port with --listen"));
             }
             if node.options.contact.is_some()
-                && layers.value(SettingKey::Contact, |it| it.contact)? != node.options.contact
+                && layers.value(SettingKey::Contact, |settings| settings.contact)?
+                    != node.options.contact
             {
                 print_stderr(format_args!(
                     "the contact is not changed, since this node exists already: set it in {}",
@@ -69,16 +70,20 @@ impl NewNode {
         network: &Network,
         peer: Option<HostPort>,
     ) -> Result<NodeOutcome, Failure> {
-        let updated = self.config_existed && update_network_file(self, network)?;
-        if !self.config_existed {
+        let mut updated = false;
+        if self.config_existed {
+            updated = update_network_file(self, network)?;
+            if peer.is_some() {
+                print_stderr(format_args!(
+                    "the peer is not added, since this node exists already: set `peers` in {}",
+                    escape_path(&self.config)
+                ));
+            }
+        } else {
             let listen = default_listen(network, &self.public_key);
             self.finish(network, &self.write_network(network)?, listen, peer.as_slice())?;
-        } else if peer.is_some() {
-            print_stderr(format_args!(
-                "the peer is not added, since this node exists already: set `peers` in {}",
-                escape_path(&self.config)
-            ));
         }
+
         let standing = self.standing(network, None, self.is_founder(network));
         let address = network.address_of(&self.public_key);
         Ok(NodeOutcome::JoinedPublic { standing, address, updated })
@@ -88,10 +93,14 @@ impl NewNode {
     /// the configuration is written, `--listen` no longer helps.
     pub fn check_port(&self, network: &Network) -> Result<(), Failure> {
         let at = self.options.listen.unwrap_or_else(|| default_listen(network, &self.public_key));
-        if self.config_existed || !tcp::bind(at).is_err_and(|it| it.kind() == ErrorKind::AddrInUse)
-        {
+        if self.config_existed {
             return Ok(());
         }
+        let is_taken = tcp::bind(at).is_err_and(|error| error.kind() == ErrorKind::AddrInUse);
+        if !is_taken {
+            return Ok(());
+        }
+
         let message = format!("another program has port {}, perhaps another node", at.port);
         let port = at.port.checked_add(2).unwrap_or(PORT);
         let other = if at.ip.is_unspecified() {
@@ -110,11 +119,13 @@ impl NewNode {
         peer: Option<HostPort>,
         takeover: Takeover,
     ) -> Result<(JoinStanding, ColdAnswer), Failure> {
-        let (network, peers) = (&file.network, list_peers(peer, &file.peers));
-        let founders = network.founders.iter().filter_map(|it| it.endpoint).map(HostPort::Ip);
+        let network = &file.network;
+        let peers = list_peers(peer, &file.peers);
+        let founders =
+            network.founders.iter().filter_map(|founder| founder.endpoint).map(HostPort::Ip);
         let mut hosts = peers.clone();
         let listed = network.peers.iter().cloned().chain(founders);
-        hosts.extend(listed.filter(|it| !peers.contains(it)).take(PEERS_MAX));
+        hosts.extend(listed.filter(|host| !peers.contains(host)).take(PEERS_MAX));
         let answer = reclaim_membership(file, &hosts, &secret::read(&self.key)?, takeover)?;
         let is_member = answer.cold.board == self.public_key;
         self.finish_among_friends(network, &peers, is_member)?;
@@ -142,14 +153,16 @@ impl NewNode {
     ) -> Result<(NewNode, NodeOutcome), Failure> {
         let backup = Backup::from_json(text.as_bytes())
             .ok_or_else(|| unreadable("it is no decrypted backup"))?;
-        let network = Network::parse(&backup.network).map_err(|it| unreadable(&it.to_string()))?;
+        let network =
+            Network::parse(&backup.network).map_err(|error| unreadable(&error.to_string()))?;
         let key = secret::parse(&backup.key, "the backup")?;
         let mut node = NewNode::prepare_to_join(options, network.id())?;
         if !node.config_existed {
             node.install_used_key(&key, &network)?;
             // The contact comes with the backup's settings.
             node.options.contact = None;
-            let (file, peers) = (node.write_network(&network)?, list_peers(peer, &backup.peers));
+            let file = node.write_network(&network)?;
+            let peers = list_peers(peer, &backup.peers);
             node.finish(&network, &file, wildcard_endpoint(backup.port), &peers)?;
         }
         Ok((node, NodeOutcome::Restored { restored: network.name }))
