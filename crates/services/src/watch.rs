@@ -111,10 +111,12 @@ impl WatchService {
     /// Takes the owner's contacts from the configuration, in case the node is down from the start.
     pub fn load_contacts(&mut self, config: Option<&Path>) {
         let Ok(layers) = Layers::read(config) else { return };
-        let mut configured =
-            Vec::from_iter(layers.value(SettingKey::Contact, |it| it.contact).ok().flatten());
-        configured
-            .extend(layers.value(SettingKey::SecondContact, |it| it.second_contact).ok().flatten());
+        let first = layers.value(SettingKey::Contact, |settings| settings.contact).ok().flatten();
+        let second = layers
+            .value(SettingKey::SecondContact, |settings| settings.second_contact)
+            .ok()
+            .flatten();
+        let mut configured: Vec<_> = first.into_iter().chain(second).collect();
         configured.dedup();
         self.dispatcher.assume_contacts(configured);
     }
@@ -158,12 +160,12 @@ impl WatchService {
             self.start_sending();
             messages.iter().chain(&side_messages).try_for_each(&mut *print)?;
 
-            let mut pause = match self.dispatcher.is_resting(self.uptime()) {
-                true => changes
-                    .get_or_insert_with(|| Changes::follow(api.clone(), sends_alerts))
-                    .next()
-                    .boxed(),
-                false => async { _ = Timer::after(POLL_INTERVAL).await }.boxed(),
+            let mut pause = if self.dispatcher.is_resting(self.uptime()) {
+                let changes =
+                    changes.get_or_insert_with(|| Changes::follow(api.clone(), sends_alerts));
+                changes.next().boxed()
+            } else {
+                async { _ = Timer::after(POLL_INTERVAL).await }.boxed()
             };
             loop {
                 let must_report = facts.node_answered && self.dispatcher.must_report();
@@ -187,9 +189,11 @@ impl WatchService {
         let alert = async {
             let may_send =
                 self.dispatcher.knows_owners() || self.uptime() >= FIRST_ANSWER_SECONDS_MAX;
-            let worker = self.worker.as_ref().filter(|_| may_send);
-            let Some(worker) = worker else { return future::pending().await };
-            Wakeup::SideAlert(worker.alerts.recv().await.expect("the worker never ends"))
+            if may_send && let Some(worker) = &self.worker {
+                Wakeup::SideAlert(worker.alerts.recv().await.expect("the worker never ends"))
+            } else {
+                future::pending().await
+            }
         };
         let ready = async { Wakeup::Ready(wanted.await) };
         match smol::block_on(future::or(attempt, future::or(alert, ready))) {
@@ -210,7 +214,7 @@ impl WatchService {
 
     fn send_alert(&mut self, envelope: Envelope, print: Print) -> Result<(), Failure> {
         let is_accepted = self.dispatcher.offer(self.uptime(), envelope.clone());
-        if let (false, Source::Monitors(ticket)) = (is_accepted, envelope.source) {
+        if !is_accepted && let Source::Monitors(ticket) = envelope.source {
             self.report_to_worker(ticket, Delivery::Failed);
         }
         if envelope.recipient.is_none() && envelope.message.text != self.last_printed_alert {

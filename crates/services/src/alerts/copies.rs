@@ -45,13 +45,20 @@ impl Copies {
         if queue.has_source(envelope.source) {
             return false;
         }
-        let copy = |to: &Contact| Envelope { contact: Some(to.clone()), ..envelope.clone() };
-        let mut copies: Vec<Envelope> = contacts.iter().map(copy).collect();
-        copies.extend(contacts.is_empty().then_some(envelope));
+        let mut copies: Vec<Envelope> = contacts
+            .iter()
+            .map(|to| Envelope { contact: Some(to.clone()), ..envelope.clone() })
+            .collect();
+        if contacts.is_empty() {
+            copies.push(envelope);
+        }
+
         let mut is_accepted = false;
         for copy in &copies {
-            let is_next = !self.owed.iter().any(|(_, it)| it.has_same_destination(copy));
-            is_accepted |= is_next && queue.offer(now, copy.clone());
+            let is_next = !self.owed.iter().any(|(_, owed)| owed.has_same_destination(copy));
+            if is_next && queue.offer(now, copy.clone()) {
+                is_accepted = true;
+            }
         }
         if is_accepted {
             self.undecided.extend(copies);
@@ -68,11 +75,14 @@ impl Copies {
         attempt: Attempt,
     ) -> (Vec<Source>, Delivery) {
         let (ended, delivery) = queue.finish(now, attempt);
+        let is_sent = delivery == Delivery::Sent;
         let mut decided = Vec::new();
         for envelope in ended {
-            let (source, is_sent) = (envelope.source, delivery == Delivery::Sent);
+            let source = envelope.source;
             if let Source::Owed(_) = source {
-                self.owed.retain(|(_, it)| !(is_sent && it.source == source));
+                if is_sent {
+                    self.owed.retain(|(_, owed)| owed.source != source);
+                }
             } else if is_sent || !queue.has_source(source) {
                 for copy in std::mem::take(&mut self.undecided) {
                     if copy.source != source {
@@ -97,11 +107,12 @@ impl Copies {
     ) {
         let mut offered: Vec<Envelope> = Vec::new();
         self.owed.retain_mut(|(since, copy)| {
-            let has_contact = |it: &&OwnerDocument| {
-                it.contacts.iter().any(|to| Some(to) == copy.contact.as_ref())
-            };
-            let Some(owner) = copy.find_owner(owners).filter(has_contact) else { return false };
-            if !offered.iter().any(|it| it.has_same_destination(copy)) {
+            let Some(owner) = copy.find_owner(owners) else { return false };
+            if !copy.contact.as_ref().is_some_and(|contact| owner.contacts.contains(contact)) {
+                return false;
+            }
+
+            if !offered.iter().any(|other| other.has_same_destination(copy)) {
                 if !matches!(copy.source, Source::Owed(_)) {
                     // The copy was read from the file, which keeps no sources.
                     copy.source = queue.mark_as_owed(copy);
@@ -127,9 +138,10 @@ impl Copies {
     }
 
     fn owe(&mut self, time: Timestamp, copy: Envelope) {
-        let same = |at: &usize| self.owed[*at].1.has_same_destination(&copy);
-        if let Some(oldest) = (0..self.owed.len()).rev().filter(same).nth(OWED_PER_CONTACT_MAX - 1)
-        {
+        let mut newest_first = (0..self.owed.len())
+            .rev()
+            .filter(|index| self.owed[*index].1.has_same_destination(&copy));
+        if let Some(oldest) = newest_first.nth(OWED_PER_CONTACT_MAX - 1) {
             self.owed.remove(oldest);
         }
         self.owed.push((time, copy));

@@ -108,7 +108,7 @@ impl Action<'_> {
         let mut answer = Vec::new();
         let (status, error) = curl.run_into(&mut answer)?;
 
-        let reason = read_refusal(&answer).map(|it| format!(", {it}")).unwrap_or_default();
+        let reason = read_refusal(&answer).map(|reason| format!(", {reason}")).unwrap_or_default();
         let refused = format!("the page has refused the message (HTTP {status}{reason})");
         Err(SendError::from(match (status, self) {
             (..200, _) => error.unwrap_or(refused),
@@ -149,10 +149,12 @@ pub(super) fn run_program(
     prepare: &dyn Fn(&mut Command) -> io::Result<()>,
 ) -> SendResult {
     let seconds = deadline.duration_since(instant()).as_secs() + 1;
-    let (mut command, mut stderr) = (Command::new("timeout"), memory_file("")?);
+    let mut command = Command::new("timeout");
+    let mut stderr = memory_file("")?;
     command.args(["--kill-after=5", &seconds.to_string()]).arg(program);
     prepare(command.stdin(Stdio::null()).stderr(stderr.try_clone()?))?;
     let status = command.status().map_err(|error| format!("timeout: {error}"))?;
+
     let mut said = Vec::new();
     stderr.rewind()?;
     stderr.take(4096).read_to_end(&mut said)?;
@@ -180,9 +182,10 @@ fn read_refusal(answer: &[u8]) -> Option<String> {
 fn require_installed(program: &str) -> Result<(), String> {
     let path = non_empty_env_var("PATH").unwrap_or_else(|| "/bin:/usr/bin".to_owned());
     let is_there = env::split_paths(&path).any(|directory| directory.join(program).is_file());
-    is_there
-        .then_some(())
-        .ok_or_else(|| format!("{program} is missing: sudo apt install {program}"))
+    if !is_there {
+        return Err(format!("{program} is missing: sudo apt install {program}"));
+    }
+    Ok(())
 }
 
 /// Copies the mail account, since msmtp takes a password only from a file that belongs to its user.
@@ -191,12 +194,20 @@ fn copy_account() -> Result<NamedTempFile, String> {
     let path = non_empty_env_var("HN_MSMTPRC").unwrap_or_else(|| ACCOUNT_FILE.to_owned());
     let account = fs::read(&path)
         .map_err(|_| format!("there is no mail account that can be read in {path}"))?;
-    let copy_into = |directory: &str| {
-        NamedTempFile::new_in(directory).and_then(|mut it| it.write_all(&account).map(|()| it))
-    };
     let other = ["RUNTIME_DIRECTORY", "TMPDIR"].into_iter().find_map(non_empty_env_var);
-    let copy = copy_into("/tmp").or_else(|error| copy_into(&other.ok_or(error)?));
+    let mut copy = write_temporary_file("/tmp", &account);
+    if copy.is_err()
+        && let Some(other) = other
+    {
+        copy = write_temporary_file(&other, &account);
+    }
     copy.map_err(|error| format!("the mail account cannot be copied for msmtp: {error}"))
+}
+
+fn write_temporary_file(directory: &str, contents: &[u8]) -> io::Result<NamedTempFile> {
+    let mut file = NamedTempFile::new_in(directory)?;
+    file.write_all(contents)?;
+    Ok(file)
 }
 
 fn title(subject: &str) -> String {
@@ -216,7 +227,11 @@ fn compose_mail(mailbox: &str, subject: &str, text: &str) -> String {
     }
     mail += "MIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\n";
     mail += "Content-Transfer-Encoding: 8bit\n\n";
-    text.lines().fold(mail, |mail, line| mail + &wrap(line, MAIL_LINE_BYTES_MAX).join("\n") + "\n")
+    for line in text.lines() {
+        mail += &wrap(line, MAIL_LINE_BYTES_MAX).join("\n");
+        mail.push('\n');
+    }
+    mail
 }
 
 /// Splits a line into pieces of whole characters, after a space if there is one.

@@ -111,7 +111,7 @@ impl Envelope {
             None => format!("{name}: {}", self.subject),
         };
         let is_named = [format!("board {name} "), format!("on {name}.")];
-        if !is_named.iter().any(|it| self.message.text.contains(it)) {
+        if !is_named.iter().any(|words| self.message.text.contains(words)) {
             self.message.text = format!("{name}: {}", self.message.text);
         }
         self
@@ -123,7 +123,10 @@ impl Envelope {
 
     /// The owner who gets the message.
     pub(crate) fn find_owner<'a>(&self, owners: &'a [OwnerDocument]) -> Option<&'a OwnerDocument> {
-        owners.iter().find(|it| self.recipient.as_ref() == (!it.own).then_some(&it.member))
+        match &self.recipient {
+            Some(member) => owners.iter().find(|owner| !owner.own && owner.member == *member),
+            None => owners.iter().find(|owner| owner.own),
+        }
     }
 }
 

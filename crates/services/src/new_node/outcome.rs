@@ -65,13 +65,15 @@ pub struct JoinStanding {
 impl JoinStanding {
     /// Tells the owner how the members admit the node. `lead_in` comes before their command.
     pub fn describe_request(&self, lead_in: &str) -> String {
-        let (network, key) = (&self.network, self.public_key);
-        let name = self.name.map(|it| it.to_string()).unwrap_or_default();
-        let how = match self.name_is_taken {
-            true => format!(
+        let network = &self.network;
+        let key = self.public_key;
+        let name = self.name.map(|name| name.to_string()).unwrap_or_default();
+        let how = if self.name_is_taken {
+            format!(
                 "{name} {key}\nThere is a member called {name}, and your key takes its place. If that is not you, tell them another name."
-            ),
-            false => format!("{name}\nThey see your public key then, and can compare it: {key}"),
+            )
+        } else {
+            format!("{name}\nThey see your public key then, and can compare it: {key}")
         };
         format!(
             "The members of {network} see your request now.\n{lead_in}: hypernode members admit {how}"

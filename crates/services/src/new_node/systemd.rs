@@ -15,16 +15,20 @@ const SYSTEMD_UNIT_PATHS: [&str; 3] = [
 
 /// The command that starts this node, for people.
 pub fn start_command_text(config: &Path) -> String {
-    match is_service_config(config) {
-        true => "sudo systemctl start hypernode".to_owned(),
-        false => format!("hypernode run --config {}", shell_quote(config)),
+    if is_service_config(config) {
+        "sudo systemctl start hypernode".to_owned()
+    } else {
+        format!("hypernode run --config {}", shell_quote(config))
     }
 }
 
 /// Restarts the node if it runs as the installed service. False if it is no service, or that fails.
 pub fn restart_service(config: &Path) -> bool {
-    let restart = || Command::new("systemctl").args(["try-restart", "hypernode"]).status();
-    is_service_config(config) && restart().is_ok_and(|status| status.success())
+    if !is_service_config(config) {
+        return false;
+    }
+    let status = Command::new("systemctl").args(["try-restart", "hypernode"]).status();
+    status.is_ok_and(|status| status.success())
 }
 
 /// Whether this is the configuration of the installed service.

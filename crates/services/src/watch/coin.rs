@@ -20,7 +20,7 @@ const FAILED_TURNS_FOR_ALERT: usize = 3;
 pub(super) fn concerns_owner(code: &str, holder: &HolderStatus, own: &PublicKey) -> bool {
     // Without readers, each node has a ledger, and nothing tells the maintainers from the others.
     let readers = &holder.registry.readers;
-    let is_maintainer = readers.is_empty() || readers.iter().any(|it| it.key == *own);
+    let is_maintainer = readers.is_empty() || readers.iter().any(|reader| reader.key == *own);
     if is_maintainer {
         return true;
     }
@@ -49,8 +49,11 @@ pub(super) fn patience_seconds(event: Event, code: &str, round_seconds: u64) -> 
 
 /// Whether the node's last turns have all failed although it ran. `turns` has the oldest first.
 pub(super) fn keeps_missing_turns(turns: &[Duty]) -> bool {
-    let has_failed = |turn: &&Duty| turn.missed.is_some_and(|why| why != MissReason::NotRunning);
-    turns.iter().rev().take_while(has_failed).count() >= FAILED_TURNS_FOR_ALERT
+    let failed = turns
+        .iter()
+        .rev()
+        .take_while(|turn| turn.missed.is_some_and(|why| why != MissReason::NotRunning));
+    failed.count() >= FAILED_TURNS_FOR_ALERT
 }
 
 #[cfg(test)]

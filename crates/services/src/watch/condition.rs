@@ -168,7 +168,7 @@ impl Condition {
 
     /// The message that the condition began at `at`.
     pub(crate) fn message(&self, at: u64) -> Message {
-        let member = self.subject.clone().filter(|_| self.event == Event::MemberAway);
+        let member = if self.event == Event::MemberAway { self.subject.clone() } else { None };
         Message { event: self.event, member, at, text: self.text.clone() }
     }
 
@@ -217,7 +217,8 @@ impl PollFindings {
         answer: Result<WatchDocument, Failure>,
         time: Timestamp,
     ) -> PollFindings {
-        let is_node_stopped = answer.as_ref().is_err_and(|it| it.exit() == Exit::Unreachable);
+        let is_node_stopped =
+            answer.as_ref().is_err_and(|failure| failure.exit() == Exit::Unreachable);
         let mut facts = PollFindings { is_node_stopped, time, ..PollFindings::default() };
 
         let status = api.fetch_json("/v1/status");
@@ -232,19 +233,20 @@ impl PollFindings {
             facts.is_public = members.public;
             let holder = status.holder.take();
             facts.line = fetch_line(api);
-            let own = status.status.as_ref().map(|it| (it.public_key, it.round_ms));
+            let own = status.status.as_ref().map(|status| (status.public_key, status.round_ms));
             facts.conditions.extend(status.notices.iter().map(maintainers_condition));
             facts.maintainers_notices = std::mem::take(&mut status.notices);
             facts.add_node_conditions(&answer, status, &members);
             facts.add_absences(answer);
 
             // Only a node on a coin's network reports on its holder.
-            if let Some((MasternodeDocument { status: holder, change, .. }, (key, round_ms))) =
-                holder.zip(own)
+            if let Some(MasternodeDocument { status: holder, change, .. }) = holder
+                && let Some((key, round_ms)) = own
             {
                 facts.coin_round_seconds = round_ms / 1000;
-                facts.conditions.retain(|it| {
-                    it.event != Event::Trouble || coin::concerns_owner(it.code(), &holder, &key)
+                facts.conditions.retain(|condition| {
+                    condition.event != Event::Trouble
+                        || coin::concerns_owner(condition.code(), &holder, &key)
                 });
                 facts.adjust_for_holder(&holder);
                 facts
@@ -262,10 +264,13 @@ impl PollFindings {
         } else {
             let text = "The program on your board does not answer. Open its page, or else switch the board off and on again.";
             let (subject, text) = match RunMarkFile::beside(api.socket()).read().trouble {
-                Some(it) => (
-                    "start",
-                    format!("Your board has stopped. {} Open its page to repair it.", plain(&it)),
-                ),
+                Some(trouble) => {
+                    let trouble = plain(&trouble);
+                    (
+                        "start",
+                        format!("Your board has stopped. {trouble} Open its page to repair it."),
+                    )
+                }
                 None => ("node", text.to_owned()),
             };
             facts.conditions.push(Condition::new(Event::Trouble, Some(subject.to_owned()), text));
@@ -286,14 +291,18 @@ impl PollFindings {
 
         let data_dir = Layers::read(config).ok().map(|layers| layers.data_dir());
         for reason in find_hardware_problems(data_dir.as_deref()) {
-            if self.conditions.iter().all(|it| it.subject.as_ref() != Some(&reason.code)) {
+            if self
+                .conditions
+                .iter()
+                .all(|condition| condition.subject.as_ref() != Some(&reason.code))
+            {
                 self.conditions.push(health_condition(&reason, self.is_public));
             }
         }
     }
 
     pub(super) fn find_owner(&self, member: &str) -> Option<&OwnerDocument> {
-        self.owners.iter().find(|it| it.member == member)
+        self.owners.iter().find(|owner| owner.member == member)
     }
 
     /// The cause that the alarm about a missing member gives. `None` if the member is known to run:
@@ -303,11 +312,18 @@ impl PollFindings {
         member: &str,
         has_said_goodbye: bool,
     ) -> Option<AbsenceCause> {
-        let is_among = |members: &[String]| members.iter().any(|it| it == member);
+        let causes = &self.causes;
+        if causes.outdated.iter().any(|name| name == member) {
+            return Some(AbsenceCause::Outdated);
+        }
+        if causes.running.iter().any(|name| name == member) {
+            return None;
+        }
+        if causes.started_over.iter().any(|name| name == member) {
+            return Some(AbsenceCause::StartedOver);
+        }
+
         Some(match (has_said_goodbye, self.is_public) {
-            _ if is_among(&self.causes.outdated) => AbsenceCause::Outdated,
-            _ if is_among(&self.causes.running) => return None,
-            _ if is_among(&self.causes.started_over) => AbsenceCause::StartedOver,
             (true, true) => AbsenceCause::SwitchedOffOrStartedOver,
             (true, false) => AbsenceCause::SwitchedOff,
             (false, false) if self.isolation != IsolationLevel::None => AbsenceCause::OutageOrPort,
@@ -320,17 +336,18 @@ impl PollFindings {
     }
 
     pub(super) fn is_line_down(&self) -> bool {
-        self.line.as_ref().is_some_and(|it| it.state == LineState::Down)
+        self.line.as_ref().is_some_and(|line| line.state == LineState::Down)
     }
 
     /// This home's past power cuts and dead lines, the oldest first.
     pub(super) fn own_outages(&self) -> impl Iterator<Item = PastOutage> {
         self.past_outages(None)
-            .filter(|it| matches!(it.kind, VerdictKind::PowerOff | VerdictKind::LineDown))
+            .filter(|outage| matches!(outage.kind, VerdictKind::PowerOff | VerdictKind::LineDown))
     }
 
     pub(super) fn was_home_out_within(&self, ms: u64) -> bool {
-        self.is_line_down() || self.own_outages().any(|it| self.time.0.abs_diff(it.to.0) < ms)
+        self.is_line_down()
+            || self.own_outages().any(|outage| self.time.0.abs_diff(outage.to.0) < ms)
     }
 
     /// Whether a member that we miss has had the means and the time to find us.
@@ -340,12 +357,14 @@ impl PollFindings {
 
     /// The longest outage with a known cause that a member has had since a time.
     pub(super) fn explain_absence(&self, member: &str, since: Timestamp) -> Option<PastOutage> {
-        let has_cause = |kind| {
-            matches!(kind, VerdictKind::PowerOff | VerdictKind::LineDown | VerdictKind::Stopped)
-        };
-        let outages =
-            self.past_outages(Some(member)).filter(|it| has_cause(it.kind) && it.to > since);
-        outages.max_by_key(|it| it.to.since(it.from.max(since)))
+        let outages = self.past_outages(Some(member)).filter(|outage| {
+            let has_cause = matches!(
+                outage.kind,
+                VerdictKind::PowerOff | VerdictKind::LineDown | VerdictKind::Stopped
+            );
+            has_cause && outage.to > since
+        });
+        outages.max_by_key(|outage| outage.to.since(outage.from.max(since)))
     }
 
     /// A board knows only roughly when its power failed. The time since which we have missed it is
@@ -356,24 +375,33 @@ impl PollFindings {
         outage: PastOutage,
         missed_since: Timestamp,
     ) -> PastOutage {
-        let was_out = |it: PastOutage| it.from < missed_since && it.to > outage.from;
-        let was_cut_off = |it: PastOutage| {
-            matches!(it.kind, VerdictKind::LineDown | VerdictKind::Moved)
-                && it.from < outage.from
-                && it.to > missed_since
-        };
-        let is_better = outage.kind == VerdictKind::PowerOff
-            && missed_since < outage.to
-            && !self.past_outages(Some(member)).any(was_cut_off)
-            && !self.past_outages(None).any(was_out);
-        if is_better { PastOutage { from: missed_since, ..outage } } else { outage }
+        if outage.kind != VerdictKind::PowerOff || missed_since >= outage.to {
+            return outage;
+        }
+
+        let was_cut_off_before = self.past_outages(Some(member)).any(|earlier| {
+            matches!(earlier.kind, VerdictKind::LineDown | VerdictKind::Moved)
+                && earlier.from < outage.from
+                && earlier.to > missed_since
+        });
+        let were_we_out =
+            self.past_outages(None).any(|own| own.from < missed_since && own.to > outage.from);
+        if was_cut_off_before || were_we_out {
+            return outage;
+        }
+        PastOutage { from: missed_since, ..outage }
     }
 
     /// The ended outages of another member, or else our own.
     fn past_outages(&self, member: Option<&str>) -> impl Iterator<Item = PastOutage> {
         let verdicts = self.line.iter().flat_map(|line| &line.verdicts);
-        let verdicts = verdicts.filter(move |it| member.map_or(it.own, |name| it.member == name));
-        verdicts.filter_map(|it| Some(PastOutage { kind: it.kind, from: it.from, to: it.to? }))
+        let verdicts = verdicts.filter(move |verdict| match member {
+            Some(member) => verdict.member == member,
+            None => verdict.own,
+        });
+        verdicts.filter_map(|verdict| {
+            Some(PastOutage { kind: verdict.kind, from: verdict.from, to: verdict.to? })
+        })
     }
 
     pub(super) fn has_registration_ended(&self) -> bool {
@@ -384,7 +412,6 @@ impl PollFindings {
     /// know yet who is back, and seals may now be missing for another reason.
     pub(crate) fn may_still_apply(&self, condition: &Condition) -> bool {
         let subject = condition.subject.as_ref();
-        let is_listed = |list: &[String]| subject.is_some_and(|subject| list.contains(subject));
         let mut reasons = self.reasons.iter().filter(|(event, _)| *event == condition.event);
 
         // A node that fetches its chain again lacks a notice for a while, and so does one whose
@@ -427,7 +454,8 @@ impl PollFindings {
         if condition.event == Event::CutOff {
             return self.isolation != IsolationLevel::None;
         }
-        let may_be_away = is_listed(&self.members) && !is_listed(&self.there);
+        let may_be_away = subject
+            .is_some_and(|member| self.members.contains(member) && !self.there.contains(member));
         (condition.event == Event::MemberAway && may_be_away)
             || reasons.any(|(_, code)| Some(code) == subject)
     }
@@ -436,7 +464,8 @@ impl PollFindings {
     /// the owner no longer follows.
     pub(crate) fn is_about_former_member(&self, condition: &Condition) -> bool {
         let subject = condition.subject.as_ref();
-        condition.event == Event::MemberAway && !subject.is_some_and(|it| self.members.contains(it))
+        condition.event == Event::MemberAway
+            && !subject.is_some_and(|member| self.members.contains(member))
     }
 
     /// Reports the end of a registration once, not at each of its steps. And a trouble that was read
@@ -444,8 +473,9 @@ impl PollFindings {
     fn adjust_for_holder(&mut self, holder: &HolderStatus) {
         let stage = holder.registration.stage;
         if matches!(stage, Stage::Ending | Stage::Ended | Stage::Refused) {
-            self.conditions
-                .retain(|it| !matches!(it.subject.as_deref(), Some("still_needed" | "dropped")));
+            self.conditions.retain(|condition| {
+                !matches!(condition.subject.as_deref(), Some("still_needed" | "dropped"))
+            });
         }
         let is_unknown = holder.ledger.height.is_none() || holder.ledger.fresh.is_none();
         let lasting = [
@@ -476,12 +506,13 @@ impl PollFindings {
         self.has_watchers = !watch.watchers.is_empty();
         self.delegation = watch.delegation;
         let Some(own) = self.owners.first().cloned() else { return };
-        self.tested_at = watch.last_test.filter(|it| it.by != own.member).map(|it| it.at);
+        self.tested_at = watch.last_test.filter(|test| test.by != own.member).map(|test| test.at);
 
         // The `suspected` members are away unless our own line is down. On a public network they are
         // left out: if all strangers fall silent at once, the trouble is ours.
-        let absent = watch.away.iter().chain(watch.suspected.iter().filter(|_| !self.is_public));
-        let followed = absent.filter(|it| !self.is_public || self.members.contains(&it.member));
+        let suspected = if self.is_public { &[] } else { watch.suspected.as_slice() };
+        let absent = watch.away.iter().chain(suspected);
+        let followed = absent.filter(|away| !self.is_public || self.members.contains(&away.member));
         for AwayDocument { member, since, switched_off } in followed {
             let Some(cause) = self.cause_of_absence(member, *switched_off) else { continue };
             let board = Board::Other(own.title_of_other(member));
@@ -490,7 +521,10 @@ impl PollFindings {
                 since: Some(since.0 / 1000),
                 is_certain: self.time.since(*since) >= ALARM_AFTER_MS,
                 // Whoever looks after their parents' board is a contact of both.
-                except: self.find_owner(member).map(|it| it.contacts.clone()).unwrap_or_default(),
+                except: self
+                    .find_owner(member)
+                    .map(|owner| owner.contacts.clone())
+                    .unwrap_or_default(),
                 ..Condition::new(Event::MemberAway, Some(member.clone()), text)
             });
         }
@@ -510,21 +544,21 @@ impl PollFindings {
     ) {
         self.node_answered = true;
         self.there.clone_from(&watch.there);
-        let title = |member: &MemberDocument| title(member.name, &member.address);
-        self.members = members.members.iter().map(title).collect();
+        self.members = members.members.iter().map(member_title).collect();
 
         // A seal needs more than two thirds of the voters' weight, so a missing third prevents it.
-        let others = || members.members.iter().filter(|it| it.address != members.own);
-        let weight = |it: &MemberDocument| if it.votes { u64::from(it.weight) } else { 0 };
-        let missing: u64 =
-            others().filter(|it| !watch.there.contains(&title(it))).map(weight).sum();
-        self.lacks_friends = !self.is_public
-            && 3 * missing >= members.members.iter().map(weight).sum::<u64>().max(1);
+        let others = members.members.iter().filter(|member| member.address != members.own);
+        let absent = others.clone().filter(|member| !watch.there.contains(&member_title(member)));
+        let missing_weight: u64 = absent.map(voting_weight).sum();
+        let total_weight: u64 = members.members.iter().map(voting_weight).sum();
+        self.lacks_friends = !self.is_public && 3 * missing_weight >= total_weight.max(1);
 
-        let has_others = self.is_public || others().next().is_some();
+        let has_others = self.is_public || others.count() > 0;
         if watch.cut_off.is_some() {
             self.isolation = IsolationLevel::CutOff;
-        } else if has_others && status.status.as_ref().is_some_and(|it| it.peers.masternodes == 0) {
+        } else if has_others
+            && status.status.as_ref().is_some_and(|status| status.peers.masternodes == 0)
+        {
             self.isolation = IsolationLevel::Alone;
         }
 
@@ -536,23 +570,23 @@ impl PollFindings {
 
         // Health shows a missing quorum at once. The owner is alerted only if a voter is away or a
         // seal is late, since the others may just be restarting.
-        let open_seal = status.status.as_ref().and_then(|it| it.seal.open.as_ref());
+        let open_seal = status.status.as_ref().and_then(|status| status.seal.open.as_ref());
         let may_be_restart = !is_voter_away(&watch.away, members.members.iter())
-            && !open_seal.is_some_and(|it| it.late);
-        let told = reasons.iter().filter(|it| it.raises_alert(self.is_public));
-        let told = told.filter(|it| !(may_be_restart && it.code == "votes_missing"));
-        let told = told.filter(|it| !OUTAGE_REASONS.contains(&it.code.as_str()));
+            && !open_seal.is_some_and(|seal| seal.late);
+        let told = reasons.iter().filter(|reason| reason.raises_alert(self.is_public));
+        let told = told.filter(|reason| !(may_be_restart && reason.code == "votes_missing"));
+        let told = told.filter(|reason| !OUTAGE_REASONS.contains(&reason.code.as_str()));
         // Few homes open their port for both IPv4 and IPv6, and one of them lets members in.
-        let mut ports = status.status.iter().flat_map(|it| &it.ports);
-        let is_reachable = ports.any(|it| it.state == Some(PortState::Open));
-        let told = told.filter(|it| !(is_reachable && it.code == "port_closed"));
+        let mut ports = status.status.iter().flat_map(|status| &status.ports);
+        let is_reachable = ports.any(|port| port.state == Some(PortState::Open));
+        let told = told.filter(|reason| !(is_reachable && reason.code == "port_closed"));
         self.conditions.extend(told.map(|reason| health_condition(reason, self.is_public)));
 
         if let Some(Status { duties, disk, uptime_ms, ports, sync, .. }) = status.status {
             self.is_behind = sync.behind;
-            let own = members.members.iter().find(|it| it.address == members.own);
-            self.home_ips = own.map(|it| it.ips.clone()).unwrap_or_default();
-            self.home_ips.extend(ports.iter().map(|it| it.endpoint.ip));
+            let own = members.members.iter().find(|member| member.address == members.own);
+            self.home_ips = own.map(|member| member.ips.clone()).unwrap_or_default();
+            self.home_ips.extend(ports.iter().map(|port| port.endpoint.ip));
             self.has_just_started = uptime_ms < SETTLED_AFTER_MS;
             self.is_settled = !self.has_just_started
                 && !self.is_starting_or_syncing
@@ -570,7 +604,7 @@ impl PollFindings {
             if let Some(turns) = status.turns {
                 self.turns = turns.recent;
                 self.slots =
-                    self.turns.iter().filter(|it| it.sealed).map(PastTurn::to_duty).collect();
+                    self.turns.iter().filter(|turn| turn.sealed).map(PastTurn::to_duty).collect();
             }
         }
 
@@ -578,13 +612,21 @@ impl PollFindings {
     }
 }
 
+fn member_title(member: &MemberDocument) -> String {
+    title(member.name, &member.address)
+}
+
+fn voting_weight(member: &MemberDocument) -> u64 {
+    if member.votes { u64::from(member.weight) } else { 0 }
+}
+
 /// Whether one of those who are away may have a vote. `members` may lack some members.
 fn is_voter_away<'a>(
     away: &[AwayDocument],
     members: impl Iterator<Item = &'a MemberDocument> + Clone,
 ) -> bool {
-    let without_vote = || members.clone().filter(|it| !it.votes);
-    away.iter().any(|away| without_vote().all(|it| title(it.name, &it.address) != away.member))
+    let without_vote = members.filter(|member| !member.votes);
+    away.iter().any(|away| without_vote.clone().all(|member| member_title(member) != away.member))
 }
 
 /// The node tests its line without a proxy. Where one is needed, a dead line means nothing.
@@ -593,7 +635,7 @@ fn fetch_line(api: &ApiClient) -> Option<LineDocument> {
     let proxies = ["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
     if proxies.into_iter().any(|name| api::non_empty_env_var(name).is_some()) {
         line.state = LineState::Unknown;
-        line.verdicts.retain(|it| !it.own || it.kind != VerdictKind::LineDown);
+        line.verdicts.retain(|verdict| !verdict.own || verdict.kind != VerdictKind::LineDown);
     }
     Some(line)
 }
@@ -612,13 +654,12 @@ fn notice_condition(notice: switch_off::Notice) -> Condition {
 /// What a coin's maintainers tell or ask. It has no event of its own, since the release before this
 /// one could not read our memory then.
 pub(super) fn maintainers_condition(notice: &NoticeText) -> Condition {
-    let (event, text) = match notice.answers.is_empty() {
-        true => (Event::Update, format!("Your coin's maintainers say: {}", notice.text)),
-        false => {
-            let end = date::format_in_words(notice.ends_at);
-            let how = format!("You can answer on your board's page until {end}.");
-            (Event::DecisionOpen, format!("Your coin's maintainers ask: {} {how}", notice.text))
-        }
+    let (event, text) = if notice.answers.is_empty() {
+        (Event::Update, format!("Your coin's maintainers say: {}", notice.text))
+    } else {
+        let end = date::format_in_words(notice.ends_at);
+        let how = format!("You can answer on your board's page until {end}.");
+        (Event::DecisionOpen, format!("Your coin's maintainers ask: {} {how}", notice.text))
     };
     let condition = Condition::new(event, Some(format!("{NOTICE_PREFIX}{}", notice.id)), text);
     Condition { is_certain: true, ..condition }
@@ -646,17 +687,19 @@ pub fn event_of(reason: &Reason) -> Event {
 pub(super) fn health_condition(reason: &Reason, is_public: bool) -> Condition {
     let words = reason.explain(is_public);
     let details = word_for_phone(&reason.text, words.advice.unwrap_or(SEE_PAGE));
-    let needs_title = !is_public && !reason.kind().code.is_empty()
+    let needs_title = (!is_public && !reason.kind().code.is_empty())
         || cut_technical_details(&reason.text) == Some("");
-    let text = match needs_title {
-        true => format!("{}. {}", words.title, words.advice.unwrap_or(&details)),
-        false => details,
+    let text = if needs_title {
+        format!("{}. {}", words.title, words.advice.unwrap_or(&details))
+    } else {
+        details
     };
 
     // An alarm is sent once for each subject, and a second occurrence needs an alarm of its own.
-    let subject = match reason.kind().is_one_off {
-        true => format!("{}{ONE_OFF_SEPARATOR}{}", reason.code, reason.text),
-        false => reason.code.clone(),
+    let subject = if reason.kind().is_one_off {
+        format!("{}{ONE_OFF_SEPARATOR}{}", reason.code, reason.text)
+    } else {
+        reason.code.clone()
     };
     let condition = Condition::new(event_of(reason), Some(subject), text);
     Condition { is_certain: reason.kind().is_urgent, ..condition }
@@ -683,65 +726,80 @@ fn format_as_sentence(text: &str) -> String {
 fn open_decisions(document: &MembersDocument, is_public: bool) -> Vec<Condition> {
     let own = document.members.iter().find(|member| member.address == document.own);
     let Some(own) = own.filter(|own| own.votes) else { return Vec::new() };
-    let own = title(own.name, &own.address);
+    let own = member_title(own);
 
-    let requests = document.requests.iter().filter(|request| !request.voted).map(|request| {
-        let (name, by) = (request.name, &request.invited_by);
+    let mut conditions = Vec::new();
+    for request in document.requests.iter().filter(|request| !request.voted) {
+        let name = request.name;
+        let by = &request.invited_by;
         let text = format!(
             "{name} wants to join, and was invited by {by}. Admit {name} on your board's page."
         );
-        (name.to_string(), text)
-    });
+        conditions.push(decision_condition(name.to_string(), text));
+    }
 
-    let has_asked_to_join =
-        |name: &String| document.requests.iter().any(|it| it.name.as_str() == name);
-    let others = document.decisions.iter().filter(|decision| {
-        // An admission that somebody has asked for is reported above, as a request.
-        let is_request = decision.kind == "admit"
-            && decision.name.is_some_and(|it| has_asked_to_join(&it.to_string()));
-
-        // Under rules 2 the nodes vote on an upgrade by themselves.
-        let has_rules_2 = document.rules.as_ref().is_some_and(|it| it.upgrade.is_none());
-        let needs_nobody = decision.kind == "upgrade" && has_rules_2;
-
-        // On a public network, the list has only this node and the members that its owner follows.
-        let is_about_followed =
-            document.members.iter().any(|it| title(it.name, &it.address) == decision.subject);
-        let is_notable = decision.percent >= NOTABLE_DECISION_PERCENT
-            && !matches!(decision.kind.as_str(), "void" | "unvoid");
-        let concerns_owner = !is_public || is_about_followed || is_notable;
-
-        concerns_owner && !decision.yes.contains(&own) && !is_request && !needs_nobody
-    });
-
-    let others = others.map(|decision| {
-        let (kind, subject) = (&decision.kind, &decision.subject);
+    for decision in &document.decisions {
+        if decision.yes.contains(&own) || !is_worth_an_alert(decision, document, is_public) {
+            continue;
+        }
         let value = decision.value.map(|value| format!(" = {value}")).unwrap_or_default();
-        let warning = decision
-            .warning
-            .as_ref()
-            .map(|it| format!(" Warning: {}.", cut_technical_details(it).unwrap_or(it)))
-            .unwrap_or_default();
-        let text = format!(
-            "{}.{warning} Your board's page shows all votes.",
-            describe_decision(decision, is_public)
-        );
-        (format!("{kind} {subject}{value}"), text)
-    });
+        let subject = format!("{} {}{value}", decision.kind, decision.subject);
+        let warning = match &decision.warning {
+            Some(warning) => {
+                format!(" Warning: {}.", cut_technical_details(warning).unwrap_or(warning))
+            }
+            None => String::new(),
+        };
+        let description = describe_decision(decision, is_public);
+        let text = format!("{description}.{warning} Your board's page shows all votes.");
+        conditions.push(decision_condition(subject, text));
+    }
+    conditions
+}
 
-    let condition = |(subject, text)| Condition {
-        is_certain: true,
-        ..Condition::new(Event::DecisionOpen, Some(subject), text)
-    };
-    requests.chain(others).map(condition).collect()
+/// Whether the owner should get an alert about this open decision.
+fn is_worth_an_alert(
+    decision: &DecisionDocument,
+    document: &MembersDocument,
+    is_public: bool,
+) -> bool {
+    // An admission that somebody has asked for is reported as a request.
+    if decision.kind == "admit"
+        && let Some(name) = decision.name
+    {
+        let name = name.to_string();
+        if document.requests.iter().any(|request| request.name.as_str() == name) {
+            return false;
+        }
+    }
+
+    // Under rules 2 the nodes vote on an upgrade by themselves.
+    let has_rules_2 = document.rules.as_ref().is_some_and(|rules| rules.upgrade.is_none());
+    if decision.kind == "upgrade" && has_rules_2 {
+        return false;
+    }
+
+    // On a public network, the list has only this node and the members that its owner follows.
+    let is_about_followed =
+        document.members.iter().any(|member| member_title(member) == decision.subject);
+    let is_notable = decision.percent >= NOTABLE_DECISION_PERCENT
+        && !matches!(decision.kind.as_str(), "void" | "unvoid");
+    !is_public || is_about_followed || is_notable
+}
+
+fn decision_condition(subject: String, text: String) -> Condition {
+    Condition { is_certain: true, ..Condition::new(Event::DecisionOpen, Some(subject), text) }
 }
 
 /// Who is for a decision, and what it would do.
 fn describe_decision(decision: &DecisionDocument, is_public: bool) -> String {
     let DecisionDocument { kind, subject, yes, .. } = decision;
+    if decision.is_leave() {
+        return format!("{subject} would like to leave");
+    }
+
     let name = decision.name.map(|name| name.to_string()).unwrap_or_default();
     let what = match (kind.as_str(), decision.value, decision.weight) {
-        _ if decision.is_leave() => return format!("{subject} would like to leave"),
         ("change", _, _) if name != *subject => format!("rename {subject} to {name}"),
         ("change", _, Some(weight)) => format!("give {subject} the weight {weight}"),
         ("admit", _, _) if decision.replaces.is_some() => format!("give {name} a new key"),
@@ -750,9 +808,10 @@ fn describe_decision(decision: &DecisionDocument, is_public: bool) -> String {
         (_, Some(value), _) => format!("set {subject} to {value}"),
         _ => format!("{kind} {subject}"),
     };
-    match is_public {
-        true => format!("Members with {} % of the weight would like to {what}", decision.percent),
-        false => format!("{} would like to {what}", yes.join(", ")),
+    if is_public {
+        format!("Members with {} % of the weight would like to {what}", decision.percent)
+    } else {
+        format!("{} would like to {what}", yes.join(", "))
     }
 }
 

@@ -109,7 +109,10 @@ impl Dispatcher {
         };
         let order = WatchOrder {
             can_tell: self.queue.is_some(),
-            sending: self.queue.as_mut().map(|all| all.report(now, is_outbox_empty, &own_contacts)),
+            sending: self
+                .queue
+                .as_mut()
+                .map(|queue| queue.report(now, is_outbox_empty, &own_contacts)),
             sent: self.being_reported.as_watcher.clone(),
             delegation,
             is_fallback: self.is_fallback,
@@ -128,10 +131,13 @@ impl Dispatcher {
     /// Queues the messages that are due after a poll, and returns the new ones for our own owner.
     pub fn handle_findings(&mut self, now: u64, facts: &PollFindings) -> Vec<Message> {
         let has_new_contacts = self.memory.update_owner(facts);
-        self.memory.outbox.has_no_contact &= !has_new_contacts;
+        if has_new_contacts {
+            self.memory.outbox.has_no_contact = false;
+        }
         if facts.node_answered {
             self.being_reported = SentForOthers::default();
-            self.served_contacts = facts.delegation.as_ref().map(|all| all.served_contacts.clone());
+            self.served_contacts =
+                facts.delegation.as_ref().map(|delegation| delegation.served_contacts.clone());
             self.update_queue(now, facts, has_new_contacts);
         }
         self.write_to_other_owners(now, facts);
@@ -139,7 +145,7 @@ impl Dispatcher {
         let mut messages = Vec::new();
         // A fallback speaks only to an owner who has set a contact.
         let has_contact = !self.memory.owner.contacts.is_empty();
-        if !self.is_fallback || has_contact && now >= FALLBACK_SILENT_SECONDS {
+        if !self.is_fallback || (has_contact && now >= FALLBACK_SILENT_SECONDS) {
             messages = self.memory.queue_alerts_for_changes(now, facts);
             if let Some(delegation) = &facts.delegation {
                 self.delegate(now, facts, delegation);
@@ -195,8 +201,11 @@ impl Dispatcher {
         if let Some(owner) = envelope.find_owner(&self.owners) {
             // A contact at home has had no alarm, and gets the report of the outage instead.
             let is_all_clear = matches!(envelope.source, Source::Notice(_, Occasion::Back));
-            let second = owner.contacts.get(1);
-            contacts.extend(second.filter(|contact| contact.is_public() || !is_all_clear).cloned());
+            if let Some(second) = owner.contacts.get(1)
+                && (second.is_public() || !is_all_clear)
+            {
+                contacts.push(second.clone());
+            }
             contacts.dedup();
             envelope = envelope.with_board_name(owner);
         }
@@ -252,7 +261,7 @@ impl Dispatcher {
 
     fn notify_own_owner(&mut self, now: u64, time: Timestamp) {
         let Memory { outbox, owner, muted_until, copies, doubted, .. } = &mut self.memory;
-        let is_muted = Some(time) < *muted_until;
+        let is_muted = muted_until.is_some_and(|until| time < until);
 
         let mut needs_no_sending = false;
         outbox.offer_next(time.0 / 1000, is_muted, doubted, |message, except| {

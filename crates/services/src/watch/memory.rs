@@ -136,7 +136,10 @@ impl Memory {
             return;
         }
         match SmallFile::at(path).write(text.as_bytes()) {
-            Ok(()) => (self.written, self.is_unwritable) = (text, false),
+            Ok(()) => {
+                self.written = text;
+                self.is_unwritable = false;
+            }
             Err(error) if !self.is_unwritable => {
                 self.is_unwritable = true;
                 print_stderr(file::write_failure(path, &error).line());
@@ -151,7 +154,9 @@ impl Memory {
         let Some(owner) = facts.owners.first() else { return false };
         self.muted_until = facts.muted_until;
         self.contact = owner.contacts.first().cloned();
-        std::mem::replace(&mut self.owner, owner.clone()).contacts != owner.contacts
+        let has_new_contacts = self.owner.contacts != owner.contacts;
+        self.owner = owner.clone();
+        has_new_contacts
     }
 
     /// Whether our owner has yet to be told that a member is away.
@@ -170,7 +175,8 @@ impl Memory {
     ) -> Vec<Message> {
         self.aftermath.update(now, facts);
         let mut messages = self.queue_alarms(now, facts);
-        let doubted = self.said.iter().filter(|(_, it)| self.is_doubted(now, it, facts));
+        let doubted =
+            self.said.iter().filter(|(_, condition)| self.is_doubted(now, condition, facts));
         self.doubted = doubted.map(|(key, _)| key.clone()).collect();
 
         // Reports of what is over, each with whether a watcher has told the owner already.
@@ -191,7 +197,7 @@ impl Memory {
             }
             // Excused slots are looked at too, so that a later poll does not take them for new.
             let missed = self.missed_slots_message(facts);
-            if let Some(message) = missed.filter(|_| !is_excused) {
+            if !is_excused && let Some(message) = missed {
                 let is_told_by_watcher = false;
                 past.push((message, is_told_by_watcher));
             }
@@ -212,10 +218,11 @@ impl Memory {
         let mut messages = Vec::new();
         // The alarm about a voided restart names the repair. A second one, about the halt that comes
         // with it, would tell the owner to wait.
-        let is_left_behind = facts.conditions.iter().any(|it| it.code() == "restart_voided");
+        let is_left_behind =
+            facts.conditions.iter().any(|condition| condition.code() == "restart_voided");
 
         for condition in &facts.conditions {
-            let (event, subject) = (condition.event, condition.subject.as_deref());
+            let event = condition.event;
             let key = condition.key();
             let begun = before.get(&key).copied().unwrap_or(now);
             self.lasting.insert(key.clone(), begun);
@@ -248,7 +255,7 @@ impl Memory {
 
             let mut condition = condition.clone();
             // A watcher sees that our node has stopped, and writes to the contacts that it can reach.
-            if subject == Some("node") && facts.is_node_stopped {
+            if condition.subject.as_deref() == Some("node") && facts.is_node_stopped {
                 condition.except.clone_from(&self.owner.watched_contacts);
             }
             let since =
@@ -281,7 +288,7 @@ impl Memory {
             }
 
             // If seals were late for several reasons, only the last one to end gives an all-clear.
-            let similar = self.said.values().filter(|it| it.event == condition.event);
+            let similar = self.said.values().filter(|said| said.event == condition.event);
             let is_silent = facts.is_about_former_member(&condition)
                 || condition.is_unsteady()
                 || condition.is_one_off()
@@ -290,11 +297,15 @@ impl Memory {
             let ended_at = before.get(&key).copied().unwrap_or(now);
             let to = Timestamp(facts.time.0.saturating_sub(1000 * (now - ended_at)));
             let from = condition.since.map_or(to, Timestamp::from_secs).min(to);
-            let member =
-                condition.subject.as_ref().filter(|_| condition.event == Event::MemberAway);
-            let outage = member.and_then(|member| facts.explain_absence(member, from));
-            let outage =
-                member.zip(outage).map(|(member, it)| facts.correct_start(member, it, from));
+            let member = if condition.event == Event::MemberAway {
+                condition.subject.as_ref()
+            } else {
+                None
+            };
+            let outage = member.and_then(|member| {
+                let outage = facts.explain_absence(member, from)?;
+                Some(facts.correct_start(member, outage, from))
+            });
 
             // The condition is kept for now if a member has yet to say why it was away, if it is of a
             // kind that often comes back, or if we do not know yet whether its alarm has arrived.
@@ -308,12 +319,17 @@ impl Memory {
             }
 
             let outage = outage.unwrap_or(PastOutage { kind: VerdictKind::Unknown, from, to });
-            let (all_clear, report) =
-                closing_messages(&condition, outage, &self.owner).filter(|_| !is_silent).unzip();
-            let report = report.filter(|_| !self.aftermath.explains(now, &condition));
+            let closing =
+                if is_silent { None } else { closing_messages(&condition, outage, &self.owner) };
+            let (all_clear, mut report) = closing.unzip();
+            if self.aftermath.explains(now, &condition) {
+                report = None;
+            }
             // The node forgets a one-off when it restarts, but an alarm that still waits must be sent.
-            let alarm = condition.is_one_off().then(|| condition.message(from.0 / 1000));
-            let report = report.or(alarm);
+            if report.is_none() && condition.is_one_off() {
+                report = Some(condition.message(from.0 / 1000));
+            }
+
             self.outbox.end_condition(&key, all_clear.clone(), report, &condition.except);
             self.delegated.end_condition(&key, condition.is_one_off());
             self.said.remove(&key);
@@ -332,7 +348,7 @@ impl Memory {
                 copies.give_up(contact);
             }
         }
-        if Some(time) < self.muted_until {
+        if self.muted_until.is_some_and(|until| time < until) {
             return;
         }
 
@@ -350,10 +366,10 @@ impl Memory {
             return true;
         }
 
-        condition.event == Event::MemberAway && !facts.can_judge_others()
-            || condition.event == Event::CutOff
-                && facts.was_home_out_within(CUT_OFF_GRACE_SECONDS * 1000)
-            || condition.needs_members() && facts.is_clock_wrong()
+        (condition.event == Event::MemberAway && !facts.can_judge_others())
+            || (condition.event == Event::CutOff
+                && facts.was_home_out_within(CUT_OFF_GRACE_SECONDS * 1000))
+            || (condition.needs_members() && facts.is_clock_wrong())
             || self.aftermath.explains(now, condition)
     }
 
@@ -367,22 +383,22 @@ impl Memory {
     }
 
     fn has_said_notice(&self, notice: &Condition) -> bool {
-        let alarm = self.said.values().find(|it| it.code() == "registration_ended");
+        let alarm = self.said.values().find(|said| said.code() == "registration_ended");
         alarm.is_some_and(|alarm| switch_off::is_repetition(notice.code(), &alarm.text))
     }
 
     fn has_explained_isolation(&self) -> bool {
         self.has_said(Event::MemberAway)
-            || self.said.values().any(|it| it.subject.as_deref() == Some("port_blocked"))
+            || self.said.values().any(|said| said.subject.as_deref() == Some("port_blocked"))
     }
 
     fn has_said(&self, event: Event) -> bool {
-        self.said.values().any(|it| it.event == event)
+        self.said.values().any(|said| said.event == event)
     }
 
     /// The contacts to which watchers write.
     fn public_contacts(&self) -> Vec<Contact> {
-        self.owner.contacts.iter().filter(|it| it.is_public()).cloned().collect()
+        self.owner.contacts.iter().filter(|contact| contact.is_public()).cloned().collect()
     }
 
     /// Follows a watcher's test with one of our own, since most alerts take that way. For a contact to
@@ -413,23 +429,21 @@ impl Memory {
     /// One message about all slots that this node has missed since the last poll.
     fn missed_slots_message(&mut self, facts: &PollFindings) -> Option<Message> {
         let newest = facts.slots.last().map(|duty| (duty.round, duty.slot));
-        let newest = newest.max(self.slot);
-        let before = std::mem::replace(&mut self.slot, newest);
+        let before = self.slot;
+        self.slot = newest.max(before);
         // Slots that were missed before the first poll are not reported.
         let before = before?;
 
         let new = facts.slots.iter().filter(|duty| (duty.round, duty.slot) > before);
         // A node that may not sign yet, as after a restore, says so in its health.
         let new = new.filter(|duty| duty.missed != Some(MissReason::SignState));
-        let turn_of = |duty: &Duty| {
-            facts.turns.iter().find(|it| (it.round, it.slot) == (duty.round, duty.slot))
-        };
         // Among friends, a block that loses against another costs nothing.
-        let is_news = |turn: &PastTurn| {
-            turn.starts_at > self.excused_until
-                && (facts.is_public || turn.outcome != TurnOutcome::Lost)
-        };
-        let new = new.filter(|duty| turn_of(duty).is_none_or(is_news));
+        let new = new.filter(|duty| {
+            find_turn(facts, duty).is_none_or(|turn| {
+                turn.starts_at > self.excused_until
+                    && (facts.is_public || turn.outcome != TurnOutcome::Lost)
+            })
+        });
         let missed: Vec<_> = new.filter_map(|duty| Some((duty, duty.missed?))).collect();
         let (last, why) = missed.last()?;
 
@@ -444,7 +458,7 @@ impl Memory {
             1 => "its turn".to_owned(),
             count => format!("{count} turns, the last one"),
         };
-        let detail = match turn_of(last) {
+        let detail = match find_turn(facts, last) {
             Some(turn) => {
                 let lost =
                     if turn.outcome == TurnOutcome::Lost { "its block was lost, as " } else { "" };
@@ -457,6 +471,11 @@ impl Memory {
         let text = format!("Your board has missed {count} {}.", detail.replace("slot", "turn"));
         Some(Message { event: Event::SlotMissed, member: None, at: facts.time.0 / 1000, text })
     }
+}
+
+/// What the sealed chain says about one of this node's slots.
+fn find_turn<'a>(facts: &'a PollFindings, duty: &Duty) -> Option<&'a PastTurn> {
+    facts.turns.iter().find(|turn| turn.round == duty.round && turn.slot == duty.slot)
 }
 
 /// Whether a file holds something other than a state, which must not be overwritten.
@@ -475,7 +494,8 @@ fn closing_messages(
     outage: PastOutage,
     owner: &OwnerDocument,
 ) -> Option<(Message, Message)> {
-    let (wording, at) = (Wording::for_owner(owner), outage.to.0 / 1000);
+    let wording = Wording::for_owner(owner);
+    let at = outage.to.0 / 1000;
     // Only the alarm's first sentence is repeated. The rest is advice, and a holder who followed that
     // again would pay a second fee.
     let fact = condition.text.split(". ").next().unwrap_or_default().trim_end_matches('.');
@@ -507,8 +527,10 @@ fn closing_messages(
 
     let report =
         format!("This lasted {}, and is over: {fact}.", wording.span(outage.from, outage.to));
-    let message = |text| Message { event: Event::Over, member: None, at, text };
-    Some((message(all_clear), message(report)))
+    Some((
+        Message { event: Event::Over, member: None, at, text: all_clear },
+        Message { event: Event::Over, member: None, at, text: report },
+    ))
 }
 
 #[cfg(test)]

@@ -56,23 +56,26 @@ impl NoticeTimer {
         let before = std::mem::take(&mut self.asked_since);
         self.away_since
             .retain(|member, _| !facts.node_answered || facts.find_owner(member).is_some());
-        let due = facts.notices.iter().filter_map(|notice| {
+
+        let mut due = Vec::new();
+        for notice in &facts.notices {
             if notice.event == Occasion::Away && facts.is_line_down() {
-                return None;
+                continue;
             }
             let source = Source::Notice(notice.public_key, notice.event);
-            let since = before.iter().find(|it| it.0 == source).map_or(now, |it| it.1);
+            let asked_before = before.iter().find(|(asked, _)| *asked == source);
+            let since = asked_before.map_or(now, |(_, since)| *since);
             self.asked_since.push((source, since));
             if notice.event == Occasion::Away {
                 self.away_since.insert(notice.member.clone(), notice.at.0);
             }
+
             let away_since = self.away_since.get(&notice.member).copied().map(Timestamp);
-            Some(Envelope::from_notice(
-                notice,
-                text_if_due(notice, now - since, away_since, facts)?,
-            ))
-        });
-        due.collect()
+            if let Some(text) = text_if_due(notice, now - since, away_since, facts) {
+                due.push(Envelope::from_notice(notice, text));
+            }
+        }
+        due
     }
 }
 
@@ -83,7 +86,8 @@ fn text_if_due(
     facts: &PollFindings,
 ) -> Option<String> {
     let owner = facts.find_owner(&notice.member).cloned().unwrap_or_default();
-    let (wording, board) = (Wording::for_owner(&owner), Board::Own(owner.title(&notice.member)));
+    let wording = Wording::for_owner(&owner);
+    let board = Board::Own(owner.title(&notice.member));
     match notice.event {
         Occasion::Test => Some(test_text(owner.title(&notice.member))),
         Occasion::Away => {
@@ -97,13 +101,20 @@ fn text_if_due(
             let began_before =
                 owner.alarmed_at.unwrap_or(notice.at).0.saturating_sub(ALARM_AFTER_MS);
             let outage = facts.explain_absence(&notice.member, Timestamp(began_before));
+            if outage.is_none() && waited < CAUSE_WAIT_SECONDS {
+                return None;
+            }
+
             let to = Timestamp(facts.time.0.saturating_sub(1000 * waited)).min(notice.at);
             let from = away_since.filter(|from| *from < to && Some(*from) > owner.cleared_at);
-            let outage = outage
-                .map(|it| from.map_or(it, |from| facts.correct_start(&notice.member, it, from)));
-            let observed = from.map(|from| PastOutage { kind: VerdictKind::Unknown, from, to });
-            (outage.is_some() || waited >= CAUSE_WAIT_SECONDS)
-                .then(|| wording.all_clear(board, outage.or(observed)))
+            let outage = match (outage, from) {
+                (Some(outage), Some(from)) => {
+                    Some(facts.correct_start(&notice.member, outage, from))
+                }
+                (None, Some(from)) => Some(PastOutage { kind: VerdictKind::Unknown, from, to }),
+                (outage, None) => outage,
+            };
+            Some(wording.all_clear(board, outage))
         }
     }
 }
@@ -136,20 +147,20 @@ impl OwnOutages {
             return Vec::new();
         }
 
-        let is_notable = |it: &PastOutage| {
-            it.kind == VerdictKind::PowerOff || it.to.since(it.from) >= ALARM_AFTER_MS
-        };
-        let mut outages: Vec<PastOutage> = facts.own_outages().filter(is_notable).collect();
+        let notable = facts.own_outages().filter(|outage| {
+            outage.kind == VerdictKind::PowerOff || outage.to.since(outage.from) >= ALARM_AFTER_MS
+        });
+        let mut outages: Vec<PastOutage> = notable.collect();
         // Without a memory, we assume that the owner knows of all but the latest outages.
         let settled = self.settled.get_or_insert_with(|| {
             let is_old = |at: &Timestamp| facts.time.since(*at) > FIRST_REPORT_AGE_MS_MAX;
-            let old = outages.iter().filter(|it| is_old(&it.to)).map(|it| it.from);
+            let old = outages.iter().filter(|outage| is_old(&outage.to)).map(|outage| outage.from);
             old.chain(owner.alarmed_at.filter(is_old)).collect()
         });
 
         let listed: Vec<Timestamp> =
-            outages.iter().map(|it| it.from).chain(owner.alarmed_at).collect();
-        outages.retain(|it| !settled.contains(&it.from));
+            outages.iter().map(|outage| outage.from).chain(owner.alarmed_at).collect();
+        outages.retain(|outage| !settled.contains(&outage.from));
 
         // An alarm is open if a watcher has written that we are away, and nobody that we are back.
         let has_open_alarm = owner.alarmed_at > owner.cleared_at
@@ -190,13 +201,13 @@ impl OwnOutages {
 
         // A report that ends an alarm goes as an all-clear, which the daily limit does not hold back.
         let event = if has_open_alarm { Event::MemberBack } else { Event::Outage };
-        let report = |it: PastOutage| {
+        let reports = outages.into_iter().map(|outage| {
             // A watcher's all-clear from after the middle of an outage is taken to cover that outage.
-            let middle = Timestamp(it.from.0.midpoint(it.to.0));
+            let middle = Timestamp(outage.from.0.midpoint(outage.to.0));
             let is_told = !has_open_alarm && owner.cleared_at > Some(middle);
-            (message(event, it.from, wording.report(board, it)), is_told)
-        };
-        outages.into_iter().map(report).collect()
+            (message(event, outage.from, wording.report(board, outage)), is_told)
+        });
+        reports.collect()
     }
 }
 
@@ -214,11 +225,13 @@ impl Aftermath {
     pub(super) fn update(&mut self, now: u64, facts: &PollFindings) {
         let is_split =
             facts.isolation != IsolationLevel::None || facts.lacks_friends || !facts.node_answered;
-        self.split_since = self.split_since.or(Some(now)).filter(|_| is_split);
-        if let Some(since) = self.split_since {
+        if is_split {
+            let since = *self.split_since.get_or_insert(now);
             // A short split is soon made up for, and must not hide other troubles for long.
             let recovery = (60 + 2 * (now - since)).min(RECOVERY_SECONDS_MAX);
             self.recovered_at = self.recovered_at.max(now + recovery);
+        } else {
+            self.split_since = None;
         }
         self.is_home_recovering = facts.was_home_out_within(RECOVERY_SECONDS_MAX * 1000);
     }
@@ -228,7 +241,7 @@ impl Aftermath {
     }
 
     pub(super) fn explains(&self, now: u64, condition: &Condition) -> bool {
-        condition.needs_members() && self.is_on(now)
-            || condition.needs_internet() && self.is_home_recovering
+        (condition.needs_members() && self.is_on(now))
+            || (condition.needs_internet() && self.is_home_recovering)
     }
 }

@@ -108,10 +108,14 @@ impl Poller {
         }
         let text = self.api.post("/v1/watch", &request.order);
         let answer = text.and_then(|text| api::parse::<WatchDocument>(&text));
-        let answer = match (self.has_answered.replace(answer.is_ok()), answer) {
+        let had_answered = self.has_answered;
+        self.has_answered = Some(answer.is_ok());
+        let answer = match (had_answered, answer) {
             // At the first poll, only a node that is down or whose storage has failed is waited for.
-            (None, Err(it)) if !matches!(it.exit(), Exit::Unreachable | Exit::Storage) => {
-                return Err(it);
+            (None, Err(failure))
+                if !matches!(failure.exit(), Exit::Unreachable | Exit::Storage) =>
+            {
+                return Err(failure);
             }
             // A failure is logged when it begins, and not at each poll.
             (None | Some(true), Err(failure)) => {
@@ -136,16 +140,21 @@ impl Poller {
             || (isolation != IsolationLevel::None
                 && !self.does_line_work(&request, sender, &facts));
 
-        let poll_changes = self.poll_changes.as_mut().filter(|_| facts.node_answered);
-        let messages = poll_changes.map(|poll| poll(&self.api, facts.time.0 / 1000));
-        Ok((facts, messages.unwrap_or_default()))
+        let messages = match &mut self.poll_changes {
+            Some(poll_changes) if facts.node_answered => {
+                poll_changes(&self.api, facts.time.0 / 1000)
+            }
+            _ => Vec::new(),
+        };
+        Ok((facts, messages))
     }
 
     fn report_obstacles(&mut self, request: &mut PollRequest, sender: &dyn SenderChecks) {
         let Some(report) = &mut request.order.sending else { return };
-        let interval = match request.is_resting && !self.is_owner_unreachable {
-            true => RESTING_SELF_CHECK_INTERVAL_SECONDS,
-            false => SELF_CHECK_INTERVAL_SECONDS,
+        let interval = if request.is_resting && !self.is_owner_unreachable {
+            RESTING_SELF_CHECK_INTERVAL_SECONDS
+        } else {
+            SELF_CHECK_INTERVAL_SECONDS
         };
         if self.self_checked_at.is_none_or(|at| request.now >= at + interval) {
             self.obstacles.mail = sender.why_unable("mailto:");
@@ -162,7 +171,9 @@ impl Poller {
             let why = self.obstacles.for_contact(to)?;
             Some(describe_failure(why, Some(to), own_contacts))
         });
-        report.error = obstacle.or(report.error.take());
+        if obstacle.is_some() {
+            report.error = obstacle;
+        }
         self.is_owner_unreachable = report.error.is_some();
     }
 
@@ -174,16 +185,19 @@ impl Poller {
         sender: Option<&dyn SenderChecks>,
         facts: &PollFindings,
     ) -> bool {
-        if let Some(line) = facts.line.as_ref().filter(|it| it.state != LineState::Unknown) {
+        if let Some(line) = &facts.line
+            && line.state != LineState::Unknown
+        {
             return line.state == LineState::Works && line.is_settled;
         }
-        let notice = facts.notices.iter().find(|it| it.event == Occasion::Away);
-        let server = notice.map(|it| &it.contact).or(request.own_contacts.first());
+        let notice = facts.notices.iter().find(|notice| notice.event == Occasion::Away);
+        let server = notice.map(|notice| &notice.contact).or(request.own_contacts.first());
         match (sender, server) {
             (Some(sender), Some(to)) if sender.can_check() => {
-                let connect = || sender.can_reach(to, notice.is_none());
-                (notice.is_some() || request.has_untold_absence)
-                    && self.uplink.is_steady(request.now, to, connect)
+                if notice.is_none() && !request.has_untold_absence {
+                    return false;
+                }
+                self.uplink.is_steady(request.now, to, || sender.can_reach(to, notice.is_none()))
             }
             _ => facts.isolation != IsolationLevel::CutOff,
         }

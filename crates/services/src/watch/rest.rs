@@ -51,10 +51,15 @@ impl Rest {
         waiting_messages: usize,
         is_delegating: bool,
     ) {
-        let has_requests = facts.delegation.as_ref().is_some_and(|all| !all.requests.is_empty());
+        let has_requests =
+            facts.delegation.as_ref().is_some_and(|delegation| !delegation.requests.is_empty());
         let is_busy = is_delegating || has_requests || !facts.notices.is_empty();
         let is_calm = facts.coin_round_seconds > 0 && facts.is_settled && !is_busy;
-        let conditions = facts.conditions.iter().map(|it| (it.event, it.subject.clone())).collect();
+        let conditions = facts
+            .conditions
+            .iter()
+            .map(|condition| (condition.event, condition.subject.clone()))
+            .collect();
         let situation = is_calm.then_some(Situation { conditions, waiting_messages });
         if situation != self.situation {
             *self = Rest { situation, since: now };
@@ -72,11 +77,12 @@ impl Changes {
     #[allow(clippy::disallowed_methods, reason = "the client of the API blocks")]
     pub(super) fn follow(api: ApiClient, sends_alerts: bool) -> Changes {
         let (wake, changes) = channel::bounded(1);
-        let listen = move || {
+        smol::unblock(move || {
             while !wake.is_closed() {
                 let mut last = None;
                 let _: Failure = api.follow_health(REST_SECONDS, sends_alerts, |event| {
-                    if last.replace(event.digest) != Some(event.digest) {
+                    if last != Some(event.digest) {
+                        last = Some(event.digest);
                         // A full channel wakes the service already.
                         let _ = wake.try_send(());
                     }
@@ -86,14 +92,15 @@ impl Changes {
                 let _ = wake.try_send(());
                 sleep(POLL_INTERVAL);
             }
-        };
-        smol::unblock(listen).detach();
+        })
+        .detach();
         Changes(changes)
     }
 
     /// Waits until a resting service should poll.
     pub(super) fn next(&self) -> impl Future<Output = ()> + use<> {
-        let (changes, end) = (self.0.clone(), Timer::after(Duration::from_secs(REST_SECONDS)));
+        let changes = self.0.clone();
+        let end = Timer::after(Duration::from_secs(REST_SECONDS));
         async move { changes.recv().await.unwrap_or_default() }.or(async move {
             end.await;
         })

@@ -19,8 +19,8 @@ pub(super) struct Notice {
 
 /// The notice about this board, or about the one that it has replaced.
 pub(super) fn find(holder: &HolderStatus, change: Option<&ChangeDocument>) -> Option<Notice> {
-    let change = change.filter(|it| it.is_begun);
-    let is_returning = change.is_some_and(|it| it.kind != ChangeKind::Leave);
+    let change = change.filter(|change| change.is_begun);
+    let is_returning = change.is_some_and(|change| change.kind != ChangeKind::Leave);
     if holder.registration.stage == Stage::Ended && !is_returning {
         return Some(Notice { subject: OWN_BOARD.to_owned(), text: OWN_TEXT.to_owned() });
     }
