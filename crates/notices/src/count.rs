@@ -58,25 +58,26 @@ impl PollCount {
         notice: &Notice,
         departures: &mut Departures,
     ) -> Option<PollCount> {
-        let (poll, network) = (notice.poll.as_ref()?, node.network());
+        let poll = notice.poll.as_ref()?;
+        let network = node.network();
         let (from, to) = poll.weighing_rounds(&network.clock);
         let ledger = node.ledger().registry();
 
-        let week = FiguresDocument::read_with_leavers(db, network, ledger, from, to, departures);
-        Some(PollCount::new(
-            &week.filter(FiguresDocument::is_exact)?.into_payees(),
-            network.prefix(),
-            poll.answers.len(),
-        ))
+        let week = FiguresDocument::read_with_leavers(db, network, ledger, from, to, departures)?;
+        if !week.is_exact() {
+            return None;
+        }
+        Some(PollCount::new(&week.into_payees(), network.prefix(), poll.answers.len()))
     }
 
     /// Whether the blocks that were read are still ours, and those after them have their records.
     /// Otherwise the count must begin again.
     pub fn can_go_on(&self, db: &dyn Reader) -> bool {
         let (height, hash) = self.read_until;
-        let is_replaced = tables::main_hash(db, height).is_some_and(|it| Some(it) != hash);
-        let gap = pruned::missing_records(db).map(|it| it.0).max(pruned::records_evicted_below(db));
-        !is_replaced && (self.final_result.is_some() || gap.is_none_or(|it| it <= height))
+        let is_replaced = tables::main_hash(db, height).is_some_and(|main| Some(main) != hash);
+        let missing_until = pruned::missing_records(db).map(|(until, _)| until);
+        let gap = missing_until.max(pruned::records_evicted_below(db));
+        !is_replaced && (self.final_result.is_some() || gap.is_none_or(|gap| gap <= height))
     }
 
     /// Whether the sealed chain has blocks that are still to be read.
@@ -91,7 +92,7 @@ impl PollCount {
         let page =
             RecordSearch::new(db, node, &filter).search_forward(from, PageRequest::default());
 
-        for record in page.records.iter().filter(|it| it.sealed) {
+        for record in page.records.iter().filter(|record| record.sealed) {
             let answer = record.timestamp.and_then(|at| notice.read_answer(&record.content, at));
             if let Some(answer) = answer {
                 self.set_answer(node.network().address_of(&record.sender), answer);
@@ -105,14 +106,22 @@ impl PollCount {
             node.network().clock.start_of(node.sealed_state().round.next(), Default::default());
         if height == node.sealed_height() && next_round >= notice.ends_at {
             self.final_result = Some(PollResult { is_final: true, ..self.result() });
-            self.stakes =
-                self.stakes.iter().filter(|it| it.member == node.address()).copied().collect();
+            self.stakes = self
+                .stakes
+                .iter()
+                .filter(|stake| stake.member == node.address())
+                .copied()
+                .collect();
         }
     }
 
     /// What our own member's answer weighs.
     pub fn shares_of(&self, member: &Address) -> u64 {
-        self.stakes.iter().filter(|it| it.member == *member).map(|it| u64::from(it.shares)).sum()
+        self.stakes
+            .iter()
+            .filter(|stake| stake.member == *member)
+            .map(|stake| u64::from(stake.shares))
+            .sum()
     }
 
     /// The sums of the answers that were read.
@@ -134,7 +143,7 @@ impl PollCount {
 
         PollResult {
             shares,
-            all_shares: self.stakes.iter().map(|it| u64::from(it.shares)).sum(),
+            all_shares: self.stakes.iter().map(|stake| u64::from(stake.shares)).sum(),
             members: members.len(),
             largest_payee_shares: by_payee.into_values().max().unwrap_or(0),
             is_final: false,
@@ -144,23 +153,23 @@ impl PollCount {
     fn new(payees: &[FigureDocument], address_prefix: u8, answer_count: usize) -> PollCount {
         let mut numbers = BTreeMap::new();
         let mut stakes = Vec::new();
-        for it in payees.iter().filter(|it| it.shares > 0) {
+        for figure in payees.iter().filter(|figure| figure.shares > 0) {
             let next_number = numbers.len().try_into().unwrap_or(u16::MAX);
-            let payee = *numbers.entry(&it.reward).or_insert(next_number);
-            let member = Address::parse(&it.address, address_prefix)
+            let payee = *numbers.entry(&figure.reward).or_insert(next_number);
+            let member = Address::parse(&figure.address, address_prefix)
                 .expect("the figures were made of addresses");
-            let shares = it.shares.try_into().unwrap_or(u32::MAX);
+            let shares = figure.shares.try_into().unwrap_or(u32::MAX);
             stakes.push(Stake { member, payee, shares, answer: None });
         }
 
-        stakes.sort_by_key(|it| it.member);
+        stakes.sort_by_key(|stake| stake.member);
         stakes.shrink_to_fit();
         PollCount { stakes, answer_count, read_until: (Height(0), None), final_result: None }
     }
 
     fn set_answer(&mut self, member: Address, answer: usize) {
-        let first = self.stakes.partition_point(|it| it.member < member);
-        for stake in self.stakes[first..].iter_mut().take_while(|it| it.member == member) {
+        let first = self.stakes.partition_point(|stake| stake.member < member);
+        for stake in self.stakes[first..].iter_mut().take_while(|stake| stake.member == member) {
             stake.answer = answer.try_into().ok();
         }
     }

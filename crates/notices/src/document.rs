@@ -174,11 +174,11 @@ pub enum NoticeOrder {
 impl NoticeText {
     /// The words of a notice, as they may be shown.
     pub fn of(notice: &Notice) -> NoticeText {
-        let answers = notice.poll.iter().flat_map(|it| &it.answers);
+        let answers = notice.poll.iter().flat_map(|poll| &poll.answers);
         NoticeText {
             id: notice.id(),
             text: break_links(&notice.text),
-            answers: answers.map(|it| break_links(it)).collect(),
+            answers: answers.map(|answer| break_links(answer)).collect(),
             ends_at: notice.ends_at,
         }
     }

@@ -83,7 +83,10 @@ impl Notice {
             return Err(format!("{kind} lasts at most {days} days"));
         }
 
-        self.poll.as_ref().map_or(Ok(()), |poll| poll.check(at, clock))
+        match &self.poll {
+            Some(poll) => poll.check(at, clock),
+            None => Ok(()),
+        }
     }
 
     /// Whether both have the same text and the same answers.
@@ -106,7 +109,8 @@ impl Notice {
     /// `None` if it is no answer, or if its block is from after the end.
     pub fn read_answer(&self, content: &str, at: Timestamp) -> Option<usize> {
         let index = content.parse::<usize>().ok()?.checked_sub(1)?;
-        (index < self.poll.as_ref()?.answers.len() && at < self.ends_at).then_some(index)
+        let poll = self.poll.as_ref()?;
+        (index < poll.answers.len() && at < self.ends_at).then_some(index)
     }
 }
 
@@ -121,18 +125,21 @@ impl Poll {
         if !(2..=ANSWERS_MAX).contains(&self.answers.len()) {
             return Err(format!("a poll has 2 to {ANSWERS_MAX} answers"));
         }
-        self.answers.iter().try_for_each(|it| check_text("an answer", it, ANSWER_CHARS_MAX))?;
-        if BTreeSet::from_iter(self.answers.iter().map(|it| it.to_lowercase())).len()
-            < self.answers.len()
-        {
+        for answer in &self.answers {
+            check_text("an answer", answer, ANSWER_CHARS_MAX)?;
+        }
+        let distinct: BTreeSet<String> =
+            self.answers.iter().map(|answer| answer.to_lowercase()).collect();
+        if distinct.len() < self.answers.len() {
             return Err("two answers are the same".to_owned());
         }
 
         // Otherwise somebody could still borrow coins for that week.
-        match clock.at(at).is_some_and(|(round, _)| self.weights_until <= round) {
-            true => Ok(()),
-            false => Err("the week that weighs the answers has not ended".to_owned()),
+        let has_week_ended = clock.at(at).is_some_and(|(round, _)| self.weights_until <= round);
+        if !has_week_ended {
+            return Err("the week that weighs the answers has not ended".to_owned());
         }
+        Ok(())
     }
 }
 

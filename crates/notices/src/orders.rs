@@ -204,7 +204,7 @@ impl ReaderView {
         for posting in &same_words {
             let is_declined = posting.declined_by.contains(&self.own);
             let has_same_end = posting.notice.ends_at == new.ends_at
-                || !is_exact && self.has_about_the_end(posting, new.ends_at);
+                || (!is_exact && self.has_about_the_end(posting, new.ends_at));
             if (has_same_end || !has_end) && (!is_declined || posting.counts()) {
                 return Ok(posting.notice.clone());
             }
@@ -242,7 +242,7 @@ impl ReaderView {
         let mut twins = Vec::new();
         for other in self.postings.current(self.now) {
             if self.is_own_twin(other, &posting.notice) && !self.is_own(&posting) {
-                if other.counts() || other.id < posting.id && !posting.counts() {
+                if other.counts() || (other.id < posting.id && !posting.counts()) {
                     return Err(Refusal::Twin(other.id.clone()));
                 }
                 twins.push(other.id.clone());

@@ -16,18 +16,20 @@ fn break_link(word: &str) -> String {
 
     let mut shown = String::new();
     for (at, character) in characters.iter().enumerate() {
-        let (before, after) = (&characters[..at], characters.get(at + 1));
+        let before = &characters[..at];
+        let after = characters.get(at + 1);
         let joins = after.is_some_and(|after| match character {
             '@' => after.is_alphanumeric(),
             // A time of day has only digits before its colon.
-            ':' => before.iter().any(|it| it.is_alphabetic()),
+            ':' => before.iter().any(|earlier| earlier.is_alphabetic()),
             _ if DOTS.contains(character) => after.is_alphabetic() || may_be_ip,
             _ => false,
         });
 
-        match joins {
-            true => shown.extend(['[', *character, ']']),
-            false => shown.push(*character),
+        if joins {
+            shown.extend(['[', *character, ']']);
+        } else {
+            shown.push(*character);
         }
     }
     shown

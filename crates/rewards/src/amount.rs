@@ -7,17 +7,19 @@ const DECIMALS: usize = 8;
 
 /// Parses a decimal amount into its smallest units.
 pub fn parse_amount(text: &str) -> Result<u64, String> {
-    let (coins, decimals) = text.split_once('.').unwrap_or((text, "0"));
-    let error = || {
+    parse_units(text).filter(|units| *units > 0).ok_or_else(|| {
         format!("{text:?} is no amount above 0 with at most {DECIMALS} decimals, such as 1250.5")
-    };
+    })
+}
+
+fn parse_units(text: &str) -> Option<u64> {
+    let (coins, decimals) = text.split_once('.').unwrap_or((text, "0"));
     if decimals.is_empty() || decimals.len() > DECIMALS {
-        return Err(error());
+        return None;
     }
-    let coins = parse_unsigned(coins).map_err(|_| error())?;
-    let decimals = parse_unsigned(&format!("{decimals:0<DECIMALS$}")).map_err(|_| error())?;
-    let units = coins.checked_mul(10_u64.pow(8)).and_then(|units| units.checked_add(decimals));
-    units.filter(|units| *units > 0).ok_or_else(error)
+    let coins = parse_unsigned(coins).ok()?;
+    let decimals = parse_unsigned(&format!("{decimals:0<DECIMALS$}")).ok()?;
+    coins.checked_mul(10_u64.pow(8))?.checked_add(decimals)
 }
 
 /// Formats an amount with all eight decimals.

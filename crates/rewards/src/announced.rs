@@ -103,24 +103,27 @@ impl AnnouncementsDocument {
         let network = node.network();
         let mut views = TwoViews::read_sealed(db, node, tracker);
         let lacking_by_seal = views.list_lacking().len();
-        let unsealed = list_unsealed(node, payout::TOPIC).filter(|_| is_reader(node));
-        unsealed.filter_map(Statement::parse).for_each(|it| views.apply(it, UNSEALED, true));
+        if is_reader(node) {
+            for statement in list_unsealed(node, payout::TOPIC).filter_map(Statement::parse) {
+                views.apply(statement, UNSEALED, true);
+            }
+        }
 
         let lacking = views.list_lacking();
         let is_repeat_waiting = lacking.len() < lacking_by_seal;
         let repeats = if is_repeat_waiting { Vec::new() } else { views.choose_repeats(&lacking) };
 
         let record = tracker.plan.as_ref();
-        let reader = record.map(|it| network.address_of(&it.writer).to_string());
+        let reader = record.map(|record| network.address_of(&record.writer).to_string());
         let obstacle = Obstacle::find(node, has_ledger);
         let state = PlanState {
-            plan: record.map(|it| it.plan.clone()).filter(|it| it.rounds > 0),
+            plan: record.map(|record| record.plan.clone()).filter(|plan| plan.rounds > 0),
             record: record
                 .zip(reader.as_ref())
-                .map(|(it, reader)| format!("{reader}:{}", it.number)),
+                .map(|(record, reader)| format!("{reader}:{}", record.number)),
             reader,
-            is_own: record.is_some_and(|it| it.writer == node.public_key()),
-            is_by_reader: record.is_some_and(|it| list_readers(node).contains(&it.writer)),
+            is_own: record.is_some_and(|record| record.writer == node.public_key()),
+            is_by_reader: record.is_some_and(|record| list_readers(node).contains(&record.writer)),
             first_unpaid_round: tracker.schedule.first_unpaid_round(),
             reports_to_repeat: lacking.len(),
             obstacle: obstacle.map(Obstacle::describe),
@@ -130,9 +133,9 @@ impl AnnouncementsDocument {
         AnnouncementsDocument {
             state,
             network_id: network.id(),
-            obstacle_code: obstacle.map(|it| it.code().to_owned()),
+            obstacle_code: obstacle.map(|obstacle| obstacle.code().to_owned()),
             ticker: unsealed_plans
-                .filter_map(|it| it.ticker)
+                .filter_map(|plan| plan.ticker)
                 .last()
                 .or(tracker.book.ticker.clone()),
             unit: tracker.book.unit(network).to_owned(),
@@ -152,13 +155,14 @@ impl AnnouncementsDocument {
 
 /// The contents of this node's records of a topic that no seal covers yet.
 fn list_unsealed<'a>(node: &'a Node, topic: &'a str) -> impl Iterator<Item = &'a str> {
-    node.unsealed_records().filter(move |(_, it, _)| *it == topic).map(|(.., content)| content)
+    let records = node.unsealed_records().filter(move |(_, its_topic, _)| *its_topic == topic);
+    records.map(|(.., content)| content)
 }
 
 impl ReportedPeriod {
     fn of(report: &PayoutReport) -> ReportedPeriod {
         let PayoutReport { from, to, first_reported_at, mined_at, .. } = *report;
-        let first_reported_at = first_reported_at.filter(|it| *it != UNSEALED);
+        let first_reported_at = first_reported_at.filter(|at| *at != UNSEALED);
         ReportedPeriod { from, to, first_reported_at, mined_at }
     }
 }
@@ -217,7 +221,8 @@ impl Obstacle {
 
 impl TwoViews {
     fn read_sealed(db: &dyn Reader, node: &Node, tracker: &PayoutTracker) -> TwoViews {
-        let (known, readers) = (&tracker.book.readers, list_readers(node));
+        let known = &tracker.book.readers;
+        let readers = list_readers(node);
         let mut views = TwoViews::default();
         for record in known.read_records(db, node, payout::TOPIC, Height(1), ENTRIES_MAX) {
             let at = record.timestamp.unwrap_or_default();
@@ -237,12 +242,14 @@ impl TwoViews {
 
     /// What a reader must write so that a new board sees what this node sees.
     fn list_lacking(&self) -> Vec<Statement> {
-        let (own, seen) = (self.own.all(), self.of_new_board.all());
-        let withdrawn =
-            seen.iter().filter(|it| !own.iter().any(|own| own.overlaps(it.from, it.to)));
-        let withdrawals =
-            withdrawn.map(|it| Withdrawal { withdrawn_from: it.from, withdrawn_to: it.to });
-        let reports = own.iter().filter(|it| !seen.contains(it)).cloned();
+        let own = self.own.all();
+        let seen = self.of_new_board.all();
+        let withdrawn = seen
+            .iter()
+            .filter(|report| !own.iter().any(|own| own.overlaps(report.from, report.to)));
+        let withdrawals = withdrawn
+            .map(|report| Withdrawal { withdrawn_from: report.from, withdrawn_to: report.to });
+        let reports = own.iter().filter(|report| !seen.contains(report)).cloned();
         withdrawals.map(Statement::Withdrawal).chain(reports.map(Statement::Report)).collect()
     }
 
@@ -260,9 +267,10 @@ impl TwoViews {
             records.push(record);
         }
 
-        let Some(latest) = self.own.all().last().filter(|_| !records.is_empty()) else {
+        if records.is_empty() {
             return records;
-        };
+        }
+        let Some(latest) = self.own.all().last() else { return records };
         // A report that waits for its seal must not be written twice, and must come last.
         if latest.first_reported_at == Some(UNSEALED) {
             return Vec::new();

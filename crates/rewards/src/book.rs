@@ -119,7 +119,8 @@ impl PayoutBook {
     pub(super) fn apply(&mut self, statement: &Statement, record: RecordOrder) {
         let (from, to) = statement.rounds();
         let is_folded = self.older.as_ref().is_some_and(|older| from <= older.until);
-        let is_outdated = self.entries.iter().any(|it| it.overlaps(from, to) && it.record > record);
+        let is_outdated =
+            self.entries.iter().any(|entry| entry.overlaps(from, to) && entry.record > record);
         if is_folded || is_outdated {
             return;
         }
@@ -128,33 +129,34 @@ impl PayoutBook {
             Statement::Report(report) => Some(self.make_entry(report, record)),
             Statement::Withdrawal(_) => None,
         };
-        self.entries.retain(|it| !it.overlaps(from, to));
+        self.entries.retain(|entry| !entry.overlaps(from, to));
         if let Some(entry) = entry {
-            self.entries.insert(self.entries.partition_point(|it| it.from < from), entry);
+            self.entries.insert(self.entries.partition_point(|other| other.from < from), entry);
         }
     }
 
     /// A correction keeps the first date. If it changes no amount, it also keeps the holder's part,
     /// since the figures may be gone by now.
     fn make_entry(&self, report: &PayoutReport, record: RecordOrder) -> BookEntry {
-        let earlier = self.entries.iter().find(|it| (it.from, it.to) == (report.from, report.to));
-        let dates = [earlier.map(|it| it.reported_at), report.first_reported_at];
+        let earlier =
+            self.entries.iter().find(|entry| (entry.from, entry.to) == (report.from, report.to));
+        let dates = [earlier.map(|entry| entry.reported_at), report.first_reported_at];
         BookEntry {
             from: report.from,
             to: report.to,
             reported_at: dates.into_iter().flatten().fold(record.0, Timestamp::min),
-            mined_at: report.mined_at.or(earlier.and_then(|it| it.mined_at)),
+            mined_at: report.mined_at.or(earlier.and_then(|entry| entry.mined_at)),
             record,
             terms: digest_terms(report),
             seller_terms: digest_seller_terms(report),
             transactions: report.transactions.iter().take(TRANSACTIONS_MAX).cloned().collect(),
-            part: self.find_entry(report).map_or(OwnPart::Open, |it| it.part.clone()),
+            part: self.find_entry(report).map_or(OwnPart::Open, |entry| entry.part.clone()),
         }
     }
 
     /// The entry whose part holds for this report.
     pub(super) fn find_entry(&self, report: &PayoutReport) -> Option<&BookEntry> {
-        let entry = self.entries.iter().find(|it| it.from == report.from)?;
+        let entry = self.entries.iter().find(|entry| entry.from == report.from)?;
         // A part that was known without the sellers' shares does not depend on them.
         let needs_no_sellers = entry.seller_terms.is_none() && entry.part != OwnPart::Missing;
         let fits_sellers = needs_no_sellers || entry.seller_terms == digest_seller_terms(report);
@@ -168,9 +170,11 @@ impl PayoutBook {
 
     /// The reward address that was paid last before this round.
     pub(super) fn find_last_paid_address(&self, round: Round) -> Option<&String> {
-        self.entries.iter().rev().filter(|it| it.to < round).find_map(|it| match &it.part {
-            OwnPart::Known(amounts) => amounts.keys().next_back(),
-            OwnPart::Open | OwnPart::Missing => None,
+        self.entries.iter().rev().filter(|entry| entry.to < round).find_map(|entry| {
+            match &entry.part {
+                OwnPart::Known(amounts) => amounts.keys().next_back(),
+                OwnPart::Open | OwnPart::Missing => None,
+            }
         })
     }
 
@@ -178,13 +182,13 @@ impl PayoutBook {
     /// all of that time. The address may have had another board then.
     pub(super) fn unknown_until(&self) -> Option<Round> {
         let older = self.older.clone().unwrap_or_default();
-        let is_early = |entry: &&BookEntry| {
+        let early = self.entries.iter().take_while(|entry| {
             older.payouts + older.missing == 0
                 && !entry.may_have_paid()
                 && self.member_since.is_none_or(|since| entry.to <= since)
-        };
-        let open = self.entries.iter().take_while(is_early).filter(|it| it.part == OwnPart::Open);
-        open.last().map(|it| it.to).or(older.unknown_until)
+        });
+        let last_open = early.filter(|entry| entry.part == OwnPart::Open).last();
+        last_open.map(|entry| entry.to).or(older.unknown_until)
     }
 
     /// The first and the last of the rounds that were planned before the first reported payout, if
@@ -206,8 +210,9 @@ impl PayoutBook {
     /// payouts. So those are worked out again.
     pub(super) fn reopen_assumed_zeros(&mut self) {
         if self.member_since.is_none() {
-            let early = self.entries.iter_mut().take_while(|it| !it.may_have_paid());
-            early.for_each(|it| it.part = OwnPart::Open);
+            for entry in self.entries.iter_mut().take_while(|entry| !entry.may_have_paid()) {
+                entry.part = OwnPart::Open;
+            }
         }
     }
 
@@ -217,19 +222,19 @@ impl PayoutBook {
     }
 
     pub(super) fn set_part(&mut self, from: Round, part: OwnPart) {
-        if let Some(entry) = self.entries.iter_mut().find(|it| it.from == from) {
+        if let Some(entry) = self.entries.iter_mut().find(|entry| entry.from == from) {
             entry.part = part;
         }
     }
 
     /// Whether the holder has got anything of the last payout before this round.
     pub(super) fn was_paid_before(&self, round: Round) -> bool {
-        let previous = self.entries.iter().rfind(|it| it.to < round);
-        previous.is_some_and(|it| it.part.is_paid())
+        let previous = self.entries.iter().rfind(|entry| entry.to < round);
+        previous.is_some_and(|entry| entry.part.is_paid())
     }
 
     pub(super) fn find_reading(&self, round: Round) -> Option<&ShareReading> {
-        self.readings.iter().find(|it| it.round == round)
+        self.readings.iter().find(|reading| reading.round == round)
     }
 
     /// The first reading of a round stays, since later the boards may be others.
@@ -240,7 +245,7 @@ impl PayoutBook {
         }
 
         self.readings.push(reading);
-        self.readings.sort_by_key(|it| it.round);
+        self.readings.sort_by_key(|reading| reading.round);
         self.readings.drain(..self.readings.len().saturating_sub(READINGS_MAX));
     }
 
@@ -261,7 +266,9 @@ impl PayoutBook {
         }
 
         let mut count = 0;
-        while let Some(entry) = self.entries.get(count).filter(|_| excess > 0) {
+        while excess > 0
+            && let Some(entry) = self.entries.get(count)
+        {
             excess = excess.saturating_sub(count_json_bytes(entry));
             count += 1;
         }
@@ -293,30 +300,33 @@ impl PayoutBook {
         self.reopen_assumed_zeros();
         restored.reopen_assumed_zeros();
 
-        let until = |book: &PayoutBook| book.older.as_ref().map(|it| it.until);
-        let knows_more = |older: &OlderPayouts| {
-            Some(older.until) > until(self) && older.units > self.sum_units_until(older.until)
-        };
-        if restored.older.as_ref().is_some_and(knows_more) {
+        let knows_more = restored.older.as_ref().is_some_and(|older| {
+            Some(older.until) > self.folded_until()
+                && older.units > self.sum_units_until(older.until)
+        });
+        if knows_more {
             self.older = restored.older;
         }
 
         for entry in restored.entries {
-            match self.entries.iter_mut().find(|it| it.overlaps(entry.from, entry.to)) {
+            match self.entries.iter_mut().find(|own| own.overlaps(entry.from, entry.to)) {
                 None => self.entries.push(entry),
                 Some(own) if own.terms == entry.terms && !own.part.is_paid() => {
                     if entry.part.is_paid() || own.part == OwnPart::Open {
-                        (own.part, own.seller_terms) = (entry.part, entry.seller_terms);
+                        own.part = entry.part;
+                        own.seller_terms = entry.seller_terms;
                     }
                 }
                 Some(_) => {}
             }
         }
-        let folded_until = until(self);
-        self.entries.retain(|it| Some(it.from) > folded_until);
-        self.entries.sort_by_key(|it| it.from);
+        let folded_until = self.folded_until();
+        self.entries.retain(|entry| Some(entry.from) > folded_until);
+        self.entries.sort_by_key(|entry| entry.from);
 
-        restored.readings.into_iter().for_each(|it| self.keep_reading(it));
+        for reading in restored.readings {
+            self.keep_reading(reading);
+        }
         self.address_texts.extend(restored.address_texts);
         self.readers.merge(restored.readers);
         self.ticker = self.ticker.take().or(restored.ticker);
@@ -324,10 +334,18 @@ impl PayoutBook {
         self.planned_from = self.planned_from.into_iter().chain(restored.planned_from).min();
     }
 
+    /// The last round of the payouts that were added up.
+    fn folded_until(&self) -> Option<Round> {
+        self.older.as_ref().map(|older| older.until)
+    }
+
     fn sum_units_until(&self, round: Round) -> u64 {
-        let parts =
-            self.entries.iter().filter(|it| it.to <= round).filter_map(|it| it.part.units());
-        parts.fold(self.older.as_ref().map_or(0, |it| it.units), u64::saturating_add)
+        let parts = self
+            .entries
+            .iter()
+            .filter(|entry| entry.to <= round)
+            .filter_map(|entry| entry.part.units());
+        parts.fold(self.older.as_ref().map_or(0, |older| older.units), u64::saturating_add)
     }
 }
 
@@ -350,7 +368,7 @@ impl BookEntry {
 impl OwnPart {
     pub(super) fn units(&self) -> Option<u64> {
         match self {
-            OwnPart::Known(amounts) => Some(amounts.values().fold(0, |a, b| a.saturating_add(*b))),
+            OwnPart::Known(amounts) => Some(amounts.values().copied().fold(0, u64::saturating_add)),
             OwnPart::Open | OwnPart::Missing => None,
         }
     }
@@ -366,7 +384,10 @@ fn digest_terms(report: &PayoutReport) -> String {
 }
 
 fn digest_seller_terms(report: &PayoutReport) -> Option<String> {
-    (!report.paid_shares.is_empty()).then(|| digest(&serde_json::json!(report.paid_shares)))
+    if report.paid_shares.is_empty() {
+        return None;
+    }
+    Some(digest(&serde_json::json!(report.paid_shares)))
 }
 
 fn digest(terms: &serde_json::Value) -> String {

@@ -59,8 +59,13 @@ impl Outbox {
     /// Queues the alarm for a `condition`, or without one a message about the past. Of those, the
     /// oldest is dropped if there are too many.
     pub(crate) fn push(&mut self, condition: Option<&str>, message: Message, except: &[Contact]) {
-        let (condition, except) = (condition.map(str::to_owned), except.to_vec());
-        self.waiting.push_back(Waiting { message, condition, is_held: false, except, since: None });
+        self.waiting.push_back(Waiting {
+            message,
+            condition: condition.map(str::to_owned),
+            is_held: false,
+            except: except.to_vec(),
+            since: None,
+        });
         let mut past = (0..self.waiting.len()).filter(|at| self.waiting[*at].condition.is_none());
         if let Some(oldest) = past.nth_back(PAST_EVENTS_QUEUED_MAX) {
             self.waiting.remove(oldest);
@@ -76,24 +81,30 @@ impl Outbox {
         report: Option<Message>,
         except: &[Contact],
     ) {
-        let alarm = self.waiting.iter().position(|it| it.condition.as_deref() == Some(condition));
+        let alarm =
+            self.waiting.iter().position(|waiting| waiting.condition.as_deref() == Some(condition));
         let message = match alarm.and_then(|at| self.waiting.remove(at)) {
-            Some(alarm) => report.filter(|_| !alarm.is_held),
+            Some(alarm) if alarm.is_held => None,
+            Some(_) => report,
             None => all_clear,
         };
-        message.into_iter().for_each(|message| self.push(None, message, except));
+        if let Some(message) = message {
+            self.push(None, message, except);
+        }
     }
 
     /// Whether the alarm of a condition is being sent, so that nobody knows yet if it arrives.
     pub(crate) fn is_sending(&self, condition: &str) -> bool {
         let mut alarms =
-            self.waiting.iter().filter(|it| it.condition.as_deref() == Some(condition));
-        alarms.any(|it| self.sending.as_ref() == Some(&it.message))
+            self.waiting.iter().filter(|waiting| waiting.condition.as_deref() == Some(condition));
+        alarms.any(|alarm| self.sending.as_ref() == Some(&alarm.message))
     }
 
     /// Whether a message waits about a condition of one of these kinds.
     pub(crate) fn has_condition(&self, events: &[Event]) -> bool {
-        self.waiting.iter().any(|it| it.condition.is_some() && events.contains(&it.message.event))
+        self.waiting
+            .iter()
+            .any(|waiting| waiting.condition.is_some() && events.contains(&waiting.message.event))
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -226,13 +237,16 @@ impl Outbox {
         match delivery {
             Delivery::Sent => {
                 self.count(now, &message);
-                if let Some(at) = self.waiting.iter().position(|it| it.message == message) {
+                if let Some(at) = self.waiting.iter().position(|waiting| waiting.message == message)
+                {
                     self.waiting.remove(at);
                 }
             }
             Delivery::NoContact => {
                 self.has_no_contact = true;
-                self.waiting.iter_mut().for_each(|it| it.is_held = true);
+                for waiting in &mut self.waiting {
+                    waiting.is_held = true;
+                }
             }
             Delivery::Failed => {}
         }

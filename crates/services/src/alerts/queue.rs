@@ -61,18 +61,31 @@ impl AlertQueue {
     /// Whether the message may be sent now. Monitors offer theirs only once, and time their own
     /// retries. Other sources ask at each poll, and so need not wait here while their news ages.
     fn accepts(&self, now: u64, new: &Envelope) -> bool {
-        let peers =
-            self.queued.iter().filter(|it| it.recipient.is_some() == new.recipient.is_some());
-        let must_wait = self.first_for(new).is_some()
-            || self.failures.iter().any(|it| it.concerns(new) && it.is_pausing(now, 0));
-        peers.count() < QUEUED_MAX && (matches!(new.source, Source::Monitors(_)) || !must_wait)
+        let is_for_other_owner = new.recipient.is_some();
+        let alike =
+            self.queued.iter().filter(|queued| queued.recipient.is_some() == is_for_other_owner);
+        if alike.count() >= QUEUED_MAX {
+            return false;
+        }
+        if matches!(new.source, Source::Monitors(_)) {
+            return true;
+        }
+
+        let is_pausing =
+            self.failures.iter().any(|failure| failure.concerns(new) && failure.is_pausing(now, 0));
+        self.first_for(new).is_none() && !is_pausing
     }
 
     /// Queues a message if it is accepted, and returns whether it was.
     pub(crate) fn offer(&mut self, now: u64, envelope: Envelope) -> bool {
-        if !self.accepts(now, &envelope) || !self.quota.take(now, &envelope) {
+        if !self.accepts(now, &envelope) {
             return false;
         }
+        let is_within_quota = self.quota.take(now, &envelope);
+        if !is_within_quota {
+            return false;
+        }
+
         if self.first_for(&envelope).is_none() {
             self.released.push(envelope.clone());
         }
@@ -99,11 +112,10 @@ impl AlertQueue {
         let (envelope, result) = attempt;
         // The source may have changed meanwhile.
         let envelope = self.first_for(&envelope).cloned().unwrap_or(envelope);
-        let source = &envelope.source;
 
         let delivery = match result {
             Ok(()) => {
-                self.failures.retain(|it| !it.envelope.has_same_destination(&envelope));
+                self.failures.retain(|failure| !failure.envelope.has_same_destination(&envelope));
                 Delivery::Sent
             }
             Err(error) if error.needs_contact && envelope.contact.is_none() => Delivery::NoContact,
@@ -115,14 +127,15 @@ impl AlertQueue {
 
         // The messages behind a failed one fail too. If our line is dead they may be false, and
         // must not slip out when it returns.
-        let leaves = |it: &Envelope| {
-            it.has_same_destination(&envelope)
-                && (it.source == *source || delivery != Delivery::Sent)
-        };
-        let ended: Vec<Envelope> = self.queued.iter().filter(|it| leaves(it)).cloned().collect();
-        self.queued.retain(|it| !leaves(it));
+        let leaving = self.queued.extract_if(.., |queued| {
+            queued.has_same_destination(&envelope)
+                && (queued.source == envelope.source || delivery != Delivery::Sent)
+        });
+        let ended: Vec<Envelope> = leaving.collect();
         if delivery != Delivery::Sent {
-            ended.iter().for_each(|it| self.quota.refund(it));
+            for unsent in &ended {
+                self.quota.refund(unsent);
+            }
         }
 
         if let Some(next) = self.first_for(&envelope) {
@@ -133,16 +146,19 @@ impl AlertQueue {
 
     /// Whether a message of this source waits or is being sent.
     pub(super) fn has_source(&self, source: Source) -> bool {
-        self.queued.iter().any(|it| it.source == source)
+        self.queued.iter().any(|queued| queued.source == source)
     }
 
     /// Takes a copy away from its source, for which it no longer matters, and returns its new one.
     pub(super) fn mark_as_owed(&mut self, copy: &Envelope) -> Source {
         self.owed_count += 1;
         let source = Source::Owed(self.owed_count);
-        let all = self.queued.iter_mut().chain(self.failures.iter_mut().map(|it| &mut it.envelope));
-        all.filter(|it| it.has_same_destination(copy) && it.source == copy.source)
-            .for_each(|it| it.source = source);
+        let failed = self.failures.iter_mut().map(|failure| &mut failure.envelope);
+        for envelope in self.queued.iter_mut().chain(failed) {
+            if envelope.has_same_destination(copy) && envelope.source == copy.source {
+                envelope.source = source;
+            }
+        }
         source
     }
 
@@ -155,8 +171,8 @@ impl AlertQueue {
     /// on saying that we cannot reach those owners.
     pub(crate) fn forget_former_contacts(&mut self, owners: &[OwnerDocument]) {
         self.failures.retain(|FailedAttempt { envelope, .. }| {
-            let present = envelope.find_owner(owners).map(|owner| &owner.contacts);
-            present.zip(envelope.contact.as_ref()).is_none_or(|(all, it)| all.contains(it))
+            let Some(owner) = envelope.find_owner(owners) else { return true };
+            envelope.contact.as_ref().is_none_or(|contact| owner.contacts.contains(contact))
         });
     }
 
@@ -167,17 +183,18 @@ impl AlertQueue {
         is_outbox_empty: bool,
         own_contacts: &[Contact],
     ) -> SendingReport {
-        self.failures.retain(|it| match it.envelope.source {
+        self.failures.retain(|failure| match failure.envelope.source {
             Source::Outbox => !is_outbox_empty,
             // The member needs to know for a while, so that it chooses another watcher.
-            Source::Notice(..) => it.is_pausing(now, DAY_MS),
+            Source::Notice(..) => failure.is_pausing(now, DAY_MS),
             // If no retry has ended by then, the message is no longer needed.
             Source::Monitors(_) | Source::Delegated { .. } | Source::Owed(_) => {
-                it.is_pausing(now, 2 * SEND_MS_MAX)
+                failure.is_pausing(now, 2 * SEND_MS_MAX)
             }
         });
-        let failure = self.failures.iter().max_by_key(|it| it.envelope.recipient.is_none());
-        let failed = self.failures.iter().filter_map(|it| match it.envelope.source {
+        let failure =
+            self.failures.iter().max_by_key(|failure| failure.envelope.recipient.is_none());
+        let failed = self.failures.iter().filter_map(|failure| match failure.envelope.source {
             Source::Notice(member, _) => Some(member),
             Source::Outbox | Source::Monitors(_) | Source::Delegated { .. } | Source::Owed(_) => {
                 None
@@ -187,15 +204,16 @@ impl AlertQueue {
             mail: true,
             pages: true,
             failed: failed.take(FAILURES_REPORTED_MAX).collect(),
-            error: failure.map(|it| {
-                let to = it.envelope.contact.as_ref().filter(|_| it.envelope.recipient.is_none());
-                describe_failure(&it.why, to, own_contacts)
+            error: failure.map(|FailedAttempt { envelope, why, .. }| {
+                let to =
+                    if envelope.recipient.is_none() { envelope.contact.as_ref() } else { None };
+                describe_failure(why, to, own_contacts)
             }),
         }
     }
 
     fn first_for(&self, like: &Envelope) -> Option<&Envelope> {
-        self.queued.iter().find(|it| it.has_same_destination(like))
+        self.queued.iter().find(|queued| queued.has_same_destination(like))
     }
 
     fn record_failure(&mut self, at: u64, envelope: &Envelope, mut why: String) {
@@ -203,8 +221,11 @@ impl AlertQueue {
         if let Some(member) = recipient {
             why = format!("to the owner of {member}: {why}");
         }
-        let before = self.failures.iter().position(|it| it.concerns(envelope));
-        let last_delay_ms = before.map_or(0, |it| self.failures.remove(it).retry_delay_ms);
+        let before = self.failures.iter().position(|failure| failure.concerns(envelope));
+        let last_delay_ms = match before {
+            Some(index) => self.failures.remove(index).retry_delay_ms,
+            None => 0,
+        };
         let (min, max) = if matches!(source, Source::Monitors(_) | Source::Owed(_)) {
             MONITOR_RETRY_MS
         } else {

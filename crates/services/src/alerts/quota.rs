@@ -65,7 +65,9 @@ impl Quota {
     /// Puts the limits into force, and begins a new day when it has come.
     pub(crate) fn advance_to(&mut self, time: Timestamp) {
         self.time = Some(time);
-        if std::mem::replace(&mut self.day, time.0 / DAY_MS) != self.day {
+        let today = time.0 / DAY_MS;
+        if today != self.day {
+            self.day = today;
             for usage in self.used.values_mut() {
                 *usage = Usage { rested_at: usage.rested_at, ..Usage::default() };
             }
@@ -74,19 +76,24 @@ impl Quota {
 
     /// Counts a message if it may be sent now, and returns whether it may.
     pub(super) fn take(&mut self, now: u64, envelope: &Envelope) -> bool {
-        let Some((time, service)) = self.time.zip(Service::of(envelope)) else { return true };
+        let Some(time) = self.time else { return true };
+        let Some(service) = Service::of(envelope) else { return true };
         let usage = self.used.entry(service).or_default();
-
         let (burst, seconds_per_message) = service.pace();
 
         if envelope.recipient.is_some() {
             let burst_used = usage.rested_at.saturating_sub(now) / seconds_per_message;
-            let is_allowed = if is_notice(envelope) {
-                burst_used < burst / 2 && usage.has_room_for_notice()
+            let burst_allowed = if is_notice(envelope) { burst / 2 } else { burst / 5 * 4 };
+            if burst_used >= burst_allowed {
+                return false;
+            }
+
+            let has_room = if is_notice(envelope) {
+                usage.has_room_for_notice()
             } else {
-                burst_used < burst / 5 * 4 && usage.take_room_for_alarm(envelope, time)
+                usage.take_room_for_alarm(envelope, time)
             };
-            if !is_allowed {
+            if !has_room {
                 return false;
             }
         }
@@ -99,7 +106,8 @@ impl Quota {
 
     /// Gives back what a message has taken that did not arrive.
     pub(super) fn refund(&mut self, envelope: &Envelope) {
-        let Some(usage) = Service::of(envelope).and_then(|it| self.used.get_mut(&it)) else {
+        let Some(usage) = Service::of(envelope).and_then(|service| self.used.get_mut(&service))
+        else {
             return;
         };
         usage.messages = usage.messages.saturating_sub(1);
@@ -173,7 +181,7 @@ fn is_worth_a_ration(envelope: &Envelope, time: Timestamp) -> bool {
     let message = &envelope.message;
     let has_lasted = time.0 / 1000 >= message.at + RATIONED_ABSENCE_SECONDS;
     message.event == Event::Test
-        || message.event == Event::MemberAway && has_lasted
+        || (message.event == Event::MemberAway && has_lasted)
         || is_delegated(envelope)
 }
 

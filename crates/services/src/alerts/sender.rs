@@ -67,7 +67,8 @@ impl Sender {
     pub fn with_program(path: &Path, can_check: bool) -> Result<Sender, Failure> {
         // Without its directory, `timeout` would look for it on the PATH.
         let whole = std::path::absolute(path).ok();
-        let Some(path) = whole.filter(|it| it.is_file() && access(it, Access::EXEC_OK).is_ok())
+        let Some(path) =
+            whole.filter(|path| path.is_file() && access(path, Access::EXEC_OK).is_ok())
         else {
             let message =
                 format!("--on-change: {} is no program that can be started", path.display());
@@ -80,21 +81,27 @@ impl Sender {
 
     /// Why nothing can be sent to contacts that begin with `scheme`, if that is known.
     pub(crate) fn why_unable(&self, scheme: &str) -> Option<String> {
-        let check = || self.run(Action::Check, scheme, None, None, Action::Check.deadline());
-        self.can_check.then(check)?.err().map(|error| summarise_error(&error.why))
+        if !self.can_check {
+            return None;
+        }
+        let result = self.run(Action::Check, scheme, None, None, Action::Check.deadline());
+        result.err().map(|error| summarise_error(&error.why))
     }
 
     /// Whether the server of a contact answers.
     pub(crate) fn can_reach(&self, to: &Contact, is_own: bool) -> bool {
         let deadline = Action::Connect.deadline();
-        smol::block_on(self.choose_address(Some(to), is_own, deadline))
-            .is_ok_and(|ip| self.run(Action::Connect, to.as_str(), ip, None, deadline).is_ok())
+        let Ok(ip) = smol::block_on(self.choose_address(Some(to), is_own, deadline)) else {
+            return false;
+        };
+        self.run(Action::Connect, to.as_str(), ip, None, deadline).is_ok()
     }
 
     pub(super) fn send(&self, envelope: &Envelope) -> SendResult {
         let Envelope { message, subject, recipient, contact, .. } = envelope;
         let action = Action::Send { subject: &plain(subject), text: &plain(&message.text) };
-        let (to, deadline) = (contact.as_ref(), action.deadline());
+        let to = contact.as_ref();
+        let deadline = action.deadline();
         let ip = smol::block_on(self.choose_address(to, recipient.is_none(), deadline))?;
         self.run(action, to.map_or("", Contact::as_str), ip, Some(message), deadline)
     }
@@ -106,7 +113,8 @@ impl Sender {
         is_own: bool,
         deadline: Instant,
     ) -> Result<Option<IpAddr>, String> {
-        let Some((to, host)) = to.zip(to.and_then(Contact::web_host)) else { return Ok(None) };
+        let Some(to) = to else { return Ok(None) };
+        let Some(host) = to.web_host() else { return Ok(None) };
         let allowed = if is_own { Allowed::All } else { Allowed::OutsideHome(&self.home_ips) };
         let found = guard::resolve(host, Webhook::new(to.as_str()).port(), allowed, deadline).await;
         let found = found.map_err(|error| match error {
@@ -159,14 +167,21 @@ pub(super) fn summarise_error(why: &str) -> String {
 
 /// Does the work of `tell`: sends the message in our environment, or only checks its contact.
 pub fn tell(is_check: bool) -> SendResult {
-    let variable = |name| non_empty_env_var(name).unwrap_or_default();
-    let subject = non_empty_env_var("HN_SUBJECT")
-        .unwrap_or_else(|| default_subject(&variable("HN_EVENT"), &variable("HN_MEMBER")));
-    let text = variable("HN_TEXT");
-    let action = match is_check {
-        true if variable("HN_CONNECT").is_empty() => Action::Check,
-        true => Action::Connect,
-        false => Action::Send { subject: &subject, text: &text },
+    let subject = non_empty_env_var("HN_SUBJECT").unwrap_or_else(|| {
+        default_subject(&read_variable("HN_EVENT"), &read_variable("HN_MEMBER"))
+    });
+    let text = read_variable("HN_TEXT");
+    let action = if !is_check {
+        Action::Send { subject: &subject, text: &text }
+    } else if read_variable("HN_CONNECT").is_empty() {
+        Action::Check
+    } else {
+        Action::Connect
     };
-    action.run(&variable("HN_TO"), variable("HN_ADDRESS").parse().ok(), action.deadline())
+    action.run(&read_variable("HN_TO"), read_variable("HN_ADDRESS").parse().ok(), action.deadline())
+}
+
+/// An environment variable, or the empty text if it is not set.
+fn read_variable(name: &str) -> String {
+    non_empty_env_var(name).unwrap_or_default()
 }

@@ -46,7 +46,8 @@ impl Uplink {
             Some(tries) if now < tries.last_at + PROBE_INTERVAL_SECONDS => *tries,
             before => {
                 let since = before.and_then(|tries| tries.up_since).unwrap_or(now);
-                Probes { last_at: now, up_since: connect().then_some(since) }
+                let is_up = connect();
+                Probes { last_at: now, up_since: is_up.then_some(since) }
             }
         };
         self.0.insert(server, tries);

@@ -46,7 +46,8 @@ impl Wording {
     }
 
     pub(crate) fn alarm(&self, board: Board, since: Timestamp, cause: AbsenceCause) -> String {
-        let (board, since) = (board.title(), self.time(since));
+        let board = board.title();
+        let since = self.time(since);
         let silence = format!(
             "{board} has not answered since {since}. The power or the internet may be off there."
         );
@@ -70,7 +71,8 @@ impl Wording {
     }
 
     pub(crate) fn all_clear(&self, board: Board, outage: Option<PastOutage>) -> String {
-        let cause = outage.map(|it| format!(" {}", self.cause(board, it))).unwrap_or_default();
+        let cause =
+            outage.map(|outage| format!(" {}", self.cause(board, outage))).unwrap_or_default();
         format!("{} is back.{cause}", board.title())
     }
 
@@ -88,7 +90,8 @@ impl Wording {
 
     /// Such as `from 14:02 to 14:09 on 31 December`.
     pub(crate) fn span(&self, from: Timestamp, to: Timestamp) -> String {
-        let (start, end) = (LocalTime::new(from, &self.0), LocalTime::new(to, &self.0));
+        let start = LocalTime::new(from, &self.0);
+        let end = LocalTime::new(to, &self.0);
         let is_same_day = start.year == end.year && start.day == end.day;
         let from = if is_same_day { start.time } else { self.time(from) };
         format!("from {from} to {}", self.time(to))
@@ -132,10 +135,14 @@ pub(crate) fn own_test_text(member: &str) -> String {
 /// Cuts a text that was written for a terminal before its first clause with a command, a path, a
 /// setting or a slot. Returns `None` if there is no such clause.
 pub(crate) fn cut_technical_details(text: &str) -> Option<&str> {
+    if text.starts_with('/') {
+        return Some("");
+    }
+
     let marks = ["`", " /", "sudo ", ".toml", " = ", " slot"];
-    let first = marks.into_iter().filter_map(|mark| text.find(mark)).min();
-    let before = text.get(..text.starts_with('/').then_some(0).or(first)?)?;
-    let end = ["; ", ". ", ": "].into_iter().filter_map(|it| before.rfind(it)).max();
+    let first = marks.into_iter().filter_map(|mark| text.find(mark)).min()?;
+    let before = text.get(..first)?;
+    let end = ["; ", ". ", ": "].into_iter().filter_map(|separator| before.rfind(separator)).max();
     before.get(..end.unwrap_or(0))
 }
 
