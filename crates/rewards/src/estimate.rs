@@ -47,7 +47,9 @@ fn find_running_weight(view: &HolderView<'_>) -> Portion {
         let is_this_board = entry.address == view.node.address();
         if is_this_board || was_heard_lately(view.node, &entry.address) {
             weight.all += u64::from(entry.weight);
-            weight.own += u64::from(entry.weight) * u64::from(Some(entry.reward) == view.reward);
+            if Some(entry.reward) == view.reward {
+                weight.own += u64::from(entry.weight);
+            }
         }
     }
     weight
@@ -77,9 +79,11 @@ fn read_shares(
     let mut shares = Portion::default();
     for payee in figures.into_payees() {
         let reward = payee.reward.as_deref().and_then(parse_payee);
-        let is_own = payee.address == node || reward.is_some() && reward == view.reward;
+        let is_own = payee.address == node || (reward.is_some() && reward == view.reward);
         shares.all += payee.shares;
-        shares.own += payee.shares * u64::from(is_own);
+        if is_own {
+            shares.own += payee.shares;
+        }
     }
     Some(shares)
 }
@@ -95,18 +99,16 @@ fn guess_shares(
     let rounds_after = state.round.0.saturating_sub(period.to.0);
 
     let mut own = 0;
-    for entry in state.registry.iter().filter(|it| Some(it.reward) == view.reward) {
-        let rounds = state.figures.of(&entry.address).map_or(0, |it| it.rounds);
+    for entry in state.registry.iter().filter(|entry| Some(entry.reward) == view.reward) {
+        let rounds = state.figures.of(&entry.address).map_or(0, |figures| figures.rounds);
         own += u64::from(entry.weight) * rounds.saturating_sub(rounds_after).min(rounds_done);
     }
     Portion { own, all: own + (weight.all - weight.own) * rounds_done }
 }
 
 fn project(units: u64, earned: Portion, weight: Portion, rounds_left: u64) -> Option<u64> {
-    let at_end =
-        |earned: u64, weight: u64| earned.saturating_add(weight.saturating_mul(rounds_left));
-    let own = u128::from(at_end(earned.own, weight.own));
-    let all = u128::from(at_end(earned.all, weight.all));
+    let own = u128::from(earned.own.saturating_add(weight.own.saturating_mul(rounds_left)));
+    let all = u128::from(earned.all.saturating_add(weight.all.saturating_mul(rounds_left)));
 
     let part = u64::try_from((u128::from(units) * own).checked_div(all)?).ok()?;
     (part > 0).then(|| round_roughly(part))
@@ -114,7 +116,7 @@ fn project(units: u64, earned: Portion, weight: Portion, rounds_left: u64) -> Op
 
 /// Rounds to three significant digits.
 pub(super) fn round_roughly(units: u64) -> u64 {
-    let digits = units.checked_ilog10().map_or(0, |it| it + 1);
+    let digits = units.checked_ilog10().map_or(0, |log| log + 1);
     let step = 10_u64.pow(digits.saturating_sub(DIGITS));
     units.saturating_add(step / 2) / step * step
 }
@@ -123,8 +125,11 @@ pub(super) fn round_roughly(units: u64) -> u64 {
 pub fn was_heard_lately(node: &Node, address: &Address) -> bool {
     let state = node.sealed_state();
     // Founders count as heard at genesis, whether or not they have ever run.
-    let has_run = state.figures.of(address).is_some_and(|it| it.rounds > 0);
-    has_run && state.active_at(address).is_some_and(|it| it.last_round >= state.round.previous())
+    let has_run = state.figures.of(address).is_some_and(|figures| figures.rounds > 0);
+    has_run
+        && state
+            .active_at(address)
+            .is_some_and(|activity| activity.last_round >= state.round.previous())
 }
 
 #[cfg(test)]

@@ -42,27 +42,30 @@ impl FromStr for TaxLayout {
 impl PayoutsDocument {
     /// Ends with a newline. Days are in UTC.
     pub fn to_csv(&self) -> String {
-        let row = |payout: &ReceivedPayout| {
-            [
-                format_day(payout.date()),
-                payout.amount.clone().unwrap_or_default(),
-                self.income.unit.clone(),
-                payout.address.clone().unwrap_or_default(),
-                payout.reference(),
-                format_day(payout.begins_at),
-                format_day(payout.ends_at),
-                payout.from.to_string(),
-                payout.to.to_string(),
-                describe_source(payout).to_owned(),
-            ]
-        };
+        let unknown_past =
+            self.income.known_since.map(|since| self.make_row_of_unknown_past(since));
+        let rows = self.payouts.iter().rev().map(|payout| self.make_row(payout));
+        csv::render(HEAD, unknown_past.into_iter().chain(rows)) + "\n"
+    }
 
-        let unknown_past = self.income.known_since.map(|it| self.make_row_of_unknown_past(it));
-        csv::render(HEAD, unknown_past.into_iter().chain(self.payouts.iter().rev().map(row))) + "\n"
+    fn make_row(&self, payout: &ReceivedPayout) -> [String; 10] {
+        [
+            format_day(payout.date()),
+            payout.amount.clone().unwrap_or_default(),
+            self.income.unit.clone(),
+            payout.address.clone().unwrap_or_default(),
+            payout.reference(),
+            format_day(payout.begins_at),
+            format_day(payout.ends_at),
+            payout.from.to_string(),
+            payout.to.to_string(),
+            describe_source(payout).to_owned(),
+        ]
     }
 
     fn make_row_of_unknown_past(&self, known_since: Timestamp) -> [String; 10] {
-        let (day, unit) = (format_day(known_since), self.income.unit.as_str());
+        let day = format_day(known_since);
+        let unit = self.income.unit.as_str();
         let source = "earlier payouts unknown: see your wallet";
         [&day, "", unit, "", "", "", &day, "", "", source].map(str::to_owned)
     }
@@ -70,20 +73,27 @@ impl PayoutsDocument {
     /// The file for a tax tool, which ends with a newline. `None` if the coin has no ticker, since
     /// the tool finds its prices by that.
     pub fn to_tax_csv(&self, layout: TaxLayout) -> Option<String> {
-        let unit = Some(self.income.unit.as_str()).filter(|it| *it != UNNAMED_UNIT)?;
+        let unit = self.income.unit.as_str();
+        if unit == UNNAMED_UNIT {
+            return None;
+        }
+
         let mut notes = Vec::from_iter(self.payouts.iter().rev().map(describe_payout));
-        if let Some((first, doubt)) = notes.first_mut().zip(self.income.describe_known_time()) {
+        if let Some(first) = notes.first_mut()
+            && let Some(doubt) = self.income.describe_known_time()
+        {
             *first = format!("{first}. {doubt}");
         }
         let payouts = self.payouts.iter().rev().zip(&notes);
 
         let text = match layout {
-            TaxLayout::Koinly => {
-                csv::render(KOINLY_HEAD, payouts.map(|(it, note)| make_koinly_row(it, unit, note)))
-            }
+            TaxLayout::Koinly => csv::render(
+                KOINLY_HEAD,
+                payouts.map(|(payout, note)| make_koinly_row(payout, unit, note)),
+            ),
             TaxLayout::BittyTax => csv::render(
                 BITTYTAX_HEAD,
-                payouts.map(|(it, note)| make_bittytax_row(it, unit, note)),
+                payouts.map(|(payout, note)| make_bittytax_row(payout, unit, note)),
             ),
         };
         Some(text + "\n")
@@ -107,10 +117,16 @@ fn make_bittytax_row(payout: &ReceivedPayout, unit: &str, note: &str) -> [String
 }
 
 fn describe_payout(payout: &ReceivedPayout) -> String {
-    let (first, last) = (format_day(payout.begins_at), format_day(payout.ends_at));
+    let first = format_day(payout.begins_at);
+    let last = format_day(payout.ends_at);
     let mut text = format!("Masternode reward for {first} to {last}");
-    text.extend(payout.address.iter().map(|it| format!(" to {it}")));
-    text.extend(Some(payout.reference()).filter(|it| !it.is_empty()).map(|it| format!(" in {it}")));
+    if let Some(address) = &payout.address {
+        text += &format!(" to {address}");
+    }
+    let reference = payout.reference();
+    if !reference.is_empty() {
+        text += &format!(" in {reference}");
+    }
     format!("{text} ({})", describe_source(payout))
 }
 

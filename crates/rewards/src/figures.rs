@@ -94,8 +94,9 @@ impl FiguresDocument {
         let counted = CountedRounds::new(db, network, (from, last), rounds);
         let members = members.iter().map(|member| {
             let entry = state.registered(&member.address);
-            let reward =
-                entry.and_then(|entry| reward_address(network, entry)).map(|it| it.to_string());
+            let reward = entry
+                .and_then(|entry| reward_address(network, entry))
+                .map(|reward| reward.to_string());
             FigureDocument {
                 name: state.name_of(&member.address),
                 reward,
@@ -194,7 +195,7 @@ impl FiguresDocument {
     /// Adds the coin's addresses that `find` knows by their hash. `reward` stays a hash, since all
     /// nodes must write equal payouts.
     pub fn add_coin_addresses(&mut self, find: impl Fn(&str) -> Option<String>) {
-        let hashes = self.members_and_leavers().flat_map(|it| &it.reward);
+        let hashes = self.members_and_leavers().flat_map(|member| &member.reward);
         let known = hashes.filter_map(|hash| Some((hash.clone(), find(hash)?)));
         self.coin_addresses = Some(known.collect());
     }
@@ -203,21 +204,26 @@ impl FiguresDocument {
     /// members that were never present are left out. Where rewards have addresses, rounds without
     /// one earn no shares, since nobody could be paid for them.
     pub fn into_payees(self) -> Vec<FigureDocument> {
-        let mut payees: BTreeMap<_, FigureDocument> = BTreeMap::new();
-        let left = self.left.into_iter().flatten().filter(|it| it.rounds > 0);
+        let mut payees: BTreeMap<(Vec<u8>, Option<String>), FigureDocument> = BTreeMap::new();
+        let left = self.left.into_iter().flatten().filter(|leaver| leaver.rounds > 0);
         for part in self.members.into_iter().chain(left) {
             let bytes = bs58::decode(&part.address).into_vec().unwrap_or_default();
-            let add = |sum: &mut FigureDocument| {
+            let key = (bytes, part.reward.clone());
+            if let Some(sum) = payees.get_mut(&key) {
                 sum.rounds += part.rounds;
                 sum.of_rounds = sum.of_rounds.max(sum.rounds);
                 sum.shares += part.shares;
                 sum.slots += part.slots;
                 sum.blocks += part.blocks;
-            };
-            payees.entry((bytes, part.reward.clone())).and_modify(add).or_insert(part);
+            } else {
+                payees.insert(key, part);
+            }
         }
-        if payees.values().any(|it| it.reward.is_some() && it.shares > 0) {
-            payees.values_mut().filter(|it| it.reward.is_none()).for_each(|it| it.shares = 0);
+
+        if payees.values().any(|payee| payee.reward.is_some() && payee.shares > 0) {
+            for payee in payees.values_mut().filter(|payee| payee.reward.is_none()) {
+                payee.shares = 0;
+            }
         }
         payees.into_values().collect()
     }
@@ -260,8 +266,8 @@ fn find_earning_rounds(
     from: Round,
     to: Round,
 ) -> BTreeMap<String, (Round, Round)> {
-    let members = period.figures.members.iter().map(|it| (it, to));
-    let leavers = period.leavers.iter().map(|it| (&it.figures, it.until));
+    let members = period.figures.members.iter().map(|member| (member, to));
+    let leavers = period.leavers.iter().map(|leaver| (&leaver.figures, leaver.until));
 
     let mut ranges: BTreeMap<Address, (Round, Round)> = BTreeMap::new();
     for (member, last) in members.chain(leavers) {
@@ -301,8 +307,14 @@ struct CountedRounds<'a> {
 
 impl<'a> CountedRounds<'a> {
     fn new(db: &'a dyn Reader, network: &'a Network, period: (Round, Round), rounds: u64) -> Self {
-        let (founders, readings) = Default::default();
-        CountedRounds { db, network, period, rounds, founders, readings }
+        CountedRounds {
+            db,
+            network,
+            period,
+            rounds,
+            founders: OnceCell::new(),
+            readings: RefCell::default(),
+        }
     }
 
     /// The rounds of the period in which this was a member, up to `until`.
@@ -312,31 +324,45 @@ impl<'a> CountedRounds<'a> {
             if until == last { self.rounds } else { self.between(from.previous(), from, until) };
         // An admission takes effect after its round, and the next round is already planned by then.
         let admitted = member.since.next().next();
-        // A founder that has left and come back is admitted like anybody else.
-        let is_founder = || {
-            member.since <= self.network.first_round
-                && self.founders.get_or_init(|| founders(self.network)).contains(&member.address)
-        };
-        let first = if admitted > from && is_founder() { member.since } else { admitted };
+        let first =
+            if admitted > from && self.is_founder(member) { member.since } else { admitted };
         let since_start =
             if first <= from { self.rounds } else { self.between(member.since, first, until) };
         self.rounds.min(up_to_end).min(since_start)
     }
 
+    /// A founder that has left and come back is admitted like anybody else, and does not count.
+    fn is_founder(&self, member: &MemberFigures) -> bool {
+        member.since <= self.network.first_round
+            && self.founders.get_or_init(|| founders(self.network)).contains(&member.address)
+    }
+
     /// How many rounds from the first to the last count. `sealed` is a sealed round before them.
     fn between(&self, sealed: Round, first: Round, last: Round) -> u64 {
-        let length = |(first, last): (Round, Round)| last.next().0.saturating_sub(first.0);
-        let all = length((first, last));
-        if self.rounds == length(self.period) {
+        let all = count_rounds(first, last);
+        let (period_from, period_to) = self.period;
+        if self.rounds == count_rounds(period_from, period_to) {
             return all;
         }
-        let mut readings = self.readings.borrow_mut();
-        let mut read = |round| {
-            *readings.entry(round).or_insert_with(|| tables::counted_rounds_from(self.db, round))
-        };
-        let ends = read(sealed).filter(|(round, _)| *round < first).zip(read(last));
-        ends.map_or(all, |((_, before), (_, after))| after.saturating_sub(before)).min(all)
+
+        match (self.read_count(sealed), self.read_count(last)) {
+            (Some((round, before)), Some((_, after))) if round < first => {
+                after.saturating_sub(before).min(all)
+            }
+            _ => all,
+        }
     }
+
+    /// [`tables::counted_rounds_from`], which is read only once for each round.
+    fn read_count(&self, round: Round) -> Option<(Round, u64)> {
+        let mut readings = self.readings.borrow_mut();
+        *readings.entry(round).or_insert_with(|| tables::counted_rounds_from(self.db, round))
+    }
+}
+
+/// The number of rounds from `first` to `last`, both included.
+fn count_rounds(first: Round, last: Round) -> u64 {
+    last.next().0.saturating_sub(first.0)
 }
 
 impl FigureDocument {
@@ -371,27 +397,34 @@ fn read_counters(
         return None;
     }
     let (last, after) = tables::figures_from(db, to)?;
-    let (first, before) = match from <= network.first_round {
-        true => (network.first_round, Figures::default()),
-        false => {
-            tables::figures_from(db, Round(from.0 - 1)).map(|(sealed, it)| (sealed.next(), it))?
+    let (first, before) = if from <= network.first_round {
+        (network.first_round, Figures::default())
+    } else {
+        let (sealed, before) = tables::figures_from(db, Round(from.0 - 1))?;
+        (sealed.next(), before)
+    };
+
+    for (asked, found) in [(to, last), (from.max(network.first_round), first)] {
+        let is_in_gap =
+            pruned::are_days_apart(network, asked, found) && pruned::may_lack_readings(db, asked);
+        if is_in_gap {
+            return None;
         }
-    };
-    let is_in_gap = |asked: Round, found: Round| {
-        pruned::are_days_apart(network, asked, found) && pruned::may_lack_readings(db, asked)
-    };
-    (!is_in_gap(to, last) && !is_in_gap(from.max(network.first_round), first))
-        .then_some((first, last, before, after))
+    }
+    Some((first, last, before, after))
 }
 
 fn founders(network: &Network) -> BTreeSet<Address> {
-    network.founders.iter().map(|it| network.address_of(&it.public_key)).collect()
+    network.founders.iter().map(|founder| network.address_of(&founder.public_key)).collect()
 }
 
 /// Where a member's rewards go. A founder's address is all zeros, and coins sent there would be
 /// lost.
 fn reward_address(network: &Network, entry: &Registered) -> Option<PowAddress> {
-    Some(entry.reward).filter(|it| network.source == Source::Ledger && *it != PowAddress([0; 28]))
+    if network.source != Source::Ledger || entry.reward == PowAddress([0; 28]) {
+        return None;
+    }
+    Some(entry.reward)
 }
 
 /// A database whose figures have only some of the members. Each row is read and decoded once, so
@@ -411,6 +444,14 @@ impl<'a> FiguresOfFew<'a> {
     pub fn new(db: &'a dyn Reader, members: BTreeSet<Address>) -> Self {
         FiguresOfFew { db, members, rows: RefCell::default() }
     }
+
+    /// Reads the next row of figures, and leaves only our members in it.
+    fn read_row(&self, from: &[u8]) -> Option<Row> {
+        let (key, value) = self.db.next(Table::Figures, from)?;
+        let mut figures: Figures = codec::decode_start(&value).ok()?;
+        figures.members.retain(|member| self.members.contains(&member.address));
+        Some((key, codec::encode(&figures)))
+    }
 }
 
 impl Reader for FiguresOfFew<'_> {
@@ -422,13 +463,7 @@ impl Reader for FiguresOfFew<'_> {
         if table != Table::Figures {
             return self.db.next(table, from);
         }
-        let read = || {
-            let (key, value) = self.db.next(table, from)?;
-            let mut figures: Figures = codec::decode_start(&value).ok()?;
-            figures.members.retain(|it| self.members.contains(&it.address));
-            Some((key, codec::encode(&figures)))
-        };
-        self.rows.borrow_mut().entry(from.to_vec()).or_insert_with(read).clone()
+        self.rows.borrow_mut().entry(from.to_vec()).or_insert_with(|| self.read_row(from)).clone()
     }
 
     fn last(&self, table: Table) -> Option<Row> {

@@ -91,7 +91,8 @@ impl PayoutsDocument {
             // Of the oldest payouts the book keeps only a sum, which cannot be split by time. So they
             // are left out, and count as one missing period if `times` may include some of them.
             let first_listed = book.entries.first().map(BookEntry::date);
-            let reaches_back = older.payouts > 0 && first_listed.is_none_or(|it| times.start < it);
+            let reaches_back =
+                older.payouts > 0 && first_listed.is_none_or(|first| times.start < first);
             missing = u64::from(reaches_back);
             older = Default::default();
         }
@@ -102,7 +103,7 @@ impl PayoutsDocument {
         let mut payouts = Vec::new();
         let mut last = None;
         for period in list_periods(book, network) {
-            if times.as_ref().is_some_and(|it| !it.contains(&period.whole.date())) {
+            if times.as_ref().is_some_and(|times| !times.contains(&period.whole.date())) {
                 continue;
             }
             match period.units {
@@ -144,9 +145,15 @@ fn find_known_since(
     times: Option<Range<Timestamp>>,
 ) -> Option<Timestamp> {
     let until = book.unknown_until()?;
-    let last_unknown = book.entries.iter().filter(|it| it.to <= until).map(BookEntry::date).max();
-    let is_later = times.zip(last_unknown).is_some_and(|(times, last)| last < times.start);
-    (!is_later).then(|| network.clock.start_of(until.next(), Slot(0)))
+    let last_unknown =
+        book.entries.iter().filter(|entry| entry.to <= until).map(BookEntry::date).max();
+    if let Some(times) = times
+        && let Some(last_unknown) = last_unknown
+        && last_unknown < times.start
+    {
+        return None;
+    }
+    Some(network.clock.start_of(until.next(), Slot(0)))
 }
 
 /// One period in which the holder has got something, or may have.
@@ -157,30 +164,36 @@ struct Period {
     rows: Vec<ReceivedPayout>,
 }
 
+impl Period {
+    fn unknown(whole: ReceivedPayout) -> Period {
+        Period { units: None, rows: vec![whole.clone()], whole }
+    }
+}
+
 /// The periods for which the holder was paid, or may have been, the oldest first.
 fn list_periods(book: &PayoutBook, network: &Network) -> Vec<Period> {
-    let unknown = |whole: ReceivedPayout| Period { units: None, rows: vec![whole.clone()], whole };
-
     let mut periods = Vec::new();
     if let Some((from, to)) = book.find_unreported_start() {
-        periods.push(unknown(ReceivedPayout::unreported(from, to, network)));
+        periods.push(Period::unknown(ReceivedPayout::unreported(from, to, network)));
     }
 
     let mut previous: Option<&BookEntry> = None;
     let unknown_until = book.unknown_until();
-    for entry in book.entries.iter().filter(|it| Some(it.to) > unknown_until) {
+    for entry in book.entries.iter().filter(|entry| Some(entry.to) > unknown_until) {
         // No report covers the rounds between the previous payout and this one. If the holder earned
         // on either side of the gap, the maintainers may have paid for it too, and not said so.
-        let before_gap = previous.filter(|it| it.to.next() < entry.from);
-        if let Some(before) = before_gap.filter(|it| it.may_have_paid() || entry.may_have_paid()) {
+        let before_gap = previous.filter(|previous| previous.to.next() < entry.from);
+        if let Some(before) = before_gap
+            && (before.may_have_paid() || entry.may_have_paid())
+        {
             let gap = ReceivedPayout::unreported(before.to.next(), entry.from.previous(), network);
-            periods.push(unknown(gap));
+            periods.push(Period::unknown(gap));
         }
         previous = Some(entry);
 
         let reported = ReceivedPayout::reported(entry, network);
         match &entry.part {
-            OwnPart::Open | OwnPart::Missing => periods.push(unknown(reported)),
+            OwnPart::Open | OwnPart::Missing => periods.push(Period::unknown(reported)),
             OwnPart::Known(amounts) if entry.part.is_paid() => {
                 let rows = amounts.iter().map(|(address, units)| ReceivedPayout {
                     amount: Some(coins((*units).into())),
@@ -190,8 +203,8 @@ fn list_periods(book: &PayoutBook, network: &Network) -> Vec<Period> {
                 let rows: Vec<ReceivedPayout> = rows.collect();
 
                 let units = entry.part.units();
-                let amount = units.map(|it| coins(it.into()));
-                let address = rows[0].address.clone().filter(|_| rows.len() == 1);
+                let amount = units.map(|units| coins(units.into()));
+                let address = if rows.len() == 1 { rows[0].address.clone() } else { None };
                 periods.push(Period {
                     units,
                     whole: ReceivedPayout { amount, address, ..reported },
@@ -206,8 +219,11 @@ fn list_periods(book: &PayoutBook, network: &Network) -> Vec<Period> {
 
 impl IncomeDocument {
     fn describe(&self) -> String {
-        let sentences = [Some(self.describe_sum()), self.describe_known_time()];
-        Vec::from_iter(sentences.into_iter().flatten()).join(" ")
+        let sum = self.describe_sum();
+        match self.describe_known_time() {
+            Some(known_time) => format!("{sum} {known_time}"),
+            None => sum,
+        }
     }
 
     /// A sentence about the time that the total leaves out, if there is any.
@@ -219,11 +235,12 @@ impl IncomeDocument {
     fn describe_sum(&self) -> String {
         let IncomeDocument { unit, total, .. } = self;
         if self.last.is_none() && self.count == 0 {
-            return match self.is_complete && self.known_since.is_none() {
-                true => "The maintainers have reported no payout to your reward address.",
-                false => "No payout to your reward address is known here.",
-            }
-            .to_owned();
+            let text = if self.is_complete && self.known_since.is_none() {
+                "The maintainers have reported no payout to your reward address."
+            } else {
+                "No payout to your reward address is known here."
+            };
+            return text.to_owned();
         }
 
         let at_least = if self.is_complete { "" } else { "at least " };

@@ -109,15 +109,16 @@ impl PayoutReport {
     /// Whether a text can be the id of a transaction. Such a text is safe to show in a terminal.
     pub fn is_transaction_id(text: &str) -> bool {
         (1..=TRANSACTION_ID_CHARS_MAX).contains(&text.len())
-            && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"+/=-".contains(&it))
+            && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=-".contains(&byte))
     }
 
     fn parse(text: &str) -> Option<PayoutReport> {
-        serde_json::from_str::<PayoutReport>(text).ok().filter(|it| {
-            it.from <= it.to
-                && [&it.amount, &it.at_least].into_iter().all(|it| parse_units(it).is_some())
-                && it.transactions.iter().all(|it| PayoutReport::is_transaction_id(it))
-        })
+        let report: PayoutReport = serde_json::from_str(text).ok()?;
+        let is_valid = report.from <= report.to
+            && parse_units(&report.amount).is_some()
+            && parse_units(&report.at_least).is_some()
+            && report.transactions.iter().all(|id| PayoutReport::is_transaction_id(id));
+        is_valid.then_some(report)
     }
 
     pub(crate) fn overlaps(&self, from: Round, to: Round) -> bool {
@@ -142,12 +143,12 @@ impl PayoutReport {
     /// What each reward address has got, unless the report makes an exception of it. `None` if these
     /// are not the report's figures.
     pub(super) fn amounts(&self, payees: &[FigureDocument]) -> Option<BTreeMap<PowAddress, u64>> {
-        if payees.iter().map(|it| it.shares).sum::<u64>() != self.all_shares {
+        if payees.iter().map(|payee| payee.shares).sum::<u64>() != self.all_shares {
             return None;
         }
 
         let total = parse_units(&self.amount)?;
-        let shares = Vec::from_iter(payees.iter().map(|it| it.shares));
+        let shares = Vec::from_iter(payees.iter().map(|payee| payee.shares));
         let mut amounts: BTreeMap<PowAddress, u64> = BTreeMap::new();
         for (payee, part) in payees.iter().zip(split_proportionally(total, &shares)) {
             let Some(address) = payee.reward.as_deref().and_then(parse_payee) else { continue };
@@ -163,20 +164,22 @@ impl PayoutReport {
         for address in self.list_unexplained_exceptions() {
             amounts.remove(&address);
         }
-        amounts.values_mut().for_each(|units| *units = self.round_up(*units));
+        for units in amounts.values_mut() {
+            *units = self.round_up(*units);
+        }
         Some(amounts)
     }
 
     fn find_paid_shares(&self, member: &str, reward: &PowAddress) -> Option<u64> {
-        let mut own = self.paid_shares.iter().filter(|it| it.member == member);
-        own.find(|it| parse_payee(&it.reward) == Some(*reward)).map(|it| it.shares)
+        let mut own = self.paid_shares.iter().filter(|paid| paid.member == member);
+        own.find(|paid| parse_payee(&paid.reward) == Some(*reward)).map(|paid| paid.shares)
     }
 
     /// The reward addresses whose amount does not follow from the figures and this report.
     pub(super) fn list_unexplained_exceptions(&self) -> BTreeSet<PowAddress> {
         let mut addresses =
-            BTreeSet::from_iter(self.except.iter().filter_map(|it| parse_payee(it)));
-        for address in self.paid_shares.iter().filter_map(|it| parse_payee(&it.reward)) {
+            BTreeSet::from_iter(self.except.iter().filter_map(|text| parse_payee(text)));
+        for address in self.paid_shares.iter().filter_map(|paid| parse_payee(&paid.reward)) {
             addresses.remove(&address);
         }
         addresses
@@ -188,7 +191,7 @@ impl PayoutReport {
     }
 
     pub(super) fn excepts(&self, address: &PowAddress) -> bool {
-        self.except.iter().any(|it| parse_payee(it) == Some(*address))
+        self.except.iter().any(|text| parse_payee(text) == Some(*address))
     }
 
     /// What [`split_proportionally`] gives a member with these shares. `None` if the report does not
@@ -211,19 +214,21 @@ impl PayoutReport {
             (Reverse(remainder(shares)), bs58::decode(member).into_vec().unwrap_or_default())
         };
         let last = self.last_rounded_up.as_ref()?;
-        Some(rounded_down + u64::from(rank(member, shares) <= rank(&last.member, last.shares)))
+        let is_rounded_up = rank(member, shares) <= rank(&last.member, last.shares);
+        Some(rounded_down + u64::from(is_rounded_up))
     }
 
     /// What the reward addresses of a node have got. `None` if that cannot be told.
     fn received_by(&self, node: &str, payees: &[FigureDocument]) -> Option<u64> {
-        let own = payees.iter().filter(|it| it.address == node);
-        let own = BTreeSet::from_iter(own.filter_map(|it| parse_payee(it.reward.as_deref()?)));
+        let own = payees.iter().filter(|payee| payee.address == node);
+        let own =
+            BTreeSet::from_iter(own.filter_map(|payee| parse_payee(payee.reward.as_deref()?)));
         if !own.is_disjoint(&self.list_unexplained_exceptions()) {
             return None;
         }
 
         let amounts = self.amounts(payees)?;
-        Some(own.iter().filter_map(|it| amounts.get(it)).sum())
+        Some(own.iter().filter_map(|address| amounts.get(address)).sum())
     }
 }
 
@@ -246,7 +251,9 @@ impl Statement {
     pub(super) fn rounds(&self) -> (Round, Round) {
         match self {
             Statement::Report(report) => (report.from, report.to),
-            Statement::Withdrawal(it) => (it.withdrawn_from, it.withdrawn_to),
+            Statement::Withdrawal(withdrawal) => {
+                (withdrawal.withdrawn_from, withdrawal.withdrawn_to)
+            }
         }
     }
 }
@@ -270,8 +277,9 @@ impl PayoutDocument {
     ) -> PayoutDocument {
         let network = node.network();
         let payees = report.read_payees(db, network, node.ledger().registry(), departures);
-        let units = payees.and_then(|it| report.received_by(&node.address().to_string(), &it));
-        let received = units.map(|it| coins(it.into()));
+        let units =
+            payees.and_then(|payees| report.received_by(&node.address().to_string(), &payees));
+        let received = units.map(|units| coins(units.into()));
 
         let shares_since = read_shares_after(db, node, network, report.to, departures);
         let message = describe(&report, received.as_deref(), shares_since, network, unit);
@@ -313,13 +321,14 @@ fn read_shares_after(
     }
 
     let address = node.address().to_string();
-    Some(period.into_payees().iter().filter(|it| it.address == address).map(|it| it.shares).sum())
+    let own = period.into_payees().into_iter().filter(|payee| payee.address == address);
+    Some(own.map(|payee| payee.shares).sum())
 }
 
 /// The transactions of a report, if they pay all payees together. On Bismuth each payee has a
 /// transaction of its own, so those in the report are those of others.
 pub(super) fn find_shared_transactions(transactions: &[String]) -> &[String] {
-    let is_shared = transactions.first().is_some_and(|it| it.len() == TRANSACTION_ID_CHARS_MAX);
+    let is_shared = transactions.first().is_some_and(|id| id.len() == TRANSACTION_ID_CHARS_MAX);
     if is_shared { transactions } else { &[] }
 }
 
@@ -355,9 +364,11 @@ fn describe(
         Some(part) => format!(" Of that, your reward address got {part} {unit}."),
         None => " This node cannot tell your part, so look into your wallet.".to_owned(),
     };
-    let since = since.filter(|it| *it > 0 || received != Some("0"));
-    let since = since.map(|it| format_count(it, "share"));
-    text.extend(since.map(|it| format!(" Since then, this node has earned {it}.")));
+    if let Some(shares) = since
+        && (shares > 0 || received != Some("0"))
+    {
+        text += &format!(" Since then, this node has earned {}.", format_count(shares, "share"));
+    }
     text
 }
 
@@ -367,9 +378,12 @@ pub(super) fn parse_units(text: &str) -> Option<u64> {
 
 /// What each reward address gets of a total, in the smallest units. None gets zero.
 pub fn sum_by_address(total: u64, payees: &[FigureDocument]) -> BTreeMap<&str, u64> {
-    let (shares, mut sums) = (Vec::from_iter(payees.iter().map(|it| it.shares)), BTreeMap::new());
+    let shares = Vec::from_iter(payees.iter().map(|payee| payee.shares));
+    let mut sums = BTreeMap::new();
     for (payee, part) in payees.iter().zip(split_proportionally(total, &shares)) {
-        if let Some(address) = payee.reward.as_deref().filter(|_| part > 0) {
+        if part > 0
+            && let Some(address) = payee.reward.as_deref()
+        {
             *sums.entry(address).or_default() += part;
         }
     }
@@ -380,18 +394,20 @@ pub fn sum_by_address(total: u64, payees: &[FigureDocument]) -> BTreeMap<&str, u
 /// that it is never more than its whole part.
 pub fn part_of_seller(total: u64, paid_shares: u64, all_shares: u64) -> u64 {
     let part = (u128::from(total) * u128::from(paid_shares)).checked_div(all_shares.into());
-    part.and_then(|it| it.try_into().ok()).unwrap_or(0)
+    part.and_then(|part| part.try_into().ok()).unwrap_or(0)
 }
 
 /// The value of [`PayoutReport::last_rounded_up`] for a total.
 pub fn find_last_rounded_up(total: u64, payees: &[FigureDocument]) -> Option<MemberShares> {
-    let shares = Vec::from_iter(payees.iter().map(|it| it.shares));
-    let all: u128 = shares.iter().map(|it| u128::from(*it)).sum();
-    let product = |at: usize| u128::from(total) * u128::from(shares[at]);
+    let shares = Vec::from_iter(payees.iter().map(|payee| payee.shares));
+    let all: u128 = shares.iter().copied().map(u128::from).sum();
 
     let parts = split_proportionally(total, &shares);
-    let rounded_up = (0..parts.len()).filter(|at| u128::from(parts[*at]) * all > product(*at));
-    let last = &payees[rounded_up.max_by_key(|at| (Reverse(product(*at) % all), *at))?];
+    let rounded_up =
+        (0..parts.len()).filter(|at| u128::from(parts[*at]) * all > multiply(total, shares[*at]));
+    let weakest_claim =
+        rounded_up.max_by_key(|at| (Reverse(multiply(total, shares[*at]) % all), *at))?;
+    let last = &payees[weakest_claim];
     Some(MemberShares { member: last.address.clone(), shares: last.shares })
 }
 
@@ -402,16 +418,24 @@ pub fn split_proportionally(total: u64, shares: &[u64]) -> Vec<u64> {
     if all == 0 {
         return vec![0; shares.len()];
     }
-    let product = |share: &u64| u128::from(total) * u128::from(*share);
-    let small = |number: u128| u64::try_from(number).expect("a part of a u64");
-    let mut parts: Vec<u64> = shares.iter().map(|share| small(product(share) / all)).collect();
+
+    let mut parts: Vec<u64> = shares
+        .iter()
+        .map(|share| u64::try_from(multiply(total, *share) / all).expect("a part of a u64"))
+        .collect();
+
     let left = total - parts.iter().sum::<u64>();
     let mut order: Vec<usize> = (0..shares.len()).collect();
-    order.sort_by_key(|at| (Reverse(product(&shares[*at]) % all), *at));
+    order.sort_by_key(|at| (Reverse(multiply(total, shares[*at]) % all), *at));
     for at in order.into_iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
         parts[at] += 1;
     }
     parts
+}
+
+/// Multiplies without overflow.
+fn multiply(total: u64, shares: u64) -> u128 {
+    u128::from(total) * u128::from(shares)
 }
 
 #[cfg(test)]

@@ -123,15 +123,11 @@ impl PayoutPlan {
 
     pub(super) fn parse(text: &str) -> Option<PayoutPlan> {
         let mut plan: PayoutPlan = serde_json::from_str(text).ok()?;
-        plan.ticker = plan.ticker.and_then(|it| parse_ticker(&it).ok());
+        plan.ticker = plan.ticker.and_then(|ticker| parse_ticker(&ticker).ok());
 
-        let has_numbers = |step: &PlanStep| {
-            let values = [&step.amount, &step.per_round, &step.block_share];
-            values.into_iter().flatten().all(|it| parse_units(it).is_some())
-        };
         let is_valid = plan.then.len() <= STEPS_MAX
-            && plan.then.is_sorted_by_key(|it| it.from)
-            && plan.list_steps().iter().all(has_numbers);
+            && plan.then.is_sorted_by_key(|step| step.from)
+            && plan.list_steps().iter().all(PlanStep::has_valid_numbers);
         is_valid.then_some(plan)
     }
 
@@ -199,6 +195,11 @@ impl PayoutPlan {
 }
 
 impl PlanStep {
+    fn has_valid_numbers(&self) -> bool {
+        let values = [&self.amount, &self.per_round, &self.block_share];
+        values.into_iter().flatten().all(|text| parse_units(text).is_some())
+    }
+
     /// What the step pays, such as `350 LTC` or `2 LTC for each round`.
     pub fn describe(&self, unit: &str) -> String {
         match (&self.amount, &self.per_round, &self.block_share) {
@@ -226,8 +227,8 @@ impl PayoutSchedule {
         paid_until: Option<Round>,
     ) -> PayoutSchedule {
         PayoutSchedule {
-            habit: latest.filter(|_| plan.is_none()).map(PayoutPlan::repeating),
-            plan: plan.filter(|it| it.rounds > 0).cloned(),
+            habit: if plan.is_none() { latest.map(PayoutPlan::repeating) } else { None },
+            plan: plan.filter(|plan| plan.rounds > 0).cloned(),
             paid_until,
         }
     }
@@ -235,7 +236,7 @@ impl PayoutSchedule {
     /// The round from which the next payout needs figures. `None` if nothing is known of payouts.
     pub fn first_unpaid_round(&self) -> Option<Round> {
         let after_report = self.paid_until.map(Round::next);
-        after_report.max(self.plan.as_ref().map(|it| it.first_round))
+        after_report.max(self.plan.as_ref().map(|plan| plan.first_round))
     }
 
     /// `None` without a plan.
@@ -255,7 +256,7 @@ impl PayoutSchedule {
             due_at: next.due_at,
             is_overdue: now >= next.overdue_at,
             is_planned: self.plan.is_some(),
-            amount: self.expect_period(clock)?.units.map(|it| coins(it.into())),
+            amount: self.expect_period(clock)?.units.map(|units| coins(units.into())),
         })
     }
 
@@ -294,11 +295,13 @@ impl PayoutSchedule {
 
 impl NextPayoutDocument {
     fn at(mut self, now: Timestamp, unit: &str) -> NextPayoutDocument {
-        let (plan, due) = (self.plan.describe(unit), format_in_words(self.due_at));
+        let plan = self.plan.describe(unit);
+        let due = format_in_words(self.due_at);
         self.is_overdue = now >= self.overdue_at;
-        self.message = match self.is_overdue {
-            true => format!("The payout that was due at {due} is overdue. Shares do not expire."),
-            false => format!("The maintainers plan {plan}. The next payout is due after {due}."),
+        self.message = if self.is_overdue {
+            format!("The payout that was due at {due} is overdue. Shares do not expire.")
+        } else {
+            format!("The maintainers plan {plan}. The next payout is due after {due}.")
         };
         self
     }
@@ -306,13 +309,11 @@ impl NextPayoutDocument {
 
 /// Checks a coin's symbol. With only letters and digits it is safe in terminals and spreadsheets.
 pub fn parse_ticker(text: &str) -> Result<String, String> {
-    let is_plain = text.bytes().all(|it| it.is_ascii_alphanumeric());
-    match is_plain && (1..=TICKER_CHARS_MAX).contains(&text.len()) {
-        true => Ok(text.to_owned()),
-        false => {
-            Err(format!("a ticker has 1 to {TICKER_CHARS_MAX} letters or digits, such as LTC"))
-        }
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    if !is_plain || !(1..=TICKER_CHARS_MAX).contains(&text.len()) {
+        return Err(format!("a ticker has 1 to {TICKER_CHARS_MAX} letters or digits, such as LTC"));
     }
+    Ok(text.to_owned())
 }
 
 /// Whether this node is one of those that the maintainers pay from.

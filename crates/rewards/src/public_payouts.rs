@@ -91,16 +91,18 @@ impl PublicPayouts {
         let network = node.network();
         let mut payouts = Vec::new();
         for report in reports.iter().rev().take(LATEST_KEPT).cloned() {
-            if let Some(at) = earlier.0.iter().position(|it| it.report == report) {
+            if let Some(at) = earlier.0.iter().position(|payout| payout.report == report) {
                 payouts.push(earlier.0.swap_remove(at));
                 continue;
             }
 
             let payees = report.read_payees(db, network, node.ledger().registry(), departures);
-            let most_rounds = payees.iter().flatten().map(|it| it.rounds).max();
+            let most_rounds = payees.iter().flatten().map(|payee| payee.rounds).max();
             payouts.push(WorkedOutPayout {
                 rounds: most_rounds.unwrap_or(report.to.0 - report.from.0 + 1),
-                amounts: payees.and_then(|it| report.amounts(&it)).map(|it| index_by_key(&it)),
+                amounts: payees
+                    .and_then(|payees| report.amounts(&payees))
+                    .map(|amounts| index_by_key(&amounts)),
                 excepted: report.list_unexplained_exceptions(),
                 report,
             });
@@ -110,7 +112,7 @@ impl PublicPayouts {
 
     /// The payouts, the latest period first.
     pub fn list(&self, network: &Network) -> Vec<PublicPayout> {
-        self.0.iter().map(|it| it.describe(network)).collect()
+        self.0.iter().map(|payout| payout.describe(network)).collect()
     }
 
     /// Adds up the last few payouts. `None` if none of them has any shares.
@@ -136,11 +138,12 @@ impl PublicPayouts {
 
     /// What a reward address has got of each payout in [`Self::list`].
     pub fn describe_payee(&self, address: &PowAddress) -> PayeeDocument {
-        let parts = Vec::from_iter(self.0.iter().map(|it| it.paid_to(address).map(i128::from)));
+        let parts =
+            Vec::from_iter(self.0.iter().map(|payout| payout.paid_to(address).map(i128::from)));
         PayeeDocument {
             id: *address,
             total: coins(parts.iter().flatten().sum()),
-            amounts: parts.into_iter().map(|it| it.map(coins)).collect(),
+            amounts: parts.into_iter().map(|part| part.map(coins)).collect(),
         }
     }
 }
@@ -171,7 +174,7 @@ impl WorkedOutPayout {
             begins_at: network.clock.start_of(from, Slot(0)),
             ends_at: network.clock.end_of_forging(to),
             amount: amount.clone(),
-            per_weight: self.units_per_weight().map(|it| coins(round_roughly(it).into())),
+            per_weight: self.units_per_weight().map(|units| coins(round_roughly(units).into())),
             reported_at: self.report.first_reported_at,
             mined_at: self.report.mined_at,
             transaction: transactions.first().cloned(),

@@ -50,22 +50,24 @@ impl KnownReaders {
 
     /// Adds the readers that a backup knows.
     pub(super) fn merge(&mut self, other: KnownReaders) {
-        other.0.into_iter().for_each(|it| self.add(it));
+        for reader in other.0 {
+            self.add(reader);
+        }
     }
 
     fn add(&mut self, reader: KnownReader) {
-        if self.0.iter().any(|it| it.key == reader.key && it.until >= reader.until) {
+        if self.0.iter().any(|known| known.key == reader.key && known.until >= reader.until) {
             return;
         }
-        self.0.retain(|it| it.key != reader.key);
-        self.0.insert(self.0.partition_point(|it| it.until <= reader.until), reader);
+        self.0.retain(|known| known.key != reader.key);
+        self.0.insert(self.0.partition_point(|known| known.until <= reader.until), reader);
         self.0.drain(..self.0.len().saturating_sub(KNOWN_READERS_MAX));
     }
 
     /// The senders that are believed, each with the last block in which it is.
     fn list_believed(&self, present: &[PublicKey], sealed: Height) -> Vec<(PublicKey, Height)> {
-        let former = self.0.iter().filter(|it| !present.contains(&it.key));
-        let former = former.map(|it| (it.key, it.until.min(sealed)));
+        let former = self.0.iter().filter(|known| !present.contains(&known.key));
+        let former = former.map(|known| (known.key, known.until.min(sealed)));
         present.iter().map(|key| (*key, sealed)).chain(former).collect()
     }
 
@@ -88,21 +90,22 @@ impl KnownReaders {
             let (found, has_more) = search.read_newest(lowest, until, count_per_reader);
 
             if has_more {
-                complete_from = complete_from.max(found.iter().filter_map(|it| it.height).min());
+                complete_from =
+                    complete_from.max(found.iter().filter_map(|record| record.height).min());
             }
             records.extend(found);
         }
 
         // An older record of one reader may have been withdrawn by one that was not read.
-        records.retain(|it| it.height >= complete_from);
-        records.sort_by_key(|it| (it.height, it.number));
+        records.retain(|record| record.height >= complete_from);
+        records.sort_by_key(|record| (record.height, record.number));
         records
     }
 }
 
 /// The keys of the present readers.
 pub(super) fn list_readers(node: &Node) -> Vec<PublicKey> {
-    node.network().readers().iter().map(|it| it.key).collect()
+    node.network().readers().iter().map(|reader| reader.key).collect()
 }
 
 /// What a record that was written at this time says. A report counts only for rounds before its
@@ -121,15 +124,16 @@ impl StandingReports {
     pub(super) fn apply(&mut self, statement: &mut Statement, at: Timestamp) {
         let (from, to) = statement.rounds();
         if let Statement::Report(report) = statement {
-            let earlier = self.0.iter().find(|it| (it.from, it.to) == (from, to));
-            let dates = [earlier.and_then(|it| it.first_reported_at), report.first_reported_at];
+            let earlier = self.0.iter().find(|standing| (standing.from, standing.to) == (from, to));
+            let dates =
+                [earlier.and_then(|earlier| earlier.first_reported_at), report.first_reported_at];
             report.first_reported_at = dates.into_iter().flatten().chain([at]).min();
-            report.mined_at = report.mined_at.or(earlier.and_then(|it| it.mined_at));
+            report.mined_at = report.mined_at.or(earlier.and_then(|earlier| earlier.mined_at));
         }
 
-        self.0.retain(|it| !it.overlaps(from, to));
+        self.0.retain(|standing| !standing.overlaps(from, to));
         if let Statement::Report(report) = statement {
-            self.0.insert(self.0.partition_point(|it| it.from < from), report.clone());
+            self.0.insert(self.0.partition_point(|standing| standing.from < from), report.clone());
         }
     }
 

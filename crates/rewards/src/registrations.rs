@@ -83,7 +83,9 @@ impl RegistrationsDocument {
     /// on a registration that the node has forgotten.
     pub fn find_lost_rounds(&self, from: Round, earners: &[Earner]) -> Option<LostRounds> {
         let mut spans: BTreeMap<&str, Vec<&RegistrationSpan>> = BTreeMap::new();
-        self.registrations.iter().for_each(|it| spans.entry(&it.node).or_default().push(it));
+        for span in &self.registrations {
+            spans.entry(&span.node).or_default().push(span);
+        }
 
         let mut lost = LostRounds::new();
         for (node, (first, last)) in earners {
@@ -91,7 +93,8 @@ impl RegistrationsDocument {
             let mut ranges: Vec<(Round, Round)> = Vec::new();
             let mut next = from;
             for seal in &self.seals {
-                let begin = std::mem::replace(&mut next, seal.round.next());
+                let begin = next;
+                next = seal.round.next();
                 if !(*first..=*last).contains(&seal.round) {
                     continue;
                 }
@@ -104,7 +107,9 @@ impl RegistrationsDocument {
                     (Standing::Lapsed, _) => ranges.push((begin, seal.round)),
                 }
             }
-            ranges.into_iter().for_each(|it| lost.entry(it).or_default().push(node.clone()));
+            for range in ranges {
+                lost.entry(range).or_default().push(node.clone());
+            }
         }
         Some(lost)
     }
@@ -112,12 +117,9 @@ impl RegistrationsDocument {
 
 impl SealCutoffs {
     fn judge(&self, spans: &[&RegistrationSpan]) -> Standing {
-        let has_any = |test: fn(&RegistrationSpan, u64) -> bool| {
-            spans.iter().any(|span| self.heights.iter().any(|height| test(span, *height)))
-        };
-        if has_any(RegistrationSpan::covers) {
+        if spans.iter().any(|span| self.heights.iter().any(|height| span.covers(*height))) {
             Standing::Registered
-        } else if has_any(|span, height| span.since <= height) {
+        } else if spans.iter().any(|span| self.heights.iter().any(|height| span.since <= *height)) {
             Standing::Lapsed
         } else {
             Standing::NotYetRegistered

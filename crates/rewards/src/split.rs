@@ -46,25 +46,33 @@ pub fn split_among_payees(
     let coin_addresses = period.coin_addresses.take().unwrap_or_default();
     let payees = period.into_payees();
     let shares: Vec<u64> = payees.iter().map(|member| member.shares).collect();
-    let all_shares = Some(shares.iter().sum()).filter(|it| *it > 0)?;
+    let all_shares: u64 = shares.iter().sum();
+    if all_shares == 0 {
+        return None;
+    }
 
-    let describe = |(member, part): (FigureDocument, u64)| {
-        let lost = lost.get(&(member.address.clone(), member.reward.clone()));
-        let paid_shares =
-            lost.filter(|_| member.shares > 0).map(|it| member.shares.saturating_sub(*it));
-        Reward {
+    let parts = split_proportionally(amount, &shares);
+    let mut rewards = Vec::with_capacity(payees.len());
+    for (member, part) in payees.into_iter().zip(parts) {
+        let paid_shares = match lost.get(&(member.address.clone(), member.reward.clone())) {
+            Some(lost) if member.shares > 0 => Some(member.shares.saturating_sub(*lost)),
+            _ => None,
+        };
+        rewards.push(Reward {
             name: member.name,
             address: member.address,
-            coin_address: member.reward.as_ref().and_then(|it| coin_addresses.get(it)).cloned(),
+            coin_address: member
+                .reward
+                .as_ref()
+                .and_then(|reward| coin_addresses.get(reward))
+                .cloned(),
             reward_address: member.reward,
             digest: None,
             rounds: member.rounds,
-            amount: paid_shares.map_or(part, |it| part_of_seller(amount, it, all_shares)),
+            amount: paid_shares.map_or(part, |paid| part_of_seller(amount, paid, all_shares)),
             paid_shares,
-        }
-    };
-    let parts = split_proportionally(amount, &shares);
-    let mut rewards = Vec::from_iter(payees.into_iter().zip(parts).map(describe));
+        });
+    }
 
     rewards.sort_by_key(|reward| (reward.name, reward.address.clone()));
     Some(rewards)

@@ -81,13 +81,12 @@ impl PayoutTracker {
 
     /// Whether the node still fetches old records, which may have reports.
     pub fn lacks_records(&self) -> bool {
-        self.last_look.as_ref().is_some_and(|it| it.lacks_records)
+        self.last_look.as_ref().is_some_and(|look| look.lacks_records)
     }
 
     fn must_read_records(&self, node: &Node) -> bool {
-        let is_current =
-            |it: &Look| it.seal == node.newest_seal() && it.readers == list_readers(node);
-        !self.last_look.as_ref().is_some_and(is_current)
+        let Some(look) = &self.last_look else { return true };
+        look.seal != node.newest_seal() || look.readers != list_readers(node)
     }
 
     /// Notes how a wallet writes a reward address.
@@ -122,15 +121,18 @@ impl PayoutTracker {
         if view.reward.is_some() && self.book.member_since.is_none() {
             let state = view.node.sealed_state();
             let counters = state.figures.of(&view.node.address());
-            self.book.member_since = Some(counters.map_or(state.round, |it| it.since));
+            self.book.member_since = Some(counters.map_or(state.round, |counters| counters.since));
         }
     }
 
     /// Reads the reports that are new. It reads all of them if older ones may count differently now.
     fn read_reports(&mut self, view: &HolderView<'_>) {
         let look = Look::at(view);
-        let earlier = self.last_look.replace(look.clone()).filter(|it| it.is_continued_by(&look));
-        let lowest = earlier.map_or(Height(1), |it| it.height.next());
+        let lowest = match &self.last_look {
+            Some(earlier) if earlier.is_continued_by(&look) => earlier.height.next(),
+            _ => Height(1),
+        };
+        self.last_look = Some(look);
 
         let has_withdrawal = self.apply_records(view, lowest);
         // A withdrawal makes an older report one of the latest.
@@ -151,7 +153,7 @@ impl PayoutTracker {
 
         let mut has_withdrawal = false;
         let mut reports: BTreeMap<Round, PayoutReport> =
-            self.queue.drain(..).map(|it| (it.from, it)).collect();
+            self.queue.drain(..).map(|report| (report.from, report)).collect();
         for record in records {
             let at = record.timestamp.unwrap_or_default();
             let statement = parse_statement(&record.content, at, &view.network.clock);
@@ -160,36 +162,41 @@ impl PayoutTracker {
             self.latest.apply(&mut statement, at);
             self.book.apply(&statement, (at, record.number));
             match statement {
-                Statement::Report(report) => drop(reports.insert(report.from, report)),
+                Statement::Report(report) => {
+                    reports.insert(report.from, report);
+                }
                 Statement::Withdrawal(_) => has_withdrawal = true,
             }
         }
         self.latest.keep_latest();
 
         // A part that was missing may be found now, if the board has fetched old blocks.
-        let is_unknown = |report: &PayoutReport| {
-            self.book.find_entry(report).is_some_and(|it| it.part.units().is_none())
-        };
-        self.queue = reports.into_values().filter(is_unknown).collect();
+        let unknown = reports.into_values().filter(|report| {
+            self.book.find_entry(report).is_some_and(|entry| entry.part.units().is_none())
+        });
+        self.queue = unknown.collect();
         has_withdrawal
     }
 
     fn read_plan(&mut self, view: &HolderView<'_>) {
-        let (readers, topic) = (&mut self.book.readers, plan::TOPIC);
-        let records = readers.read_records(view.db, view.node, topic, Height(1), PLANS_PER_READER);
+        let readers = &mut self.book.readers;
+        let records =
+            readers.read_records(view.db, view.node, plan::TOPIC, Height(1), PLANS_PER_READER);
         readers.accept(&records);
 
         let mut plans = Vec::from_iter(records.iter().filter_map(PlanRecord::parse));
-        let ticker = plans.iter().rev().find_map(|it| it.plan.ticker.clone());
-        self.book.ticker = ticker.or(self.book.ticker.take());
+        let ticker = plans.iter().rev().find_map(|record| record.plan.ticker.clone());
+        if ticker.is_some() {
+            self.book.ticker = ticker;
+        }
 
         let running = plans.iter().filter(|record| record.plan.rounds > 0);
         let first_rounds = running.map(|record| record.plan.first_round);
         self.book.planned_from = first_rounds.chain(self.book.planned_from).min();
         self.plan = plans.pop();
 
-        let plan = self.plan.as_ref().map(|it| &it.plan);
-        let paid_until = self.book.entries.last().map(|it| it.to);
+        let plan = self.plan.as_ref().map(|record| &record.plan);
+        let paid_until = self.book.entries.last().map(|entry| entry.to);
         self.schedule = PayoutSchedule::new(plan, self.latest.all().last(), paid_until);
     }
 
@@ -238,19 +245,18 @@ impl HolderView<'_> {
         };
 
         // The address of a board that has left may go on earning with other boards.
-        let last_paid = || parse_payee(book.find_last_paid_address(report.from)?);
+        let present =
+            self.reward.or_else(|| parse_payee(book.find_last_paid_address(report.from)?));
         let node = self.node.address().to_string();
-        part_by_figures(report, &payees, &node, self.reward.or_else(last_paid))
+        part_by_figures(report, &payees, &node, present)
     }
 
     fn part_without_figures(&self, report: &PayoutReport, book: &PayoutBook) -> OwnPart {
-        let reading = |round: Round| {
-            let saved = book.find_reading(round).cloned();
-            saved.or_else(|| self.read_counters(round).filter(|it| it.round == round))
-        };
-        let start = reading(report.from.previous()).filter(|it| it.round < report.from);
+        let start = self
+            .find_reading(book, report.from.previous())
+            .filter(|start| start.round < report.from);
         let was_paid = book.was_paid_before(report.from);
-        let was_earning = was_paid || start.as_ref().is_some_and(|it| !it.boards.is_empty());
+        let was_earning = was_paid || start.as_ref().is_some_and(|start| !start.boards.is_empty());
 
         // The address may have had a board that has left, so this does not prove that it got nothing.
         if !was_earning && !self.had_board_before(report.to) {
@@ -260,16 +266,24 @@ impl HolderView<'_> {
             return OwnPart::Missing;
         }
 
-        let end = reading(report.to);
-        let part = end.and_then(|end| part_by_counters(report, start.as_ref(), &end));
-        part.unwrap_or(OwnPart::Missing)
+        let Some(end) = self.find_reading(book, report.to) else { return OwnPart::Missing };
+        part_by_counters(report, start.as_ref(), &end).unwrap_or(OwnPart::Missing)
+    }
+
+    /// The counters at the end of exactly this round, from the book or else from the database.
+    fn find_reading(&self, book: &PayoutBook, round: Round) -> Option<ShareReading> {
+        match book.find_reading(round) {
+            Some(saved) => Some(saved.clone()),
+            None => self.read_counters(round).filter(|reading| reading.round == round),
+        }
     }
 
     /// Whether a present board of our reward address was counted before this round.
     fn had_board_before(&self, round: Round) -> bool {
         let state = self.node.sealed_state();
-        let own = state.all_registered().filter(|it| Some(it.reward) == self.reward);
-        own.filter_map(|it| state.figures.of(&it.address)).any(|it| it.since < round)
+        let own = state.all_registered().filter(|entry| Some(entry.reward) == self.reward);
+        own.filter_map(|entry| state.figures.of(&entry.address))
+            .any(|counters| counters.since < round)
     }
 
     /// The counters of our reward address at the first seal from this round on.
@@ -277,12 +291,13 @@ impl HolderView<'_> {
         let reward = self.reward?;
         let (round, figures) = tables::figures_from(self.db, round)?;
 
-        let own = self.node.sealed_state().all_registered().filter(|it| it.reward == reward);
-        let boards = own.filter_map(|it| figures.of(&it.address)).map(|it| BoardShares {
-            address: it.address.to_string(),
-            since: it.since,
-            shares: it.shares,
-        });
+        let own = self.node.sealed_state().all_registered().filter(|entry| entry.reward == reward);
+        let boards =
+            own.filter_map(|entry| figures.of(&entry.address)).map(|counters| BoardShares {
+                address: counters.address.to_string(),
+                since: counters.since,
+                shares: counters.shares,
+            });
         Some(ShareReading { round, reward: reward.to_string(), boards: boards.collect() })
     }
 }
@@ -295,25 +310,29 @@ fn part_by_figures(
     node: &str,
     present: Option<PowAddress>,
 ) -> OwnPart {
-    let reward_of = |payee: &FigureDocument| parse_payee(payee.reward.as_deref()?);
-    let earners = || payees.iter().filter(|it| it.shares > 0);
+    let earners = payees.iter().filter(|payee| payee.shares > 0);
 
     let mut own: BTreeSet<PowAddress> =
-        earners().filter(|it| it.address == node).filter_map(reward_of).collect();
+        earners.clone().filter(|payee| payee.address == node).filter_map(reward_of).collect();
     if own.is_empty() {
         let Some(present) = present else { return OwnPart::Open };
-        own.extend(earners().filter_map(reward_of).find(|it| *it == present));
+        if !earners.filter_map(reward_of).any(|reward| reward == present) {
+            return OwnPart::Known(BTreeMap::new());
+        }
+        own.insert(present);
     }
 
-    if own.is_empty() {
-        return OwnPart::Known(BTreeMap::new());
-    }
-
-    let is_explained = own.is_disjoint(&report.list_unexplained_exceptions());
-    let Some(amounts) = report.amounts(payees).filter(|_| is_explained) else {
+    if !own.is_disjoint(&report.list_unexplained_exceptions()) {
         return OwnPart::Missing;
-    };
-    OwnPart::Known(own.iter().filter_map(|it| Some((it.to_string(), *amounts.get(it)?))).collect())
+    }
+    let Some(amounts) = report.amounts(payees) else { return OwnPart::Missing };
+    let own_amounts =
+        own.iter().filter_map(|reward| Some((reward.to_string(), *amounts.get(reward)?)));
+    OwnPart::Known(own_amounts.collect())
+}
+
+fn reward_of(payee: &FigureDocument) -> Option<PowAddress> {
+    parse_payee(payee.reward.as_deref()?)
 }
 
 /// What a reward address has got, by its boards' counters at both ends of the period. `None` if its
@@ -323,17 +342,17 @@ fn part_by_counters(
     start: Option<&ShareReading>,
     end: &ShareReading,
 ) -> Option<OwnPart> {
-    let is_same = |a: &BoardShares, b: &BoardShares| a.address == b.address && a.since == b.since;
-    let before = start.map_or(&[][..], |it| &it.boards);
-    let has_lost_board = before.iter().any(|old| !end.boards.iter().any(|it| is_same(old, it)));
-    let has_other_address = start.is_some_and(|it| it.reward != end.reward);
+    let before = start.map_or(&[][..], |start| &start.boards);
+    let has_lost_board =
+        before.iter().any(|old| !end.boards.iter().any(|board| is_same_counter(old, board)));
+    let has_other_address = start.is_some_and(|start| start.reward != end.reward);
     if has_lost_board || has_other_address || report.excepts(&parse_payee(&end.reward)?) {
         return None;
     }
 
     let mut units: u64 = 0;
     for board in &end.boards {
-        let earlier = match before.iter().find(|old| is_same(old, board)) {
+        let earlier = match before.iter().find(|old| is_same_counter(old, board)) {
             Some(old) => old.shares,
             None if board.since.next() >= report.from => 0,
             None => return None,
@@ -342,8 +361,16 @@ fn part_by_counters(
         units = units.checked_add(part)?;
     }
 
-    let amount = (units > 0).then(|| (end.reward.clone(), report.round_up(units)));
-    Some(OwnPart::Known(amount.into_iter().collect()))
+    let mut amounts = BTreeMap::new();
+    if units > 0 {
+        amounts.insert(end.reward.clone(), report.round_up(units));
+    }
+    Some(OwnPart::Known(amounts))
+}
+
+/// Whether two readings are of the same board, whose counter has not begun again between them.
+fn is_same_counter(old: &BoardShares, new: &BoardShares) -> bool {
+    old.address == new.address && old.since == new.since
 }
 
 #[cfg(test)]
