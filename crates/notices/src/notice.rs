@@ -65,6 +65,25 @@ pub struct ListNote {
     pub needed: usize,
 }
 
+/// Why no board would take a notice.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NoticeError {
+    #[error("{what} is empty")]
+    EmptyText { what: &'static str },
+    #[error("{what} has {count} characters, and at most {chars_max} are possible")]
+    LongText { what: &'static str, count: usize, chars_max: usize },
+    #[error("{what} has a control character")]
+    ControlCharacter { what: &'static str },
+    #[error("{kind} lasts at most {days} days")]
+    LastsTooLong { kind: &'static str, days: u64 },
+    #[error("a poll has 2 to {ANSWERS_MAX} answers")]
+    AnswerCount,
+    #[error("two answers are the same")]
+    EqualAnswers,
+    #[error("the week that weighs the answers has not ended")]
+    WeekNotOver,
+}
+
 impl Notice {
     /// 16 hex digits, which follow from all that the notice says.
     pub fn id(&self) -> String {
@@ -73,14 +92,14 @@ impl Notice {
     }
 
     /// Says what is wrong with the notice, if a reader writes it at this time.
-    pub fn check(&self, at: Timestamp, clock: &Clock) -> Result<(), String> {
+    pub fn check(&self, at: Timestamp, clock: &Clock) -> Result<(), NoticeError> {
         check_text("the text", &self.text, TEXT_CHARS_MAX)?;
 
         let kind = if self.poll.is_some() { "a poll" } else { "a notice" };
         let days = days_max(self.poll.is_some());
         // The clock of the reader may be a little ahead of the forger's.
         if self.ends_at.since(at) > days * DAY_MS + clock.slot_ms {
-            return Err(format!("{kind} lasts at most {days} days"));
+            return Err(NoticeError::LastsTooLong { kind, days });
         }
 
         match &self.poll {
@@ -121,9 +140,9 @@ impl Poll {
         (Round(self.weights_until.next().0.saturating_sub(rounds)), self.weights_until)
     }
 
-    fn check(&self, at: Timestamp, clock: &Clock) -> Result<(), String> {
+    fn check(&self, at: Timestamp, clock: &Clock) -> Result<(), NoticeError> {
         if !(2..=ANSWERS_MAX).contains(&self.answers.len()) {
-            return Err(format!("a poll has 2 to {ANSWERS_MAX} answers"));
+            return Err(NoticeError::AnswerCount);
         }
         for answer in &self.answers {
             check_text("an answer", answer, ANSWER_CHARS_MAX)?;
@@ -131,13 +150,13 @@ impl Poll {
         let distinct: BTreeSet<String> =
             self.answers.iter().map(|answer| answer.to_lowercase()).collect();
         if distinct.len() < self.answers.len() {
-            return Err("two answers are the same".to_owned());
+            return Err(NoticeError::EqualAnswers);
         }
 
         // Otherwise somebody could still borrow coins for that week.
         let has_week_ended = clock.at(at).is_some_and(|(round, _)| self.weights_until <= round);
         if !has_week_ended {
-            return Err("the week that weighs the answers has not ended".to_owned());
+            return Err(NoticeError::WeekNotOver);
         }
         Ok(())
     }
@@ -166,17 +185,18 @@ pub fn tidy_text(text: &str) -> String {
     text.replace(is_invisible, "").split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn check_text(what: &str, text: &str, chars_max: usize) -> Result<(), String> {
-    match text.chars().count() {
-        0 => Err(format!("{what} is empty")),
-        count if count > chars_max => {
-            Err(format!("{what} has {count} characters, and at most {chars_max} are possible"))
-        }
-        _ if text.contains(is_active) || text != tidy_text(text) => {
-            Err(format!("{what} has a control character"))
-        }
-        _ => Ok(()),
+fn check_text(what: &'static str, text: &str, chars_max: usize) -> Result<(), NoticeError> {
+    let count = text.chars().count();
+    if count == 0 {
+        return Err(NoticeError::EmptyText { what });
     }
+    if count > chars_max {
+        return Err(NoticeError::LongText { what, count, chars_max });
+    }
+    if text.contains(is_active) || text != tidy_text(text) {
+        return Err(NoticeError::ControlCharacter { what });
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -206,7 +226,8 @@ pub(crate) mod tests {
         let mut notice = poll();
         let mut poll = notice.poll.take().unwrap();
         change(&mut notice, &mut poll);
-        Notice { poll: Some(poll), ..notice }.check(day(10), &clock()).err().unwrap_or_default()
+        let checked = Notice { poll: Some(poll), ..notice }.check(day(10), &clock());
+        checked.err().map(|error| error.to_string()).unwrap_or_default()
     }
 
     #[test]

@@ -194,7 +194,7 @@ impl ReaderView {
     /// The notice that a post means: one with its words and its end that is there, or the new one.
     fn find_meant(&self, new: Notice, has_end: bool, is_exact: bool) -> Result<Notice, Refusal> {
         let clock = &self.history.clock;
-        new.check(self.now, clock).map_err(Refusal::Invalid)?;
+        new.check(self.now, clock).map_err(|error| Refusal::Invalid(error.to_string()))?;
 
         let mut same_words = self.postings.current(self.now);
         same_words.retain(|posting| {

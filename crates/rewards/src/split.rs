@@ -7,7 +7,7 @@ use hypernode_core::types::pow::PowAddress;
 use serde::{Serialize, Serializer};
 
 use crate::amount::format_amount;
-use crate::figures::{FigureDocument, FiguresDocument};
+use crate::figures::FiguresDocument;
 use crate::payout::{part_of_seller, split_proportionally};
 
 /// The shares that are not paid, by member and reward address.

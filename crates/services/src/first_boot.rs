@@ -40,7 +40,7 @@ use hypernode_node::http::login::LoginFile;
 use hypernode_node::settings;
 use toml::{Table, Value};
 
-use section::{Accounts, ParsedSection, SSHD_CONFIG_FILE};
+use section::{Accounts, ParsedSection, SSHD_CONFIG_FILE, SectionError};
 
 mod card_network;
 mod change;
@@ -305,18 +305,7 @@ fn apply_sections(mut sections: Table, folder: &Path, changes_system: bool) -> S
     let mut sections: Vec<(String, Value)> = sections.into_iter().collect();
     sections.sort_by_key(|(name, _)| section::section_position(name));
     for (name, section) in sections {
-        let complete = match name.as_str() {
-            "hypernode" => card_network::inline_named_file(section.clone(), folder),
-            _ => Ok(section.clone()),
-        };
-        let parsed = complete.and_then(|section| section::parse(&name, section, &accounts));
-        let outcome = parsed.and_then(|parsed| {
-            if changes_system && let ParsedSection::Changes(changes) = &parsed {
-                changes.iter().try_for_each(change::SystemChange::apply)?;
-            }
-            Ok(parsed)
-        });
-        match outcome {
+        match apply_section(&name, section.clone(), folder, &accounts, changes_system) {
             Ok(ParsedSection::Changes(_)) => results.applied.push(name),
             Ok(ParsedSection::Ignored) => results.ignored.push(name),
             Err(why) => {
@@ -326,4 +315,23 @@ fn apply_sections(mut sections: Table, folder: &Path, changes_system: bool) -> S
         }
     }
     results
+}
+
+fn apply_section(
+    name: &str,
+    mut section: Value,
+    folder: &Path,
+    accounts: &Accounts,
+    changes_system: bool,
+) -> Result<ParsedSection, SectionError> {
+    if name == "hypernode" {
+        section = card_network::inline_named_file(section, folder)?;
+    }
+    let parsed = section::parse(name, section, accounts)?;
+    if changes_system && let ParsedSection::Changes(changes) = &parsed {
+        for change in changes {
+            change.apply()?;
+        }
+    }
+    Ok(parsed)
 }

@@ -67,36 +67,35 @@ impl Newcomer {
         new_blocks: &[RecentBlock],
     ) -> Option<String> {
         let registration = board.map(|board| &board.status.registration);
-        let (progress, text) =
-            match (self.progress, registration.map(|registration| registration.stage)) {
-                (Progress::Started, Some(Stage::NotSent)) => (
-                    Progress::NotRegistered { since: now },
-                    format!("{}: not registered", STEPS[0]),
-                ),
-                (Progress::NotRegistered { since }, Some(stage))
-                    if now.since(since) >= OWNER_DELAY_MS =>
-                {
-                    match stage {
-                        Stage::NotSent => self.send_registration(board?)?,
-                        // The user has been faster.
-                        Stage::Seen | Stage::Counted | Stage::Active => {}
-                        _ => return None,
-                    }
-                    (Progress::Sent, STEPS[1].to_owned())
+        let stage = registration.map(|registration| registration.stage);
+        let (progress, text) = match (self.progress, stage) {
+            (Progress::Started, Some(Stage::NotSent)) => {
+                (Progress::NotRegistered { since: now }, format!("{}: not registered", STEPS[0]))
+            }
+            (Progress::NotRegistered { since }, Some(stage))
+                if now.since(since) >= OWNER_DELAY_MS =>
+            {
+                match stage {
+                    Stage::NotSent => self.send_registration(board?)?,
+                    // The user has been faster.
+                    Stage::Seen | Stage::Counted | Stage::Active => {}
+                    _ => return None,
                 }
-                (Progress::Sent, Some(Stage::Counted | Stage::Active)) => {
-                    let height = registration?.height?;
-                    (
-                        Progress::Member,
-                        format!("{}: it is registered in ledger block {height}", STEPS[2]),
-                    )
-                }
-                (Progress::Member, _) => {
-                    let block = new_blocks.iter().find(|block| block.forger == self.key)?;
-                    (Progress::Forged, format!("{}: block {}", STEPS[3], block.point.height))
-                }
-                _ => return None,
-            };
+                (Progress::Sent, STEPS[1].to_owned())
+            }
+            (Progress::Sent, Some(Stage::Counted | Stage::Active)) => {
+                let height = registration?.height?;
+                (
+                    Progress::Member,
+                    format!("{}: it is registered in ledger block {height}", STEPS[2]),
+                )
+            }
+            (Progress::Member, _) => {
+                let block = new_blocks.iter().find(|block| block.forger == self.key)?;
+                (Progress::Forged, format!("{}: block {}", STEPS[3], block.point.height))
+            }
+            _ => return None,
+        };
 
         self.progress = progress;
         Some(format!("{:>4} s  {text}", now.since(self.started_at) / 1000))

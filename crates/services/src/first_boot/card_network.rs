@@ -7,6 +7,7 @@ use hypernode_base::input::join_target::{JoinTarget, is_like_path};
 use toml::Value;
 
 use super::join;
+use super::section::SectionError;
 use super::wish::Wish;
 
 /// The names under which a copied file is found. Browsers and Notepad add `.txt`.
@@ -19,15 +20,16 @@ pub(super) fn find_copied_file(folder: &Path) -> Option<&'static str> {
 
 /// Saves the wish to join the network of this file.
 pub(super) fn save_wish(path: &Path) -> Result<(), String> {
-    join::save(&Wish { join: Some(read(path)?), ..Wish::default() }).apply()
+    let wish = Wish { join: Some(read(path)?), ..Wish::default() };
+    join::save(&wish).apply().map_err(|error| error.to_string())
 }
 
 /// If `join` in this section names a file in `folder`, replaces the name by the file's text.
-pub(super) fn inline_named_file(mut section: Value, folder: &Path) -> Result<Value, String> {
+pub(super) fn inline_named_file(mut section: Value, folder: &Path) -> Result<Value, SectionError> {
     if let Some(Value::String(join)) = section.get_mut("join") {
         let path = folder.join(join.trim());
         if path.is_file() || is_like_path(join.trim()) {
-            *join = read(&path).map_err(|why| format!("join: {why}"))?;
+            *join = read(&path).map_err(SectionError::NetworkFile)?;
         }
     }
     Ok(section)

@@ -22,6 +22,21 @@ pub(crate) enum SystemChange {
     OpenClaim,
 }
 
+/// Why a change could not be made.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SystemChangeError {
+    #[error("{} cannot be made: {error}", .folder.display())]
+    MakeFolder { folder: PathBuf, error: io::Error },
+    #[error("{0}")]
+    WriteFile(String),
+    #[error("{program} cannot be run: {error}")]
+    StartCommand { program: String, error: io::Error },
+    #[error("{program} failed: {why}")]
+    CommandFailed { program: String, why: String },
+    #[error("the page's password cannot be reset: {0}")]
+    OpenClaim(io::Error),
+}
+
 impl SystemChange {
     /// A file that all may read.
     pub(crate) fn file(path: &str, text: String) -> SystemChange {
@@ -42,33 +57,37 @@ impl SystemChange {
     }
 
     /// Writes the file or runs the command.
-    pub(crate) fn apply(&self) -> Result<(), String> {
+    pub(crate) fn apply(&self) -> Result<(), SystemChangeError> {
         match self {
             SystemChange::File { path, text, mode } => {
                 let folder = directory::folder_of(path);
-                directory::make(folder)
-                    .map_err(|error| format!("{} cannot be made: {error}", folder.display()))?;
+                directory::make(folder).map_err(|error| SystemChangeError::MakeFolder {
+                    folder: folder.to_owned(),
+                    error,
+                })?;
                 let written = file::replace(path, text.as_bytes(), *mode);
-                written.map_err(|failure| failure.message().to_owned())
+                written
+                    .map_err(|failure| SystemChangeError::WriteFile(failure.message().to_owned()))
             }
             SystemChange::Command { words, input } => run(words, input),
             SystemChange::OpenClaim => LoginFile::in_dir(Path::new(settings::DATA_DIR))
                 .open_claim()
-                .map_err(|error| format!("the page's password cannot be reset: {error}")),
+                .map_err(SystemChangeError::OpenClaim),
         }
     }
 }
 
-fn run(words: &[String], input: &str) -> Result<(), String> {
+fn run(words: &[String], input: &str) -> Result<(), SystemChangeError> {
     let (program, arguments) = words.split_first().expect("a command has a name");
     let output = spawn_with_input(program, arguments, input)
         .and_then(Child::wait_with_output)
-        .map_err(|error| format!("{program} cannot be run: {error}"))?;
+        .map_err(|error| SystemChangeError::StartCommand { program: program.clone(), error })?;
     if output.status.success() {
         return Ok(());
     }
     let said = String::from_utf8_lossy(&output.stderr);
-    Err(format!("{program} failed: {}", said.lines().next().unwrap_or("it does not say why")))
+    let why = said.lines().next().unwrap_or("it does not say why").to_owned();
+    Err(SystemChangeError::CommandFailed { program: program.clone(), why })
 }
 
 /// Starts a program that reads `input`, and whose output goes into pipes.

@@ -14,9 +14,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
 
-use super::change::SystemChange;
-use super::wish::Wish;
-use super::wlan::Wlan;
+use super::change::{SystemChange, SystemChangeError};
+use super::wish::{Mistake, Wish};
+use super::wlan::{Wlan, WlanError};
 use super::{join, ssh_key};
 use crate::update::settings::{self, Settings};
 
@@ -56,6 +56,59 @@ pub(crate) enum ParsedSection {
     Changes(Vec<SystemChange>),
     /// The section is for Raspberry Pi OS only.
     Ignored,
+}
+
+/// Why a section is not applied. In the report, each message follows the name of its section.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SectionError {
+    #[error("is no section: there are {}", KNOWN_SECTIONS.join(", "))]
+    UnknownSection,
+    #[error("is the name of a section: write it in brackets, on a line of its own")]
+    NotInBrackets,
+    #[error("{key}: {}", stored_toml::BACKSLASH_ERROR)]
+    ControlCharacter { key: String },
+    #[error("{key}: has to be true or false, without quotes")]
+    ExpectedBoolean { key: String },
+    #[error("{key}: a list has to be in brackets: {key} = [\"…\"]")]
+    ExpectedList { key: String },
+    #[error("{key}: a text has to be in quotes: {key} = \"…\"")]
+    ExpectedText { key: String },
+    /// The message of the parser that has refused the section.
+    #[error("{0}")]
+    Malformed(String),
+    #[error("hostname: {0:?} has to be of letters, digits and dashes")]
+    BadHostname(String),
+    #[error("timezone: there is no {0:?}; one is Europe/Berlin")]
+    UnknownTimeZone(String),
+    #[error("name: {0:?} has to be of small letters and digits")]
+    BadUserName(String),
+    #[error("name: {0:?} is too long; Linux allows 32 characters")]
+    LongUserName(String),
+    #[error("name: {0:?} is no account for a person; choose another")]
+    SystemAccount(String),
+    #[error("password: this is none")]
+    BadPassword,
+    #[error(
+        "authorized_keys: this is a private key, which should stay on your computer; take the \
+         line in the file that ends in .pub"
+    )]
+    PrivateKey,
+    #[error(
+        "authorized_keys: there is no whole public key, such as the line in \
+         ~/.ssh/id_ed25519.pub on your computer, so nobody could log in"
+    )]
+    NoPublicKey,
+    #[error("there is nobody to log in: add [user] name")]
+    NoLoginUser,
+    /// Why the file that `join` names cannot be used.
+    #[error("join: {0}")]
+    NetworkFile(String),
+    #[error(transparent)]
+    Wlan(#[from] WlanError),
+    #[error(transparent)]
+    Hypernode(#[from] Mistake),
+    #[error(transparent)]
+    Change(#[from] SystemChangeError),
 }
 
 /// The accounts of this machine; none when the file is only checked, which may be elsewhere.
@@ -120,25 +173,25 @@ pub(crate) fn parse(
     name: &str,
     section: Value,
     accounts: &Accounts,
-) -> Result<ParsedSection, String> {
+) -> Result<ParsedSection, SectionError> {
     if KNOWN_SECTIONS.contains(&name)
         && let Some(key) = find_key_with_control_character(&section)
     {
-        return Err(format!("{key}: {}", stored_toml::BACKSLASH_ERROR));
+        return Err(SectionError::ControlCharacter { key: key.to_owned() });
     }
 
     let changes = match name {
-        "system" => read::<SystemSection>(section)?.changes(),
-        "locale" => read::<LocaleSection>(section)?.changes(),
-        "user" => read::<UserSection>(section)?.changes(accounts),
-        "ssh" => read::<SshSection>(section)?.changes(accounts),
-        "wlan" => read::<Wlan>(section)?.changes(),
-        "hypernode" => hypernode_section_changes(section),
-        "update" => update_section_changes(&read(section)?),
+        "system" => read::<SystemSection>(section)?.changes()?,
+        "locale" => read::<LocaleSection>(section)?.changes()?,
+        "user" => read::<UserSection>(section)?.changes(accounts)?,
+        "ssh" => read::<SshSection>(section)?.changes(accounts)?,
+        "wlan" => read::<Wlan>(section)?.changes()?,
+        "hypernode" => hypernode_section_changes(section)?,
+        "update" => update_section_changes(&read(section)?)?,
         _ if IGNORED_SECTIONS.contains(&name) => return Ok(ParsedSection::Ignored),
-        _ => Err(format!("is no section: there are {}", KNOWN_SECTIONS.join(", "))),
+        _ => return Err(SectionError::UnknownSection),
     };
-    changes.map(ParsedSection::Changes)
+    Ok(ParsedSection::Changes(changes))
 }
 
 /// The first key whose text has a control character. `join` may have several lines, and is skipped.
@@ -155,33 +208,31 @@ fn is_type_error(message: &str) -> bool {
     message.starts_with("invalid type")
 }
 
-fn read<T: DeserializeOwned>(section: Value) -> Result<T, String> {
+fn read<T: DeserializeOwned>(section: Value) -> Result<T, SectionError> {
     let error = match section.clone().try_into::<T>() {
         Ok(known) => return Ok(known),
         Err(error) => error.message().replace('`', "\""),
     };
     if !is_type_error(&error) {
-        return Err(toml_error::without_value(&error));
+        return Err(SectionError::Malformed(toml_error::without_value(&error)));
     }
     // That message shows the value, and it may be a password without its quotes. So we try each key
     // alone, to name the wrong one.
     let wrong = section.as_table().into_iter().flatten().find_map(|(key, value)| {
         let alone = Table::from_iter([(key.clone(), value.clone())]);
         let error = alone.try_into::<T>().err().filter(|error| is_type_error(error.message()))?;
-        Some((key, error.message().rsplit("expected ").next()?.to_owned()))
+        Some((key.clone(), error.message().rsplit("expected ").next()?.to_owned()))
     });
-    Err(match wrong.as_ref().map(|(key, expected)| (key, expected.as_str())) {
-        Some((key, "a boolean")) => format!("{key}: has to be true or false, without quotes"),
-        Some((key, "a sequence")) => {
-            format!("{key}: a list has to be in brackets: {key} = [\"…\"]")
-        }
-        Some((key, _)) => format!("{key}: a text has to be in quotes: {key} = \"…\""),
-        None => "is the name of a section: write it in brackets, on a line of its own".to_owned(),
+    let Some((key, expected)) = wrong else { return Err(SectionError::NotInBrackets) };
+    Err(match expected.as_str() {
+        "a boolean" => SectionError::ExpectedBoolean { key },
+        "a sequence" => SectionError::ExpectedList { key },
+        _ => SectionError::ExpectedText { key },
     })
 }
 
 /// The section `[hypernode]` has a wish, or the line that lets the owner set a new password, or both.
-fn hypernode_section_changes(mut section: Value) -> Result<Vec<SystemChange>, String> {
+fn hypernode_section_changes(mut section: Value) -> Result<Vec<SystemChange>, SectionError> {
     let mut changes = Vec::new();
     if let Some(table) = section.as_table_mut() {
         match table.remove("reset_password") {
@@ -194,20 +245,22 @@ fn hypernode_section_changes(mut section: Value) -> Result<Vec<SystemChange>, St
                     return Ok(changes);
                 }
             }
-            Some(_) => return Err("reset_password: has to be true or false, without quotes".into()),
+            Some(_) => {
+                return Err(SectionError::ExpectedBoolean { key: "reset_password".to_owned() });
+            }
         }
     }
-    let wish = read::<Wish>(section)?.validated().map_err(|mistake| mistake.to_string())?;
+    let wish = read::<Wish>(section)?.validated()?;
     changes.push(join::save(&wish));
     Ok(changes)
 }
 
 /// The section `[update]` becomes the settings of `hypernode update`, word for word.
-fn update_section_changes(section: &Table) -> Result<Vec<SystemChange>, String> {
+fn update_section_changes(section: &Table) -> Result<Vec<SystemChange>, SectionError> {
     let text = section.to_string();
     if let Err(why) = Settings::parse(&text) {
         // The number of the line points into a file that the owner has never seen.
-        return Err(strip_line_number(&why).unwrap_or(&why).to_owned());
+        return Err(SectionError::Malformed(strip_line_number(&why).unwrap_or(&why).to_owned()));
     }
     Ok(vec![SystemChange::file(settings::FILE, text)])
 }
@@ -260,22 +313,22 @@ impl Accounts {
     }
 
     /// Whether a person can have this name here.
-    fn check_user_name(&self, name: &str) -> Result<(), String> {
+    fn check_user_name(&self, name: &str) -> Result<(), SectionError> {
         let is_plain = name
             .chars()
             .all(|letter| letter.is_ascii_lowercase() || "0123456789_-".contains(letter));
         let begins_well =
             name.starts_with(|letter: char| letter.is_ascii_lowercase() || letter == '_');
         if !begins_well || !is_plain {
-            return Err(format!("name: {name:?} has to be of small letters and digits"));
+            return Err(SectionError::BadUserName(name.to_owned()));
         }
         if name.len() > 32 {
-            return Err(format!("name: {name:?} is too long; Linux allows 32 characters"));
+            return Err(SectionError::LongUserName(name.to_owned()));
         }
         let is_system = SYSTEM_ACCOUNTS.split(' ').any(|account| account == name)
             || name.starts_with("systemd-");
         if is_system || self.uid_of(name).is_some_and(|uid| !USER_IDS.contains(&uid)) {
-            return Err(format!("name: {name:?} is no account for a person; choose another"));
+            return Err(SectionError::SystemAccount(name.to_owned()));
         }
         Ok(())
     }
@@ -300,11 +353,11 @@ fn uid(line: &str) -> Option<u32> {
 }
 
 impl SystemSection {
-    fn changes(self) -> Result<Vec<SystemChange>, String> {
+    fn changes(self) -> Result<Vec<SystemChange>, SectionError> {
         let name = self.hostname;
         let is_plain = name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-');
         if name.is_empty() || name.len() > 63 || !is_plain || name.starts_with('-') {
-            return Err(format!("hostname: {name:?} has to be of letters, digits and dashes"));
+            return Err(SectionError::BadHostname(name));
         }
         let file = SystemChange::file("/etc/hostname", format!("{name}\n"));
         Ok(vec![file, SystemChange::command(&["hostname", &name])])
@@ -312,14 +365,14 @@ impl SystemSection {
 }
 
 impl LocaleSection {
-    fn changes(self) -> Result<Vec<SystemChange>, String> {
+    fn changes(self) -> Result<Vec<SystemChange>, SectionError> {
         let Some(zone) = self.timezone else { return Ok(Vec::new()) };
         let path = Path::new(ZONEINFO_DIR).join(&zone);
         let is_plain = zone.split('/').all(|part| !part.is_empty() && !part.starts_with('.'));
         let is_rare = RARE_ZONES.split(' ').any(|rare| rare == zone);
         let is_unknown = Path::new(ZONEINFO_DIR).is_dir() && !path.is_file() && !is_rare;
         if !is_plain || is_unknown {
-            return Err(format!("timezone: there is no {zone:?}; one is Europe/Berlin"));
+            return Err(SectionError::UnknownTimeZone(zone));
         }
         let path = path.display().to_string();
         Ok(vec![SystemChange::command(&["ln", "-sfn", &path, "/etc/localtime"])])
@@ -327,7 +380,7 @@ impl LocaleSection {
 }
 
 impl UserSection {
-    fn changes(self, accounts: &Accounts) -> Result<Vec<SystemChange>, String> {
+    fn changes(self, accounts: &Accounts) -> Result<Vec<SystemChange>, SectionError> {
         let UserSection { name, password, password_encrypted, passwordless_sudo, groups } = self;
         accounts.check_user_name(&name)?;
 
@@ -351,9 +404,9 @@ impl UserSection {
             let is_hash = password.starts_with('$') && !password.contains(':');
             if password.is_empty()
                 || password.contains(char::is_control)
-                || password_encrypted && !is_hash
+                || (password_encrypted && !is_hash)
             {
-                return Err("password: this is none".to_owned());
+                return Err(SectionError::BadPassword);
             }
             let words: &[&str] =
                 if password_encrypted { &["chpasswd", "--encrypted"] } else { &["chpasswd"] };
@@ -380,28 +433,23 @@ impl UserSection {
 }
 
 impl SshSection {
-    fn changes(self, accounts: &Accounts) -> Result<Vec<SystemChange>, String> {
+    fn changes(self, accounts: &Accounts) -> Result<Vec<SystemChange>, SectionError> {
         let mut changes = Vec::new();
 
         let keys = self.authorized_keys.join("\n").replace('\r', "") + "\n";
         if keys.contains("PRIVATE KEY") {
-            return Err("authorized_keys: this is a private key, which should stay on your \
-                        computer; take the line in the file that ends in .pub"
-                .to_owned());
+            return Err(SectionError::PrivateKey);
         }
         // One valid line is enough. Raspberry Pi Imager copies all lines of a file of keys, comments
         // too, and sshd skips those that are no keys.
         let has_key = keys.lines().any(ssh_key::is_valid);
         let takes_password = self.password_authentication && accounts.has_password;
         if !has_key && (!self.authorized_keys.is_empty() || !takes_password) {
-            return Err("authorized_keys: there is no whole public key, such as the line in \
-                        ~/.ssh/id_ed25519.pub on your computer, so nobody could log in"
-                .to_owned());
+            return Err(SectionError::NoPublicKey);
         }
 
         if has_key {
-            let login_user =
-                accounts.login_user().ok_or("there is nobody to log in: add [user] name")?;
+            let login_user = accounts.login_user().ok_or(SectionError::NoLoginUser)?;
             // Write as the user, so that a symlink in the home directory cannot redirect a write by
             // root.
             let script = format!(

@@ -271,13 +271,14 @@ fn changes_are_made_and_a_failed_command_says_why() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("new/secret");
     let file = SystemChange::File { path: path.clone(), text: "one".to_owned(), mode: 0o600 };
-    assert_eq!((file.apply(), file.apply()), (Ok(()), Ok(())), "also when it is there");
+    file.apply().unwrap();
+    file.apply().expect("also when it is there");
     let script = format!("cat >> {}", path.display());
     let command = SystemChange::command_with_stdin(&["sh", "-c", &script], " two".to_owned());
-    assert_eq!(command.apply(), Ok(()));
+    command.apply().unwrap();
     assert_eq!(std::fs::read_to_string(&path).expect("it is there"), "one two");
     let failing = SystemChange::command(&["sh", "-c", "echo no room >&2; exit 1"]);
-    assert_eq!(failing.apply(), Err("sh failed: no room".to_owned()));
+    assert_eq!(failing.apply().unwrap_err().to_string(), "sh failed: no room");
 }
 
 #[test]

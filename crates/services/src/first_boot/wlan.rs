@@ -46,20 +46,38 @@ enum KeyManagement {
     Owe,
 }
 
+/// A mistake in the section.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WlanError {
+    #[error("ssid is missing: the name of the wifi")]
+    MissingSsid,
+    #[error("ssid: the name of a wifi has 1 to 32 characters")]
+    BadSsid,
+    #[error("password is missing: a wifi with WPA3 has one")]
+    MissingPassword,
+    #[error("password: WPA3 needs the password itself, not an encrypted one")]
+    EncryptedForWpa3,
+    #[error("password: an encrypted one has 64 digits")]
+    BadKey,
+    #[error("password: that of a wifi has 8 to 63 characters, or is a key of 64 digits")]
+    BadPassword,
+    #[error("country: {0:?} has to be the two letters of a country, such as DE, GB or US")]
+    UnknownCountry(String),
+}
+
 impl Wlan {
     /// The changes to the system, or the mistake in the section.
-    pub(crate) fn changes(self) -> Result<Vec<SystemChange>, String> {
+    pub(crate) fn changes(self) -> Result<Vec<SystemChange>, WlanError> {
         let ssid = match (&self.ssid, &self.ssid_hex) {
             (_, Some(hex)) => hex.clone(),
             (Some(name), None) => hex::encode(name.as_bytes()),
-            (None, None) => return Err("ssid is missing: the name of the wifi".to_owned()),
+            (None, None) => return Err(WlanError::MissingSsid),
         };
-        let Some(name) = hex::decode(&ssid.to_ascii_lowercase())
-            .ok()
-            .filter(|name| (1..=32).contains(&name.len()))
-        else {
-            return Err("ssid: the name of a wifi has 1 to 32 characters".to_owned());
-        };
+        let name = hex::decode(&ssid.to_ascii_lowercase()).map_err(|_| WlanError::BadSsid)?;
+        if !(1..=32).contains(&name.len()) {
+            return Err(WlanError::BadSsid);
+        }
+
         let country = parse_country_code(self.country.as_deref().unwrap_or("00"))?;
         let hidden = u8::from(self.hidden);
         let key = self.auth_config_lines(&name)?;
@@ -76,33 +94,28 @@ impl Wlan {
     }
 
     /// The authentication lines for wpa_supplicant's configuration.
-    fn auth_config_lines(&self, ssid: &[u8]) -> Result<String, String> {
+    fn auth_config_lines(&self, ssid: &[u8]) -> Result<String, WlanError> {
         let password = self.password.as_deref().filter(|password| !password.is_empty());
         let Some(password) = password else {
             return match self.key_mgmt {
                 KeyManagement::Owe => Ok("key_mgmt=OWE\n  ieee80211w=2".to_owned()),
                 KeyManagement::None | KeyManagement::WpaPsk => Ok("key_mgmt=NONE".to_owned()),
-                KeyManagement::Sae => {
-                    Err("password is missing: a wifi with WPA3 has one".to_owned())
-                }
+                KeyManagement::Sae => Err(WlanError::MissingPassword),
             };
         };
 
         if self.password_encrypted && self.key_mgmt == KeyManagement::Sae {
-            return Err("password: WPA3 needs the password itself, not an encrypted one".to_owned());
+            return Err(WlanError::EncryptedForWpa3);
         }
         // Imager lets people type the key itself, and does not mark it as encrypted.
         let is_key = password.len() == 64 && is_hex(password);
         if self.password_encrypted && !is_key {
-            return Err("password: an encrypted one has 64 digits".to_owned());
+            return Err(WlanError::BadKey);
         }
         let is_passphrase =
             (8..=63).contains(&password.len()) && !password.contains(char::is_control);
         if !is_key && !is_passphrase {
-            return Err(
-                "password: that of a wifi has 8 to 63 characters, or is a key of 64 digits"
-                    .to_owned(),
-            );
+            return Err(WlanError::BadPassword);
         }
         if self.key_mgmt == KeyManagement::Sae {
             let password = hex::encode(password.as_bytes());
@@ -126,15 +139,13 @@ fn derive_key(password: &str, ssid: &[u8]) -> String {
 }
 
 /// The code of a country. With one that does not exist, the wifi would lack channels.
-fn parse_country_code(typed: &str) -> Result<String, String> {
+fn parse_country_code(typed: &str) -> Result<String, WlanError> {
     let code = match typed.trim().to_ascii_uppercase().as_str() {
         "UK" => "GB".to_owned(),
         code => code.to_owned(),
     };
     if !COUNTRIES.split(' ').any(|country| country == code) {
-        return Err(format!(
-            "country: {typed:?} has to be the two letters of a country, such as DE, GB or US"
-        ));
+        return Err(WlanError::UnknownCountry(typed.to_owned()));
     }
     Ok(code)
 }
@@ -147,7 +158,7 @@ fn is_hex(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn auth_lines(section: &str) -> Result<String, String> {
+    fn auth_lines(section: &str) -> Result<String, WlanError> {
         toml::from_str::<Wlan>(section).unwrap().auth_config_lines(b"home")
     }
 

@@ -291,11 +291,9 @@ impl PollFindings {
 
         let data_dir = Layers::read(config).ok().map(|layers| layers.data_dir());
         for reason in find_hardware_problems(data_dir.as_deref()) {
-            if self
-                .conditions
-                .iter()
-                .all(|condition| condition.subject.as_ref() != Some(&reason.code))
-            {
+            let mut subjects = self.conditions.iter().map(|condition| condition.subject.as_ref());
+            let is_known = subjects.any(|subject| subject == Some(&reason.code));
+            if !is_known {
                 self.conditions.push(health_condition(&reason, self.is_public));
             }
         }
@@ -510,7 +508,7 @@ impl PollFindings {
 
         // The `suspected` members are away unless our own line is down. On a public network they are
         // left out: if all strangers fall silent at once, the trouble is ours.
-        let suspected = if self.is_public { &[] } else { watch.suspected.as_slice() };
+        let suspected: &[AwayDocument] = if self.is_public { &[] } else { &watch.suspected };
         let absent = watch.away.iter().chain(suspected);
         let followed = absent.filter(|away| !self.is_public || self.members.contains(&away.member));
         for AwayDocument { member, since, switched_off } in followed {
