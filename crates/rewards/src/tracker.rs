@@ -37,14 +37,14 @@ pub struct PayoutTracker {
     pub latest: StandingReports,
     pub(super) plan: Option<PlanRecord>,
     /// `None` before the first step.
-    last_look: Option<Look>,
+    last_read: Option<ReadPosition>,
     /// The reports whose part is still to be worked out, the earliest period first.
     queue: VecDeque<PayoutReport>,
 }
 
 /// How things stood when the records were read.
 #[derive(Clone)]
-struct Look {
+struct ReadPosition {
     seal: SealRef,
     height: Height,
     reward: Option<PowAddress>,
@@ -81,12 +81,12 @@ impl PayoutTracker {
 
     /// Whether the node still fetches old records, which may have reports.
     pub fn lacks_records(&self) -> bool {
-        self.last_look.as_ref().is_some_and(|look| look.lacks_records)
+        self.last_read.as_ref().is_some_and(|position| position.lacks_records)
     }
 
     fn must_read_records(&self, node: &Node) -> bool {
-        let Some(look) = &self.last_look else { return true };
-        look.seal != node.newest_seal() || look.readers != list_readers(node)
+        let Some(position) = &self.last_read else { return true };
+        position.seal != node.newest_seal() || position.readers != list_readers(node)
     }
 
     /// Notes how a wallet writes a reward address.
@@ -127,12 +127,12 @@ impl PayoutTracker {
 
     /// Reads the reports that are new. It reads all of them if older ones may count differently now.
     fn read_reports(&mut self, view: &HolderView<'_>) {
-        let look = Look::at(view);
-        let lowest = match &self.last_look {
-            Some(earlier) if earlier.is_continued_by(&look) => earlier.height.next(),
+        let position = ReadPosition::at(view);
+        let lowest = match &self.last_read {
+            Some(earlier) if earlier.is_continued_by(&position) => earlier.height.next(),
             _ => Height(1),
         };
-        self.last_look = Some(look);
+        self.last_read = Some(position);
 
         let has_withdrawal = self.apply_records(view, lowest);
         // A withdrawal makes an older report one of the latest.
@@ -212,9 +212,9 @@ impl PayoutTracker {
     }
 }
 
-impl Look {
-    fn at(view: &HolderView<'_>) -> Look {
-        Look {
+impl ReadPosition {
+    fn at(view: &HolderView<'_>) -> ReadPosition {
+        ReadPosition {
             seal: view.node.newest_seal(),
             height: view.node.sealed_height(),
             reward: view.reward,
@@ -223,8 +223,8 @@ impl Look {
         }
     }
 
-    /// Whether a later look needs only the records above this one's height.
-    fn is_continued_by(&self, later: &Look) -> bool {
+    /// Whether a later read needs only the records above this one's height.
+    fn is_continued_by(&self, later: &ReadPosition) -> bool {
         self.height <= later.height
             && self.reward == later.reward
             && self.readers == later.readers
@@ -644,13 +644,15 @@ mod tests {
 
     #[test]
     fn old_reports_are_read_again_only_if_they_may_count_differently() {
-        let [earlier, later] = [3, 4].map(|it| Look::at(&Board::after(it, BEN).view(None)));
+        let [earlier, later] = [3, 4].map(|it| ReadPosition::at(&Board::after(it, BEN).view(None)));
         assert!(earlier.is_continued_by(&later) && earlier.is_continued_by(&earlier));
 
         assert!(!later.is_continued_by(&earlier));
-        assert!(!earlier.is_continued_by(&Look { reward: Some(reward(BEN)), ..later.clone() }));
-        assert!(!earlier.is_continued_by(&Look { readers: Vec::new(), ..later.clone() }));
-        assert!(!Look { lacks_records: true, ..earlier }.is_continued_by(&later));
+        assert!(
+            !earlier.is_continued_by(&ReadPosition { reward: Some(reward(BEN)), ..later.clone() })
+        );
+        assert!(!earlier.is_continued_by(&ReadPosition { readers: Vec::new(), ..later.clone() }));
+        assert!(!ReadPosition { lacks_records: true, ..earlier }.is_continued_by(&later));
     }
 
     #[test]
