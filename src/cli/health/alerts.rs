@@ -87,7 +87,8 @@ pub(crate) fn why_own_alerts_fail(alerts: &AlertStatus) -> Option<String> {
 /// Describes which members would alert the owner if this node went offline.
 fn describe_watchers(status: &Status, alerts: &AlertStatus) -> String {
     let tell = "would tell you when this board vanishes";
-    let (able, unable) = (alerts.watchers.join(", "), alerts.cannot_send.join(", "));
+    let able = alerts.watchers.join(", ");
+    let unable = alerts.cannot_send.join(", ");
     if status.ledger.is_some() {
         format!("{} {tell}", format_count(alerts.watchers.len() as u64, "other member"))
     } else if unable.is_empty() {
@@ -99,46 +100,52 @@ fn describe_watchers(status: &Status, alerts: &AlertStatus) -> String {
 
 /// Says why no member watches. On a public network the owner neither knows them nor can ask them.
 fn explain_no_watchers(status: &Status, alerts: &AlertStatus) -> Finding {
-    let note = |why: &str| Finding::note(SUBJECT, format!("{NOBODY_TELLS}: {why}"));
-    let warning = |why: &str| Finding { level: Level::Warning, ..note(why) };
-
     let is_public = status.ledger.is_some();
     let unable = alerts.cannot_send.join(", ");
-    let none_found = match is_public {
-        true => "no reader has confirmed your contact yet",
-        false => "no member that sends messages was found yet",
+    let none_found = if is_public {
+        "no reader has confirmed your contact yet"
+    } else {
+        "no member that sends messages was found yet"
     };
     let is_mail = has_mail_contact(alerts);
 
     if is_public && !status.masternode {
-        note("others watch it only while it is registered")
+        unwatched_note("others watch it only while it is registered")
     } else if is_public && !unable.is_empty() {
         let advice = if is_mail {
             "they may have no mail account; use an https contact, such as one at ntfy.sh"
         } else {
             "check that your contact is right. If it is, ask the coin's maintainers whether `hypernode-watch` runs on the readers"
         };
-        warning("the readers cannot send to your contact").with_action(advice)
+        unwatched_warning("the readers cannot send to your contact").with_action(advice)
     } else if !unable.is_empty() {
         let advice = if is_mail {
             "mail needs an account on their boards, and an https contact needs none; `hypernode check` there says more"
         } else {
             "check that your contact can be reached from the internet; `journalctl -u hypernode-watch` on their boards says more"
         };
-        warning(&format!("{unable} cannot send to your contact")).with_action(advice)
+        unwatched_warning(&format!("{unable} cannot send to your contact")).with_action(advice)
     } else if status.uptime_ms < PICK_WATCHERS_WITHIN_MS {
-        note(none_found)
+        unwatched_note(none_found)
     } else if is_public {
-        warning(none_found)
+        unwatched_warning(none_found)
             .with_action("if this lasts, ask the coin's maintainers to look at their readers")
     } else if status.peers.masternodes == 0 {
         let advice = match (status.masternode, status.peers.to_dial) {
             (true, 0) => "if this is the only board so far, invite a friend",
             _ => "`hypernode members` shows who is away",
         };
-        warning("no other member is connected").with_action(advice)
+        unwatched_warning("no other member is connected").with_action(advice)
     } else {
         let advice = format!("ask one to run {START_WATCH_COMMAND}");
-        warning("no other member sends messages").with_action(&advice)
+        unwatched_warning("no other member sends messages").with_action(&advice)
     }
+}
+
+fn unwatched_note(why: &str) -> Finding {
+    Finding::note(SUBJECT, format!("{NOBODY_TELLS}: {why}"))
+}
+
+fn unwatched_warning(why: &str) -> Finding {
+    Finding { level: Level::Warning, ..unwatched_note(why) }
 }

@@ -48,7 +48,7 @@ impl Check {
         if prints_report && global.json {
             return Err(Failure::usage("--report - prints a text, so leave out --json"));
         }
-        let report_file = self.report.filter(|_| !prints_report);
+        let report_file = if prints_report { None } else { self.report };
         if let Some(path) = &report_file {
             file::check_creatable(path, "report")?;
         }
@@ -69,7 +69,7 @@ impl Check {
             out.json("check", &Answer { level, findings })?;
         } else {
             let style = out.style();
-            findings.sort_by_key(|it| match it.level {
+            findings.sort_by_key(|finding| match finding.level {
                 Level::Critical => 0_u8,
                 Level::Warning => 1,
                 Level::Note => 2,
@@ -95,12 +95,16 @@ fn check_bare_machine(
     global: &GlobalOptions,
     status: &Result<StatusDocument, Failure>,
 ) -> Vec<Finding> {
-    let settings = Layers::read(global.config()).and_then(|it| it.valid_settings(Network::main()));
-    settings.map(|it| machine::check(&it, status)).unwrap_or_default()
+    let settings =
+        Layers::read(global.config()).and_then(|layers| layers.valid_settings(Network::main()));
+    match settings {
+        Ok(settings) => machine::check(&settings, status),
+        Err(_) => Vec::new(),
+    }
 }
 
 fn run_checks(global: &GlobalOptions, status: &Result<StatusDocument, Failure>) -> Vec<Finding> {
-    let config = match Layers::read(global.config()).and_then(|it| it.settings()) {
+    let config = match Layers::read(global.config()).and_then(|layers| layers.settings()) {
         Ok(config) => config,
         Err(failure) if failure.has_code("no_network") => {
             let finding = Finding::from_failure("configuration", &failure);
@@ -110,23 +114,26 @@ fn run_checks(global: &GlobalOptions, status: &Result<StatusDocument, Failure>) 
     };
 
     let tokens = if config.requires_token { "; require_token is on" } else { "" };
-    let mut findings = vec![match config.network.founders.is_empty() {
-        false => Finding::good("configuration", format!("network {}{tokens}", config.network.name)),
-        true => Finding::critical(
+    let network = &config.network.name;
+    let mut findings = vec![if config.network.founders.is_empty() {
+        Finding::critical(
             "configuration",
-            format!("network {} is not launched yet", config.network.name),
+            format!("network {network} is not launched yet"),
             "name the file of a network that has founders",
-        ),
+        )
+    } else {
+        Finding::good("configuration", format!("network {network}{tokens}"))
     }];
 
-    let away = status.iter().flat_map(|it| &it.away).map(beside::away_sentence).collect();
-    let holder = status.as_ref().ok().and_then(|it| it.holder.as_ref());
+    let away =
+        status.iter().flat_map(|document| &document.away).map(beside::away_sentence).collect();
+    let holder = status.as_ref().ok().and_then(|document| document.holder.as_ref());
     findings.extend(machine::check(&config, status));
     let is_ready = findings.iter().all(|finding| finding.level != Level::Critical);
-    findings.extend(holder.and_then(|it| node::registration_finding(&it.status)));
+    findings.extend(holder.and_then(|holder| node::registration_finding(&holder.status)));
     findings.extend(node::check(status, is_ready));
     findings.extend(node::missing_members(
-        status.as_ref().ok().and_then(|it| it.status.as_ref()),
+        status.as_ref().ok().and_then(|document| document.status.as_ref()),
         away,
     ));
     findings

@@ -120,12 +120,21 @@ impl Schedule {
     fn fetch(api: &ApiClient) -> Result<Schedule, Failure> {
         let StatusDocument { status, turns, .. } = api.fetch_json("/v1/status")?;
         // `ApiClient::status` has the error for a node whose storage has failed.
-        let status = status.map_or_else(|| api.status(), Ok)?;
-        let around = |Round(now): Round| now.saturating_sub(1)..=now.saturating_add(1);
-        let rounds = status.round.into_iter().flat_map(around).map(Round);
-        let document = |round: Round| api.fetch_json(&format!("/v1/round?round={round}"));
-        let is_here = |it: &Result<_, Failure>| !it.as_ref().is_err_and(|it| it.has_code("pruned"));
-        let rounds = rounds.map(document).filter(is_here).collect::<Result<_, _>>()?;
+        let status = match status {
+            Some(status) => status,
+            None => api.status()?,
+        };
+
+        let mut rounds = Vec::new();
+        if let Some(Round(now)) = status.round {
+            for round in (now.saturating_sub(1)..=now.saturating_add(1)).map(Round) {
+                match api.fetch_json(&format!("/v1/round?round={round}")) {
+                    Ok(document) => rounds.push(document),
+                    Err(failure) if failure.has_code("pruned") => {}
+                    Err(failure) => return Err(failure),
+                }
+            }
+        }
         Ok(Schedule { status, turns, rounds })
     }
 }
@@ -137,7 +146,8 @@ fn is_beat(round: &RoundDocument) -> bool {
 
 /// Our forging slots of a round that are not over.
 fn upcoming_slots(document: &RoundDocument) -> impl Iterator<Item = ToCome> {
-    let (round, beat) = (document.round, is_beat(document));
+    let round = document.round;
+    let beat = is_beat(document);
     let open = document.slots.iter();
     let open = open.filter(|slot| matches!(slot.outcome, SlotOutcome::Now | SlotOutcome::ToCome));
     let ours = open.filter(|slot| slot.own);
@@ -171,22 +181,27 @@ pub(super) fn list_turns(
     style: Style,
 ) -> Vec<String> {
     let Some(turns) = turns else {
-        return duties.recent.iter().rev().take(most).map(|it| duty_line(it, style)).collect();
+        return duties.recent.iter().rev().take(most).map(|duty| duty_line(duty, style)).collect();
     };
-    let mut seen = [0, 0];
-    let shown = turns.recent.iter().rev().filter(|turn| {
-        let count = &mut seen[usize::from(turn.has_failed())];
-        *count += 1;
-        *count <= most
-    });
-    shown.map(|turn| turn_line(turn, width, style)).collect()
+
+    let mut failed = 0;
+    let mut others = 0;
+    let mut lines = Vec::new();
+    for turn in turns.recent.iter().rev() {
+        let seen = if turn.has_failed() { &mut failed } else { &mut others };
+        *seen += 1;
+        if *seen <= most {
+            lines.push(turn_line(turn, width, style));
+        }
+    }
+    lines
 }
 
 /// When a turn was, and what became of it. A long cause gets a line of its own.
 fn turn_line(turn: &PastTurn, width: usize, style: Style) -> String {
     let place =
         format!("round {} slot {}  {}", turn.round, turn.slot, format_to_second(turn.starts_at));
-    let hash = turn.hash.map(|it| it.0.short()).unwrap_or_default();
+    let hash = turn.hash.map(|hash| hash.0.short()).unwrap_or_default();
     let cause = turn.cause().unwrap_or_default();
     let (outcome, paint): (_, fn(Style, String) -> String) = match turn.outcome {
         TurnOutcome::Forged => (format!("forged {hash}"), Style::good),
@@ -220,26 +235,26 @@ impl Answer {
                 ms => format!("in {}", words(ms)),
             };
             let time = format_to_second(*starts_at);
-            lines.push(match beat {
-                true => format!("will forge  round {round} slot {slot}  {time}, {when}"),
-                false => {
-                    format!("may forge   round {round} slot {slot}  {time}, {when}, if needed")
-                }
+            lines.push(if *beat {
+                format!("will forge  round {round} slot {slot}  {time}, {when}")
+            } else {
+                format!("may forge   round {round} slot {slot}  {time}, {when}, if needed")
             });
         }
         if self.will_forge.is_empty() {
-            lines.push(match self.masternode {
-                true => "will forge  nothing in this round and the next".to_owned(),
-                false => {
-                    "will forge  nothing: it is no member; `hypernode status` says why".to_owned()
-                }
+            lines.push(if self.masternode {
+                "will forge  nothing in this round and the next".to_owned()
+            } else {
+                "will forge  nothing: it is no member; `hypernode status` says why".to_owned()
             });
         }
 
-        lines.extend(
-            self.idle_ms.map(|ms| format!("idle        the next beat is in {}", words(ms))),
-        );
-        lines.extend(self.why_unsigned.as_ref().map(|why| style.warn(wrap(why, COLUMNS))));
+        if let Some(ms) = self.idle_ms {
+            lines.push(format!("idle        the next beat is in {}", words(ms)));
+        }
+        if let Some(why) = &self.why_unsigned {
+            lines.push(style.warn(wrap(why, COLUMNS)));
+        }
 
         let duties = Report {
             next: None,

@@ -55,13 +55,9 @@ fn print_needs(screen: &MaintainerDocument, out: &mut Output) -> Result<(), Fail
 /// Each figure with its label.
 fn list_figures(screen: &MaintainerDocument) -> Vec<(&'static str, String)> {
     let MaintainerDocument { unit, owed, next_payout, wallet, quorum, .. } = screen;
-    let money = |amount: &Option<String>, message: &str| match amount {
-        Some(amount) => format!("{amount} {unit}. {message}"),
-        None => format!("Unknown. {message}"),
-    };
     let next = match next_payout.amount {
         None if next_payout.due_at.is_some() => next_payout.message.clone(),
-        _ => money(&next_payout.amount, &next_payout.message),
+        _ => describe_amount(next_payout.amount.as_deref(), unit, &next_payout.message),
     };
     let spare = match quorum.spare_weight {
         Some(spare) => format!("A weight of {spare} of {} may still fail. ", quorum.weight),
@@ -74,25 +70,35 @@ fn list_figures(screen: &MaintainerDocument) -> Vec<(&'static str, String)> {
         Some(_) | None => String::new(),
     };
 
-    let all: u64 = screen.versions.iter().map(|it| it.weight).sum();
-    let versions = screen.versions.iter().map(|it| format!("{} has {}", it.version, it.weight));
+    let all: u64 = screen.versions.iter().map(|share| share.weight).sum();
+    let versions =
+        screen.versions.iter().map(|share| format!("{} has {}", share.version, share.weight));
     let versions = format!("Of a weight of {all}, {}.", Vec::from_iter(versions).join(", "));
 
     let mut figures = vec![
-        ("owed", money(&owed.amount, &owed.message)),
+        ("owed", describe_amount(owed.amount.as_deref(), unit, &owed.message)),
         ("next pay", next),
-        ("balance", money(&wallet.balance, &wallet.message)),
+        ("balance", describe_amount(wallet.balance.as_deref(), unit, &wallet.message)),
         ("quorum", format!("{spare}{}{missing}", quorum.message)),
         ("ports", screen.ports.message.clone()),
         ("versions", versions),
         ("release", screen.release.message.clone()),
         ("ledger", screen.ledger.message.clone()),
     ];
-    figures.extend(screen.reorganisation.iter().map(|it| {
-        let (first, last, at) = (it.first_height, it.last_height, format_in_words(it.noticed_at));
-        ("", format!("Its blocks {first} to {last} were replaced on {at}."))
-    }));
+    if let Some(reorganisation) = &screen.reorganisation {
+        let first = reorganisation.first_height;
+        let last = reorganisation.last_height;
+        let at = format_in_words(reorganisation.noticed_at);
+        figures.push(("", format!("Its blocks {first} to {last} were replaced on {at}.")));
+    }
     figures
+}
+
+fn describe_amount(amount: Option<&str>, unit: &str, message: &str) -> String {
+    match amount {
+        Some(amount) => format!("{amount} {unit}. {message}"),
+        None => format!("Unknown. {message}"),
+    }
 }
 
 fn tabulate_readers(readers: &[ReaderDocument]) -> Table {
@@ -109,7 +115,7 @@ fn tabulate_readers(readers: &[ReaderDocument]) -> Table {
             if *own { format!("{name} (you)") } else { name.clone() },
             status.host.clone(),
             state.to_owned(),
-            status.height.map_or_else(|| "unknown".to_owned(), |it| format!("block {it}")),
+            status.height.map_or_else(|| "unknown".to_owned(), |height| format!("block {height}")),
         ]);
     }
     table

@@ -75,9 +75,9 @@ impl Page {
             None => TokenStore::via_api_or_file(global)?,
         };
 
-        let is_url =
-            |url: &str| ["http://", "https://"].iter().any(|it| url.trim().starts_with(it));
-        if !self.url.as_deref().is_none_or(is_url) {
+        if let Some(url) = &self.url
+            && !is_web_url(url)
+        {
             return Err(Failure::usage("--url begins with https:// or http://"));
         }
 
@@ -92,18 +92,21 @@ impl Page {
         })?;
 
         let made = add_link_token(&store, &known.tokens, !self.read_only)?;
-        if self.reset_password {
-            reserve_claim(global, &made.token)
-                .inspect_err(|_| drop(store.revoke(&made.known.name)))?;
+        if self.reset_password
+            && let Err(failure) = reserve_claim(global, &made.token)
+        {
+            drop(store.revoke(&made.known.name));
+            return Err(failure);
         }
 
         // A browser does not send what follows the #, so no log has the token.
         let link = format!("{}/#token={}", self.base_url(at), made.token);
         let report = PageReport { link, name: made.known.name, write: made.known.write };
         if global.json {
-            match self.reset_password {
-                true => out.json("page.reset", &ResetReport { link: report.link })?,
-                false => out.json("page", &report)?,
+            if self.reset_password {
+                out.json("page.reset", &ResetReport { link: report.link })?;
+            } else {
+                out.json("page", &report)?;
             }
             return Ok(Exit::Done);
         }
@@ -125,9 +128,13 @@ impl Page {
             report.name
         ));
 
-        let code = QrCode::encode_text(&report.link, QrCodeEcc::Low).ok();
-        code.iter().flat_map(qr_lines).try_for_each(|row| out.verbatim(row))?;
-        out.line(report.link).map(|()| Exit::Done)
+        if let Ok(code) = QrCode::encode_text(&report.link, QrCodeEcc::Low) {
+            for row in qr_lines(&code) {
+                out.verbatim(row)?;
+            }
+        }
+        out.line(report.link)?;
+        Ok(Exit::Done)
     }
 
     fn say_how_to_open_to_home(&self, global: &GlobalOptions, at: Endpoint) {
@@ -138,13 +145,13 @@ impl Page {
             return;
         }
         // A file in `conf.d` would override the main one.
-        let layers = Layers::read(global.config()).ok().filter(|_| global.api.is_none());
-        let files = layers.as_ref().map(|it| it.raw.files()).unwrap_or_default();
+        let layers = if global.api.is_none() { Layers::read(global.config()).ok() } else { None };
+        let files = layers.as_ref().map(|layers| layers.raw.files()).unwrap_or_default();
         let place = match files {
             [only] => escape_path(only).to_string(),
             _ => "the configuration".to_owned(),
         };
-        let is_installed = files.first().is_some_and(|it| it == Path::new(config::FILE));
+        let is_installed = files.first().is_some_and(|file| file == Path::new(config::FILE));
         let how = if is_installed { ": sudo systemctl restart hypernode" } else { "" };
         print_stderr(format_args!(
             "the link works on this machine only. For phones and computers at home, set http = \"home:8080\" in {place}, and restart the node{how}"
@@ -159,11 +166,19 @@ impl Page {
     }
 }
 
+fn is_web_url(url: &str) -> bool {
+    let url = url.trim();
+    url.starts_with("http://") || url.starts_with("https://")
+}
+
 /// Lets this token set the password. No route does that: only whoever can write the data directory
 /// may, since the password guards the cold key.
 fn reserve_claim(global: &GlobalOptions, token: &str) -> Result<(), Failure> {
-    let waiting = waiting_setup(global)?;
-    let data_dir = waiting.map_or_else(|| Layers::read(global.config()), Ok)?.data_dir();
+    let layers = match waiting_setup(global)? {
+        Some(layers) => layers,
+        None => Layers::read(global.config())?,
+    };
+    let data_dir = layers.data_dir();
     let reserved = LoginFile::in_dir(&data_dir).reserve_claim(TokenFile::digest(token));
     reserved.map_err(|error| file::write_failure(&data_dir, &error))
 }
@@ -171,8 +186,10 @@ fn reserve_claim(global: &GlobalOptions, token: &str) -> Result<(), Failure> {
 /// Makes the token of a new link, numbered after the links among `tokens`. Revokes the oldest link if
 /// there would be too many.
 fn add_link_token(store: &TokenStore, tokens: &[Token], write: bool) -> Result<NewToken, Failure> {
-    let number = |name: &str| name.strip_prefix(LINK_NAME_PREFIX)?.parse::<u32>().ok();
-    let links: Vec<u32> = tokens.iter().filter_map(|token| number(&token.name)).collect();
+    let links: Vec<u32> = tokens
+        .iter()
+        .filter_map(|token| token.name.strip_prefix(LINK_NAME_PREFIX)?.parse().ok())
+        .collect();
     let next = links.iter().max().map_or(1, |last| u64::from(*last) + 1);
     let write_data = false;
     let made = store.add(&format!("{LINK_NAME_PREFIX}{next}"), write, write_data)?;
@@ -201,9 +218,10 @@ fn waiting_setup(global: &GlobalOptions) -> Result<Option<Layers>, Failure> {
     }
 
     let mut waiting = files.iter().filter_map(|file| {
-        let data_dir = match file == installed {
-            true => settings::DATA_DIR.into(),
-            false => std::path::absolute(folder_of(file).join(DATA_DIR_NAME)).ok()?,
+        let data_dir = if file == installed {
+            settings::DATA_DIR.into()
+        } else {
+            std::path::absolute(folder_of(file).join(DATA_DIR_NAME)).ok()?
         };
         Some((file, setup::address(&data_dir)?, data_dir))
     });
@@ -219,11 +237,18 @@ fn waiting_setup(global: &GlobalOptions) -> Result<Option<Layers>, Failure> {
 /// are dark.
 fn qr_lines(code: &QrCode) -> Vec<String> {
     let all = -QR_BORDER_MODULES..code.size() + QR_BORDER_MODULES;
-    let sign = |x, y| match (code.get_module(x, y), code.get_module(x, y + 1)) {
+    all.clone()
+        .step_by(2)
+        .map(|y| all.clone().map(|x| qr_character(code, x, y)).collect())
+        .collect()
+}
+
+/// The character for the square at `x` and `y`, and the one below it.
+fn qr_character(code: &QrCode, x: i32, y: i32) -> char {
+    match (code.get_module(x, y), code.get_module(x, y + 1)) {
         (false, false) => '█',
         (false, true) => '▀',
         (true, false) => '▄',
         (true, true) => ' ',
-    };
-    all.clone().step_by(2).map(|y| all.clone().map(|x| sign(x, y)).collect()).collect()
+    }
 }

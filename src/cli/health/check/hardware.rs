@@ -25,24 +25,19 @@ impl Hardware<'_> {
         let system = self.value_in("etc/os-release", "PRETTY_NAME=");
         let memory = self.value_in("proc/meminfo", "MemTotal:");
 
-        let known =
+        let parts =
             [("boot loader", loader), ("Linux", kernel), ("system", system), ("memory", memory)];
-        let known =
-            known.into_iter().filter_map(|(name, value)| Some(format!("{name} {}", value?)));
-        [model].into_iter().chain(known).collect()
+        let mut lines = vec![model];
+        for (name, value) in parts {
+            if let Some(value) = value {
+                lines.push(format!("{name} {value}"));
+            }
+        }
+        lines
     }
 
     pub(super) fn interfaces(&self) -> Vec<String> {
-        let describe = |dir: PathBuf| {
-            let kind = if dir.join("wireless").exists() { "wifi" } else { "cable" };
-            let state = read(&dir.join("operstate")).unwrap_or_default();
-            let mut line = format!("{kind}, driver {}, {state}", driver_of(&dir));
-            if let Some(speed) = read(&dir.join("speed")).and_then(|it| it.parse::<u32>().ok()) {
-                line += &format!(", {speed} Mbit/s");
-            }
-            line
-        };
-        self.devices("sys/class/net").map(describe).collect()
+        self.devices("sys/class/net").map(|dir| describe_interface(&dir)).collect()
     }
 
     pub(super) fn clock_chip(&self) -> String {
@@ -53,23 +48,15 @@ impl Hardware<'_> {
     }
 
     pub(super) fn disks(&self) -> Vec<String> {
-        let describe = |dir: PathBuf| {
-            let name = dir.file_name().unwrap_or_default().to_string_lossy();
-            let product =
-                read(&dir.join("device/name")).or_else(|| read(&dir.join("device/model")));
-            let product = product.unwrap_or("no product name".into());
-            let sectors: u64 = read(&dir.join("size")).and_then(|it| it.parse().ok()).unwrap_or(0);
-            format!("{name}: {product}, {} MiB", sectors.saturating_mul(SECTOR_BYTES) / MIB)
-        };
-        self.devices("sys/block").map(describe).collect()
+        self.devices("sys/block").map(|dir| describe_disk(&dir)).collect()
     }
 
     /// The entries of a directory of sysfs that are not virtual, in the order of their names.
     fn devices(&self, class: &str) -> impl Iterator<Item = PathBuf> {
         let entries = fs::read_dir(self.root.join(class)).into_iter().flatten().flatten();
-        let mut paths = Vec::from_iter(entries.map(|it| it.path()));
+        let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));
         paths.sort_unstable();
-        paths.into_iter().filter(|it| it.join("device").exists())
+        paths.into_iter().filter(|path| path.join("device").exists())
     }
 
     fn value_in(&self, file: &str, key: &str) -> Option<String> {
@@ -79,10 +66,29 @@ impl Hardware<'_> {
     }
 }
 
+fn describe_interface(dir: &Path) -> String {
+    let kind = if dir.join("wireless").exists() { "wifi" } else { "cable" };
+    let state = read(&dir.join("operstate")).unwrap_or_default();
+    let mut line = format!("{kind}, driver {}, {state}", driver_of(dir));
+    if let Some(speed) = read(&dir.join("speed")).and_then(|text| text.parse::<u32>().ok()) {
+        line += &format!(", {speed} Mbit/s");
+    }
+    line
+}
+
+fn describe_disk(dir: &Path) -> String {
+    let name = dir.file_name().unwrap_or_default().to_string_lossy();
+    let product = read(&dir.join("device/name")).or_else(|| read(&dir.join("device/model")));
+    let product = product.unwrap_or("no product name".into());
+    let sectors: u64 = read(&dir.join("size")).and_then(|text| text.parse().ok()).unwrap_or(0);
+    format!("{name}: {product}, {} MiB", sectors.saturating_mul(SECTOR_BYTES) / MIB)
+}
+
 /// A device tree ends its texts with a zero byte.
 fn read(path: &Path) -> Option<String> {
     let text = fs::read_to_string(path).ok()?.replace(char::is_control, "");
-    Some(text.trim().to_owned()).filter(|it| !it.is_empty())
+    let text = text.trim();
+    if text.is_empty() { None } else { Some(text.to_owned()) }
 }
 
 fn driver_of(dir: &Path) -> String {

@@ -4,7 +4,7 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use hypernode_base::check::{Finding, Level, MIB, check_disk_space, sensors};
@@ -81,19 +81,19 @@ enum InvokingUser {
 
 impl InvokingUser {
     fn detect(config: &Settings, status: &Result<StatusDocument, Failure>) -> InvokingUser {
-        let own = rustix::process::geteuid().as_raw();
-        let is_own = |path: &PathBuf| fs::metadata(path).is_ok_and(|found| found.uid() == own);
-        match [&config.key, &config.data_dir, &config.sign_dir].into_iter().any(is_own) {
-            true => InvokingUser::NodeUser,
-            false if status.is_ok() => InvokingUser::OtherWhileRunning,
-            false => InvokingUser::OtherWhileStopped,
+        let paths = [&config.key, &config.data_dir, &config.sign_dir];
+        if paths.into_iter().any(|path| is_owned_by_us(path)) {
+            InvokingUser::NodeUser
+        } else if status.is_ok() {
+            InvokingUser::OtherWhileRunning
+        } else {
+            InvokingUser::OtherWhileStopped
         }
     }
 
     /// The finding for a file that this user may not read.
     fn permission_finding(self, subject: &'static str, path: &Path) -> Finding {
-        let own = rustix::process::geteuid().as_raw();
-        if fs::metadata(path).is_ok_and(|found| found.uid() == own) {
+        if is_owned_by_us(path) {
             let message = format!("{} may not be read and written by its owner", path.display());
             let action = format!("give the rights back: `chmod -R u+rwX {}`", path.display());
             return Finding::critical(subject, message, &action);
@@ -109,6 +109,11 @@ impl InvokingUser {
             }
         }
     }
+}
+
+fn is_owned_by_us(path: &Path) -> bool {
+    let own_uid = rustix::process::geteuid().as_raw();
+    fs::metadata(path).is_ok_and(|metadata| metadata.uid() == own_uid)
 }
 
 fn check_key_file(path: &Path, user: InvokingUser) -> Finding {
@@ -184,15 +189,14 @@ fn check_sign_state(dir: &Path, user: InvokingUser) -> Finding {
 fn check_memory(config: &Settings) -> Option<Finding> {
     let text = fs::read_to_string("/proc/meminfo").ok()?;
     let available = parse_available_memory(&text)?;
-    let (class, most) = (config.memory.name(), config.bounds().bytes() / MIB);
+    let class = config.memory.name();
+    let most = config.bounds().bytes() / MIB;
     let free = available / MIB;
     let message = format!("{free} MiB available; class {class}: {most} MiB at most");
-    Some(match available {
-        ..LOW_MEMORY_BYTES => {
-            Finding::warning("memory", message, "stop what else runs here, or add swap")
-        }
-        _ => Finding::good("memory", message),
-    })
+    if available < LOW_MEMORY_BYTES {
+        return Some(Finding::warning("memory", message, "stop what else runs here, or add swap"));
+    }
+    Some(Finding::good("memory", message))
 }
 
 fn is_running(status: &Result<StatusDocument, Failure>) -> bool {
@@ -208,12 +212,14 @@ fn check_open_files_limit(status: &Result<StatusDocument, Failure>) -> Option<Fi
         Err(_) => process::open_files_max()?,
     };
     let message = format!("{limit} at most");
-    Some(match limit {
-        ..LOW_OPEN_FILES_LIMIT => {
-            Finding::warning("open_files", message, "set LimitNOFILE=8192 in the service")
-        }
-        _ => Finding::good("open_files", message),
-    })
+    if limit < LOW_OPEN_FILES_LIMIT {
+        return Some(Finding::warning(
+            "open_files",
+            message,
+            "set LimitNOFILE=8192 in the service",
+        ));
+    }
+    Some(Finding::good("open_files", message))
 }
 
 fn check_clock(source: ClockSource) -> Finding {
@@ -283,7 +289,8 @@ fn check_ledger(path: Option<&Path>, round_ms: u64) -> Finding {
         return Finding::note("ledger", "none is configured: the node relies on readers and seals");
     };
 
-    let (mut file, shown) = (LedgerFile::new(path), path.display());
+    let mut file = LedgerFile::new(path);
+    let shown = path.display();
     let newest = match file.read(None, LEDGER_READ_TIME) {
         LedgerNews::Fault(fault) => Err(fault),
         LedgerNews::Blocks { .. } | LedgerNews::Gone { .. } | LedgerNews::Anew => {
@@ -301,9 +308,10 @@ fn check_ledger(path: Option<&Path>, round_ms: u64) -> Finding {
         Ok(Some(tip)) => {
             let now = SystemClock::start().now().wall;
             let message = format!("{shown}: {}", tip.describe_age(now));
-            match tip.is_fresh(now, round_ms) {
-                true => Finding::good("ledger", message),
-                false => Finding::warning("ledger", message, action),
+            if tip.is_fresh(now, round_ms) {
+                Finding::good("ledger", message)
+            } else {
+                Finding::warning("ledger", message, action)
             }
         }
     }
@@ -327,10 +335,11 @@ fn check_publishers() -> Option<Finding> {
 /// How long the system gets security updates.
 fn check_os_support() -> Option<Finding> {
     let support = OsSupport::of_machine()?;
-    Some(match support.ends_soon(SystemClock::start().now().wall) {
-        true => Finding::warning("system", support.sentence(), system_support::OS_UPGRADE_ADVICE),
-        false => Finding::good("system", support.sentence()),
-    })
+    if support.ends_soon(SystemClock::start().now().wall) {
+        let advice = system_support::OS_UPGRADE_ADVICE;
+        return Some(Finding::warning("system", support.sentence(), advice));
+    }
+    Some(Finding::good("system", support.sentence()))
 }
 
 #[cfg(test)]

@@ -34,9 +34,10 @@ pub(crate) fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) ->
     let document = match status {
         Ok(document) => document,
         Err(failure) if failure.is_not_running() => {
-            let action = match is_ready {
-                true => "start it: `systemctl start hypernode`, or `hypernode run`",
-                false => "first repair what is critical above",
+            let action = if is_ready {
+                "start it: `systemctl start hypernode`, or `hypernode run`"
+            } else {
+                "first repair what is critical above"
             };
             return vec![Finding::critical("node", "it is not running", action)];
         }
@@ -49,7 +50,7 @@ pub(crate) fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) ->
         findings.extend(database_size_finding(status));
         findings.extend(read_access_finding(status));
         findings.extend(check_clock_offset(status));
-        findings.extend(document.turns.as_ref().and_then(|it| check_turns(it, status)));
+        findings.extend(document.turns.as_ref().and_then(|turns| check_turns(turns, status)));
         findings.extend(alerts::describe(status));
     }
     findings
@@ -60,17 +61,20 @@ pub(crate) fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) ->
 pub(crate) fn missing_members(status: Option<&Status>, mut messages: Vec<String>) -> Vec<Finding> {
     for member in status.into_iter().flat_map(reach::notable_unreached) {
         let name = title(member.name, &member.address);
-        if !messages.iter().any(|it| it.starts_with(&format!("{name} "))) {
+        if !messages.iter().any(|message| message.starts_with(&format!("{name} "))) {
             messages.push(format!(
                 "{name} is not reached: {}",
                 reach::unreached_reasons(member).join("; ")
             ));
         }
     }
-    let is_public = status.is_some_and(|it| it.ledger.is_some());
+    let is_public = status.is_some_and(|status| status.ledger.is_some());
     let tell = if is_public { "" } else { "tell its owner; " };
     let action = format!("{tell}`hypernode members` shows all");
-    messages.into_iter().map(|it| Finding::note("members", it).with_action(&action)).collect()
+    messages
+        .into_iter()
+        .map(|message| Finding::note("members", message).with_action(&action))
+        .collect()
 }
 
 /// Reports a registration that is in force. The other stages are among the reasons of the health.
@@ -85,29 +89,37 @@ pub(crate) fn registration_finding(holder: &HolderStatus) -> Option<Finding> {
 
 /// The reasons that the node gives for its health, one finding each.
 fn health_findings(document: &StatusDocument) -> Vec<Finding> {
-    let level = |reason: &Reason| match reason.health {
+    let mut findings: Vec<Finding> = document
+        .verdict
+        .reasons
+        .iter()
+        .filter(|reason| !is_reported_elsewhere(&reason.code))
+        .map(reason_finding)
+        .collect();
+
+    if let (Health::Healthy, Some(status)) = (document.verdict.health, &document.status) {
+        let height = status.tip.point.height;
+        let seal = status.seal.newest_index();
+        findings.push(Finding::good("node", format!("healthy: height {height}, seal {seal}")));
+    }
+    findings
+}
+
+fn is_reported_elsewhere(code: &str) -> bool {
+    REASONS_WITH_OWN_LINES.contains(&code) || CHECKED_REASONS.contains(&code)
+}
+
+fn reason_finding(reason: &Reason) -> Finding {
+    let message = match reason.health {
+        Health::Healthy => reason.text.clone(),
+        health => format!("{}: {}", health.name(), reason.text),
+    };
+    let level = match reason.health {
         _ if is_wait(reason) => Level::Note,
         Health::Healthy | Health::Starting | Health::Syncing => Level::Warning,
         Health::Degraded | Health::Halted | Health::StorageFailed => Level::Critical,
     };
-    let is_repeated =
-        |code: &str| REASONS_WITH_OWN_LINES.contains(&code) || CHECKED_REASONS.contains(&code);
-
-    let reasons =
-        document.verdict.reasons.iter().filter(|it| !is_repeated(&it.code)).map(|reason| {
-            let message = match reason.health {
-                Health::Healthy => reason.text.clone(),
-                health => format!("{}: {}", health.name(), reason.text),
-            };
-            Finding { subject: "node", level: level(reason), message, action: None }
-        });
-    let mut findings: Vec<Finding> = reasons.collect();
-
-    if let (Health::Healthy, Some(status)) = (document.verdict.health, &document.status) {
-        let (height, seal) = (status.tip.point.height, status.seal.newest_index());
-        findings.push(Finding::good("node", format!("healthy: height {height}, seal {seal}")));
-    }
-    findings
+    Finding { subject: "node", level, message, action: None }
 }
 
 /// The ports at which other members have reached the node. A closed one is among the reasons of its
@@ -119,14 +131,20 @@ fn open_ports(status: &Status) -> impl Iterator<Item = Finding> {
 
 /// A note on the database's size. The warning about a nearly full one comes from the node's health.
 fn database_size_finding(status: &Status) -> Option<Finding> {
-    let message = Some(storage::describe_storage(status).join("; ")).filter(|it| !it.is_empty())?;
+    let message = storage::describe_storage(status).join("; ");
+    if message.is_empty() {
+        return None;
+    }
     Some(Finding::note("size", message))
 }
 
 /// Reports who can read records. A network with a PoW ledger is public on purpose, and gets no
 /// finding.
 fn read_access_finding(status: &Status) -> Option<Finding> {
-    let rules = status.rules.as_ref().filter(|_| status.ledger.is_none())?;
+    if status.ledger.is_some() {
+        return None;
+    }
+    let rules = status.rules.as_ref()?;
     if rules.private {
         return Some(Finding::good("readers", "this node serves records only to members"));
     }
@@ -150,8 +168,8 @@ fn check_clock_offset(status: &Status) -> Option<Finding> {
 /// it was off, is only a note.
 fn check_turns(turns: &TurnsDocument, status: &Status) -> Option<Finding> {
     let note = Finding::note("duties", turns.describe_last_failure(status.time)?);
-    let mut missed = turns.recent.iter().filter(|it| it.why.is_some());
-    let is_warning = missed.any(|it| status.time.since(it.starts_at) <= status.uptime_ms);
+    let mut missed = turns.recent.iter().filter(|turn| turn.why.is_some());
+    let is_warning = missed.any(|turn| status.time.since(turn.starts_at) <= status.uptime_ms);
     let level = if is_warning { Level::Warning } else { note.level };
     Some(Finding { level, ..note }.with_action("`hypernode duties` lists the turns"))
 }

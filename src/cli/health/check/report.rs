@@ -48,7 +48,10 @@ pub(super) fn make(dir: &Path, findings: &[Finding], status: Option<&StatusDocum
         ("card", card),
         (
             "temperature",
-            sensors.iter().map(|it| format!("{}: {}", it.subject, it.message)).collect(),
+            sensors
+                .iter()
+                .map(|finding| format!("{}: {}", finding.subject, finding.message))
+                .collect(),
         ),
         ("signatures", vec![signatures]),
         ("node", vec![status.map_or("it does not run".to_owned(), describe_health)]),
@@ -67,7 +70,8 @@ fn render(sections: &[(&str, Vec<String>)]) -> String {
 }
 
 fn describe_program() -> String {
-    let (version, target) = (env!("CARGO_PKG_VERSION"), env!("HYPERNODE_TARGET"));
+    let version = env!("CARGO_PKG_VERSION");
+    let target = env!("HYPERNODE_TARGET");
     let origin = if runs_card_image() { "on its card image" } else { "on another system" };
     format!("hypernode {version} for {target}, {origin}")
 }
@@ -92,15 +96,16 @@ fn describe_connections(document: &StatusDocument) -> Vec<String> {
 
 fn describe_health(document: &StatusDocument) -> String {
     let mut words = vec![name_of(document.verdict.health)];
-    words.extend(document.verdict.reasons.iter().map(|it| it.code.clone()));
+    words.extend(document.verdict.reasons.iter().map(|reason| reason.code.clone()));
     words.join(", ")
 }
 
 fn describe_finding(finding: &Finding) -> String {
     let line = format!("{:<10}{}", name_of(finding.level), finding.subject);
-    match PUBLIC_SUBJECTS.contains(&finding.subject) {
-        true => format!("{line}: {}", finding.message),
-        false => line,
+    if PUBLIC_SUBJECTS.contains(&finding.subject) {
+        format!("{line}: {}", finding.message)
+    } else {
+        line
     }
 }
 
@@ -114,15 +119,18 @@ fn time_signatures() -> String {
     let key = SecretKey::from_seed([1; 32]);
     let network = Hash([0; 32]);
     let count = MEMBERS * SIGNATURES_PER_MEMBER;
-    let sign = |number: u32| key.sign(Purpose::Vote, &network, &[&number.to_be_bytes()]);
-    let signatures = Vec::from_iter((0..count).map(sign));
+    let signatures: Vec<_> = (0..count)
+        .map(|number| key.sign(Purpose::Vote, &network, &[&number.to_be_bytes()]))
+        .collect();
 
     let clock = SystemClock::start();
     let began = clock.now().mono;
     let mut valid = 0;
     for (number, signature) in (0..count).zip(&signatures) {
         let parts: [&[u8]; 1] = [&number.to_be_bytes()];
-        valid += u32::from(key.public().verify(Purpose::Vote, &network, &parts, signature));
+        if key.public().verify(Purpose::Vote, &network, &parts, signature) {
+            valid += 1;
+        }
     }
 
     let ms = clock.now().mono.since(began);
@@ -133,20 +141,20 @@ fn time_signatures() -> String {
 fn time_flushes(dir: &Path) -> String {
     let clock = SystemClock::start();
     let began = clock.now().mono;
-    let flush = || {
-        let mut file = tempfile::tempfile_in(dir)?;
-        for _ in 0..FLUSHES {
-            file.write_all(&[0; 4096])?;
-            file.sync_data()?;
-        }
-        io::Result::Ok(())
-    };
-
-    match flush() {
+    match write_and_flush(dir) {
         Ok(()) => {
             let ms = clock.now().mono.since(began);
             format!("{ms} ms for {FLUSHES} flushed writes")
         }
         Err(error) => format!("no writes could be timed: {}", error.kind()),
     }
+}
+
+fn write_and_flush(dir: &Path) -> io::Result<()> {
+    let mut file = tempfile::tempfile_in(dir)?;
+    for _ in 0..FLUSHES {
+        file.write_all(&[0; 4096])?;
+        file.sync_data()?;
+    }
+    Ok(())
 }
