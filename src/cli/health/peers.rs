@@ -45,7 +45,7 @@ impl Peers {
         // A narrow terminal omits tip and version, and also the counters while all of them are zero.
         let narrow = out.is_narrow();
         let has_counters =
-            !narrow || answer.peers.iter().any(|it| it.unanswered > 0 || it.early_blocks > 0);
+            !narrow || answer.peers.iter().any(|peer| peer.unanswered > 0 || peer.early_blocks > 0);
         let shown = titles.map(|title| match title {
             "tip" | "version" => !narrow,
             ">owes" | ">early" => has_counters,
@@ -55,13 +55,12 @@ impl Peers {
         let has_peers = !answer.peers.is_empty();
         let mut table = Table::new(&only_shown(titles, shown));
         for peer in answer.peers {
-            let or_dash = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
             let who = match (peer.masternode, peer.address) {
                 (true, Some(address)) => out.member(peer.name, &address),
                 (false, _) => "observer".to_owned(),
                 (true, None) => "-".to_owned(),
             };
-            let way = match answer.reach.relayed.iter().find(|it| it.peer == peer.peer) {
+            let way = match answer.reach.relayed.iter().find(|relayed| relayed.peer == peer.peer) {
                 Some(relayed) => format!("via {}", plain(&relayed.through)),
                 None => if peer.dialled { "out" } else { "in" }.to_owned(),
             };
@@ -101,6 +100,10 @@ impl Peers {
     }
 }
 
+fn or_dash(cell: Option<String>) -> String {
+    cell.unwrap_or_else(|| "-".to_owned())
+}
+
 fn only_shown<T, const N: usize>(cells: [T; N], shown: [bool; N]) -> Vec<T> {
     cells.into_iter().zip(shown).filter_map(|(cell, is_shown)| is_shown.then_some(cell)).collect()
 }
@@ -124,7 +127,7 @@ fn print_ended(list: &[EndedPeer], shows_all: bool, out: &mut Output) -> Result<
         table.add_row(vec![
             end.endpoint.clone(),
             if end.dialled { "out" } else { "in" }.to_owned(),
-            end.address.as_ref().map_or_else(|| "-".to_owned(), |it| out.member(end.name, it)),
+            or_dash(end.address.as_ref().map(|address| out.member(end.name, address))),
             end.count.to_string(),
             words(end.ended_ms),
             if end.by_us { "us" } else { "them" }.to_owned(),
@@ -149,7 +152,8 @@ fn print_ended(list: &[EndedPeer], shows_all: bool, out: &mut Output) -> Result<
 fn banned_peers_table(list: &[BannedPeer], out: &Output) -> String {
     let mut table = Table::new(&["banned", "who", ">for", "why"]);
     for peer in list {
-        let (endpoint, who) = (peer.endpoint.clone(), out.member(peer.name, &peer.address));
+        let endpoint = peer.endpoint.clone();
+        let who = out.member(peer.name, &peer.address);
         table.add_row(vec![endpoint, who, words(peer.left_ms), peer.message.clone()]);
     }
     table.render_to_width(out.columns())

@@ -53,15 +53,18 @@ impl Reconnect {
             line_to: self.line.then(|| self.address.unwrap_or_default()),
             paste: (!self.pasted.is_empty()).then(|| self.pasted.join(" ")),
         };
-        let answer = match change == ReconnectChange::default() {
-            true => global.client()?.fetch_text(PATH)?,
-            false => global.client()?.post(PATH, &change)?,
+        let answer = if change == ReconnectChange::default() {
+            global.client()?.fetch_text(PATH)?
+        } else {
+            global.client()?.post(PATH, &change)?
         };
 
         if global.json {
             out.line(answer.trim_end())?;
         } else {
-            describe(api::parse(&answer)?).iter().try_for_each(|line| out.line(plain(line)))?;
+            for line in describe(api::parse(&answer)?) {
+                out.line(plain(&line))?;
+            }
         }
         Ok(Exit::Done)
     }
@@ -85,7 +88,10 @@ fn describe(document: ReconnectDocument) -> Vec<String> {
         )];
     }
 
-    let mut lines = Vec::from_iter(warning.map(|text| format!("warning  {text}")));
+    let mut lines = Vec::new();
+    if let Some(warning) = warning {
+        lines.push(format!("warning  {warning}"));
+    }
     if !missing.is_empty() {
         let advice = "if they run, the member with the open port sends the others a --line";
         lines.push(format!("missing  {}: {advice}", missing.join(", ")));
@@ -94,7 +100,12 @@ fn describe(document: ReconnectDocument) -> Vec<String> {
         "mailbox  {}",
         mailbox.as_deref().unwrap_or("off until you give --mailbox on")
     ));
-    lines.extend(mailbox_error.map(|why| format!("         cannot be used: {why}")));
-    lines.push(name.map_or("name     none".to_owned(), |name| format!("name     {name}")));
+    if let Some(why) = mailbox_error {
+        lines.push(format!("         cannot be used: {why}"));
+    }
+    lines.push(match name {
+        Some(name) => format!("name     {name}"),
+        None => "name     none".to_owned(),
+    });
     lines
 }

@@ -49,8 +49,8 @@ impl Replay {
             if number % 1_000 == 0 {
                 progress.show(format_args!("event {number}, of {}", format_to_millisecond(at)));
             }
-            has_stopped = self.until_event.is_some_and(|it| number > it)
-                || self.until.is_some_and(|it| at > it);
+            has_stopped = self.until_event.is_some_and(|last_event| number > last_event)
+                || self.until.is_some_and(|until| at > until);
             !has_stopped
         });
         drop(progress);
@@ -72,7 +72,7 @@ impl Replay {
 
         let end = format_to_millisecond(at);
         // The first start of the core is always replayed. Only it can be later than --until.
-        if self.until.is_some_and(|it| it < at) {
+        if self.until.is_some_and(|until| until < at) {
             return Err(Failure::usage(format!("the recording begins later, at {end}")));
         }
         let was_to_stop = self.until.is_some() || self.until_event.is_some();
@@ -105,11 +105,10 @@ impl Replay {
             let time = format_precise(recorded_ms);
             let starts = format_count(core_starts, "start");
             out.line(format_args!("\nreplayed {all} ({time}, {starts}), up to {end}"))?;
-            out.line(
-                difference
-                    .as_ref()
-                    .map_or_else(|| describe_match(unchecked_events), describe_difference),
-            )?;
+            out.line(match &difference {
+                Some(difference) => describe_difference(difference),
+                None => describe_match(unchecked_events),
+            })?;
         }
 
         Ok(if difference.is_some() { Exit::Failed } else { Exit::Done })
@@ -129,7 +128,8 @@ fn describe_match(unchecked: u64) -> String {
 fn describe_difference(
     Difference { event, input, recorded, replayed, effect, .. }: &Difference,
 ) -> String {
-    let (recorded, replayed) = (recorded.join(", "), replayed.join(", "));
+    let recorded = recorded.join(", ");
+    let replayed = replayed.join(", ");
     format!(
         "event {event} differs, first in effect {effect}\n  event:    {}\n  recorded: {}\n  now:      {replayed}",
         plain(input),

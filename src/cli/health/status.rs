@@ -126,7 +126,8 @@ impl Lines {
     /// Shows the paragraph that was added last among the first ones.
     fn move_up(&mut self) {
         if let Some(last) = self.paragraphs.last_mut() {
-            (last.is_first, last.is_problem) = (true, true);
+            last.is_first = true;
+            last.is_problem = true;
         }
     }
 
@@ -134,7 +135,8 @@ impl Lines {
     fn add(&mut self, mut label: &str, text: &str, is_well: bool) {
         for line in wrapped(&plain(text)) {
             let line = if is_well { line } else { self.style.warn(line) };
-            self.put(std::mem::take(&mut label), line);
+            self.put(label, line);
+            label = "";
         }
         if !is_well {
             self.move_up();
@@ -142,8 +144,11 @@ impl Lines {
     }
 
     pub(crate) fn render(&self) -> String {
-        let those = |are_first| self.paragraphs.iter().filter(move |it| it.is_first == are_first);
-        those(true).chain(those(false)).map(|it| it.text.as_str()).collect::<Vec<_>>().join("\n")
+        let first = self.paragraphs.iter().filter(|paragraph| paragraph.is_first);
+        let others = self.paragraphs.iter().filter(|paragraph| !paragraph.is_first);
+        let texts: Vec<&str> =
+            first.chain(others).map(|paragraph| paragraph.text.as_str()).collect();
+        texts.join("\n")
     }
 }
 
@@ -182,7 +187,8 @@ fn follow(api: &ApiClient, json: bool, out: &mut Output) -> Failure {
     let failure = api.follow_health(FOLLOW_SECONDS, false, |event| {
         if json {
             out.json("health_event", &event)?;
-        } else if last.replace(event.health) != Some(event.health) {
+        } else if last != Some(event.health) {
+            last = Some(event.health);
             let time = date::format_to_second(SystemClock::start().now().wall);
             out.line(format_args!("{time}  {}", event.health.name()))?;
         }
@@ -209,7 +215,7 @@ fn render(
     }
 
     let mut lines = Lines { names: out.names().clone(), ..Lines::new(out.style()) };
-    answer.verdict.reasons.retain(|it| !REASONS_WITH_OWN_LINES.contains(&it.code.as_str()));
+    answer.verdict.reasons.retain(|reason| !REASONS_WITH_OWN_LINES.contains(&reason.code.as_str()));
     if let (Some(document), Some(status)) = (&answer.holder, &answer.status) {
         holder::add_holder(
             &mut lines,
@@ -221,7 +227,8 @@ fn render(
         holder::remove_repeated_reasons(&document.status, &mut answer.verdict);
     }
     add_status(&mut lines, &answer);
-    if let Some(start) = answer.status.as_ref().and_then(|it| find_future_start(global, it)) {
+    if let Some(start) = answer.status.as_ref().and_then(|status| find_future_start(global, status))
+    {
         lines.put("network", format!("begins on {}", date::format_to_second(start)));
         lines.move_up();
     }
@@ -255,7 +262,9 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
     add_health(lines, &answer.verdict);
     // The holder's answers and the health stay at the top. Problems that are moved up later come
     // below them.
-    lines.paragraphs.iter_mut().for_each(|it| it.is_first = true);
+    for paragraph in &mut lines.paragraphs {
+        paragraph.is_first = true;
+    }
 
     let Some(report) = &answer.status else { return };
     lines.put("node", describe_identity(report, answer.founder_name, style));
@@ -276,12 +285,16 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
     if let Some(quick) = report.seal.quick {
         lines.put("", format!("quick seal {}, height {}", quick.index, quick.height));
     }
-    if let Some(open) = report.seal.open.as_ref().filter(|open| open.late) {
+    if let Some(open) = &report.seal.open
+        && open.late
+    {
         lines.add("late", &describe_late(open), false);
         let voters = open.missing_members().take(MISSING_SHOWN);
         let voters: Vec<String> =
             voters.map(|(name, address)| lines.member(name, address)).collect();
-        describe_missing_voters(open, &voters).iter().for_each(|text| lines.add("", text, false));
+        for text in describe_missing_voters(open, &voters) {
+            lines.add("", &text, false);
+        }
     }
 
     if let Some(rules) = &report.rules {
@@ -296,9 +309,10 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
         }
     }
 
-    let ledger = report.ledger.as_ref().map(|ledger| ledger::lines(ledger, style));
-    for (at, line) in ledger.unwrap_or_default().into_iter().enumerate() {
-        lines.put(if at == 0 { "ledger" } else { "" }, line);
+    if let Some(ledger) = &report.ledger {
+        for (at, line) in ledger::lines(ledger, style).into_iter().enumerate() {
+            lines.put(if at == 0 { "ledger" } else { "" }, line);
+        }
     }
     if report.sync.behind {
         lines.put("sync", describe_sync(&report.sync));
@@ -315,7 +329,15 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
     }
     lines.put("clock", describe_clock(&report.clock, style));
     add_alerts(lines, report);
+    add_conflicts(lines, report);
 
+    let writes = describe_daily_disk_writes(answer.bytes_written, answer.process_ms);
+    lines.put("uptime", words(report.uptime_ms) + &writes);
+}
+
+/// Adds the lines about refused signatures and blocks, conflicting seals, and who signed twice.
+fn add_conflicts(lines: &mut Lines, report: &Status) {
+    let style = lines.style;
     if report.refused_signature > 0 {
         let refused = format_count(report.refused_signature, "conflicting signature");
         lines.put("signing", style.warn(format_args!("{refused} refused")));
@@ -332,9 +354,6 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
         lines.put("evidence", style.warn(text));
         lines.move_up();
     }
-
-    let writes = describe_daily_disk_writes(answer.bytes_written, answer.process_ms);
-    lines.put("uptime", words(report.uptime_ms) + &writes);
 }
 
 fn beat_interval_ms(report: &Status) -> Option<u64> {
@@ -380,8 +399,9 @@ fn add_connections(lines: &mut Lines, report: &Status) {
 fn add_alerts(lines: &mut Lines, report: &Status) {
     let mut label = "alerts";
     for Finding { level, message, action, .. } in alerts::describe(report) {
-        let text = action.map(|it| format!("{message}; {it}")).unwrap_or(message);
-        lines.add(std::mem::take(&mut label), &text, level == Level::Good);
+        let text = action.map(|action| format!("{message}; {action}")).unwrap_or(message);
+        lines.add(label, &text, level == Level::Good);
+        label = "";
     }
 }
 
@@ -417,8 +437,12 @@ fn offence_lines(evidence: &[EvidenceStatus], count: u64) -> Vec<String> {
         let offender = title(offence.offender_name, &offence.offender);
         format!("{offender} signed {}{proven}", offence.kind)
     });
+    let mut lines: Vec<String> = shown.collect();
     let more = count.saturating_sub(OFFENCES_SHOWN_MAX as u64);
-    shown.chain((more > 0).then(|| format!("{more} more, see --json"))).collect()
+    if more > 0 {
+        lines.push(format!("{more} more, see --json"));
+    }
+    lines
 }
 
 /// Health, and a paragraph for each reason.
@@ -479,7 +503,10 @@ fn describe_seal(seal: &SealStatus, is_overdue: bool) -> String {
     if let Some(delay_ms) = seal.delay_ms {
         text += &format!(", {} after its last slot", format_precise(delay_ms));
     }
-    if let Some(age @ 2..) = seal.age_rounds.filter(|_| seal.index > 0 && is_overdue) {
+    if is_overdue
+        && seal.index > 0
+        && let Some(age @ 2..) = seal.age_rounds
+    {
         text += &format!(", {age} rounds ago");
     }
     if seal.adopted < seal.index {
@@ -503,7 +530,8 @@ fn describe_sync(sync: &SyncStatus) -> String {
 }
 
 fn add_duties(lines: &mut Lines, report: &Status, turns: Option<&TurnsDocument>) {
-    let (duties, now_ms) = (&report.duties, report.time.0);
+    let duties = &report.duties;
+    let now_ms = report.time.0;
     let verb = if beat_interval_ms(report).is_some() { "may forge" } else { "forges" };
     let next = match duties.next {
         Some(next) => {
@@ -515,7 +543,9 @@ fn add_duties(lines: &mut Lines, report: &Status, turns: Option<&TurnsDocument>)
     lines.put("duties", next);
     lines.put("", format!("since start: {}", describe_counts(duties, turns)));
     for turn in list_turns(duties, turns, DUTIES_SHOWN, TEXT_WIDTH, lines.style) {
-        turn.lines().for_each(|line| lines.put("", line));
+        for line in turn.lines() {
+            lines.put("", line);
+        }
     }
 }
 

@@ -20,15 +20,25 @@ pub(super) fn add_extra_status(
     monitors: Option<(String, bool)>,
 ) {
     let StatusDocument { spaces, tasks, switch, away, notices, .. } = answer;
-    notices.iter().for_each(|it| add_notice(lines, it));
-    switch.iter().filter_map(describe_switch).for_each(|it| lines.add("upgrade", &it, true));
-    away.iter().for_each(|member| lines.add("away", &away_sentence(member), false));
-    monitors.iter().for_each(|(text, is_well)| lines.add("monitors", text, *is_well));
+    for notice in notices {
+        add_notice(lines, notice);
+    }
+    if let Some(text) = switch.as_ref().and_then(describe_switch) {
+        lines.add("upgrade", &text, true);
+    }
+    for member in away {
+        lines.add("away", &away_sentence(member), false);
+    }
+    if let Some((text, is_well)) = monitors {
+        lines.add("monitors", &text, is_well);
+    }
     for (text, is_well) in spaces.iter().map(describe_key_space) {
         lines.add("space", &text, is_well);
     }
     for task in tasks {
-        task.describe().iter().for_each(|it| lines.add("task", it, task.down.is_none()));
+        for text in task.describe() {
+            lines.add("task", &text, task.down.is_none());
+        }
     }
     let now = SystemClock::start().now().wall;
     if let Some(support) = OsSupport::of_machine().filter(|support| support.ends_soon(now)) {
@@ -37,9 +47,10 @@ pub(super) fn add_extra_status(
 }
 
 fn add_notice(lines: &mut Lines, NoticeText { text, answers, .. }: &NoticeText) {
-    match answers.is_empty() {
-        true => lines.add("notice", &format!("The maintainers say: {text}"), false),
-        false => lines.add("poll", &format!("{text} `hypernode notice` shows the answers."), false),
+    if answers.is_empty() {
+        lines.add("notice", &format!("The maintainers say: {text}"), false);
+    } else {
+        lines.add("poll", &format!("{text} `hypernode notice` shows the answers."), false);
     }
     lines.move_up();
 }
@@ -66,18 +77,17 @@ fn describe_key_space(space: &SpaceDocument) -> (String, bool) {
             root.height,
             join_names(&root.agree)
         ));
-        parts.extend(
-            (!root.differ.is_empty())
-                .then(|| format!("another root by {}", join_names(&root.differ))),
-        );
+        if !root.differ.is_empty() {
+            parts.push(format!("another root by {}", join_names(&root.differ)));
+        }
     } else if space.phase == Phase::Running {
         parts.push("not compared since its start".to_owned());
     }
-    parts.extend(
-        space.recovered_at.map(|at| format!("its state differed at block {at}, and was dropped")),
-    );
+    if let Some(at) = space.recovered_at {
+        parts.push(format!("its state differed at block {at}, and was dropped"));
+    }
 
-    let differs = space.root.as_ref().is_some_and(|it| !it.differ.is_empty());
+    let differs = space.root.as_ref().is_some_and(|root| !root.differ.is_empty());
     (parts.join("; "), space.phase == Phase::Running && !differs)
 }
 

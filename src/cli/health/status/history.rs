@@ -44,9 +44,10 @@ pub(crate) fn show(
     }
 
     // `step` is the time that one row covers, and `shown` is the length of the row's date.
-    let (step, shown) = match hours > HOURLY_ROWS_MAX {
-        true => (DAY_HOURS * HOUR_MS, "2026-12-17".len()),
-        false => (HOUR_MS, "2026-12-17 14:00".len()),
+    let (step, shown) = if hours > HOURLY_ROWS_MAX {
+        (DAY_HOURS * HOUR_MS, "2026-12-17".len())
+    } else {
+        (HOUR_MS, "2026-12-17 14:00".len())
     };
 
     let mut heads = vec![
@@ -68,16 +69,17 @@ pub(crate) fn show(
     for group in rows.chunk_by(|one, next| one.at.0 / step == next.at.0 / step) {
         let mut row =
             HistoryRow { at: Timestamp(group[0].at.0 / step * step), ..HistoryRow::default() };
-        group.iter().for_each(|hour| row.merge_next_period(hour));
+        for hour in group {
+            row.merge_next_period(hour);
+        }
 
-        let size = |bytes| if bytes == 0 { "-".to_owned() } else { megabytes(bytes) };
         let mut cells = vec![
             date::format_to_second(row.at).chars().take(shown).collect(),
             words(row.seconds * 1000),
             percent(row.healthy_seconds, row.seconds),
             percent(row.cpu_ms, row.seconds * 1000),
-            size(row.memory_bytes),
-            size(row.database_bytes),
+            megabytes_or_dash(row.memory_bytes),
+            megabytes_or_dash(row.database_bytes),
             megabytes(row.written_bytes),
             megabytes(row.received_bytes + row.sent_bytes),
             row.seal_delay_ms.map_or_else(|| "-".to_owned(), words),
@@ -87,13 +89,19 @@ pub(crate) fn show(
         table.add_row(cells);
     }
 
-    out.table(&table).map(|()| Exit::Done)
+    out.table(&table)?;
+    Ok(Exit::Done)
 }
 
 fn percent(part: u64, all: u64) -> String {
-    (part * 1000)
-        .checked_div(all)
-        .map_or_else(|| "-".to_owned(), |it| format!("{}.{} %", it / 10, it % 10))
+    match (part * 1000).checked_div(all) {
+        Some(permille) => format!("{}.{} %", permille / 10, permille % 10),
+        None => "-".to_owned(),
+    }
+}
+
+fn megabytes_or_dash(bytes: u64) -> String {
+    if bytes == 0 { "-".to_owned() } else { megabytes(bytes) }
 }
 
 fn megabytes(bytes: u64) -> String {

@@ -45,8 +45,12 @@ pub(super) fn add_holder(
     add_earlier_payees(lines, document);
     add_income(lines, &document.shares);
     if document.shares.income.is_some() {
-        document.shares.last_payout.iter().for_each(|it| lines.add("last pay", &it.message, true));
-        document.shares.next_payout.iter().for_each(|it| lines.add("pay plan", &it.message, true));
+        if let Some(payout) = &document.shares.last_payout {
+            lines.add("last pay", &payout.message, true);
+        }
+        if let Some(payout) = &document.shares.next_payout {
+            lines.add("pay plan", &payout.message, true);
+        }
     }
 
     lines.add("coin", &ledger.message, ledger.fresh == Some(true));
@@ -55,36 +59,44 @@ pub(super) fn add_holder(
         lines.add("", &trouble, false);
     }
     lines.add("quorum", &quorum.message, quorum.state == QuorumState::Safe);
-    document.large_payees.iter().for_each(|it| lines.add("payee", &format!("{it}."), true));
+    if let Some(warning) = &document.large_payees {
+        lines.add("payee", &format!("{warning}."), true);
+    }
 }
 
 /// Adds what the holder has received, and what comes next.
 pub(super) fn add_income(lines: &mut Lines, shares: &SharesDocument) {
     // A node that cannot read its list of payouts still knows the last one.
     let Some(income) = &shares.income else {
-        shares.last_payout.iter().for_each(|it| lines.add("paid", &it.message, true));
+        if let Some(payout) = &shares.last_payout {
+            lines.add("paid", &payout.message, true);
+        }
         return;
     };
 
     if income.last.is_some() {
         lines.add("paid", &income.message, true);
     }
-    let is_overdue = income.next.as_ref().is_some_and(|it| it.is_overdue && it.is_planned);
-    if let Some(next) = income.describe_next().filter(|_| is_overdue || income.estimate.is_some()) {
+    let is_overdue = income.next.as_ref().is_some_and(|next| next.is_overdue && next.is_planned);
+    if (is_overdue || income.estimate.is_some())
+        && let Some(next) = income.describe_next()
+    {
         lines.add("next pay", &next, !is_overdue);
     }
 }
 
 /// The address that gets what the node earns from now on.
 pub(super) fn present_payee(holder: &HolderStatus) -> Option<&String> {
-    let registration = Some(&holder.registration).filter(|it| it.stage != Stage::Ended)?;
-    registration.entry.as_ref().map(|it| &it.reward)
+    if holder.registration.stage == Stage::Ended {
+        return None;
+    }
+    holder.registration.entry.as_ref().map(|entry| &entry.reward)
 }
 
 /// Names those who get shares of a registration that has ended, unless they get the new ones too.
 pub(super) fn add_earlier_payees(lines: &mut Lines, document: &MasternodeDocument) {
     let present = present_payee(&document.status);
-    for payee in document.shares.payees().into_iter().filter(|it| Some(*it) != present) {
+    for payee in document.shares.payees().into_iter().filter(|payee| Some(*payee) != present) {
         lines.add("", &format!("The shares of an earlier registration go to {payee}."), true);
     }
 }
@@ -159,9 +171,11 @@ pub(crate) fn add_registration(
         lines.add_change(change);
     }
 
-    let is_to_register = document.coin_wallet().is_some_and(|it| !it.choices.is_empty());
-    if is_to_register || find_open_change(document).is_some() {
-        document.coin_wallet().iter().for_each(|it| lines.add_tool(it.release.as_ref()));
+    let is_to_register = document.coin_wallet().is_some_and(|wallet| !wallet.choices.is_empty());
+    if (is_to_register || find_open_change(document).is_some())
+        && let Some(wallet) = document.coin_wallet()
+    {
+        lines.add_tool(wallet.release.as_ref());
     }
 }
 
@@ -173,7 +187,7 @@ fn add_what_to_send(
 ) {
     let Some(transaction) = &document.status.transaction else { return };
     if let Some(wallet) = document.coin_wallet() {
-        if let Some(choice) = wallet.choices.iter().find(|it| it.weight == weight) {
+        if let Some(choice) = wallet.choices.iter().find(|choice| choice.weight == weight) {
             lines.add_choice(choice);
         }
     } else {
@@ -187,13 +201,13 @@ fn add_what_to_send(
 }
 
 fn find_open_change(document: &MasternodeDocument) -> Option<&ChangeDocument> {
-    document.change.as_ref().filter(|it| !it.is_done)
+    document.change.as_ref().filter(|change| !change.is_done)
 }
 
 /// Whether the holder can just register. Otherwise a change says what to send, and in which order.
 fn is_plain_registration(document: &MasternodeDocument) -> bool {
     let has_other_node = document.status.registration.cause.as_deref() == Some("other_node");
-    !find_open_change(document).is_some_and(|it| it.is_begun || has_other_node)
+    !find_open_change(document).is_some_and(|change| change.is_begun || has_other_node)
 }
 
 /// Removes the reasons that the holder's lines have given already.
@@ -209,8 +223,10 @@ impl Lines {
     /// Adds a change with its costs, and the one step that may be taken now.
     fn add_change(&mut self, change: &ChangeDocument) {
         self.add("change", &format!("{}. {}", change.headline, change.summary), false);
-        for cost in change.costs.iter().filter(|_| !change.is_begun) {
-            self.add("", &format!("{}: {}", cost.label, cost.text), true);
+        if !change.is_begun {
+            for cost in &change.costs {
+                self.add("", &format!("{}: {}", cost.label, cost.text), true);
+            }
         }
 
         let mut open = change.steps.iter().filter(|step| !step.is_done);
@@ -245,7 +261,8 @@ impl Lines {
 
     /// Adds where to get the wallet tool, and how to check it.
     fn add_tool(&mut self, release: Option<&ReleaseAddress>) {
-        let place = release.map_or("the coin's release, which its own site links to", |it| &it.url);
+        let place = release
+            .map_or("the coin's release, which its own site links to", |release| &release.url);
         let source = format!(
             "Download hypernode-wallet, release.toml and release.toml.minisig from {place}"
         );
@@ -257,14 +274,20 @@ impl Lines {
         let meaning = "One of the publishers' keys on the coin's own site must fit, and \
                        release.toml must have that sum as wallet_sha256.";
         self.add("", meaning, true);
-        release.iter().flat_map(|it| &it.keys).for_each(|key| self.add_unwrapped("key", key));
+        if let Some(release) = release {
+            for key in &release.keys {
+                self.add_unwrapped("key", key);
+            }
+        }
     }
 
     fn add_transaction(&mut self, transaction: &RegisterTransaction) {
         if let Some(command) = &transaction.command {
             self.add_unwrapped("run", command);
         } else if let Some(data) = &transaction.data {
-            transaction.from.iter().for_each(|owner| self.add_unwrapped("send from", owner));
+            if let Some(owner) = &transaction.from {
+                self.add_unwrapped("send from", owner);
+            }
             self.add_unwrapped("operation", &transaction.operation);
             self.add_unwrapped("data", data);
         }
@@ -273,8 +296,12 @@ impl Lines {
     fn add_verdict(&mut self, transaction: &RegisterTransaction, config: Option<&Path>) {
         let RegisterTransaction { collateral, message, verdict, .. } = transaction;
         let mut needs = format!("{collateral} coins for each unit of weight");
-        needs.extend(transaction.fee.iter().map(|fee| format!(", and a fee of {fee}")));
-        needs.extend(transaction.balance.iter().map(|it| format!("; the owner has {it}")));
+        if let Some(fee) = &transaction.fee {
+            needs += &format!(", and a fee of {fee}");
+        }
+        if let Some(balance) = &transaction.balance {
+            needs += &format!("; the owner has {balance}");
+        }
         self.add("needs", &needs, true);
         self.add("verdict", message, verdict == "ok");
         let option = match verdict.as_str() {
@@ -283,7 +310,8 @@ impl Lines {
             "no_ip" => "--ip IP",
             _ => return,
         };
-        let config = config.map(|it| format!(" --config {}", shell_quote(it))).unwrap_or_default();
+        let config =
+            config.map(|path| format!(" --config {}", shell_quote(path))).unwrap_or_default();
         self.add_unwrapped("first run", &format!("hypernode registry register{config} {option}"));
     }
 

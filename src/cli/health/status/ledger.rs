@@ -35,7 +35,9 @@ pub(crate) fn lines(ledger: &LedgerStatus, style: Style) -> Vec<String> {
              with other operators; one of the ledgers is wrong",
         ),
     });
-    [Some(first), mismatch].into_iter().flatten().collect()
+    let mut lines = vec![first];
+    lines.extend(mismatch);
+    lines
 }
 
 #[cfg(test)]

@@ -44,9 +44,11 @@ pub(crate) fn unreached_reasons(member: &UnreachedMember) -> Vec<String> {
 /// Why there is no connection with one host.
 pub(crate) fn describe_host_failure(tried: &TriedHost) -> String {
     let TriedHost { host, message, .. } = tried;
-    let message = match tried.endpoint.filter(|_| tried.code == DialFailure::NoRoute.code()) {
-        Some(endpoint) => format!("{message} (no {}?)", endpoint.family()),
-        None => message.clone(),
+    let message = match tried.endpoint {
+        Some(endpoint) if tried.code == DialFailure::NoRoute.code() => {
+            format!("{message} (no {}?)", endpoint.family())
+        }
+        _ => message.clone(),
     };
     match tried.endpoint.filter(|endpoint| endpoint.to_string() != *host) {
         Some(endpoint) => format!("{host} ({}): {message}", endpoint.ip),

@@ -65,11 +65,14 @@ impl SpareRows {
 
 /// Makes the short status. `full` is the long one, from which problems and advice are taken.
 pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
-    let (style, health) = (full.style, answer.verdict.health);
+    let style = full.style;
+    let health = answer.verdict.health;
     let mut daily = Lines { names: full.names.clone(), ..Lines::new(style) };
     if let Some(report) = &answer.status {
         add_standing(&mut daily, answer, report);
-        answer.holder.iter().for_each(|it| add_earnings(&mut daily, it));
+        if let Some(holder) = &answer.holder {
+            add_earnings(&mut daily, holder);
+        }
         add_turns(&mut daily, answer, report);
         add_network(&mut daily, answer, report);
     }
@@ -79,12 +82,16 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
         true,
     );
 
-    let daily = daily.paragraphs.iter().map(|it| cut(&it.text, ANSWER_ROWS_MAX));
+    let daily = daily.paragraphs.iter().map(|paragraph| cut(&paragraph.text, ANSWER_ROWS_MAX));
     let daily = daily.collect::<Vec<_>>().join("\n");
 
-    let idle = answer.holder.as_ref().and_then(|it| it.status.why_no_earnings.as_ref());
-    let idle = idle.map(|why| style.warn(format_args!("nothing at present: {}", plain(why))));
-    let mut screen = Vec::from_iter(idle.map(|it| format!("earning   {it}")));
+    let mut screen = Vec::new();
+    if let Some(holder) = &answer.holder
+        && let Some(why) = &holder.status.why_no_earnings
+    {
+        let text = style.warn(format_args!("nothing at present: {}", plain(why)));
+        screen.push(format!("earning   {text}"));
+    }
     screen.push(format!("health    {}", paint(health, health.name(), style)));
 
     // The last line takes a row too.
@@ -93,7 +100,7 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
 
     // The reasons for the present health come first, and those that are no trouble come last.
     let mut reasons: Vec<_> = answer.verdict.reasons.iter().collect();
-    reasons.sort_by_key(|it| (it.health != health, it.health == Health::Healthy));
+    reasons.sort_by_key(|reason| (reason.health != health, reason.health == Health::Healthy));
     let (troubles, hints): (Vec<&Reason>, Vec<&Reason>) =
         reasons.into_iter().partition(|reason| reason.health > Health::Healthy);
     for reason in troubles {
@@ -113,7 +120,7 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
     // The first warning is about money, and the notes after it would mislead without it. So it is
     // shown even if the top of the screen then scrolls away.
     let mut notes = notes(full).into_iter();
-    if full.paragraphs.iter().any(|it| it.label == "warning")
+    if full.paragraphs.iter().any(|paragraph| paragraph.label == "warning")
         && let Some(warning) = notes.next()
     {
         spare.remaining = spare.remaining.saturating_sub(rows(&warning));
@@ -146,39 +153,55 @@ fn first_notice_and_poll(full: &Lines) -> impl Iterator<Item = &Paragraph> {
 
 /// What the long status says beyond the daily answers, and the owner should see. Urgent first.
 fn notes(full: &Lines) -> Vec<String> {
-    let labelled = |labels: &'static [&str]| {
-        let found = full.paragraphs.iter().filter(move |it| labels.contains(&it.label.as_str()));
-        found.map(|it| it.text.clone())
+    let mut notes = texts_labelled(full, &["warning"]);
+    notes.extend(texts_labelled(full, &["next"]));
+
+    let transaction = match texts_labelled(full, &[FIRST_STEP_LABEL]).into_iter().next() {
+        Some(first_step) => first_step,
+        None => texts_labelled(full, &TRANSACTION_LABELS).join("\n"),
     };
-    let first_step = labelled(&[FIRST_STEP_LABEL]).next();
-    let transaction =
-        first_step.unwrap_or_else(|| labelled(&TRANSACTION_LABELS).collect::<Vec<_>>().join("\n"));
     // The step of a change is too long for this screen, and its fields alone would mislead.
-    let is_changing = labelled(&["now"]).next().is_some();
-    let is_said = |it: &Paragraph| {
-        ["warning", "verdict", "today", "week", "away", "next pay"].contains(&it.label.as_str())
-            || first_notice_and_poll(full).any(|notice| notice.text == it.text)
-    };
-    let problems = full.paragraphs.iter().filter(|it| it.is_problem && !is_said(it));
-    labelled(&["warning"])
-        .chain(labelled(&["next"]))
-        .chain(Some(transaction).filter(|it| !it.is_empty() && !is_changing))
-        .chain(problems.map(|it| it.text.clone()))
-        .collect()
+    let is_changing = full.paragraphs.iter().any(|paragraph| paragraph.label == "now");
+    if !transaction.is_empty() && !is_changing {
+        notes.push(transaction);
+    }
+
+    for paragraph in &full.paragraphs {
+        if paragraph.is_problem && !is_said_elsewhere(paragraph, full) {
+            notes.push(paragraph.text.clone());
+        }
+    }
+    notes
+}
+
+/// The texts of the paragraphs that have one of these labels.
+fn texts_labelled(full: &Lines, labels: &[&str]) -> Vec<String> {
+    let found =
+        full.paragraphs.iter().filter(|paragraph| labels.contains(&paragraph.label.as_str()));
+    found.map(|paragraph| paragraph.text.clone()).collect()
+}
+
+/// Whether the short status has another place for what this paragraph says.
+fn is_said_elsewhere(paragraph: &Paragraph, full: &Lines) -> bool {
+    let labels = ["warning", "verdict", "today", "week", "away", "next pay"];
+    labels.contains(&paragraph.label.as_str())
+        || first_notice_and_poll(full).any(|notice| notice.text == paragraph.text)
 }
 
 fn add_standing(lines: &mut Lines, answer: &StatusDocument, report: &Status) {
-    let who = lines
-        .names
-        .name(report.name, &report.address)
-        .map_or_else(|| report.address.clone(), |it| format!("{it}, {}", report.address));
+    let who = match lines.names.name(report.name, &report.address) {
+        Some(name) => format!("{name}, {}", report.address),
+        None => report.address.clone(),
+    };
     lines.add("node", &format!("{who} on {}", report.network), true);
-    match answer.holder.as_ref().map(|it| &it.status.registration) {
-        Some(it) if is_active_but_halted(it, answer.verdict.health) => add_halted_standing(lines),
-        Some(it) => lines.add(
+    match answer.holder.as_ref().map(|holder| &holder.status.registration) {
+        Some(registration) if is_active_but_halted(registration, answer.verdict.health) => {
+            add_halted_standing(lines)
+        }
+        Some(registration) => lines.add(
             "standing",
-            &format!("{}. {}", it.title, it.message),
-            it.stage == Stage::Active,
+            &format!("{}. {}", registration.title, registration.message),
+            registration.stage == Stage::Active,
         ),
         None if report.masternode => lines.put("standing", "a member"),
         None => lines.put("standing", "not a member"),
@@ -190,15 +213,19 @@ fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &Status) {
         return;
     }
 
-    let turn = answer.holder.as_ref().map(|it| &it.status.turn);
-    let next = report.duties.next.filter(|_| turn.is_none_or(|it| it.at.is_some()));
-    let text = match (next, turn.and_then(|it| it.every_ms)) {
+    let turn = answer.holder.as_ref().map(|holder| &holder.status.turn);
+    let is_undrawn = turn.is_some_and(|turn| turn.at.is_none());
+    let next = if is_undrawn { None } else { report.duties.next };
+    let text = match (next, turn.and_then(|turn| turn.every_ms)) {
         (Some(next), _) => {
-            let is_beat = report.beats.is_none_or(|it| next.round.0 % it.beat_rounds.max(1) == 0);
-            let condition = match is_beat {
-                _ if schedule_may_change(report) => ", but that may still change",
-                true => "",
-                false => ", if a block is needed",
+            let is_beat =
+                report.beats.is_none_or(|beats| next.round.0 % beats.beat_rounds.max(1) == 0);
+            let condition = if schedule_may_change(report) {
+                ", but that may still change"
+            } else if is_beat {
+                ""
+            } else {
+                ", if a block is needed"
             };
             let wait = words(next.starts_at.since(report.time).max(1_000));
             format!("in {wait}, at {}{condition}", format_to_second(next.starts_at))
@@ -211,7 +238,9 @@ fn add_turns(lines: &mut Lines, answer: &StatusDocument, report: &Status) {
 
     let counts = describe_counts(&report.duties, answer.turns.as_ref());
     lines.add("turns", &format!("since start: {counts}"), true);
-    if let Some(text) = answer.turns.as_ref().and_then(|it| it.describe_last_failure(report.time)) {
+    if let Some(text) =
+        answer.turns.as_ref().and_then(|turns| turns.describe_last_failure(report.time))
+    {
         lines.add("", &text, false);
     }
 }
@@ -220,19 +249,25 @@ fn add_earnings(lines: &mut Lines, holder: &MasternodeDocument) {
     add_income(lines, &holder.shares);
 
     let mut label = "earned";
-    for (name, it) in holder.shares.periods().filter(|(_, it)| it.rounds + it.missed_rounds > 0) {
-        let shares = format_count(it.shares, "share");
-        let mut text = format!("{name:<5} {} % of the rewards ({shares})", it.percent);
-        if it.missed_rounds > 0 {
-            text += &format!(", missed {}", format_count(it.missed_rounds, "round"));
+    for (name, period) in holder.shares.periods() {
+        if period.rounds + period.missed_rounds == 0 {
+            continue;
         }
-        lines.add(std::mem::take(&mut label), &text, it.missed_rounds == 0);
+        let shares = format_count(period.shares, "share");
+        let mut text = format!("{name:<5} {} % of the rewards ({shares})", period.percent);
+        if period.missed_rounds > 0 {
+            text += &format!(", missed {}", format_count(period.missed_rounds, "round"));
+        }
+        lines.add(label, &text, period.missed_rounds == 0);
+        label = "";
     }
     if !label.is_empty() && holder.status.registration.stage == Stage::Active {
         lines.put(label, "not known before the next seal");
     }
     add_earlier_payees(lines, holder);
-    present_payee(&holder.status).iter().for_each(|it| lines.add_unwrapped("reward to", it));
+    if let Some(payee) = present_payee(&holder.status) {
+        lines.add_unwrapped("reward to", payee);
+    }
 }
 
 fn add_network(lines: &mut Lines, answer: &StatusDocument, report: &Status) {
@@ -250,18 +285,24 @@ fn add_network(lines: &mut Lines, answer: &StatusDocument, report: &Status) {
 
     let members = report.peers.masternodes;
     let others = (report.peers.dialled + report.peers.accepted).saturating_sub(members);
-    let peers = [(members, "member"), (others, "other node")].into_iter().filter(|it| it.0 > 0);
-    let peers: Vec<_> = peers.map(|(count, what)| format_count(count.into(), what)).collect();
-    match peers.is_empty() {
-        true => lines.put("peers", "no other node is connected"),
-        false => lines.put("peers", format!("connected with {}", peers.join(" and "))),
+    let mut peers = Vec::new();
+    if members > 0 {
+        peers.push(format_count(members.into(), "member"));
+    }
+    if others > 0 {
+        peers.push(format_count(others.into(), "other node"));
+    }
+    if peers.is_empty() {
+        lines.put("peers", "no other node is connected");
+    } else {
+        lines.put("peers", format!("connected with {}", peers.join(" and ")));
     }
 
     match &answer.away[..] {
         [] => {}
         [one] => lines.add("away", &super::beside::away_sentence(one), false),
         many => {
-            let names: Vec<_> = many.iter().map(|it| it.member.as_str()).collect();
+            let names: Vec<_> = many.iter().map(|away| away.member.as_str()).collect();
             lines.add("away", &format!("{} members: {}", many.len(), names.join(", ")), false);
         }
     }
@@ -275,7 +316,9 @@ fn rows(text: &str) -> usize {
 /// Shortens a text to at most this many rows, and marks the place.
 fn cut(text: &str, rows_max: usize) -> String {
     let mut text = text.to_owned();
-    while let Some(end) = text.rfind('\n').filter(|_| rows(&text) > rows_max) {
+    while rows(&text) > rows_max
+        && let Some(end) = text.rfind('\n')
+    {
         text.replace_range(end.., "…");
     }
     text

@@ -7,15 +7,20 @@ use hypernode_units::number::format_bytes;
 
 /// One sentence on the database's size and one on its blocks. A replay knows no size.
 pub(crate) fn describe_storage(status: &Status) -> Vec<String> {
-    let size = status.disk.map(|disk| describe_database_size(&disk, status.time));
-    let will_prune = status.disk.map(|disk| disk.will_prune);
-    size.into_iter()
-        .chain(status.kept.as_ref().map(|kept| describe_kept_blocks(kept, will_prune)))
-        .collect()
+    let mut sentences = Vec::new();
+    if let Some(disk) = &status.disk {
+        sentences.push(describe_database_size(disk, status.time));
+    }
+    if let Some(kept) = &status.kept {
+        let will_prune = status.disk.map(|disk| disk.will_prune);
+        sentences.push(describe_kept_blocks(kept, will_prune));
+    }
+    sentences
 }
 
 fn describe_database_size(disk: &DiskStatus, now: Timestamp) -> String {
-    let (used, room) = (format_bytes(disk.used_bytes), format_bytes(disk.room_bytes));
+    let used = format_bytes(disk.used_bytes);
+    let room = format_bytes(disk.room_bytes);
     let bound = match disk.limit {
         DiskLimit::Disk => "on the disk",
         DiskLimit::Map => "in the map",
