@@ -292,7 +292,7 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
         let voters = open.missing_members().take(MISSING_SHOWN);
         let voters: Vec<String> =
             voters.map(|(name, address)| lines.member(name, address)).collect();
-        for text in describe_missing_voters(open, &voters) {
+        if let Some(text) = describe_missing_voters(open, &voters) {
             lines.add("", &text, false);
         }
     }

@@ -91,11 +91,17 @@ pub(crate) struct Watch {
 impl Watch {
     /// A watcher that sends alerts starts also with a damaged configuration, so that it can tell.
     fn client(&self, global: &GlobalOptions) -> Result<ApiClient, Failure> {
-        global.client().or_else(|failure| {
-            let socket =
-                (self.send && global.api.is_none()).then(|| rescue::find_socket(global.config()));
-            ApiClient::from_options(Some(&socket.flatten().ok_or(failure)?), None)
-        })
+        let failure = match global.client() {
+            Ok(api) => return Ok(api),
+            Err(failure) => failure,
+        };
+        if self.send
+            && global.api.is_none()
+            && let Some(socket) = rescue::find_socket(global.config())
+        {
+            return ApiClient::from_options(Some(&socket), None);
+        }
+        Err(failure)
     }
 
     fn changes_settings(&self) -> bool {
@@ -153,7 +159,8 @@ impl Watch {
 
         let sender = match &self.on_change {
             Some(path) => Some(Sender::with_program(path, self.check_program)?),
-            None => (self.send || self.fallback).then(Sender::built_in),
+            None if self.send || self.fallback => Some(Sender::built_in()),
+            None => None,
         };
         let config = global.config.clone();
         let state_file = self.remember.as_deref();
@@ -188,12 +195,13 @@ impl Watch {
 
         let text = api.post("/v1/settings", &change)?;
         if json {
-            return out.line(text).map(|()| Exit::Done);
+            out.line(text)?;
+            return Ok(Exit::Done);
         }
 
         let settings: serde_json::Value = api::parse(&text)?;
         for (label, key) in [("contact", "contact"), ("second contact", "second_contact")] {
-            let note = settings[format!("{key}_note")].as_str().map(|it| format!(" ({it})"));
+            let note = settings[format!("{key}_note")].as_str().map(|note| format!(" ({note})"));
             let contact = settings[key].as_str().unwrap_or("none");
             out.line(format_args!("{label:16}{contact}{}", note.unwrap_or_default()))?;
         }

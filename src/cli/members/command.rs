@@ -4,6 +4,7 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_base::exit::Exit;
 use hypernode_base::failure::{CommandResult, Failure};
 use hypernode_base::global_options::GlobalOptions;
+use hypernode_base::input::api::ApiClient;
 use hypernode_base::input::host_name::parse_name;
 use hypernode_base::text::output::Output;
 use hypernode_base::text::repeat::print_every_second;
@@ -243,18 +244,13 @@ impl Members {
                 return work::print(&api, member, global.json, out);
             }
 
-            let config = global.config();
-            let render = |out: &Output| {
-                let json = api.fetch_text(&path)?;
-                if global.json {
-                    return Ok(json);
-                }
-                list::render_member_list(&api, &json, self.sort.is_some(), config, out)
-            };
+            let is_sorted = self.sort.is_some();
             if self.watch {
-                return print_every_second(out, global.json, render);
+                return print_every_second(out, global.json, |out| {
+                    render_list(&api, &path, is_sorted, global, out)
+                });
             }
-            let text = render(out)?;
+            let text = render_list(&api, &path, is_sorted, global, out)?;
             out.line(text)?;
             return Ok(Exit::Done);
         };
@@ -296,13 +292,37 @@ impl Members {
     /// The API's path for the list.
     fn list_path(&self) -> String {
         let mut query = form_urlencoded::Serializer::new(String::new());
-        let sort = self.sort.as_deref().or(self.limit.map(|_| "name"));
-        query.extend_pairs(self.search.iter().map(|text| ("search", text)));
-        query.extend_pairs(sort.map(|order| ("sort", order)));
-        query.extend_pairs(self.limit.map(|count| ("limit", count.to_string())));
-        query.extend_pairs(self.followed.then_some(("followed", "1")));
+        if let Some(text) = &self.search {
+            query.append_pair("search", text);
+        }
+        if let Some(order) = &self.sort {
+            query.append_pair("sort", order);
+        } else if self.limit.is_some() {
+            query.append_pair("sort", "name");
+        }
+        if let Some(count) = self.limit {
+            query.append_pair("limit", &count.to_string());
+        }
+        if self.followed {
+            query.append_pair("followed", "1");
+        }
         format!("{LIST_PATH}?{}", query.finish()).trim_end_matches('?').to_owned()
     }
+}
+
+/// Fetches the list of members at `path`, and returns it as JSON or as tables.
+fn render_list(
+    api: &ApiClient,
+    path: &str,
+    is_sorted: bool,
+    global: &GlobalOptions,
+    out: &Output,
+) -> Result<String, Failure> {
+    let json = api.fetch_text(path)?;
+    if global.json {
+        return Ok(json);
+    }
+    list::render_member_list(api, &json, is_sorted, global.config(), out)
 }
 
 fn parse_order(text: &str) -> Result<String, String> {
@@ -310,9 +330,10 @@ fn parse_order(text: &str) -> Result<String, String> {
 }
 
 fn parse_parameter_setting(setting: &str) -> Result<WantedDecision, Failure> {
-    let parts = setting.split_once('=');
-    let parts =
-        parts.and_then(|(name, value)| Some((name.trim().to_owned(), value.trim().parse().ok()?)));
-    let expected = || Failure::usage("expected a name and a number, such as messages_max=900");
-    parts.map(|(name, value)| WantedDecision::Parameter { name, value }).ok_or_else(expected)
+    if let Some((name, value)) = setting.split_once('=')
+        && let Ok(value) = value.trim().parse()
+    {
+        return Ok(WantedDecision::Parameter { name: name.trim().to_owned(), value });
+    }
+    Err(Failure::usage("expected a name and a number, such as messages_max=900"))
 }

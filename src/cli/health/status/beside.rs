@@ -36,7 +36,7 @@ pub(super) fn add_extra_status(
         lines.add("space", &text, is_well);
     }
     for task in tasks {
-        for text in task.describe() {
+        if let Some(text) = task.describe() {
             lines.add("task", &text, task.down.is_none());
         }
     }

@@ -59,7 +59,7 @@ pub(super) fn add_holder(
         lines.add("", &trouble, false);
     }
     lines.add("quorum", &quorum.message, quorum.state == QuorumState::Safe);
-    if let Some(warning) = &document.large_payees {
+    for warning in &document.large_payees {
         lines.add("payee", &format!("{warning}."), true);
     }
 }

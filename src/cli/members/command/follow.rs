@@ -38,17 +38,13 @@ impl Follow {
 
         // A shortened address may also be that of somebody who is followed, and is no member any
         // more.
-        let expand = |who| {
-            let members = all.members.iter().map(|it| (it.name, it.address.clone()));
-            let followed = setting.follow.iter().filter(|it| Name::parse(it).is_err());
-            expand_address(
-                who,
-                &mut members.chain(followed.map(|it| (None, it.clone()))),
-                Purpose::Show,
-            )
-        };
-        let words = self.members.iter().flat_map(|it| it.split([',', ';', ' ']));
-        let words = words.map(expand).collect::<Result<Vec<_>, _>>()?;
+        let members = all.members.iter().map(|member| (member.name, member.address.clone()));
+        let followed = setting.follow.iter().filter(|who| Name::parse(who).is_err());
+        let known = members.chain(followed.map(|address| (None, address.clone())));
+        let mut words = Vec::new();
+        for who in self.members.iter().flat_map(|argument| argument.split([',', ';', ' '])) {
+            words.push(expand_address(who, &mut known.clone(), Purpose::Show)?);
+        }
         let named = parse_followed(&words.join(",")).map_err(|why| {
             Failure::usage(why).action("`hypernode members --search TEXT` finds its address")
         })?;
@@ -56,26 +52,22 @@ impl Follow {
             return Err(Failure::usage("name the members that you no longer want to follow"));
         }
 
-        let address_of = |who: &str| {
-            all.members
-                .iter()
-                .find(|it| is_called(it.name, &it.address, who))
-                .map(|it| it.address.clone())
-        };
         for who in &named {
             // A founder loses its name when it registers, so the address is stored.
-            let address = address_of(who).unwrap_or_else(|| who.clone());
+            let address = find_address(&all, who).unwrap_or(who);
             // The list may have this member already, by its address or by its name.
-            setting.follow.retain(|it| *it != address && address_of(it).as_ref() != Some(&address));
+            setting
+                .follow
+                .retain(|other| other != address && find_address(&all, other) != Some(address));
             if !self.no {
-                setting.follow.push(address);
+                setting.follow.push(address.to_owned());
             }
         }
         if !named.is_empty() {
             setting = api::parse(&api.post("/v1/settings", &setting)?)?;
         }
 
-        for who in setting.follow.iter().filter(|who| address_of(who).is_none()) {
+        for who in setting.follow.iter().filter(|who| find_address(&all, who).is_none()) {
             print_stderr(format_args!("warning: {who} is no member at present"));
         }
 
@@ -96,4 +88,10 @@ impl Follow {
         }
         Ok(Exit::Done)
     }
+}
+
+/// The address of the member with this name or address.
+fn find_address<'a>(all: &'a MembersDocument, who: &str) -> Option<&'a str> {
+    let member = all.members.iter().find(|member| is_called(member.name, &member.address, who))?;
+    Some(&member.address)
 }

@@ -45,7 +45,8 @@ impl Gone {
         out: &mut Output,
     ) -> CommandResult {
         api.require_local()?;
-        let gone = self.members.iter().flat_map(|word| word.split(',')).filter(|it| !it.is_empty());
+        let gone =
+            self.members.iter().flat_map(|word| word.split(',')).filter(|who| !who.is_empty());
         let order = RecoveryOrder { gone: gone.map(str::to_owned).collect() };
         if order.gone.is_empty() {
             return Err(Failure::usage(
@@ -77,12 +78,15 @@ impl Gone {
         wait_for_seal(api, listing.index)?;
 
         if json {
-            return out.line(text).map(|()| Exit::Done);
+            out.line(text)?;
+            return Ok(Exit::Done);
         }
 
         let voters: Vec<String> =
-            listing.electorate.iter().map(|it| title(it.name, &it.address)).collect();
-        let (index, id, gone) = (listing.index, listing.id, order.gone.join(" "));
+            listing.electorate.iter().map(|voter| title(voter.name, &voter.address)).collect();
+        let index = listing.index;
+        let id = listing.id;
+        let gone = order.gone.join(" ");
         out.line(format_args!(
             "This node goes on from seal {index}, with the id {id}. The voters are {}.",
             voters.join(", ")

@@ -24,8 +24,13 @@ const HOST_NAME_SUFFIX: &str = "hypernode.internal";
 
 /// The name of a member, also one that it had as a founder.
 fn find_name(member: &MemberDocument, out: &Output) -> Option<Name> {
-    let shown = Some(&member.shown_as).filter(|it| !member.address.starts_with(*it));
-    out.names().name(member.name, &member.address).or_else(|| Name::parse(shown?).ok())
+    if let Some(name) = out.names().name(member.name, &member.address) {
+        return Some(name);
+    }
+    if member.address.starts_with(&member.shown_as) {
+        return None;
+    }
+    Name::parse(&member.shown_as).ok()
 }
 
 /// The members and what they are deciding, from the node's answer. Unless that `is_sorted`, the
@@ -54,8 +59,8 @@ pub(crate) fn render_member_list(
         text += &format!("\n\n{} of {} members.", answer.members.len(), answer.total);
     } else if answer.public {
         let silent: BTreeSet<&String> = answer.reach.silent.iter().collect();
-        let up = answer.members.iter().filter(|it| it.state == MemberState::Up);
-        let up = up.filter(|it| !silent.contains(&title(it.name, &it.address))).count();
+        let up = answer.members.iter().filter(|member| member.state == MemberState::Up);
+        let up = up.filter(|member| !silent.contains(&title(member.name, &member.address))).count();
         text += &format!(
             "\n\nUp: {up} of {}. --search, --followed and --limit list fewer.",
             answer.total
@@ -64,7 +69,7 @@ pub(crate) fn render_member_list(
 
     // A `switch_height` of 0 means that the network has had the newest rules from its start.
     let has_upgrades = answer.later_parameters.get("switch_height") != Some(&0);
-    if let Some(rules) = answer.rules.as_ref().filter(|_| has_upgrades) {
+    if has_upgrades && let Some(rules) = &answer.rules {
         text += &format!("\n\nRules {}.", rules::describe(rules, None));
     }
 
@@ -88,39 +93,45 @@ pub(crate) fn render_member_list(
 
 /// Who has a cold key, so that an owner sees one that is not theirs.
 fn describe_cold_keys(mut list: Vec<&MemberDocument>, out: &Output) -> String {
+    if list.iter().all(|member| member.cold_key.is_none()) {
+        return String::new();
+    }
+
     list.sort_by_key(|member| member.name);
     let mut table = Table::new(&["cold key of", "public key"]);
     let mut wanted = String::new();
     for MemberDocument { name, address, cold_key, .. } in &list {
-        let (Some(cold), who) = (cold_key, title(*name, address)) else { continue };
+        let Some(cold) = cold_key else { continue };
+        let who = title(*name, address);
         if let Some(key) = cold.wanted {
             wanted +=
                 &format!("\nThe cold key of {who} has named a new board, with the key {key}.");
         }
         table.add_row(vec![who, cold.public_key.to_string()]);
     }
-    match list.iter().any(|it| it.cold_key.is_some()) {
-        true => format!("\n\n{}{wanted}", table.render_to_width(out.columns())),
-        false => String::new(),
-    }
+    format!("\n\n{}{wanted}", table.render_to_width(out.columns()))
 }
 
 /// A command for each request that this node has not voted for.
 fn admit_commands(answer: &MembersDocument, config: Option<&Path>) -> String {
     let config = config.map(|path| format!(" --config {}", shell_quote(path))).unwrap_or_default();
-    let way = |RequestDocument { name, public_key, .. }: &RequestDocument| {
+    let mut text = String::new();
+    for request in answer.requests.iter().filter(|request| !request.voted) {
+        let RequestDocument { name, public_key, .. } = request;
         let admit = format!("hypernode members{config} admit {name}");
         let is_taken = answer.members.iter().any(|member| member.name == Some(*name));
-        let alike = answer.requests.iter().filter(|other| other.name == *name).count();
-        match (is_taken, alike) {
-            (true, _) => format!(
+        let namesakes = answer.requests.iter().filter(|other| other.name == *name).count();
+        text += &if is_taken {
+            format!(
                 "\nIf the member {name} has lost the key, and has told you this one himself: {admit} {public_key}"
-            ),
-            (false, 1) => format!("\nTo admit {name}: {admit}"),
-            (false, _) => format!("\nTo admit this {name}: {admit} {public_key}"),
-        }
-    };
-    answer.requests.iter().filter(|request| !request.voted).map(way).collect()
+            )
+        } else if namesakes == 1 {
+            format!("\nTo admit {name}: {admit}")
+        } else {
+            format!("\nTo admit this {name}: {admit} {public_key}")
+        };
+    }
+    text
 }
 
 fn members_table(
@@ -226,9 +237,10 @@ pub(crate) fn decisions_table(list: &[DecisionDocument], out: &Output) -> String
         ]);
     }
     let leaves = list.iter().filter(|decision| decision.is_leave());
-    let leaves = leaves.map(|it| format!("\n{} would like to leave.", it.subject));
+    let leaves = leaves.map(|decision| format!("\n{} would like to leave.", decision.subject));
     let warnings = list.iter().filter_map(|decision| decision.warning.as_ref());
-    let notes: String = leaves.chain(warnings.map(|it| format!("\nWarning: {it}."))).collect();
+    let notes: String =
+        leaves.chain(warnings.map(|warning| format!("\nWarning: {warning}."))).collect();
     table.render_to_width(out.columns()) + &notes
 }
 

@@ -44,12 +44,11 @@ impl VoteClient<'_> {
         if !(1..=3).contains(&weight) {
             return Err(Failure::usage("--weight: expected 1, 2 or 3"));
         }
-        let admit = |(name, public_key)| WantedDecision::Admit { name, public_key, weight };
-        self.cast(
-            resolve_applicants(who, &self.members()?)?.into_iter().map(admit).collect(),
-            is_for,
-            out,
-        )
+        let decisions = resolve_applicants(who, &self.members()?)?
+            .into_iter()
+            .map(|(name, public_key)| WantedDecision::Admit { name, public_key, weight })
+            .collect();
+        self.cast(decisions, is_for, out)
     }
 
     /// Votes for dropping this node.
@@ -95,10 +94,15 @@ impl VoteClient<'_> {
     /// Ends a request to join, as far as this node can.
     pub(crate) fn decline(&self, who: &str, out: &mut Output) -> CommandResult {
         let mut requests = self.members()?.requests;
-        let mut known = requests.iter().map(|it| (Some(it.name), it.public_key.to_string()));
+        let mut known =
+            requests.iter().map(|request| (Some(request.name), request.public_key.to_string()));
         let who = &expand_address(who, &mut known, Purpose::Vote)?;
-        requests.retain(|it| {
-            is_called(Some(it.name), &it.public_key.to_string(), &who.to_ascii_lowercase())
+        requests.retain(|request| {
+            is_called(
+                Some(request.name),
+                &request.public_key.to_string(),
+                &who.to_ascii_lowercase(),
+            )
         });
 
         let [RequestDocument { name, public_key, invited_by, .. }] = &requests[..] else {
@@ -135,7 +139,8 @@ impl VoteClient<'_> {
         let mut newcomers = Vec::new();
         for mut decision in decisions {
             if let Some(who) = decision.member_mut() {
-                let mut known = before.members.iter().map(|it| (it.name, it.address.clone()));
+                let mut known =
+                    before.members.iter().map(|member| (member.name, member.address.clone()));
                 let whole = expand_address(who, &mut known, Purpose::Vote)?;
                 if whole != *who {
                     print_stderr(format_args!("{} is {whole}", who.trim()));
@@ -143,8 +148,9 @@ impl VoteClient<'_> {
                 *who = whole;
             }
 
-            if let Some(warning) =
-                quorum_risk_warning(&decision, &before).filter(|_| is_for && !self.json)
+            if is_for
+                && !self.json
+                && let Some(warning) = quorum_risk_warning(&decision, &before)
             {
                 print_stderr(format_args!(
                     "warning: {warning}; the same command with --no takes the vote back"
@@ -158,11 +164,14 @@ impl VoteClient<'_> {
         }
 
         if self.json {
-            return out.line(last_answer).map(|()| Exit::Done);
+            out.line(last_answer)?;
+            return Ok(Exit::Done);
         }
 
         let answer: MembersDocument = api::parse(&last_answer)?;
-        for request in answer.requests.iter().filter(|it| newcomers.contains(&it.public_key)) {
+        for request in
+            answer.requests.iter().filter(|request| newcomers.contains(&request.public_key))
+        {
             let RequestDocument { name, public_key, invited_by, .. } = request;
             out.line(format_args!(
                 "{name} was invited by {invited_by}, and has the key {public_key}"
@@ -171,10 +180,10 @@ impl VoteClient<'_> {
 
         out.line(self.describe_outcome(&answer, is_for))?;
         let mut admissions = answer.admissions;
-        admissions.retain(|it| newcomers.contains(&it.public_key));
-        admissions.sort_by_key(|it| it.expected_at);
+        admissions.retain(|admission| newcomers.contains(&admission.public_key));
+        admissions.sort_by_key(|admission| admission.expected_at);
         let now = SystemClock::start().now().wall;
-        for line in admissions.iter().filter_map(|it| describe_admission(it, now)) {
+        for line in admissions.iter().filter_map(|admission| describe_admission(admission, now)) {
             out.line(line)?;
         }
 
@@ -185,7 +194,8 @@ impl VoteClient<'_> {
     }
 
     fn describe_outcome(&self, answer: &MembersDocument, is_for: bool) -> String {
-        let has_vote = answer.members.iter().any(|it| it.address == answer.own && it.votes);
+        let has_vote =
+            answer.members.iter().any(|member| member.address == answer.own && member.votes);
         match (is_for, has_vote, self.api.why_no_seal()) {
             (false, _, _) => "Your node does not vote for it. If a block of this round has the vote already, it still counts at the end of \
                               the round."
@@ -224,15 +234,19 @@ fn quorum_risk_warning(decision: &WantedDecision, known: &MembersDocument) -> Op
             let is_same = known
                 .members
                 .iter()
-                .any(|it| it.name == Some(*name) && it.public_key == Some(*public_key));
-            (!is_same).then_some((name.as_str(), true))?
+                .any(|member| member.name == Some(*name) && member.public_key == Some(*public_key));
+            if is_same {
+                return None;
+            }
+            (name.as_str(), true)
         }
         WantedDecision::Rename { .. }
         | WantedDecision::Parameter { .. }
         | WantedDecision::Upgrade { .. }
         | WantedDecision::Unvoid { .. } => return None,
     };
-    let member = known.members.iter().find(|it| is_called(it.name, &it.address, who))?;
+    let member =
+        known.members.iter().find(|member| is_called(member.name, &member.address, who))?;
     known.removal_warning(&member.address, is_dropped)
 }
 
@@ -241,7 +255,8 @@ fn resolve_applicants(
     words: &[String],
     known: &MembersDocument,
 ) -> Result<Vec<(Name, PublicKey)>, Failure> {
-    let (mut found, mut words) = (Vec::new(), words.iter().peekable());
+    let mut found = Vec::new();
+    let mut words = words.iter().peekable();
     while let Some(word) = words.next() {
         let name =
             parse_name(word).map_err(|error| Failure::usage(format!("{word:?}: {error}")))?;
@@ -270,32 +285,37 @@ fn is_like_key(word: &str) -> bool {
 fn applicant_key(name: Name, known: &MembersDocument) -> Result<PublicKey, Failure> {
     let wanted: Vec<&RequestDocument> =
         known.requests.iter().filter(|request| request.name == name).collect();
-    let failure = |code, message: String| {
-        Err(Failure::new(Exit::Failed, code, message).action(format!(
-            "ask for the public key (`hypernode key show`), and give it: hypernode members admit {name} KEY"
-        )))
-    };
-
     let is_member = known.members.iter().any(|member| member.name == Some(name));
     match wanted[..] {
         [] if !known.requests.is_empty() => {
-            let names: Vec<String> = known.requests.iter().map(|it| it.name.to_string()).collect();
+            let names: Vec<String> =
+                known.requests.iter().map(|request| request.name.to_string()).collect();
             let waiting = names.join(", ");
             let message = format!("nobody called {name} has asked to join (waiting: {waiting})");
             let action =
                 "check the spelling; for somebody else, give the public key after the name";
             Err(Failure::new(Exit::Failed, "no_request", message).action(action))
         }
-        [] => failure("no_request", format!("nobody called {name} has asked to join")),
+        [] => {
+            Err(key_needed(name, "no_request", format!("nobody called {name} has asked to join")))
+        }
         // It could be somebody else who wants to take the place of the member.
         [request] if is_member => {
-            let (key, message) = (request.public_key, format!("{name} is a member already"));
+            let key = request.public_key;
+            let message = format!("{name} is a member already");
             Err(Failure::new(Exit::Failed, "name_taken", message).action(format!(
                 "if this is somebody else, admit him under another name: hypernode members admit OTHER-NAME {key}; if {name} has \
                  lost the key, and has told you the new one himself, give it after the name: it takes the place of the old one"
             )))
         }
         [request] => Ok(request.public_key),
-        _ => failure("ambiguous", format!("{} want to join as {name}", wanted.len())),
+        _ => Err(key_needed(name, "ambiguous", format!("{} want to join as {name}", wanted.len()))),
     }
+}
+
+/// The failure for a name that does not say whose key is meant.
+fn key_needed(name: Name, code: &'static str, message: String) -> Failure {
+    Failure::new(Exit::Failed, code, message).action(format!(
+        "ask for the public key (`hypernode key show`), and give it: hypernode members admit {name} KEY"
+    ))
 }

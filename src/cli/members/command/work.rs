@@ -56,9 +56,12 @@ impl MonthlyMemberStats {
     pub(crate) fn read(api: &ApiClient) -> MonthlyMemberStats {
         // The list is still useful without them, and has a dash in their place.
         let figures = api.status().and_then(|status| fetch_figures(api, &status, DAYS_SHOWN, 0));
-        let figures = figures.ok().flatten();
-        let figures = figures.into_iter().flat_map(|it| it.members);
-        MonthlyMemberStats { figures: figures.map(|it| (it.address.clone(), it)).collect() }
+        let members = match figures {
+            Ok(Some(figures)) => figures.members,
+            Ok(None) | Err(_) => Vec::new(),
+        };
+        let by_address = members.into_iter().map(|member| (member.address.clone(), member));
+        MonthlyMemberStats { figures: by_address.collect() }
     }
 
     /// For the list: how much of the time a member was there, how many of its slots it has used,
@@ -86,10 +89,9 @@ fn fetch_figures(
     to: u64,
 ) -> Result<Option<FiguresDocument>, Failure> {
     let last = status.seal.round.0;
-    let rounds = |days: u64| days * DAY_MS / status.round_ms;
-    let Some(to) = last.checked_sub(rounds(to)) else { return Ok(None) };
+    let Some(to) = last.checked_sub(to * DAY_MS / status.round_ms) else { return Ok(None) };
     // The first of these days may begin before the network.
-    let from = (last + 1).saturating_sub(rounds(from));
+    let from = (last + 1).saturating_sub(from * DAY_MS / status.round_ms);
     match api.fetch_json(&format!("/v1/figures?from={}&to={to}", from.min(to))) {
         Ok(figures) => Ok(Some(figures)),
         Err(failure) if NO_FIGURES_CODES.contains(&failure.code()) => Ok(None),
@@ -144,13 +146,14 @@ pub(crate) fn print(api: &ApiClient, who: &str, json: bool, out: &mut Output) ->
             .action("wait until the first one is: `hypernode status` says when"));
     };
 
-    let mut known = month.members.iter().map(|it| (it.name, it.address.clone()));
+    let mut known = month.members.iter().map(|member| (member.name, member.address.clone()));
     // Words such as `me` mean this node, unless a member has that name.
-    let is_own = OWN_NODE.contains(&who) && !known.clone().any(|it| is_called(it.0, &it.1, who));
+    let is_own = OWN_NODE.contains(&who)
+        && !month.members.iter().any(|member| is_called(member.name, &member.address, who));
     let who = if is_own { &status.address } else { who };
     let who = &expand_address(who, &mut known, Purpose::Show)?;
-    let is_meant = |member: &&FigureDocument| is_called(member.name, &member.address, who);
-    let Some(member) = month.members.iter().find(is_meant) else {
+    let found = month.members.iter().find(|member| is_called(member.name, &member.address, who));
+    let Some(member) = found else {
         let message = format!("no member has the name or address {who}");
         return Err(Failure::new(Exit::Failed, "no_member", message)
             .action("see who there is with `hypernode members`"));
@@ -180,8 +183,10 @@ pub(crate) fn print(api: &ApiClient, who: &str, json: bool, out: &mut Output) ->
     }
     let marks: String = marks.into_iter().collect();
 
-    let presence =
-        describe_presence(api, &member.address).filter(|_| is_among_friends).unwrap_or_default();
+    let presence = match describe_presence(api, &member.address) {
+        Some(presence) if is_among_friends => presence,
+        _ => String::new(),
+    };
     let called = title(out.names().name(member.name, &member.address), &member.address);
     let FigureDocument { rounds, blocks, slots, .. } = member;
     let all = member.of_rounds;
@@ -210,22 +215,24 @@ fn describe_presence(api: &ApiClient, address: &str) -> Option<String> {
 /// Takes the marks from the record of outages, for the days that it covers. The sealed figures know
 /// only whole rounds.
 fn apply_outages_to_day_marks(marks: &mut [char], api: &ApiClient, address: &str) {
-    // Returns the member's present time and all known time in the last `days`, in milliseconds.
-    let sums = |days: u64| {
+    // The times of the days that have their marks already.
+    let mut later_present_ms = 0;
+    let mut later_known_ms = 0;
+    for (days, mark) in (1..).zip(marks.iter_mut().rev()) {
         let since = Some(Since::Ago(days * DAY_MS / 1000));
-        let answer: OutagesDocument =
-            api.fetch_json(&outages::api_path(Some(address), since)).ok()?;
-        answer.members.first().map(|it| (it.present_ms, it.present_ms + it.out_ms))
-    };
-    let mut later = (0, 0);
-    for (days, old) in (1..).zip(marks.iter_mut().rev()) {
-        let Some((there, known)) = sums(days) else { return };
-        let day = (known.saturating_sub(later.1), there.saturating_sub(later.0));
+        let path = outages::api_path(Some(address), since);
+        let Ok(OutagesDocument { members, .. }) = api.fetch_json(&path) else { return };
+        let Some(member) = members.first() else { return };
+        let known_ms = member.present_ms + member.out_ms;
+
+        let day_known_ms = known_ms.saturating_sub(later_known_ms);
+        let day_present_ms = member.present_ms.saturating_sub(later_present_ms);
         // Each answer ends a moment later than the one before, so a tiny difference is not data.
-        if day.0 >= DAY_COVERAGE_MIN_MS || days == 1 && day.0 > 0 {
-            *old = day_presence_mark(Some(day));
+        if day_known_ms >= DAY_COVERAGE_MIN_MS || (days == 1 && day_known_ms > 0) {
+            *mark = day_presence_mark(Some((day_known_ms, day_present_ms)));
         }
-        later = (there, known);
+        later_present_ms = member.present_ms;
+        later_known_ms = known_ms;
     }
 }
 
