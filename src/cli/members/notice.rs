@@ -98,20 +98,23 @@ struct Decline {
 impl Notice {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let api = global.client()?;
-        let order = self.action.map(|it| it.into_order(&api)).transpose()?;
+        let order = self.action.map(|action| action.into_order(&api)).transpose()?;
         let text = match &order {
             Some(order) => api.post(PATH, order)?,
             None => api.fetch_text(PATH)?,
         };
         if global.json {
-            return out.line(text).map(|()| Exit::Done);
+            out.line(text)?;
+            return Ok(Exit::Done);
         }
 
         let NoticesDocument { mut notices, mut postings, why_incomplete, outcome, .. } =
             api::parse(&text)?;
         let is_reader = !postings.is_empty();
         let mut paragraphs = Vec::new();
-        if let Some((order, outcome)) = order.as_ref().zip(outcome.as_ref()) {
+        if let Some(order) = &order
+            && let Some(outcome) = &outcome
+        {
             paragraphs.push(describe_outcome(order, outcome));
             notices.retain(|shown| shown.notice.id == outcome.id);
             postings.retain(|posting| posting.notice.id == outcome.id);
@@ -134,21 +137,25 @@ impl Notice {
                 None => "There are no notices or polls.".to_owned(),
             });
         }
-        out.line(paragraphs.join("\n\n")).map(|()| Exit::Done)
+        out.line(paragraphs.join("\n\n"))?;
+        Ok(Exit::Done)
     }
 }
 
 impl Action {
     fn into_order(self, api: &ApiClient) -> Result<NoticeOrder, Failure> {
-        let tidy_id = |id: String| id.trim().to_lowercase();
         Ok(match self {
             Action::Answer(answer) => answer.into_order(api.fetch_json(PATH)?)?,
             Action::Post(post) => post.into_order(api)?,
-            Action::Confirm(Confirm { id }) => NoticeOrder::Confirm { id: tidy_id(id) },
-            Action::Withdraw(Withdraw { id }) => NoticeOrder::Withdraw { id: tidy_id(id) },
-            Action::Decline(Decline { id }) => NoticeOrder::Decline { id: tidy_id(id) },
+            Action::Confirm(Confirm { id }) => NoticeOrder::Confirm { id: tidy_id(&id) },
+            Action::Withdraw(Withdraw { id }) => NoticeOrder::Withdraw { id: tidy_id(&id) },
+            Action::Decline(Decline { id }) => NoticeOrder::Decline { id: tidy_id(&id) },
         })
     }
+}
+
+fn tidy_id(id: &str) -> String {
+    id.trim().to_lowercase()
 }
 
 impl Post {
@@ -170,11 +177,11 @@ impl Post {
 
 impl Answer {
     fn into_order(self, all: NoticesDocument) -> Result<NoticeOrder, Failure> {
-        let is_meant = |it: &&ShownNotice| match &self.poll {
-            Some(id) => it.notice.id.eq_ignore_ascii_case(id.trim()),
-            None => it.is_open,
-        };
-        let polls = all.notices.iter().filter(|it| !it.notice.answers.is_empty()).filter(is_meant);
+        let polls = all.notices.iter().filter(|shown| !shown.notice.answers.is_empty());
+        let polls = polls.filter(|poll| match &self.poll {
+            Some(id) => poll.notice.id.eq_ignore_ascii_case(id.trim()),
+            None => poll.is_open,
+        });
         let NoticeText { id, answers, .. } = match Vec::from_iter(polls)[..] {
             [poll] => &poll.notice,
             [] if all.why_incomplete.is_some() => {
@@ -198,17 +205,23 @@ impl Answer {
         };
 
         let typed = self.answer.trim().to_lowercase();
-        let by_words = answers.iter().position(|it| it.to_lowercase() == typed).map(|it| it + 1);
-        let by_number = typed
-            .parse()
-            .ok()
-            .filter(|it| has_row_numbers(answers) && (1..=answers.len()).contains(it));
-        let answer = by_words.or(by_number).ok_or_else(|| {
+        let answer = find_answer(answers, &typed).ok_or_else(|| {
             Failure::usage(format!("{typed:?} is no answer of this poll"))
                 .action(format!("give one of: {}", plain(&answers.join(", "))))
         })?;
         Ok(NoticeOrder::Answer { id: id.clone(), answer })
     }
+}
+
+/// The number of the answer that `typed` names, by its words or else by its row. Rows count from 1.
+fn find_answer(answers: &[String], typed: &str) -> Option<usize> {
+    if let Some(index) = answers.iter().position(|answer| answer.to_lowercase() == typed) {
+        return Some(index + 1);
+    }
+    if !has_row_numbers(answers) {
+        return None;
+    }
+    typed.parse().ok().filter(|row| (1..=answers.len()).contains(row))
 }
 
 fn describe_outcome(order: &NoticeOrder, outcome: &OrderOutcome) -> String {
@@ -235,14 +248,15 @@ fn describe_outcome(order: &NoticeOrder, outcome: &OrderOutcome) -> String {
 /// Whether answers can be given by their numbers. If an answer is itself a number, such as an amount,
 /// nobody could tell which is meant.
 fn has_row_numbers(answers: &[String]) -> bool {
-    answers.iter().all(|it| it.parse::<usize>().is_err())
+    answers.iter().all(|answer| answer.parse::<usize>().is_err())
 }
 
 fn describe_readers(posting: &PostingDocument) -> String {
     let behind = format!("Readers behind it: {}.", plain(&posting.readers.join(", ")));
-    match posting.withdrawn_by.is_empty() {
-        true => behind,
-        false => format!("Withdrawn by {}. {behind}", plain(&posting.withdrawn_by.join(", "))),
+    if posting.withdrawn_by.is_empty() {
+        behind
+    } else {
+        format!("Withdrawn by {}. {behind}", plain(&posting.withdrawn_by.join(", ")))
     }
 }
 
@@ -258,9 +272,13 @@ fn describe(
     if !notice.answers.is_empty() {
         let mut table = Table::new(&[">", "answer", ">percent", ""]);
         for (index, answer) in notice.answers.iter().enumerate() {
-            let part = result
-                .as_ref()
-                .and_then(|it| Some(percent(*it.shares.get(index)?, it.shares.iter().sum())));
+            let part = if let Some(result) = result
+                && let Some(shares) = result.shares.get(index)
+            {
+                percent(*shares, result.shares.iter().sum())
+            } else {
+                "?".to_owned()
+            };
             let mark = if *own_answer == Some(index + 1) { "your answer" } else { "" };
             table.add_row(vec![
                 if has_row_numbers(&notice.answers) {
@@ -269,19 +287,21 @@ fn describe(
                     String::new()
                 },
                 plain(answer).into_owned(),
-                part.unwrap_or_else(|| "?".to_owned()),
+                part,
                 mark.to_owned(),
             ]);
         }
         lines.push(table.render_to_width(columns));
         lines.extend(result.as_ref().map(describe_turnout));
-        lines.extend(why_no_result.as_ref().map(|it| format!("No result: {}.", plain(it))));
+        if let Some(why) = why_no_result {
+            lines.push(format!("No result: {}.", plain(why)));
+        }
     }
 
     lines.extend(describe_own_answer(shown));
 
     if let Some(postings) = postings {
-        lines.push(match postings.iter().find(|it| it.notice.id == notice.id) {
+        lines.push(match postings.iter().find(|posting| posting.notice.id == notice.id) {
             Some(posting) if posting.missing == 0 => describe_readers(posting),
             _ => "It is withdrawn, and disappears with the next seal.".to_owned(),
         });

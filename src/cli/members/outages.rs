@@ -9,7 +9,6 @@ use hypernode_base::text::output::{Output, print_stderr};
 use hypernode_base::text::table::Table;
 use hypernode_core::homes::line::VerdictKind;
 use hypernode_core::homes::outages::{Outage, OutageCause};
-use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
 use hypernode_node::documents::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
 use hypernode_node::host::clock::SystemClock;
@@ -68,8 +67,12 @@ impl Outages {
             ));
         }
         answer.members.sort_by_key(|member| member.name);
-        if self.csv { out.verbatim(csv(&answer)) } else { out.line(report(&answer, out)) }
-            .map(|()| Exit::Done)
+        if self.csv {
+            out.verbatim(csv(&answer))?;
+        } else {
+            out.line(report(&answer, out))?;
+        }
+        Ok(Exit::Done)
     }
 }
 
@@ -84,7 +87,9 @@ pub(super) fn api_path(member: Option<&str>, since: Option<Since>) -> String {
     };
     let mut query = form_urlencoded::Serializer::new(String::new());
     query.append_pair("since", &seconds.to_string());
-    query.extend_pairs(member.map(|member| ("member", member)));
+    if let Some(member) = member {
+        query.append_pair("member", member);
+    }
     format!("/v1/outages?{}", query.finish())
 }
 
@@ -98,14 +103,17 @@ fn parse_since(text: &str) -> Result<Since, String> {
 }
 
 fn report(answer: &OutagesDocument, out: &Output) -> String {
-    if answer.members.iter().all(|it| it.present_ms + it.out_ms + it.unknown_ms == 0) {
+    if answer
+        .members
+        .iter()
+        .all(|member| member.present_ms + member.out_ms + member.unknown_ms == 0)
+    {
         return "This node knows nothing about that time. Only members keep a record of outages."
             .to_owned();
     }
 
     let mut outages = Table::new(&["member", "from", "to", ">for", "why"]);
     for OutageDocument { name, address, outage, verdict } in &answer.outages {
-        let doubt_mark = |is_known: bool| if is_known { "" } else { "?" };
         let to = outage.to.map_or_else(|| "not back yet".to_owned(), format_to_second);
         outages.add_row(vec![
             out.member(*name, address),
@@ -116,12 +124,13 @@ fn report(answer: &OutagesDocument, out: &Output) -> String {
         ]);
     }
 
-    let mut text = match answer.outages.is_empty() {
-        true => "No outage is known. `hypernode duties` also lists turns missed in a short break."
-            .to_owned(),
-        false => outages.render_to_width(out.columns()),
+    let mut text = if answer.outages.is_empty() {
+        "No outage is known. `hypernode duties` also lists turns missed in a short break."
+            .to_owned()
+    } else {
+        outages.render_to_width(out.columns())
     };
-    if answer.outages.iter().any(|it| !it.outage.from_known || !it.outage.to_known) {
+    if answer.outages.iter().any(|row| !row.outage.from_known || !row.outage.to_known) {
         text += "\n\n? No member saw this moment. It is the nearest one that is known.";
     }
     for undecided in &answer.undecided {
@@ -130,7 +139,7 @@ fn report(answer: &OutagesDocument, out: &Output) -> String {
 
     let mut members = Table::new(&["member", ">present", ">there", ">out", ">unknown"]);
     let (known, unseen): (Vec<_>, Vec<_>) =
-        answer.members.iter().partition(|it| it.name.is_some() || it.present.is_some());
+        answer.members.iter().partition(|member| member.name.is_some() || member.present.is_some());
     for member in known {
         let present = member.present.map_or_else(|| "unknown".to_owned(), percent);
         let mut row = vec![out.member(member.name, &member.address), present];
@@ -146,10 +155,15 @@ fn report(answer: &OutagesDocument, out: &Output) -> String {
     text
 }
 
-fn describe_undecided(it: &UnattributedOutageDocument) -> String {
-    let (who, other) = (title(it.name, &it.address), title(it.other_name, &it.other_address));
-    let from = format_to_second(it.from);
-    match it.to.map(format_to_second) {
+fn doubt_mark(is_known: bool) -> &'static str {
+    if is_known { "" } else { "?" }
+}
+
+fn describe_undecided(outage: &UnattributedOutageDocument) -> String {
+    let who = title(outage.name, &outage.address);
+    let other = title(outage.other_name, &outage.other_address);
+    let from = format_to_second(outage.from);
+    match outage.to.map(format_to_second) {
         None => format!(
             "{who} has reached nobody since {from}. Either its own line is down, or {other} is out."
         ),
@@ -188,13 +202,13 @@ fn describe_cause(outage: &Outage, verdict: Option<VerdictKind>) -> String {
 
 fn csv(answer: &OutagesDocument) -> String {
     let lines = answer.outages.iter().map(|OutageDocument { name, address, outage, .. }| {
-        let length = |to: Timestamp| seconds(to.since(outage.from)).to_string();
+        let length = outage.to.map(|to| seconds(to.since(outage.from)).to_string());
         [
             name.map(|name| name.to_string()).unwrap_or_default(),
             address.clone(),
             format_to_second(outage.from),
             outage.to.map(format_to_second).unwrap_or_default(),
-            outage.to.map(length).unwrap_or_default(),
+            length.unwrap_or_default(),
             outage.cause.name().to_owned(),
             outage.from_known.to_string(),
             outage.to_known.to_string(),

@@ -61,8 +61,8 @@ impl Payouts {
         }
 
         let mut query = form_urlencoded::Serializer::new(String::new());
-        query.extend_pairs(self.from.map(|it| ("since", it.start.to_string())));
-        query.extend_pairs(self.to.map(|it| ("until", it.end.to_string())));
+        query.extend_pairs(self.from.map(|span| ("since", span.start.to_string())));
+        query.extend_pairs(self.to.map(|span| ("until", span.end.to_string())));
         let path = format!("/v1/payouts?{}", query.finish());
 
         let api = global.client()?;
@@ -91,17 +91,18 @@ impl Payouts {
         };
 
         out.verbatim(text.trim_end())?;
-        list.income
-            .describe_known_time()
-            .into_iter()
-            .chain(list_caveats(&list))
-            .for_each(print_stderr);
+        if let Some(known_time) = list.income.describe_known_time() {
+            print_stderr(known_time);
+        }
+        for caveat in list_caveats(&list) {
+            print_stderr(caveat);
+        }
         Ok(())
     }
 
     /// The sum comes last, where a long list does not push it off the screen.
     fn print(&self, list: &PayoutsDocument, out: &mut Output) -> Result<(), Failure> {
-        let is_whole = self.from.or(self.to).is_none();
+        let is_whole = self.from.is_none() && self.to.is_none();
         let is_sure = list.income.is_complete && list.income.known_since.is_none();
         if list.payouts.is_empty() && !is_whole && is_sure {
             return out.line("The maintainers have reported no payout to you in this time.");
@@ -111,11 +112,13 @@ impl Payouts {
         }
 
         out.line(&list.income.message)?;
-        list_caveats(list).iter().try_for_each(|it| out.line(it))?;
-        match list.income.describe_next().filter(|_| is_whole) {
-            Some(next) => out.line(format_args!("Next: {next}")),
-            None => Ok(()),
+        for caveat in list_caveats(list) {
+            out.line(caveat)?;
         }
+        if is_whole && let Some(next) = list.income.describe_next() {
+            out.line(format_args!("Next: {next}"))?;
+        }
+        Ok(())
     }
 }
 
@@ -127,12 +130,12 @@ fn render_table(list: &PayoutsDocument, out: &Output) -> String {
             payout.reported_at.map_or("no report".to_owned(), |_| format_day(payout.date())),
             payout.amount.as_deref().map_or("unknown".to_owned(), pad_decimals),
             describe_days(payout),
-            payout.address.as_deref().map_or(String::new(), |it| out.address(it)),
+            payout.address.as_deref().map_or(String::new(), |address| out.address(address)),
             shorten_reference(payout, out),
         ]);
     }
 
-    if list.payouts.iter().all(|it| it.reference().is_empty()) {
+    if list.payouts.iter().all(|payout| payout.reference().is_empty()) {
         table.drop_columns_to_fit(&["transaction"], 0);
     }
     table.drop_columns_to_fit(&["period"], out.columns());
@@ -152,7 +155,7 @@ fn describe_days(payout: &ReceivedPayout) -> String {
 }
 
 fn shorten_reference(payout: &ReceivedPayout, out: &Output) -> String {
-    let ids = Vec::from_iter(payout.transactions.iter().map(|it| out.address(it)));
+    let ids = Vec::from_iter(payout.transactions.iter().map(|id| out.address(id)));
     payout.data.clone().unwrap_or_else(|| ids.join(" "))
 }
 
@@ -177,14 +180,14 @@ fn list_caveats(list: &PayoutsDocument) -> Vec<String> {
 }
 
 fn parse_span(text: &str) -> Result<TimeSpan, String> {
-    let digits = text.replace(|it: char| it.is_ascii_digit(), "0");
+    let digits = text.replace(|character: char| character.is_ascii_digit(), "0");
     let (first, last) = match digits.as_str() {
         "0000" => (format!("{text}-01-01"), format!("{text}-12-31")),
         "0000-00" => {
             let mut days = (28..=31).map(|day| format!("{text}-{day}"));
             (
                 format!("{text}-01"),
-                days.rfind(|it| period::parse_range(it).is_ok()).unwrap_or_default(),
+                days.rfind(|day| period::parse_range(day).is_ok()).unwrap_or_default(),
             )
         }
         _ => (text.to_owned(), text.to_owned()),

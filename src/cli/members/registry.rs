@@ -88,6 +88,11 @@ impl RegisteredRow {
     }
 }
 
+/// Whether a member has the IP of `--ip`. Without that option, every member is wanted.
+fn has_wanted_ip(member: &Registered, wanted: Option<&str>) -> bool {
+    wanted.is_none_or(|ip| member.ip.to_string() == ip)
+}
+
 /// The ledger to read, and the network whose rules count. Both are the node's by default.
 fn ledger_and_network(
     global: &GlobalOptions,
@@ -96,7 +101,10 @@ fn ledger_and_network(
 ) -> Result<(PathBuf, Network), Failure> {
     let named = network.map(network_file::load).transpose()?;
     if let Some(path) = ledger {
-        let network = named.map_or_else(|| default_network(global), Ok)?;
+        let network = match named {
+            Some(network) => network,
+            None => default_network(global)?,
+        };
         return Ok((path.to_owned(), network));
     }
     let layers = Layers::read(global.config())?;
@@ -106,7 +114,11 @@ fn ledger_and_network(
              a node without one",
         )
     })?;
-    Ok((path, named.map_or_else(|| configured_network(&layers), Ok)?))
+    let network = match named {
+        Some(network) => network,
+        None => configured_network(&layers)?,
+    };
+    Ok((path, network))
 }
 
 /// The ledger of a devnet lies beside its network file, also if this node does not read it.
@@ -121,9 +133,14 @@ fn default_network(global: &GlobalOptions) -> Result<Network, Failure> {
     if global.config.is_some() {
         return global.network(None);
     }
-    let layers = Layers::read(None).ok().filter(|it| it.raw.get(SettingKey::Network).is_some());
-    let found = layers.and_then(|it| it.network().ok());
-    found.filter(|it| it.source == Source::Ledger).ok_or_else(no_network_failure)
+    if let Ok(layers) = Layers::read(None)
+        && layers.raw.get(SettingKey::Network).is_some()
+        && let Ok(network) = layers.network()
+        && network.source == Source::Ledger
+    {
+        return Ok(network);
+    }
+    Err(no_network_failure())
 }
 
 /// The failure of a command that needs a ledger it cannot read.

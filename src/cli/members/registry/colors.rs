@@ -78,7 +78,8 @@ impl Colors {
             // All lists are read again, so a rollback needs no care.
             match file.read_host_lists(&controller) {
                 Ok(found) => {
-                    (stamp, last_fault) = (now, None);
+                    stamp = now;
+                    last_fault = None;
                     if found != lists {
                         lists = found;
                         self.output(global, &lists, out)?;
@@ -121,11 +122,14 @@ impl Colors {
 /// Escapes all non-ASCII characters in JSON, as Python does, so that a plugin reads it in any
 /// locale.
 fn escape_non_ascii(json: &str) -> String {
-    let unit = |unit: u16| match u8::try_from(unit) {
-        Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
-        Ok(_) | Err(_) => format!("\\u{unit:04x}"),
-    };
-    json.encode_utf16().map(unit).collect()
+    let mut escaped = String::new();
+    for unit in json.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte @ b' '..=b'~') => escaped.push(char::from(byte)),
+            Ok(_) | Err(_) => escaped += &format!("\\u{unit:04x}"),
+        }
+    }
+    escaped
 }
 
 /// Whether a path is a regular file that is empty or holds coloured lists.

@@ -11,14 +11,14 @@ use hypernode_base::text::output::{Output, print_stderr};
 use hypernode_base::text::table::Table;
 use hypernode_core::report::holder::NETWORK_IS_FULL;
 use hypernode_core::rules::registration::Verdict;
-use hypernode_core::types::checkpoint::{REGISTRY_MAX, Registered};
+use hypernode_core::types::checkpoint::REGISTRY_MAX;
 use hypernode_core::types::pow::Order;
 use hypernode_units::number::{format_count, parse_unsigned};
 use serde::Serialize;
 
 use super::replay::{Replay, ReplayExtent, stale_warning};
 use super::running_node::{Wanted, fetch_or_replay};
-use super::{RegisteredRow, ledger_and_network};
+use super::{RegisteredRow, has_wanted_ip, ledger_and_network};
 
 /// Characters of a data field in the table.
 const DATA_CHARS_SHOWN: usize = 72;
@@ -81,13 +81,16 @@ impl Explain {
         let (path, network) =
             ledger_and_network(global, self.ledger.as_deref(), self.network.as_deref())?;
         let replay = fetch_or_replay(global, &path, &network, extent, Wanted::AllRows)?;
-        if let (Some(round), true) = (self.round, replay.registry_may_change) {
+        if replay.registry_may_change
+            && let Some(round) = self.round
+        {
             print_stderr(format_args!(
                 "the ledger ends before round {round} is settled: blocks to come may change this"
             ));
         }
 
-        let (height, is_full) = (replay.height, replay.registry.by_owner().len() > REGISTRY_MAX);
+        let height = replay.height;
+        let is_full = replay.registry.by_owner().len() > REGISTRY_MAX;
         let report = report(replay, self.ip.as_deref());
         if global.json {
             out.json("registry.explain", &report)?;
@@ -102,15 +105,10 @@ impl Explain {
 }
 
 fn report(replay: Replay, ip: Option<&str>) -> OwnerReport {
-    let is_wanted = |hn: &Registered| ip.is_none_or(|ip| hn.ip.to_string() == ip);
-    // The data of an order begins with the IP, as in `IP:PORT:ADDRESS`.
-    let names_wanted_ip = |order: &Order| {
-        ip.is_none_or(|ip| order.data.split_once(':').is_some_and(|(first, _)| first == ip))
-    };
-
-    let rows = replay.rows.into_iter().filter(|(order, _)| names_wanted_ip(order));
-    let dropped = replay.dropped.iter().filter(|(_, hn)| is_wanted(hn));
-    let mut registry: Vec<_> = replay.registry.by_owner().filter(|hn| is_wanted(hn)).collect();
+    let rows = replay.rows.into_iter().filter(|(order, _)| ip.is_none_or(|ip| names_ip(order, ip)));
+    let dropped = replay.dropped.iter().filter(|(_, hn)| has_wanted_ip(hn, ip));
+    let mut registry: Vec<_> =
+        replay.registry.by_owner().filter(|hn| has_wanted_ip(hn, ip)).collect();
     registry.sort_by_key(|hn| hn.address.to_string());
 
     OwnerReport {
@@ -134,6 +132,11 @@ fn report(replay: Replay, ip: Option<&str>) -> OwnerReport {
             .collect(),
         registry: registry.into_iter().map(|hn| RegisteredRow::new(hn, &replay.registry)).collect(),
     }
+}
+
+/// The data of an order begins with the IP, as in `IP:PORT:ADDRESS`.
+fn names_ip(order: &Order, ip: &str) -> bool {
+    order.data.split_once(':').is_some_and(|(first, _)| first == ip)
 }
 
 fn print(

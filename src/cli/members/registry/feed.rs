@@ -18,7 +18,7 @@ use hypernode_node::host::clock::sleep;
 use hypernode_units::number::parse_unsigned;
 use serde::Serialize;
 
-use super::{failure, ledger_and_network};
+use super::{failure, has_wanted_ip, ledger_and_network};
 
 /// The time to wait after reaching the end of the ledger.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -83,7 +83,8 @@ impl Feed {
                 LedgerNews::Blocks { end, .. } => *end,
                 LedgerNews::Gone { .. } | LedgerNews::Anew => false,
                 LedgerNews::Fault(fault @ LedgerFault::Locked) => {
-                    if !std::mem::replace(&mut was_locked, true) {
+                    if !was_locked {
+                        was_locked = true;
                         print_stderr(format_args!("{}: {fault}", path.display()));
                     }
                     true
@@ -122,7 +123,7 @@ impl Printer {
         }
 
         // Damage is reported only when it first appears.
-        if let Some((height, what)) = follower.damage().filter(|_| !was_damaged) {
+        if !was_damaged && let Some((height, what)) = follower.damage() {
             print_stderr(format_args!("the ledger is damaged from block {height} on: {what}"));
         }
 
@@ -158,17 +159,19 @@ impl Printer {
         applied: &Applied,
         out: &mut Output,
     ) -> Result<(), Failure> {
-        let is_wanted = |ip: &str| self.ip.as_ref().is_none_or(|wanted| wanted == ip);
+        let wanted_ip = self.ip.as_deref();
         let height = block.height;
-        for hn in applied.dropped.iter().filter(|hn| is_wanted(&hn.ip.to_string())) {
-            let (sender, code) = (follower.registry().text_of(&hn.owner), "collateral_dropped");
+        for hn in applied.dropped.iter().filter(|hn| has_wanted_ip(hn, wanted_ip)) {
+            let sender = follower.registry().text_of(&hn.owner);
+            let code = "collateral_dropped";
             let data = Some(format!("{}:{}", hn.endpoint(), hn.address));
             let entry = Entry { height, sender, operation: None, data, accepted: false, code };
             self.print(&entry, "its owner holds less than its weight needs", out)?;
         }
 
         for (order, verdict) in follower.registry().orders(block).zip(&applied.verdicts) {
-            if is_wanted(order.data.split(':').next().unwrap_or_default()) {
+            let ip = order.data.split(':').next().unwrap_or_default();
+            if wanted_ip.is_none_or(|wanted| wanted == ip) {
                 let entry = Entry {
                     height,
                     sender: order.sender.clone(),
@@ -188,7 +191,7 @@ impl Printer {
             out.json("registry.feed", entry)?;
         } else {
             let Entry { height, operation, data, code, .. } = entry;
-            let asks = operation.map_or("", |it| it.strip_prefix("hypernode:").unwrap_or(it));
+            let asks = operation.map_or("", |name| name.strip_prefix("hypernode:").unwrap_or(name));
             let data = data.as_deref().unwrap_or_default();
             let data: String = data.chars().take(100).flat_map(char::escape_debug).collect();
             let words = [asks, *code, why, &data].into_iter().filter(|word| !word.is_empty());

@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use super::replay::ReplayExtent;
 use super::running_node::{Wanted, fetch_or_replay};
-use super::{RegisteredRow, ledger_and_network};
+use super::{RegisteredRow, has_wanted_ip, ledger_and_network};
 
 /// List the members that a PoW ledger has for a round, the present one by default.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -70,15 +70,15 @@ impl List {
 
         // If more have registered than a seal takes in, only the earliest are members.
         let registered = sealable(replay.registry.by_owner());
-        let is_wanted = |ip: String| self.ip.as_ref().is_none_or(|wanted| *wanted == ip);
         let mut registry: Vec<RegisteredRow> = registered
             .iter()
-            .filter(|hn| is_wanted(hn.ip.to_string()))
+            .filter(|hn| has_wanted_ip(hn, self.ip.as_deref()))
             .map(|hn| RegisteredRow::new(hn, &replay.registry))
             .collect();
         registry.sort_by_key(|hn| hn.address.to_string());
 
-        let (height, settled) = (replay.height, !replay.registry_may_change);
+        let height = replay.height;
+        let settled = !replay.registry_may_change;
         if global.json {
             let network = network.name;
             out.json(
@@ -107,10 +107,8 @@ impl List {
 pub(crate) fn table(registry: &[RegisteredRow]) -> Table {
     let mut table = Table::new(&["address", "listens on", ">weight", "owner", "reward"]);
     for hn in registry {
-        let reward = match hn.reward == hn.owner {
-            true => "to its owner".to_owned(),
-            false => hn.reward.clone(),
-        };
+        let reward =
+            if hn.reward == hn.owner { "to its owner".to_owned() } else { hn.reward.clone() };
         table.add_row(vec![
             hn.address.to_string(),
             if hn.ip == "0.0.0.0" { "-".to_owned() } else { format!("{}:{}", hn.ip, hn.port) },
