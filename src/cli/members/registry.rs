@@ -76,14 +76,14 @@ impl Registry {
 }
 
 impl RegisteredRow {
-    fn new(hn: &Registered, registry: &Read) -> RegisteredRow {
+    fn new(member: &Registered, registry: &Read) -> RegisteredRow {
         RegisteredRow {
-            address: hn.address,
-            ip: hn.ip.to_string(),
-            port: hn.port,
-            weight: hn.weight,
-            owner: registry.text_of(&hn.owner),
-            reward: registry.text_of(&hn.reward),
+            address: member.address,
+            ip: member.ip.to_string(),
+            port: member.port,
+            weight: member.weight,
+            owner: registry.text_of(&member.owner),
+            reward: registry.text_of(&member.reward),
         }
     }
 }

@@ -235,14 +235,14 @@ impl Rewards {
         // which puts `from` above `to`. Or it has no beat, and on a quiet network only beats count.
         let FiguresDocument { from, to, rounds, .. } = period;
         let status = api.status().ok();
-        let beats = status.as_ref().and_then(|it| it.beats);
-        let is_quiet = beats.is_some_and(|it| it.beat_rounds > 1);
+        let beats = status.as_ref().and_then(|status| status.beats);
+        let is_quiet = beats.is_some_and(|beats| beats.beat_rounds > 1);
         if from > to || (is_quiet && rounds == 0) {
             return Err(empty_period_failure(from > to, is_quiet));
         }
 
         let mut lost = LostShares::new();
-        if is_payout && status.as_ref().is_none_or(|it| it.ledger.is_some()) {
+        if is_payout && status.as_ref().is_none_or(|status| status.ledger.is_some()) {
             let may_end_earlier = self.to.is_none();
             lost = sellers::wait_for_ledger(&mut period, may_end_earlier, api)?;
         }
@@ -252,7 +252,8 @@ impl Rewards {
             Some(per_round) => amount_for_rounds(per_round, rounds)?,
             None => self.amount.unwrap_or(DEFAULT_AMOUNT),
         };
-        let (network_id, coin_addresses) = (period.network_id, period.coin_addresses.clone());
+        let network_id = period.network_id;
+        let coin_addresses = period.coin_addresses.clone();
         let rewards = share(amount, period, &lost)?;
         let sold = list_sellers(&rewards)?;
 
@@ -261,7 +262,7 @@ impl Rewards {
             network_id,
             rounds,
             is_quiet,
-            own_address: status.map(|it| it.address),
+            own_address: status.map(|status| status.address),
             coin_addresses,
         })
     }
@@ -284,7 +285,7 @@ impl Rewards {
                 "--payout needs the --amount to pay",
             ),
             (
-                self.amount.and(self.per_round).is_some(),
+                self.amount.is_some() && self.per_round.is_some(),
                 "--amount and --per-round exclude each other",
             ),
             (
@@ -292,7 +293,7 @@ impl Rewards {
                 "--announce needs the --transaction",
             ),
             (
-                tasks.iter().filter(|it| **it).count() > 1,
+                tasks.iter().filter(|is_asked| **is_asked).count() > 1,
                 "--payout, --announce, --every, --plan and --repeat exclude each other",
             ),
             (
@@ -396,7 +397,7 @@ impl Rewards {
                 return failure;
             }
 
-            let next_payout_from = unpaid.filter(|_| self.from.is_none());
+let next_payout_from = if self.from.is_none() { unpaid } else { None };
             let message = match next_payout_from {
                 // --to is not before the period's start, so the node's own error is better: it says
                 // up to which round it has sealed.
@@ -440,8 +441,8 @@ fn amount_for_rounds(per_round: u64, rounds: u64) -> Result<u64, Failure> {
 
 /// The members that have lost shares. Fails if nothing is left to pay.
 fn list_sellers(rewards: &[Reward]) -> Result<Vec<String>, Failure> {
-    let sellers = rewards.iter().filter(|it| it.paid_shares.is_some());
-    let mut sold = Vec::from_iter(sellers.map(|it| it.address.clone()));
+    let sellers = rewards.iter().filter(|reward| reward.paid_shares.is_some());
+    let mut sold = Vec::from_iter(sellers.map(|reward| reward.address.clone()));
     sold.dedup();
     if sold.is_empty() {
         return Ok(sold);
@@ -452,7 +453,7 @@ fn list_sellers(rewards: &[Reward]) -> Result<Vec<String>, Failure> {
          stayed members only because the list of members was stuck: {}",
         sold.join(", ")
     ));
-    if rewards.iter().all(|it| it.amount == 0) {
+    if rewards.iter().all(|reward| reward.amount == 0) {
         return Err(Failure::new(Exit::Failed, "nobody", "nobody else was there in these rounds"));
     }
     Ok(sold)
@@ -511,7 +512,7 @@ fn name_own_address(rewards: &mut [Reward], holder: &MasternodeDocument) {
     let Some(entry) = &holder.status.registration.entry else { return };
     let Some(own) = parse_payee(&entry.reward) else { return };
 
-    for reward in rewards.iter_mut().filter(|it| it.digest == Some(own)) {
+    for reward in rewards.iter_mut().filter(|reward| reward.digest == Some(own)) {
         reward.reward_address = Some(entry.reward.clone());
     }
 }
@@ -551,32 +552,40 @@ fn render_table(
     out: &Output,
     is_percent: bool,
 ) -> String {
-    let render = |show: fn(&str) -> String| {
-        let unit = if is_percent { ">percent" } else { ">amount" };
-        let mut table = Table::new(&["member", ">rounds", unit, "to"]);
-        for Reward { name, address, reward_address, digest, rounds, amount, .. } in rewards {
-            let to = match (reward_address, coin_addresses) {
-                (None, _) if digest.is_some() => "Bis1… (not known here)".to_owned(),
-                (None, _) => "-".to_owned(),
-                (Some(hash), Some(known)) => {
-                    known.get(hash).map_or("(not known here)", String::as_str).to_owned()
-                }
-                (Some(address), None) => show(address),
-            };
-            table.add_row(vec![
-                title(out.names().name(*name, address), &show(address)),
-                rounds.to_string(),
-                format_amount(*amount),
-                to,
-            ]);
-        }
-        table
-    };
+    let whole = tabulate(rewards, coin_addresses, out, is_percent, str::to_owned);
+    if is_percent && !whole.fits(out.columns()) {
+        let short = tabulate(rewards, coin_addresses, out, is_percent, shorten_address);
+        return short.render_to_width(out.columns());
+    }
+    whole.render_to_width(out.columns())
+}
 
-    let whole = render(str::to_owned);
-    let must_shorten = is_percent && !whole.fits(out.columns());
-    let table = if must_shorten { render(shorten_address) } else { whole };
-    table.render_to_width(out.columns())
+fn tabulate(
+    rewards: &[Reward],
+    coin_addresses: Option<&BTreeMap<String, String>>,
+    out: &Output,
+    is_percent: bool,
+    show_address: fn(&str) -> String,
+) -> Table {
+    let unit = if is_percent { ">percent" } else { ">amount" };
+    let mut table = Table::new(&["member", ">rounds", unit, "to"]);
+    for Reward { name, address, reward_address, digest, rounds, amount, .. } in rewards {
+        let to = match (reward_address, coin_addresses) {
+            (None, _) if digest.is_some() => "Bis1… (not known here)".to_owned(),
+            (None, _) => "-".to_owned(),
+            (Some(hash), Some(known)) => {
+                known.get(hash).map_or("(not known here)", String::as_str).to_owned()
+            }
+            (Some(address), None) => show_address(address),
+        };
+        table.add_row(vec![
+            title(out.names().name(*name, address), &show_address(address)),
+            rounds.to_string(),
+            format_amount(*amount),
+            to,
+        ]);
+    }
+    table
 }
 
 /// This node's part in percent, which is hard to find in a table of hundreds.
@@ -586,22 +595,29 @@ fn describe_own_share(
     coin_addresses: Option<&BTreeMap<String, String>>,
 ) -> String {
     // A member that has changed its reward address has several rows.
-    let own = || rewards.iter().filter(|it| it.address == address);
-    let payees = own().filter(|it| it.amount > 0).filter_map(|it| it.reward_address.as_ref());
-    let payees = payees.map(|it| coin_addresses.map_or(Some(it), |known| known.get(it)));
-    let payees = Vec::from_iter(payees.map(|it| it.map_or(UNKNOWN_PAYEE, String::as_str)));
+    let own: Vec<&Reward> = rewards.iter().filter(|reward| reward.address == address).collect();
+    let rounds = own.iter().map(|reward| reward.rounds).sum();
+    if rounds == 0 {
+        return "This node earned nothing in these rounds: see `hypernode status`.".to_owned();
+    }
+
+    let mut payees = Vec::new();
+    for reward in &own {
+        if reward.amount > 0
+            && let Some(payee) = &reward.reward_address
+        {
+            payees.push(match coin_addresses {
+                Some(known) => known.get(payee).map_or(UNKNOWN_PAYEE, String::as_str),
+                None => payee.as_str(),
+            });
+        }
+    }
     let paid_to =
         if payees.is_empty() { String::new() } else { format!(", for {}", payees.join(" and ")) };
-    match own().map(|it| it.rounds).sum() {
-        0 => "This node earned nothing in these rounds: see `hypernode status`.".to_owned(),
-        rounds => format!(
-            "This node earned {} percent, in {}{paid_to}.",
-            format_amount(own().map(|it| it.amount).sum())
-                .trim_end_matches('0')
-                .trim_end_matches('.'),
-            format_count(rounds, "round")
-        ),
-    }
+
+    let percent = format_amount(own.iter().map(|reward| reward.amount).sum());
+    let percent = percent.trim_end_matches('0').trim_end_matches('.');
+    format!("This node earned {percent} percent, in {}{paid_to}.", format_count(rounds, "round"))
 }
 
 /// Why a period has no figures: it has no seal of its own, or the network is quiet and the period
@@ -624,7 +640,7 @@ fn warn_of_missing_addresses(rewards: &mut [Reward], may_have_digests: bool) {
     for reward in rewards.iter_mut() {
         let who = title(reward.name, &reward.address);
         let shown = reward.reward_address.as_deref().and_then(PowAddress::from_shown);
-        if may_have_digests && shown.is_some_and(|it| it.is_digest()) {
+        if may_have_digests && shown.is_some_and(|address| address.is_digest()) {
             reward.reward_address = None;
             reward.digest = shown;
         } else if has_addresses && reward.reward_address.is_none() && reward.rounds > 0 {
@@ -635,7 +651,7 @@ fn warn_of_missing_addresses(rewards: &mut [Reward], may_have_digests: bool) {
         }
     }
 
-    let unknown = rewards.iter().filter(|it| it.digest.is_some()).count() as u64;
+    let unknown = rewards.iter().filter(|reward| reward.digest.is_some()).count() as u64;
     if unknown > 0 {
         print_stderr(format_args!(
             "for {}, only the PoW ledger knows the Bis1 reward address: ask a node that has read it",
@@ -647,7 +663,7 @@ fn warn_of_missing_addresses(rewards: &mut [Reward], may_have_digests: bool) {
 /// A round, a day or a moment from its text.
 fn parse_bound(text: &str) -> Result<PeriodBound, String> {
     if parse_unsigned(text).is_ok() {
-        return parse_round(text).map(|it| PeriodBound::Round(it.0));
+        return parse_round(text).map(|round| PeriodBound::Round(round.0));
     }
     let (since, until) = period::parse_range(text).map_err(|why| format!("{why}, nor a round"))?;
     Ok(PeriodBound::Time(since.0 / 1000, until.0 / 1000))
@@ -665,9 +681,10 @@ fn parse_round(text: &str) -> Result<Round, String> {
 }
 
 fn parse_block_time(text: &str) -> Result<Timestamp, String> {
-    let seconds = parse_unsigned(text).ok().filter(|it| (1..UNIX_TIMES.end).contains(it));
-    let error = || format!("{text:?} is no time in Unix seconds, such as 1799159711");
-    seconds.map(Timestamp::from_secs).ok_or_else(error)
+    match parse_unsigned(text) {
+        Ok(seconds) if (1..UNIX_TIMES.end).contains(&seconds) => Ok(Timestamp::from_secs(seconds)),
+        _ => Err(format!("{text:?} is no time in Unix seconds, such as 1799159711")),
+    }
 }
 
 fn format_rounds(from: Round, to: Round) -> String {

@@ -106,10 +106,10 @@ impl Explain {
 
 fn report(replay: Replay, ip: Option<&str>) -> OwnerReport {
     let rows = replay.rows.into_iter().filter(|(order, _)| ip.is_none_or(|ip| names_ip(order, ip)));
-    let dropped = replay.dropped.iter().filter(|(_, hn)| has_wanted_ip(hn, ip));
+    let dropped = replay.dropped.iter().filter(|(_, member)| has_wanted_ip(member, ip));
     let mut registry: Vec<_> =
-        replay.registry.by_owner().filter(|hn| has_wanted_ip(hn, ip)).collect();
-    registry.sort_by_key(|hn| hn.address.to_string());
+        replay.registry.by_owner().filter(|member| has_wanted_ip(member, ip)).collect();
+    registry.sort_by_key(|member| member.address.to_string());
 
     OwnerReport {
         rows: rows
@@ -124,13 +124,16 @@ fn report(replay: Replay, ip: Option<&str>) -> OwnerReport {
             })
             .collect(),
         dropped: dropped
-            .map(|(height, hn)| Dropped {
+            .map(|(height, member)| Dropped {
                 height: *height,
-                sender: replay.registry.text_of(&hn.owner),
+                sender: replay.registry.text_of(&member.owner),
                 code: "collateral_dropped",
             })
             .collect(),
-        registry: registry.into_iter().map(|hn| RegisteredRow::new(hn, &replay.registry)).collect(),
+        registry: registry
+            .into_iter()
+            .map(|member| RegisteredRow::new(member, &replay.registry))
+            .collect(),
     }
 }
 

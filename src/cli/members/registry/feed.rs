@@ -161,10 +161,10 @@ impl Printer {
     ) -> Result<(), Failure> {
         let wanted_ip = self.ip.as_deref();
         let height = block.height;
-        for hn in applied.dropped.iter().filter(|hn| has_wanted_ip(hn, wanted_ip)) {
-            let sender = follower.registry().text_of(&hn.owner);
+        for member in applied.dropped.iter().filter(|member| has_wanted_ip(member, wanted_ip)) {
+            let sender = follower.registry().text_of(&member.owner);
             let code = "collateral_dropped";
-            let data = Some(format!("{}:{}", hn.endpoint(), hn.address));
+            let data = Some(format!("{}:{}", member.endpoint(), member.address));
             let entry = Entry { height, sender, operation: None, data, accepted: false, code };
             self.print(&entry, "its owner holds less than its weight needs", out)?;
         }

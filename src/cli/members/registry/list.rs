@@ -72,10 +72,10 @@ impl List {
         let registered = sealable(replay.registry.by_owner());
         let mut registry: Vec<RegisteredRow> = registered
             .iter()
-            .filter(|hn| has_wanted_ip(hn, self.ip.as_deref()))
-            .map(|hn| RegisteredRow::new(hn, &replay.registry))
+            .filter(|member| has_wanted_ip(member, self.ip.as_deref()))
+            .map(|member| RegisteredRow::new(member, &replay.registry))
             .collect();
-        registry.sort_by_key(|hn| hn.address.to_string());
+        registry.sort_by_key(|member| member.address.to_string());
 
         let height = replay.height;
         let settled = !replay.registry_may_change;
@@ -106,14 +106,21 @@ impl List {
 
 pub(crate) fn table(registry: &[RegisteredRow]) -> Table {
     let mut table = Table::new(&["address", "listens on", ">weight", "owner", "reward"]);
-    for hn in registry {
-        let reward =
-            if hn.reward == hn.owner { "to its owner".to_owned() } else { hn.reward.clone() };
+    for member in registry {
+        let reward = if member.reward == member.owner {
+            "to its owner".to_owned()
+        } else {
+            member.reward.clone()
+        };
         table.add_row(vec![
-            hn.address.to_string(),
-            if hn.ip == "0.0.0.0" { "-".to_owned() } else { format!("{}:{}", hn.ip, hn.port) },
-            hn.weight.to_string(),
-            hn.owner.clone(),
+            member.address.to_string(),
+            if member.ip == "0.0.0.0" {
+                "-".to_owned()
+            } else {
+                format!("{}:{}", member.ip, member.port)
+            },
+            member.weight.to_string(),
+            member.owner.clone(),
             reward,
         ]);
     }

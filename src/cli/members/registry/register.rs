@@ -109,10 +109,12 @@ impl Register {
         // Copied texts often have spaces around them.
         let texts =
             [&mut self.owner, &mut self.address, &mut self.ip, &mut self.port, &mut self.reward];
-        texts.into_iter().flatten().for_each(|text| *text = text.trim().to_owned());
+        for text in texts.into_iter().flatten() {
+            *text = text.trim().to_owned();
+        }
 
         let extent = ReplayExtent::from_args(self.height, self.round)?;
-        let is_offline = [&self.address, &self.port, &self.network].iter().any(|it| it.is_some());
+        let is_offline = self.address.is_some() || self.port.is_some() || self.network.is_some();
         if !is_offline && self.ledger.is_none() && matches!(extent, ReplayExtent::Everything) {
             let api = global.client()?;
             let change = GivenChange { owner: self.owner, reward: self.reward, ip: self.ip };
@@ -164,7 +166,8 @@ impl Register {
 
         let network = self.choose_network(global)?;
         let ip = self.ip_in_data(&network)?;
-        let reward = self.reward.as_ref().map(|it| format!(",reward={it}")).unwrap_or_default();
+        let reward =
+            self.reward.as_ref().map(|payee| format!(",reward={payee}")).unwrap_or_default();
         // Under today's rules, 0.0.0.0 stands for an IP that is left out.
         let may_leave_out = network.begins_with_todays_rules();
         let is_left_out = may_leave_out && ip == NO_IP;
@@ -173,17 +176,18 @@ impl Register {
         let order = Order { height: 0, sender: owner.clone(), kind: OrderKind::Register, data };
 
         // The report begins as accepted. The checks below add warnings, and may change its verdict.
-        let collateral = |weight| (u64::from(weight) * network.collateral()).to_string();
+        let collateral = (1..=WEIGHT_MAX).map(|weight| u64::from(weight) * network.collateral());
+        let link = match network.register_command() {
+            Some(_) => None,
+            None => Some(bis_link(owner, order.kind.operation(), &order.data)),
+        };
         let mut report = RegisterReport {
             network: network.name.clone(),
             sender: owner.clone(),
             operation: order.kind.operation(),
             data: order.data.clone(),
-            link: network
-                .register_command()
-                .is_none()
-                .then(|| bis_link(owner, order.kind.operation(), &order.data)),
-            collateral: (1..=WEIGHT_MAX).map(collateral).collect(),
+            link,
+            collateral: collateral.map(|coins| coins.to_string()).collect(),
             fee: coins(registration_fee(&order.data)),
             code: "ok",
             message:
@@ -196,9 +200,10 @@ impl Register {
         };
 
         if ip.parse().is_ok_and(|ip| !is_public(ip)) && !is_left_out {
-            let advice = match may_leave_out {
-                true => "leave out --ip",
-                false => "give the public IP that your router shows",
+            let advice = if may_leave_out {
+                "leave out --ip"
+            } else {
+                "give the public IP that your router shows"
             };
             report.warnings.push(format!("{ip} is private: {advice}"));
         }
@@ -242,7 +247,10 @@ impl Register {
 
     /// The network that was named, or else the configured one.
     fn choose_network(&self, global: &GlobalOptions) -> Result<Network, Failure> {
-        self.network.as_deref().map_or_else(|| default_network(global), network_file::load)
+        match &self.network {
+            Some(name) => network_file::load(name),
+            None => default_network(global),
+        }
     }
 
     /// Validates the registration as far as is possible without a ledger.
@@ -276,7 +284,7 @@ impl Register {
             _ => "",
         };
 
-        let has_colon_in_ip = self.ip.as_ref().is_some_and(|it| it.contains(':'));
+        let has_colon_in_ip = self.ip.as_ref().is_some_and(|ip| ip.contains(':'));
         let message = match verdict {
             _ if self.find_typo() == Some(verdict) => {
                 "a Bis1 address is mistyped: its checksum is wrong. Copy it from the wallet"
@@ -341,7 +349,7 @@ impl RegisterReport {
 }
 
 fn parse_weight(text: &str) -> Result<u8, String> {
-    let weight = text.trim().parse().ok().filter(|it| (1..=WEIGHT_MAX).contains(it));
+    let weight = text.trim().parse().ok().filter(|weight| (1..=WEIGHT_MAX).contains(weight));
     weight.ok_or_else(|| "expected 1, 2 or 3".to_owned())
 }
 
@@ -349,7 +357,8 @@ fn parse_weight(text: &str) -> Result<u8, String> {
 fn collateral_shortfall(balance: i128, fee: i128, network: &Network) -> Option<i128> {
     let step = i128::from(network.collateral()) * COIN;
     let needed = (balance / step).min(i128::from(WEIGHT_MAX)) * step;
-    Some(needed + fee - balance).filter(|missing| needed > 0 && *missing > 0)
+    let missing = needed + fee - balance;
+    if needed > 0 && missing > 0 { Some(missing) } else { None }
 }
 
 fn print(report: &RegisterReport, out: &mut Output) -> Result<(), Failure> {
@@ -357,7 +366,9 @@ fn print(report: &RegisterReport, out: &mut Output) -> Result<(), Failure> {
     out.line(format_args!("send from    {}", report.sender))?;
     out.line(format_args!("operation    {}", report.operation))?;
     out.line(format_args!("data         {}", report.data))?;
-    if let Some(link) = report.link.as_ref().filter(|_| report.code == "ok") {
+    if report.code == "ok"
+        && let Some(link) = &report.link
+    {
         out.line(format_args!("or link      {link}"))?;
     }
 

@@ -80,7 +80,9 @@ pub(crate) fn replay_registrations(
     network: &Network,
 ) -> Result<Vec<RegistrationSpan>, Failure> {
     retry_from_start(path, |file| {
-        let (mut registry, mut spans, mut damage) = (Registry::of(network), Vec::new(), None);
+        let mut registry = Registry::of(network);
+        let mut spans = Vec::new();
+        let mut damage = None;
         let is_read = read_blocks_while(file, |block| {
             for change in registry.apply(block).0.changes {
                 if let Change::Removed(entry) = change {
@@ -94,7 +96,7 @@ pub(crate) fn replay_registrations(
             return Err(failure(path, &LedgerFault::Damaged(what)));
         }
 
-        spans.extend(registry.by_owner().map(|it| RegistrationSpan::new(it, None)));
+        spans.extend(registry.by_owner().map(|entry| RegistrationSpan::new(entry, None)));
         Ok(is_read.then_some(spans))
     })
 }
@@ -129,11 +131,12 @@ pub(super) fn stale_warning(
     network: &Network,
     extent: ReplayExtent,
 ) -> Option<String> {
-    let (tip, now) = (newest_block(path)?, SystemClock::start().now().wall);
-    let is_stale = !tip.is_fresh(now, network.clock.round_ms());
-    (is_stale && matches!(extent, ReplayExtent::Everything)).then(|| {
-        format!("the ledger is stale: {}; check that the PoW node runs", tip.describe_age(now))
-    })
+    let tip = newest_block(path)?;
+    let now = SystemClock::start().now().wall;
+    if tip.is_fresh(now, network.clock.round_ms()) || !matches!(extent, ReplayExtent::Everything) {
+        return None;
+    }
+    Some(format!("the ledger is stale: {}; check that the PoW node runs", tip.describe_age(now)))
 }
 
 /// One attempt; `None` when the ledger has to be read from the start again.
@@ -149,11 +152,11 @@ fn try_replay(
         ReplayExtent::Round(round) => {
             let mut cutoff = RegistryCutoff::new(network, round);
             let is_read = read_blocks_while(file, |block| {
-                let is_sound = block.damage.is_none();
-                if is_sound {
-                    cutoff.observe(block.height, block.mined_at);
+                if block.damage.is_some() {
+                    return false;
                 }
-                is_sound
+                cutoff.observe(block.height, block.mined_at);
+                true
             })?;
             if !is_read {
                 return Ok(None);
@@ -171,15 +174,15 @@ fn try_replay(
         if block.height > height {
             return false;
         }
-        if block.damage.is_some() {
-            damage = block.damage.clone().map(|what| (block.height, what));
+        if let Some(what) = &block.damage {
+            damage = Some((block.height, what.clone()));
             return false;
         }
 
         let (_, applied) = replay.registry.apply(block);
         let orders = replay.registry.orders(block).cloned();
         replay.rows.extend(orders.zip(applied.verdicts));
-        replay.dropped.extend(applied.dropped.into_iter().map(|hn| (block.height, hn)));
+        replay.dropped.extend(applied.dropped.into_iter().map(|member| (block.height, member)));
         last_applied = block.height;
         true
     })?;

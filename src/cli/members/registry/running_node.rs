@@ -41,8 +41,10 @@ pub(super) fn fetch_or_replay(
     extent: ReplayExtent,
     wanted: Wanted<'_>,
 ) -> Result<Replay, Failure> {
-    fetch_replay(global, path, network, extent, wanted)
-        .map_or_else(|| replay(path, network, extent), Ok)
+    match fetch_replay(global, path, network, extent, wanted) {
+        Some(fetched) => Ok(fetched),
+        None => replay(path, network, extent),
+    }
 }
 
 /// Takes a replay from the node of the configuration. `None` unless that node runs, follows this
@@ -62,11 +64,12 @@ fn fetch_replay(
     let api = global.client().ok()?;
     wait_until_read(&api, path)?;
 
-    let mut options = Vec::from_iter(match extent {
-        ReplayExtent::Everything => None,
-        ReplayExtent::Height(height) => Some(format!("height={height}")),
-        ReplayExtent::Round(round) => Some(format!("round={round}")),
-    });
+    let mut options = Vec::new();
+    match extent {
+        ReplayExtent::Everything => {}
+        ReplayExtent::Height(height) => options.push(format!("height={height}")),
+        ReplayExtent::Round(round) => options.push(format!("round={round}")),
+    }
     if let Wanted::BalanceOf(owner) = wanted {
         options.push(format!("owner={owner}"));
     }
@@ -126,7 +129,10 @@ fn fetch_when_checked(api: &ApiClient) -> Result<(String, MasternodeDocument), F
         let document: MasternodeDocument = api::parse(&text)?;
 
         let holder = &document.status;
-        let is_unchecked = holder.transaction.as_ref().is_some_and(|it| it.verdict == "unchecked");
+        let is_unchecked = holder
+            .transaction
+            .as_ref()
+            .is_some_and(|transaction| transaction.verdict == "unchecked");
         let is_checking = is_unchecked && holder.ledger.fresh == Some(true);
         if !is_checking || pauses == POLLS_MAX {
             return Ok((text, document));
@@ -138,7 +144,7 @@ fn fetch_when_checked(api: &ApiClient) -> Result<(String, MasternodeDocument), F
 }
 
 fn print_how_to_leave(document: &MasternodeDocument, out: &mut Output) -> Result<(), Failure> {
-    if let Some(command) = document.coin_wallet().and_then(|it| it.leave_command.as_ref()) {
+    if let Some(command) = document.coin_wallet().and_then(|wallet| wallet.leave_command.as_ref()) {
         out.line("to leave  spend that output; if your wallet has locked it, run")?;
         out.verbatim(format_args!("          {}", plain(command)))?;
     }

@@ -74,8 +74,7 @@ pub(super) fn report(
     is_json: bool,
     out: &mut Output,
 ) -> CommandResult {
-    let is_id = |it: &&String| ID_CHARS.contains(&it.len()) && PayoutReport::is_transaction_id(it);
-    if let Some(text) = options.transaction.iter().find(|it| !is_id(it)) {
+    if let Some(text) = options.transaction.iter().find(|text| !is_whole_id(text)) {
         return Err(Failure::usage(format!("--transaction: {text:?} is no id of a transaction"))
             .action("copy the whole id, which has 64 characters, or 56 on Bismuth"));
     }
@@ -87,8 +86,8 @@ pub(super) fn report(
     check_mined_at(options.mined_at, published.to, &announced)?;
 
     let mut report = make_report(options, path, &published, api)?;
-    report.first_reported_at = earlier.and_then(|it| it.first_reported_at);
-    report.mined_at = options.mined_at.or(earlier.and_then(|it| it.mined_at));
+    report.first_reported_at = earlier.and_then(|earlier| earlier.first_reported_at);
+    report.mined_at = options.mined_at.or(earlier.and_then(|earlier| earlier.mined_at));
     if !fit_into_record(&mut report) {
         print_stderr(
             "warning: the exceptions do not fit into one record, so boards will show some or all \
@@ -97,11 +96,16 @@ pub(super) fn report(
     }
 
     api.post("/v1/records", &report.to_record())?;
-    match is_json {
-        true => out.json("rewards.announced", &report)?,
-        false => print_promise(&format!("show the payout for {rounds}"), api, out)?,
+    if is_json {
+        out.json("rewards.announced", &report)?;
+    } else {
+        print_promise(&format!("show the payout for {rounds}"), api, out)?;
     }
     Ok(Exit::Done)
+}
+
+fn is_whole_id(text: &str) -> bool {
+    ID_CHARS.contains(&text.len()) && PayoutReport::is_transaction_id(text)
 }
 
 /// A wrong time would move the payout into another year of the holders' tax lists.
@@ -113,7 +117,7 @@ fn check_mined_at(
     let earliest = Timestamp(announced.origin.0.saturating_sub(BLOCK_TIME_SLACK_MS));
     let now = SystemClock::start().now().wall.max(announced.start_of(last_round));
     let possible = earliest..=now.plus(BLOCK_TIME_SLACK_MS);
-    let Some(wrong) = mined_at.filter(|it| !possible.contains(it)) else { return Ok(()) };
+    let Some(wrong) = mined_at.filter(|time| !possible.contains(time)) else { return Ok(()) };
 
     let day = format_day(wrong);
     Err(Failure::usage(format!("--mined-at is on {day}, when this payout cannot have been mined"))
@@ -130,7 +134,7 @@ pub(super) fn withdraw(
     let (from, to) = match (&options.announce, options.from, options.to) {
         (Some(path), ..) => {
             let Published { network_id, from, to, .. } = Published::read(path)?;
-            if network_id.is_some_and(|it| it != announced.network_id) {
+            if network_id.is_some_and(|id| id != announced.network_id) {
                 return Err(not_a_payout(path));
             }
             (from, to)
@@ -196,11 +200,13 @@ pub(super) fn fetch_announcements(api: &ApiClient) -> Result<AnnouncementsDocume
 /// Fails unless this node can write records that boards believe.
 pub(super) fn fetch_as_reader(api: &ApiClient) -> Result<AnnouncementsDocument, Failure> {
     let announced = fetch_announcements(api)?;
-    let is_found = |it: &Obstacle| announced.obstacle_code.as_deref() == Some(it.code());
-    match [Obstacle::NoReader, Obstacle::NotRegistered].into_iter().find(is_found) {
-        Some(it) => Err(Failure::new(Exit::Failed, it.code(), it.message()).action(it.advice())),
-        None => Ok(announced),
+    for obstacle in [Obstacle::NoReader, Obstacle::NotRegistered] {
+        if announced.obstacle_code.as_deref() == Some(obstacle.code()) {
+            return Err(Failure::new(Exit::Failed, obstacle.code(), obstacle.message())
+                .action(obstacle.advice()));
+        }
     }
+    Ok(announced)
 }
 
 fn fetch_with_all_reports(api: &ApiClient) -> Result<AnnouncementsDocument, Failure> {
@@ -219,14 +225,18 @@ fn find_corrected(
     from: Round,
     to: Round,
 ) -> Result<Option<ReportedPeriod>, Failure> {
-    let overlapping = Vec::from_iter(reports.iter().filter(|it| it.from <= to && from <= it.to));
+    let overlapping =
+        Vec::from_iter(reports.iter().filter(|report| report.from <= to && from <= report.to));
     match overlapping[..] {
         [] => return Ok(None),
         [only] if (only.from, only.to) == (from, to) => return Ok(Some(*only)),
         _ => {}
     }
 
-    let named = overlapping.iter().take(NAMED_OVERLAPS_MAX).map(|it| format_rounds(it.from, it.to));
+    let named = overlapping
+        .iter()
+        .take(NAMED_OVERLAPS_MAX)
+        .map(|report| format_rounds(report.from, report.to));
     let mut names = Vec::from_iter(named);
     if overlapping.len() > names.len() {
         names.push(format!("and {} more", overlapping.len() - names.len()));
@@ -250,21 +260,26 @@ impl Published {
 
     /// The members that were paid for only some of their shares, or for none.
     fn list_sellers(&self) -> Vec<PaidShares> {
-        // An older file has no `paid_shares`. It pays a seller either nothing, or all of its part.
-        let is_left_out = |member: &String| {
-            let is_unpaid = |it: &PublishedReward| parse_amount(&it.amount).is_err();
-            self.sold.contains(member)
-                && self.rewards.iter().filter(|it| it.address == *member).all(is_unpaid)
-        };
-        let describe = |row: &PublishedReward| {
-            let shares = row.paid_shares.or_else(|| is_left_out(&row.address).then_some(0))?;
-            Some(PaidShares {
-                member: row.address.clone(),
-                reward: row.reward_address.clone()?,
-                shares,
-            })
-        };
-        self.rewards.iter().filter_map(describe).collect()
+        let mut sellers = Vec::new();
+        for row in &self.rewards {
+            let shares = match row.paid_shares {
+                Some(shares) => shares,
+                // An older file has no `paid_shares`. It pays a seller either nothing, or all of
+                // its part.
+                None if self.is_unpaid_seller(&row.address) => 0,
+                None => continue,
+            };
+            if let Some(reward) = row.reward_address.clone() {
+                sellers.push(PaidShares { member: row.address.clone(), reward, shares });
+            }
+        }
+        sellers
+    }
+
+    fn is_unpaid_seller(&self, member: &str) -> bool {
+        let mut rows = self.rewards.iter().filter(|row| row.address == member);
+        self.sold.iter().any(|seller| seller == member)
+            && rows.all(|row| parse_amount(&row.amount).is_err())
     }
 }
 
@@ -279,7 +294,7 @@ fn make_report(
 
     let mut period: FiguresDocument =
         api.fetch_json(&format!("/v1/figures?from={from}&to={to}&left=1"))?;
-    if network_id.is_some_and(|it| Some(it) != period.network_id) {
+    if network_id.is_some_and(|id| Some(id) != period.network_id) {
         return Err(not_a_payout(path));
     }
     check_exact(&period, api)?;
@@ -294,7 +309,7 @@ fn make_report(
         to,
         amount: coins(amount.into()),
         at_least: coins(options.at_least.unwrap_or_default().into()),
-        all_shares: payees.iter().map(|it| it.shares).sum(),
+        all_shares: payees.iter().map(|payee| payee.shares).sum(),
         transactions: options.transaction.clone(),
         except,
         last_rounded_up: find_last_rounded_up(amount, &payees),
@@ -328,13 +343,16 @@ fn list_exceptions(
     coin_addresses: &BTreeMap<String, String>,
 ) -> (Vec<String>, Vec<PaidShares>) {
     // Boards know a coin's address only by its hash.
-    let to_hash = |text: &String| {
-        coin_addresses.iter().find(|(_, it)| *it == text).map_or(text, |(hash, _)| hash).clone()
-    };
-    let mut except = Vec::from_iter(named.iter().map(to_hash));
+    let mut except = Vec::new();
+    for text in named {
+        match coin_addresses.iter().find(|(_, address)| *address == text) {
+            Some((hash, _)) => except.push(hash.clone()),
+            None => except.push(text.clone()),
+        }
+    }
 
-    let named = Vec::from_iter(except.iter().map(|it| parse_payee(it)));
-    sellers.retain(|it| !named.contains(&parse_payee(&it.reward)));
+    let named = Vec::from_iter(except.iter().map(|address| parse_payee(address)));
+    sellers.retain(|seller| !named.contains(&parse_payee(&seller.reward)));
     for seller in &sellers {
         if !except.contains(&seller.reward) {
             except.push(seller.reward.clone());
@@ -346,14 +364,12 @@ fn list_exceptions(
 /// Leaves out what does not fit into one record. Boards then show amounts as unknown, never wrong.
 /// Returns whether the report is still whole.
 fn fit_into_record(report: &mut PayoutReport) -> bool {
-    // A repeat adds the date of the first report.
-    let fits = |it: &PayoutReport| it.to_record().content.len() + 64 <= LONG_CONTENT_MAX;
-    if fits(report) {
+    if is_short_enough(report) {
         return true;
     }
 
     report.paid_shares.clear();
-    if !fits(report) {
+    if !is_short_enough(report) {
         // No board's figures match 0 shares, so each tells its holder to look into the wallet.
         report.all_shares = 0;
         report.except.clear();
@@ -361,6 +377,10 @@ fn fit_into_record(report: &mut PayoutReport) -> bool {
     false
 }
 
+fn is_short_enough(report: &PayoutReport) -> bool {
+    // A repeat adds the date of the first report.
+    report.to_record().content.len() + 64 <= LONG_CONTENT_MAX
+}
 fn not_a_payout(path: &Path) -> Failure {
     let message = format!("{} is damaged, or no payout of this network", escape_path(path));
     Failure::new(Exit::Configuration, "payout_unclear", message)
