@@ -47,10 +47,9 @@ struct AddressReport {
 impl Address {
     /// Asks a node about an address. Deriving or validating one needs only the network.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let is_key = |it: &str| matches!(it.len(), 64 | 128) && hex::decode(it).is_ok();
         if self.network.is_none()
             && self.check.is_none()
-            && !self.subject.as_deref().is_some_and(is_key)
+            && !self.subject.as_deref().is_some_and(is_public_key)
         {
             return self.query_node(global, out);
         }
@@ -90,26 +89,32 @@ impl Address {
         }
 
         let account = fetch_account(&global.client()?, address, self.from)?;
-        match global.json {
-            true => out.json("account", &account)?,
-            false => print(&account, out)?,
+        if global.json {
+            out.json("account", &account)?;
+        } else {
+            print(&account, out)?;
         }
         Ok(Exit::Done)
     }
 }
 
+fn is_public_key(text: &str) -> bool {
+    matches!(text.len(), 64 | 128) && hex::decode(text).is_ok()
+}
+
 fn address_of_key(key: &str, network: &Network) -> Result<String, Failure> {
-    let wrong = |why: String| {
-        Failure::new(Exit::Failed, "public_key", why)
-            .action("`hypernode key show` prints that of a key file")
-    };
     let bytes =
-        hex::decode(key).map_err(|error| wrong("not a public key".into()).with_cause(&error))?;
+        hex::decode(key).map_err(|error| bad_key("not a public key".into()).with_cause(&error))?;
     if !matches!(bytes.len(), 32 | 64) {
         let found = bytes.len();
-        return Err(wrong(format!("not a public key: expected 32 or 64 bytes, not {found}")));
+        return Err(bad_key(format!("not a public key: expected 32 or 64 bytes, not {found}")));
     }
     Ok(Parsed::of_bytes(&bytes, network.prefix()).to_string())
+}
+
+fn bad_key(message: String) -> Failure {
+    Failure::new(Exit::Failed, "public_key", message)
+        .action("`hypernode key show` prints that of a key file")
 }
 
 fn validate_address(text: &str, network: &Network) -> Result<String, Failure> {
@@ -129,13 +134,9 @@ fn fetch_account(
     address: &str,
     from: Option<u64>,
 ) -> Result<AccountDocument, Failure> {
-    let ask = |from: Option<Height>| -> Result<AccountDocument, Failure> {
-        let query = from.map(|from| format!("?from={from}")).unwrap_or_default();
-        api.fetch_json(&format!("/v1/addresses/{address}{query}"))
-    };
-    let mut whole = ask(from.map(Height))?;
+    let mut whole = fetch_account_page(api, address, from.map(Height))?;
     while let Some(next) = whole.searched.next {
-        let more = ask(Some(next))?;
+        let more = fetch_account_page(api, address, Some(next))?;
         whole.blocks.extend(more.blocks);
         whole.messages.extend(more.messages);
         whole.searched.to = more.searched.to;
@@ -145,6 +146,15 @@ fn fetch_account(
         print_stderr(format_args!("below {floor} this node has only blocks with records"));
     }
     Ok(whole)
+}
+
+fn fetch_account_page(
+    api: &ApiClient,
+    address: &str,
+    from: Option<Height>,
+) -> Result<AccountDocument, Failure> {
+    let query = from.map(|from| format!("?from={from}")).unwrap_or_default();
+    api.fetch_json(&format!("/v1/addresses/{address}{query}"))
 }
 
 fn print(account: &AccountDocument, out: &mut Output) -> Result<(), Failure> {
@@ -164,17 +174,19 @@ fn print(account: &AccountDocument, out: &mut Output) -> Result<(), Failure> {
     };
     out.line(format_args!("member      {standing}"))?;
     out.line(format_args!("votes       {}", if account.votes { "yes" } else { "no" }))?;
-    if let Some(hn) = &account.registered {
-        out.line(format_args!("endpoint    {}, weight {}", hn.endpoint, hn.weight))?;
-        if hn.since > 0 {
-            out.line(format_args!("owner       {}", hn.owner))?;
-            out.line(format_args!("reward      {}", hn.reward))?;
-            out.line(format_args!("since       block {} of the PoW ledger", hn.since))?;
+    if let Some(member) = &account.registered {
+        out.line(format_args!("endpoint    {}, weight {}", member.endpoint, member.weight))?;
+        if member.since > 0 {
+            out.line(format_args!("owner       {}", member.owner))?;
+            out.line(format_args!("reward      {}", member.reward))?;
+            out.line(format_args!("since       block {} of the PoW ledger", member.since))?;
         }
     }
 
-    let (from, to) = (account.searched.from, account.searched.to);
-    let (blocks, messages) = (account.blocks.len(), account.messages.len());
+    let from = account.searched.from;
+    let to = account.searched.to;
+    let blocks = account.blocks.len();
+    let messages = account.messages.len();
     out.line(format_args!(
         "chain       {blocks} blocks forged, {messages} messages sent in blocks {from} to {to}"
     ))?;

@@ -67,7 +67,8 @@ impl Block {
         if !block.messages.is_empty() {
             let mut table = Table::new(&["id", "kind", ">round", "sender"]);
             for message in block.messages {
-                let (id, round) = (out.hash(&message.id.0), message.round.to_string());
+                let id = out.hash(&message.id.0);
+                let round = message.round.to_string();
                 let sender = out.member(message.sender_name, &message.sender_address);
                 table.add_row(vec![id, message.kind, round, sender]);
             }
@@ -87,9 +88,11 @@ impl Blocks {
             return api.fetch_and_print(&path, out);
         }
 
-        let answer: BlocksDocument = match self.count.filter(|it| *it > BLOCKS_PER_REQUEST) {
-            Some(count) => fetch_many_blocks(&api, self.height, count)?,
-            None => api.fetch_json(&path)?,
+        let answer: BlocksDocument = match self.count {
+            Some(count) if count > BLOCKS_PER_REQUEST => {
+                fetch_many_blocks(&api, self.height, count)?
+            }
+            _ => api.fetch_json(&path)?,
         };
 
         let mut table = Table::new(&[">height", ">round", ">slot", "hash", ">messages", "forger"]);
@@ -117,10 +120,7 @@ fn with_range_query(path: &str, start: Option<u64>, count: Option<u64>) -> Strin
     let start = start.map(|start| format!("start={start}"));
     let count = count.map(|count| format!("count={count}"));
     let query: Vec<String> = [start, count].into_iter().flatten().collect();
-    match query.is_empty() {
-        true => path.to_owned(),
-        false => format!("{path}?{}", query.join("&")),
-    }
+    if query.is_empty() { path.to_owned() } else { format!("{path}?{}", query.join("&")) }
 }
 
 /// Fetches more blocks than one answer holds: those from `first` on, or else the newest.
@@ -134,17 +134,20 @@ fn fetch_many_blocks(
     }
 
     let status = api.status()?;
-    let (above_tip, lowest) =
-        (status.tip.point.height.0 + 1, status.kept.map_or(1, |it| it.first_height.0));
+    let above_tip = status.tip.point.height.0 + 1;
+    let lowest = status.kept.map_or(1, |kept| kept.first_height.0);
     let mut start = first.unwrap_or(above_tip.saturating_sub(count).max(lowest));
-    let (end, mut blocks) = (start.saturating_add(count).min(above_tip), Vec::new());
+    let end = start.saturating_add(count).min(above_tip);
 
+    let mut blocks = Vec::new();
     while start < end {
         let path =
             with_range_query("/v1/blocks", Some(start), Some(BLOCKS_PER_REQUEST.min(end - start)));
         let page: BlocksDocument = api.fetch_json(&path)?;
-        start =
-            page.blocks.last().map_or(end, |it| it.header.height.0.max(start).saturating_add(1));
+        start = match page.blocks.last() {
+            Some(last) => last.header.height.0.max(start).saturating_add(1),
+            None => end,
+        };
         blocks.extend(page.blocks);
     }
     Ok(BlocksDocument { blocks, next: None })
@@ -180,17 +183,20 @@ fn forger(header: &HeaderDocument, out: &Output) -> Option<String> {
 }
 
 fn print_header(header: &HeaderDocument, out: &mut Output) -> Result<(), Failure> {
-    let forger = forger(header, out);
-    let mut put = |name: &str, value: Option<String>| match value {
-        Some(value) => out.line(format_args!("{name:<14} {value}")),
-        None => Ok(()),
-    };
-    put("height", Some(header.height.to_string()))?;
-    put("hash", header.hash.map(|hash| hash.to_string()))?;
-    put("previous", header.previous.map(|hash| hash.to_string()))?;
-    put("round", header.round.map(|round| round.to_string()))?;
-    put("slot", header.slot.map(|slot| slot.to_string()))?;
-    put("timestamp", header.timestamp.map(format_to_second))?;
-    put("forger", forger)?;
-    put("messages root", header.messages_root.map(|root| root.to_string()))
+    let fields = [
+        ("height", Some(header.height.to_string())),
+        ("hash", header.hash.map(|hash| hash.to_string())),
+        ("previous", header.previous.map(|hash| hash.to_string())),
+        ("round", header.round.map(|round| round.to_string())),
+        ("slot", header.slot.map(|slot| slot.to_string())),
+        ("timestamp", header.timestamp.map(format_to_second)),
+        ("forger", forger(header, out)),
+        ("messages root", header.messages_root.map(|root| root.to_string())),
+    ];
+    for (name, value) in fields {
+        if let Some(value) = value {
+            out.line(format_args!("{name:<14} {value}"))?;
+        }
+    }
+    Ok(())
 }

@@ -81,8 +81,9 @@ impl Follow {
 impl PrintedBlocks {
     /// Prints new blocks. Returns whether more may be available at once.
     fn print_new(&mut self, api: &ApiClient, out: &mut Output) -> Result<bool, Failure> {
-        let counts = |point: &Point| Ok(api.point_at(point.height)? == Some(*point));
-        if let Some(rolled_back) = self.roll_back(counts)? {
+        let rolled_back =
+            self.roll_back(|point| Ok(api.point_at(point.height)? == Some(*point)))?;
+        if let Some(rolled_back) = rolled_back {
             out.json("rolled_back", &rolled_back)?;
             out.flush()?;
         }
@@ -104,11 +105,11 @@ impl PrintedBlocks {
     /// any.
     fn roll_back(
         &mut self,
-        mut counts: impl FnMut(&Point) -> Result<bool, Failure>,
+        mut is_on_best_chain: impl FnMut(&Point) -> Result<bool, Failure>,
     ) -> Result<Option<RolledBack>, Failure> {
         let before = self.points.len();
         while let Some(last) = self.points.last() {
-            if counts(last)? {
+            if is_on_best_chain(last)? {
                 break;
             }
             self.next = last.height;

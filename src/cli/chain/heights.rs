@@ -89,15 +89,17 @@ impl Answer {
 
         let mut all = Vec::new();
         for (point, (masternodes, observers)) in tips.into_iter().rev() {
-            let place = match point.height {
-                _ if point == own => Place::Tip,
-                height if height > own.height => Place::Ahead,
-                height => match our_block_at(height) {
+            let place = if point == own {
+                Place::Tip
+            } else if point.height > own.height {
+                Place::Ahead
+            } else {
+                match our_block_at(point.height) {
                     Ok(block) if block == Some(point) => Place::Behind,
                     Ok(_) => Place::Fork,
                     Err(failure) if failure.has_code("pruned") => Place::Pruned,
                     Err(failure) => return Err(failure),
-                },
+                }
             };
             all.push(Tip {
                 height: point.height,
@@ -124,7 +126,8 @@ impl Answer {
                 Place::Pruned => "behind, where this node has pruned",
                 Place::Fork => "another chain",
             };
-            let [masternodes, observers] = [masternodes, observers].map(usize::to_string);
+            let masternodes = masternodes.to_string();
+            let observers = observers.to_string();
             let hash = hash.chars().take(16).collect();
             table.add_row(vec![height.to_string(), hash, masternodes, observers, place.to_owned()]);
         }

@@ -86,18 +86,18 @@ impl Ping {
                 .action(error.to_string())
         })?;
 
-        let ping = async |client: &mut PeerClient<'_>| {
+        let answer = with_peer(network.id(), &host, async |client: &mut PeerClient<'_>| {
             let replies = send_pings(client, count).await?;
             Ok(Answer::new(&network, client.endpoint, &client.hello, &replies))
-        };
-        let answer = with_peer(network.id(), &host, ping)?;
+        })?;
         out.report(global.json, "ping", &answer, &answer.text(&network))
     }
 }
 
 /// Pings a node `count` times.
 async fn send_pings(client: &mut PeerClient<'_>, count: u64) -> Result<Replies, Failure> {
-    let (clock, mut replies) = (SystemClock::start(), Replies::default());
+    let clock = SystemClock::start();
+    let mut replies = Replies::default();
     for nonce in 1..=count {
         if nonce > 1 {
             Timer::after(PING_INTERVAL).await;
@@ -108,7 +108,11 @@ async fn send_pings(client: &mut PeerClient<'_>, count: u64) -> Result<Replies, 
             let message = client.receive().await?;
             // A node whose clock is not set says so in a pong with another nonce.
             let is_extra = matches!(*message, Message::Pong { nonce: other, .. } if other != nonce);
-            if !is_extra && replies.receive(&message, clock.now().wall.0, asked.elapsed()) {
+            if is_extra {
+                continue;
+            }
+            let is_answered = replies.receive(&message, clock.now().wall.0, asked.elapsed());
+            if is_answered {
                 break;
             }
         }
@@ -125,9 +129,10 @@ impl Replies {
         }
         let Message::Pong { clock, .. } = message else { return false };
         let half = i64::try_from(elapsed.as_millis() / 2).unwrap_or(i64::MAX);
-        let [theirs, ours] = [clock.0, wall].map(|ms| i64::try_from(ms).unwrap_or(i64::MAX));
-        self.rtts_and_clock_offsets
-            .push((elapsed, theirs.saturating_add(half).saturating_sub(ours)));
+        let theirs = i64::try_from(clock.0).unwrap_or(i64::MAX);
+        let ours = i64::try_from(wall).unwrap_or(i64::MAX);
+        let offset = theirs.saturating_add(half).saturating_sub(ours);
+        self.rtts_and_clock_offsets.push((elapsed, offset));
         true
     }
 }
@@ -136,7 +141,6 @@ impl Answer {
     fn new(network: &Network, endpoint: Endpoint, hello: &Hello, replies: &Replies) -> Answer {
         let pongs = &replies.rtts_and_clock_offsets;
         let fastest = pongs.iter().min_by_key(|(elapsed, _)| *elapsed);
-        let us = |elapsed: &Duration| u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
         Answer {
             endpoint: endpoint.to_string(),
             version: version::text(hello.version),
@@ -144,35 +148,44 @@ impl Answer {
             public_key: hello.key,
             height: replies.tip.map(|tip| tip.point.height.0),
             seal: replies.tip.map(|tip| tip.seal.index),
-            round_trip_us: pongs.iter().map(|(elapsed, _)| us(elapsed)).collect(),
+            round_trip_us: pongs
+                .iter()
+                .map(|(elapsed, _)| u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX))
+                .collect(),
             clock_offset_ms: fastest.map(|(_, offset)| *offset),
         }
     }
 
     fn text(&self, network: &Network) -> String {
-        let unknown = || "not said".to_owned();
         let mut sorted = self.round_trip_us.clone();
         sorted.sort();
-        let ms = |us: &u64| format!("{}.{:03} ms", us / 1000, us % 1000);
         let times = match (sorted.first(), sorted.get(sorted.len() / 2), sorted.last()) {
-            (Some(first), Some(middle), Some(last)) => {
-                format!("{} median, {} to {}", ms(middle), ms(first), ms(last))
-            }
-            _ => unknown(),
+            (Some(first), Some(middle), Some(last)) => Some(format!(
+                "{} median, {} to {}",
+                format_ms(*middle),
+                format_ms(*first),
+                format_ms(*last)
+            )),
+            _ => None,
         };
 
         let lines = [
-            ("node", format!("{} on {}", self.endpoint, network.name)),
-            ("version", self.version.clone()),
-            ("address", self.address.clone()),
-            ("height", self.height.map_or_else(unknown, |height| height.to_string())),
-            ("seal", self.seal.map_or_else(unknown, |seal| seal.to_string())),
+            ("node", Some(format!("{} on {}", self.endpoint, network.name))),
+            ("version", Some(self.version.clone())),
+            ("address", Some(self.address.clone())),
+            ("height", self.height.map(|height| height.to_string())),
+            ("seal", self.seal.map(|seal| seal.to_string())),
             ("round trip", times),
-            ("clock", self.clock_offset_ms.map_or_else(unknown, |ms| format!("{ms:+} ms"))),
+            ("clock", self.clock_offset_ms.map(|ms| format!("{ms:+} ms"))),
         ];
-        let lines = lines.map(|(name, value)| format!("{name:<10}  {value}"));
+        let lines = lines
+            .map(|(name, value)| format!("{name:<10}  {}", value.as_deref().unwrap_or("not said")));
         lines.join("\n")
     }
+}
+
+fn format_ms(microseconds: u64) -> String {
+    format!("{}.{:03} ms", microseconds / 1000, microseconds % 1000)
 }
 
 #[cfg(test)]

@@ -80,15 +80,29 @@ enum Content {
 impl Payout {
     /// Reads `payout-ID-FROM-TO`. People may add words such as `paid` around it.
     fn parse(name: &str) -> Option<Payout> {
-        name.to_ascii_lowercase().split("payout-").skip(1).find_map(|rest| {
-            let is_id =
-                |id: &str| id.len() == ID_DIGITS && id.bytes().all(|it| it.is_ascii_hexdigit());
-            let (id, rounds) = rest.split_once('-').filter(|(id, _)| is_id(id))?;
-            let (from, rest) = rounds.split_once('-')?;
-            let to = rest.split(|it: char| !it.is_ascii_digit()).next()?;
-            let (from, to) = (Round(from.parse().ok()?), Round(to.parse().ok()?));
-            (from <= to).then(|| Payout { to, from, network: Some(id.to_owned()) })
-        })
+        name.to_ascii_lowercase().split("payout-").skip(1).find_map(Payout::parse_after_prefix)
+    }
+
+    /// Reads `ID-FROM-TO`, and ignores what follows.
+    fn parse_after_prefix(text: &str) -> Option<Payout> {
+        let (id, rounds) = text.split_once('-')?;
+        if id.len() != ID_DIGITS || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return None;
+        }
+
+        let (from, rest) = rounds.split_once('-')?;
+        let to = rest.split(|character: char| !character.is_ascii_digit()).next()?;
+        let from = Round(from.parse().ok()?);
+        let to = Round(to.parse().ok()?);
+        if from > to {
+            return None;
+        }
+        Some(Payout { to, from, network: Some(id.to_owned()) })
+    }
+
+    /// Whether both payouts name their network, and these differ.
+    fn is_of_other_network(&self, other: &Payout) -> bool {
+        self.network.is_some() && other.network.is_some() && self.network != other.network
     }
 }
 
@@ -130,7 +144,7 @@ impl Traces {
         match read_content(&path, &name)? {
             Content::Payout(mut payout) => {
                 if payout.network.is_none() {
-                    payout.network = named.and_then(|it| it.network);
+                    payout.network = named.and_then(|named| named.network);
                 }
                 self.in_files.push(Trace { payout, path });
             }
@@ -143,13 +157,14 @@ impl Traces {
     /// An unclear file is harmless if the directory has a record, or if the other file of its pair
     /// tells the rounds. Otherwise its rounds might be paid again.
     fn check_unclear_files(&self, directory: &Path) -> Result<(), Failure> {
-        let has_record = self.in_records.iter().any(|it| it.is_directly_in(directory));
+        let has_record = self.in_records.iter().any(|trace| trace.is_directly_in(directory));
         if has_record {
             return Ok(());
         }
 
         for path in &self.unclear_files {
-            let has_pair = self.in_files.iter().any(|it| it.path.file_stem() == path.file_stem());
+            let has_pair =
+                self.in_files.iter().any(|trace| trace.path.file_stem() == path.file_stem());
             if !has_pair {
                 let shown = escape_path(path);
                 let message = format!("{shown} looks like a payout, but does not tell its rounds");
@@ -171,8 +186,8 @@ impl Traces {
 
         let own_network = traces
             .iter()
-            .filter(|it| it.is_directly_in(directory))
-            .find_map(|it| it.payout.network.clone());
+            .filter(|trace| trace.is_directly_in(directory))
+            .find_map(|trace| trace.payout.network.clone());
 
         let mut payouts = Payouts::new();
         for trace in traces {
@@ -205,13 +220,17 @@ pub(super) fn read_record(path: &Path) -> Result<Vec<Payout>, Failure> {
     let mut payouts = Vec::new();
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
         for word in line.split('#').next().unwrap_or_default().split_whitespace() {
-            let is_whole = |it: &Payout| it.to_string().eq_ignore_ascii_case(word);
-            payouts.push(Payout::parse(word).filter(is_whole).ok_or_else(|| {
+            if let Some(payout) = Payout::parse(word)
+                && payout.to_string().eq_ignore_ascii_case(word)
+            {
+                payouts.push(payout);
+            } else {
                 let message =
                     format!("line {number} of {} is not payout-ID-FROM-TO", escape_path(path));
-                Failure::new(Exit::Failed, "payout_unclear", message)
-                    .action("correct it, or take the file from your backup; a note begins with #")
-            })?);
+                return Err(Failure::new(Exit::Failed, "payout_unclear", message).action(
+                    "correct it, or take the file from your backup; a note begins with #",
+                ));
+            }
         }
     }
     Ok(payouts)
@@ -223,8 +242,10 @@ pub(super) fn write_record(
     earlier: &Payouts,
     new: &Payout,
 ) -> Result<(), Failure> {
-    let line = |it: &Payout| format!("{}\n", Payout { network: new.network.clone(), ..*it });
-    let mut lines: Vec<String> = earlier.keys().chain([new]).map(line).collect();
+    let mut lines = Vec::new();
+    for payout in earlier.keys().chain([new]) {
+        lines.push(format!("{}\n", Payout { network: new.network.clone(), ..*payout }));
+    }
     lines.dedup();
     let text = RECORD_HEAD.to_owned() + &lines.concat();
     file::replace(&directory.join(RECORD_NAME), text.as_bytes(), 0o644)
@@ -234,14 +255,13 @@ pub(super) fn write_record(
 /// sent, so nobody can tell where the next one begins.
 fn check_overlap(payouts: &Payouts) -> Result<(), Failure> {
     let Some((newest, path)) = payouts.last_key_value() else { return Ok(()) };
-    let overlaps = |it: &Payout| {
-        (newest.from..newest.to).contains(&it.to)
-            && it.network.as_ref().zip(newest.network.as_ref()).is_none_or(|(a, b)| a == b)
-    };
-    let Some((other, other_path)) = payouts.iter().find(|(it, _)| overlaps(it)) else {
-        return Ok(());
-    };
-    let (path, other_path) = (escape_path(path), escape_path(other_path));
+    let overlapping = payouts.iter().find(|(other, _)| {
+        (newest.from..newest.to).contains(&other.to) && !other.is_of_other_network(newest)
+    });
+    let Some((other, other_path)) = overlapping else { return Ok(()) };
+
+    let path = escape_path(path);
+    let other_path = escape_path(other_path);
     let message = format!(
         "two payouts cover round {}: one ends there ({other_path}), and one with round {} ({path})",
         other.to, newest.to
@@ -254,20 +274,19 @@ fn check_overlap(payouts: &Payouts) -> Result<(), Failure> {
 
 /// All files and folders below a directory. Hidden folders, such as a wastebasket, are skipped.
 fn list_entries(directory: &Path) -> Result<BTreeSet<PathBuf>, Failure> {
-    let (mut entries, mut visited) = (BTreeSet::new(), BTreeSet::new());
+    let mut entries = BTreeSet::new();
+    let mut visited = BTreeSet::new();
     let mut folders = vec![directory.to_owned()];
     while let Some(folder) = folders.pop() {
-        let failure = |error: io::Error| {
-            let message = format!("{} cannot be searched for payouts", escape_path(&folder));
-            file::io_failure("directory", message, &error)
-        };
         // Symbolic links can form a loop.
-        if !visited.insert(fs::canonicalize(&folder).map_err(failure)?) {
+        let real_path =
+            fs::canonicalize(&folder).map_err(|error| cannot_search(&folder, &error))?;
+        if !visited.insert(real_path) {
             continue;
         }
 
-        for entry in fs::read_dir(&folder).map_err(failure)? {
-            let name = entry.map_err(failure)?.file_name();
+        for entry in fs::read_dir(&folder).map_err(|error| cannot_search(&folder, &error))? {
+            let name = entry.map_err(|error| cannot_search(&folder, &error))?.file_name();
             let path = folder.join(&name);
             if path.is_dir() && !name.as_encoded_bytes().starts_with(b".") && name != "lost+found" {
                 folders.push(path.clone());
@@ -284,11 +303,16 @@ fn list_entries(directory: &Path) -> Result<BTreeSet<PathBuf>, Failure> {
     Ok(entries)
 }
 
+fn cannot_search(folder: &Path, error: &io::Error) -> Failure {
+    let message = format!("{} cannot be searched for payouts", escape_path(folder));
+    file::io_failure("directory", message, error)
+}
+
 /// Looks into a file that may belong to a payout, since its name may have been changed.
 fn read_content(path: &Path, name: &str) -> Result<Content, Failure> {
-    let is_small_file =
-        fs::metadata(path).is_ok_and(|it| it.is_file() && it.len() <= FILE_BYTES_MAX);
-    if !is_small_file || ![".json", ".csv", ".txt", "paid"].iter().any(|it| name.contains(it)) {
+    let is_small_file = fs::metadata(path)
+        .is_ok_and(|metadata| metadata.is_file() && metadata.len() <= FILE_BYTES_MAX);
+    if !is_small_file || ![".json", ".csv", ".txt", "paid"].iter().any(|mark| name.contains(mark)) {
         return Ok(Content::Unrelated);
     }
 

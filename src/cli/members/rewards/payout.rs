@@ -42,22 +42,17 @@ impl PayoutDirectory {
     /// Opens the directory. One without payouts is taken only if `has_first_round`, since a
     /// mistyped path would otherwise pay everything again.
     pub(super) fn open(path: &Path, has_first_round: bool) -> Result<PayoutDirectory, Failure> {
-        let shown = escape_path(path);
-        let failure = |error: io::Error| {
-            file::io_failure("directory", format!("directory {shown} cannot be used"), &error)
-        };
-        let no_payout = || {
-            Failure::usage(format!("{shown} has no earlier payout to continue"))
-                .action("name the directory of your payouts, or add --from 0 for the first one")
-        };
         if !has_first_round && !file::exists(path)? {
-            return Err(no_payout());
+            return Err(no_earlier_payout(path));
         }
-        let lock = fs::create_dir_all(path).and_then(|()| File::open(path)).map_err(failure)?;
-        lock.lock().map_err(failure)?;
+
+        let lock = create_and_lock(path).map_err(|error| {
+            let message = format!("directory {} cannot be used", escape_path(path));
+            file::io_failure("directory", message, &error)
+        })?;
         let paid = paid::find(path)?;
         if !has_first_round && paid.is_empty() {
-            return Err(no_payout());
+            return Err(no_earlier_payout(path));
         }
         Ok(PayoutDirectory { path: path.to_owned(), paid, _lock: lock })
     }
@@ -69,8 +64,9 @@ impl PayoutDirectory {
 
     /// Says so if the newest payout's files are gone, since they may have been deleted to redo it.
     pub(super) fn warn_of_missing_files(&self) {
-        let newest = self.paid.last_key_value().filter(|(_, path)| path.ends_with(RECORD_NAME));
-        if let Some((payout, record)) = newest {
+        if let Some((payout, record)) = self.paid.last_key_value()
+            && record.ends_with(RECORD_NAME)
+        {
             print_stderr(format_args!(
                 "the files of {payout} are gone, and its rounds still count as paid; if you have \
                  not sent it, see {}",
@@ -104,19 +100,24 @@ impl PayoutDirectory {
         let written = file::replace(&csv, sums.as_bytes(), 0o644)
             .and_then(|()| file::replace(&json, details.as_bytes(), 0o644))
             .and_then(|()| paid::write_record(&self.path, &self.paid, &payout));
-        if written.is_err() {
+        if let Err(failure) = written {
             // Nobody sends the file of a command that has failed, so its rounds must stay open.
-            file::remove(&json).and_then(|()| file::remove(&csv))?;
+            file::remove(&json)?;
+            file::remove(&csv)?;
+            return Err(failure);
         }
-        written.map(|()| csv)
+        Ok(csv)
     }
 
     fn check_network(&self, new: &Payout) -> Result<(), Failure> {
-        let is_foreign = |it: &Payout| it.network.is_some() && it.network != new.network;
-        let Some((_, path)) = self.paid.iter().find(|(it, _)| is_foreign(it)) else {
-            return Ok(());
-        };
-        let (shown, path) = (escape_path(&self.path), escape_path(path));
+        let foreign = self
+            .paid
+            .iter()
+            .find(|(payout, _)| payout.network.is_some() && payout.network != new.network);
+        let Some((_, path)) = foreign else { return Ok(()) };
+
+        let shown = escape_path(&self.path);
+        let path = escape_path(path);
         let message = format!("{shown} has payouts of another network, as {path} shows");
         Err(Failure::new(Exit::Failed, "other_network", message)
             .action("use one directory for each network"))
@@ -124,11 +125,12 @@ impl PayoutDirectory {
 
     /// Fails if this is only a subfolder of the real directory, which has paid some of the rounds.
     fn check_parents(&self, new: &Payout) -> Result<(), Failure> {
-        let whole =
-            fs::canonicalize(&self.path).map_err(|it| file::write_failure(&self.path, &it))?;
-        for parent in whole.ancestors().skip(1).filter(|it| it.join(RECORD_NAME).is_file()) {
+        let whole = fs::canonicalize(&self.path)
+            .map_err(|error| file::write_failure(&self.path, &error))?;
+        for parent in whole.ancestors().skip(1).filter(|parent| parent.join(RECORD_NAME).is_file())
+        {
             let paid = paid::read_record(&parent.join(RECORD_NAME))?;
-            if paid.iter().any(|it| it.network == new.network && it.to >= new.from) {
+            if paid.iter().any(|payout| payout.network == new.network && payout.to >= new.from) {
                 let message =
                     format!("{} has later payouts than its subfolder", escape_path(parent));
                 return Err(Failure::new(Exit::Failed, "paid_already", message)
@@ -140,7 +142,11 @@ impl PayoutDirectory {
 
     /// Fails unless a payout that begins at `from` follows the newest one without a gap.
     fn check_continuation(&self, from: Round) -> Result<(), Failure> {
-        let Some(next) = self.next_round().filter(|next| *next != from) else { return Ok(()) };
+        let Some(next) = self.next_round() else { return Ok(()) };
+        if from == next {
+            return Ok(());
+        }
+
         let (code, message, action) = if from < next {
             let shown = escape_path(&self.path);
             let message = format!("{shown} has payouts up to round {} already", next.previous());
@@ -153,6 +159,19 @@ impl PayoutDirectory {
         };
         Err(Failure::new(Exit::Failed, code, message).action(action))
     }
+}
+
+/// Creates the directory if it is missing. It stays locked until the returned file is dropped.
+fn create_and_lock(path: &Path) -> io::Result<File> {
+    fs::create_dir_all(path)?;
+    let lock = File::open(path)?;
+    lock.lock()?;
+    Ok(lock)
+}
+
+fn no_earlier_payout(path: &Path) -> Failure {
+    Failure::usage(format!("{} has no earlier payout to continue", escape_path(path)))
+        .action("name the directory of your payouts, or add --from 0 for the first one")
 }
 
 /// The file for the wallet. Wallets refuse an address twice, and an amount of zero.
@@ -169,8 +188,12 @@ fn sum_by_address(rewards: &[Reward]) -> Result<String, Failure> {
         };
         *sums.entry(address).or_default() += reward.amount;
     }
-    let lines = sums.iter().map(|(address, sum)| format!("{address},{}\n", format_amount(*sum)));
-    Ok(std::iter::once("reward_address,amount\n".to_owned()).chain(lines).collect())
+
+    let mut text = "reward_address,amount\n".to_owned();
+    for (address, sum) in sums {
+        text += &format!("{address},{}\n", format_amount(sum));
+    }
+    Ok(text)
 }
 
 #[cfg(test)]

@@ -50,33 +50,26 @@ pub(super) fn announce(
     plan.ticker = plan.ticker.or(announced.ticker.clone());
 
     api.post("/v1/records", &plan.to_record())?;
-    match (is_json, rounds) {
-        (true, _) => out.json("rewards.plan", &plan)?,
-        (false, 0) => print_promise("expect no payout", api, out)?,
-        (false, _) => {
-            let unit = plan.ticker.as_deref().unwrap_or(&announced.unit);
-            let text = plan.describe(unit);
-            print_promise(&format!("expect {text}"), api, out)?;
-            print_dates(&plan, unit, &announced, out)?;
-        }
+    if is_json {
+        out.json("rewards.plan", &plan)?;
+    } else if rounds == 0 {
+        print_promise("expect no payout", api, out)?;
+    } else {
+        let unit = plan.ticker.as_deref().unwrap_or(&announced.unit);
+        let text = plan.describe(unit);
+        print_promise(&format!("expect {text}"), api, out)?;
+        print_dates(&plan, unit, &announced, out)?;
     }
     Ok(Exit::Done)
 }
 
 fn make_plan(options: &Rewards, rounds: u32) -> Result<PayoutPlan, Failure> {
-    let round_of = |bound: Option<PeriodBound>| match bound {
-        None => Ok(Round(0)),
-        Some(PeriodBound::Round(round)) => Ok(Round(round)),
-        Some(PeriodBound::Time(..)) => {
-            Err(Failure::usage("with --every, --from and --to take rounds"))
-        }
-    };
     require_units(options)?;
     let plan = PayoutPlan {
         first_round: round_of(options.from)?,
         rounds: rounds.into(),
-        amount: options.amount.map(|it| coins(it.into())),
-        per_round: options.per_round.map(|it| coins(it.into())),
+        amount: options.amount.map(|amount| coins(amount.into())),
+        per_round: options.per_round.map(|amount| coins(amount.into())),
         earliest_end: round_of(options.to)?,
         block_share: options.block_share.clone(),
         then: make_steps(&options.then, options.per_round.is_some())?,
@@ -94,6 +87,17 @@ fn make_plan(options: &Rewards, rounds: u32) -> Result<PayoutPlan, Failure> {
         return Err(Failure::usage(message).action("name a round after --from"));
     }
     Ok(plan)
+}
+
+/// The round that `--from` or `--to` names, or round 0 without that option.
+fn round_of(bound: Option<PeriodBound>) -> Result<Round, Failure> {
+    match bound {
+        None => Ok(Round(0)),
+        Some(PeriodBound::Round(round)) => Ok(Round(round)),
+        Some(PeriodBound::Time(..)) => {
+            Err(Failure::usage("with --every, --from and --to take rounds"))
+        }
+    }
 }
 
 /// Beside a percentage, a bare number could be meant as coins or as another percentage.
@@ -120,19 +124,19 @@ fn make_steps(given: &[LaterStep], is_per_round: bool) -> Result<Vec<PlanStep>, 
         return Err(Failure::usage("with --per-round, --then takes coins and no percentage"));
     }
 
-    let describe = |step: &LaterStep| {
-        let value_if = |is_so: bool| is_so.then(|| step.value.clone());
-        PlanStep {
+    let mut steps = Vec::new();
+    for step in given {
+        let is_amount = !step.is_share() && !is_per_round;
+        steps.push(PlanStep {
             from: step.from,
-            amount: value_if(!step.is_share() && !is_per_round),
-            per_round: value_if(is_per_round),
-            block_share: value_if(step.is_share()),
-        }
-    };
-    let mut steps = Vec::from_iter(given.iter().map(describe));
-    steps.sort_by_key(|it| it.from);
+            amount: is_amount.then(|| step.value.clone()),
+            per_round: is_per_round.then(|| step.value.clone()),
+            block_share: step.is_share().then(|| step.value.clone()),
+        });
+    }
+    steps.sort_by_key(|step| step.from);
 
-    match steps.windows(2).find(|it| it[0].from == it[1].from) {
+    match steps.windows(2).find(|pair| pair[0].from == pair[1].from) {
         Some(twice) => Err(Failure::usage(format!("--then names round {} twice", twice[0].from))),
         None => Ok(steps),
     }
@@ -189,28 +193,35 @@ fn print_dates(
     announced: &AnnouncementsDocument,
     out: &mut Output,
 ) -> Result<(), Failure> {
-    let date = |round| format!("round {round}, at {}", format_in_words(announced.start_of(round)));
-    out.line(format_args!("The first period begins with {}.", date(plan.first_round)))?;
+    let first = describe_round(plan.first_round, announced);
+    out.line(format_args!("The first period begins with {first}."))?;
     for step in &plan.then {
-        out.line(format_args!("From {}: {}.", date(step.from), step.describe(unit)))?;
+        let from = describe_round(step.from, announced);
+        out.line(format_args!("From {from}: {}.", step.describe(unit)))?;
     }
     Ok(())
+}
+
+fn describe_round(round: Round, announced: &AnnouncementsDocument) -> String {
+    format!("round {round}, at {}", format_in_words(announced.start_of(round)))
 }
 
 /// Parses a percentage, with or without its sign.
 pub(super) fn parse_percentage(text: &str) -> Result<String, String> {
     // Amounts have eight decimals, of which a percentage may use two.
-    let is_valid =
-        |units: &u64| *units <= 100 * 10_u64.pow(8) && units.is_multiple_of(10_u64.pow(6));
-    let units = parse_amount(text.strip_suffix('%').unwrap_or(text)).ok().filter(is_valid);
-    units.map(|it| coins(it.into())).ok_or_else(|| {
-        format!("{text:?} is no percentage above 0 and up to 100, with at most 2 decimals")
-    })
+    if let Ok(units) = parse_amount(text.strip_suffix('%').unwrap_or(text))
+        && units <= 100 * 10_u64.pow(8)
+        && units.is_multiple_of(10_u64.pow(6))
+    {
+        return Ok(coins(units.into()));
+    }
+    Err(format!("{text:?} is no percentage above 0 and up to 100, with at most 2 decimals"))
 }
 
 pub(super) fn parse_step(text: &str) -> Result<LaterStep, String> {
-    let error = || format!("{text:?} is no step such as 8400=350coins or 8400=90%");
-    let (round, value) = text.split_once('=').ok_or_else(error)?;
+    let Some((round, value)) = text.split_once('=') else {
+        return Err(format!("{text:?} is no step such as 8400=350coins or 8400=90%"));
+    };
 
     let from = parse_round(round)?;
     if value.ends_with('%') {

@@ -30,10 +30,10 @@ pub(super) fn wait_for_ledger(
     may_end_earlier: bool,
     api: &ApiClient,
 ) -> Result<LostShares, Failure> {
-    let (from, to) = (period.from, period.to);
+    let FiguresDocument { from, to, .. } = *period;
     let ledger = fetch_registrations(from, to, api)?;
 
-    match ledger.seals.last().map(|it| it.round) {
+    match ledger.seals.last().map(|seal| seal.round) {
         Some(passed) if passed == to => {}
         Some(passed) if may_end_earlier && is_ledger_growing(api)? => {
             *period = fetch_figures(from, passed, api)?;
@@ -59,16 +59,17 @@ fn fetch_registrations(
     to: Round,
     api: &ApiClient,
 ) -> Result<RegistrationsDocument, Failure> {
-    let (mut seals, mut next) = (Vec::new(), from);
+    let mut seals = Vec::new();
+    let mut next = from;
     loop {
         let path = format!("/v1/ledger/registrations?from={next}&to={to}");
         let mut answer: RegistrationsDocument = api.fetch_json(&path)?;
-        let last = answer.seals.last().map(|it| it.round);
+        let last = answer.seals.last().map(|seal| seal.round);
         seals.append(&mut answer.seals);
 
-        match last.filter(|it| (next..to).contains(it)) {
-            Some(last) => next = last.next(),
-            None => return Ok(RegistrationsDocument { seals, ..answer }),
+        match last {
+            Some(last) if (next..to).contains(&last) => next = last.next(),
+            _ => return Ok(RegistrationsDocument { seals, ..answer }),
         }
     }
 }
@@ -88,7 +89,7 @@ fn find_lost_rounds(
     mut ledger: RegistrationsDocument,
     period: &FiguresDocument,
 ) -> Result<LostRounds, Failure> {
-    let (from, to) = (period.from, period.to);
+    let FiguresDocument { from, to, .. } = *period;
     let mut earners: BTreeMap<String, (Round, Round)> = BTreeMap::new();
     for member in period.members_and_leavers() {
         if member.shares > 0 && member.reward.is_some() {
@@ -104,7 +105,8 @@ fn find_lost_rounds(
         }
         let source = ledger.source.take().expect("only a forgotten registration leaves a doubt");
         let read = read_whole_ledger(&source);
-        ledger.registrations = read.map_err(|it| it.after("the node has forgotten old sales"))?;
+        ledger.registrations =
+            read.map_err(|failure| failure.after("the node has forgotten old sales"))?;
     }
 }
 
