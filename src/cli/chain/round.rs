@@ -71,7 +71,7 @@ impl Round {
         for turn in document.all_slots().filter_map(describe_own_failure) {
             out.line(turn)?;
         }
-        if document.all_slots().any(|slot| slot.outcome == SlotOutcome::Unknown) {
+        if has_slot(&document, SlotOutcome::Unknown) {
             out.line(
                 "\nunknown: there is no block, and this node did not see whether one was needed",
             )?;
@@ -83,8 +83,9 @@ impl Round {
 /// Has the node ask the voters, and says why too few answer. The health of an idle network shows
 /// that only after some minutes.
 fn why_no_quorum(api: &ApiClient) -> Option<String> {
-    let failure = api.fetch_text("/v1/fresh").err().filter(|it| it.has_code("no_quorum"))?;
-    let advice = failure.advice().filter(|it| *it != ADVICE_TO_WRITE)?;
+    let failure =
+        api.fetch_text("/v1/fresh").err().filter(|failure| failure.has_code("no_quorum"))?;
+    let advice = failure.advice().filter(|advice| *advice != ADVICE_TO_WRITE)?;
     Some(format!("no write could be sealed: {}; {advice}", failure.message()))
 }
 
@@ -94,11 +95,14 @@ fn headline(document: &RoundDocument, now: Timestamp) -> String {
     let RoundDocument { round, starts_at, ends_at, drawn_from, .. } = document;
     let needs_seal = !document.is_idle() && !document.sealed;
     let is_voting = needs_seal && now >= document.voting_starts_at;
-    let phase = match () {
-        () if now < *starts_at => format!("begins in {}", words(starts_at.since(now))),
-        () if now >= *ends_at => format!("ended {} ago", words(now.since(*ends_at))),
-        () if is_voting => format!("is being sealed, ends in {}", words(ends_at.since(now))),
-        () => format!("ends in {}", words(ends_at.since(now))),
+    let phase = if now < *starts_at {
+        format!("begins in {}", words(starts_at.since(now)))
+    } else if now >= *ends_at {
+        format!("ended {} ago", words(now.since(*ends_at)))
+    } else if is_voting {
+        format!("is being sealed, ends in {}", words(ends_at.since(now)))
+    } else {
+        format!("ends in {}", words(ends_at.since(now)))
     };
     let drawn = match drawn_from {
         Some(0) => "drawn from genesis".to_owned(),
@@ -116,12 +120,11 @@ fn headline_without_quorum(document: &RoundDocument, now: Timestamp, why: &str) 
 
 /// Describes how many blocks a round has, and whether they are final.
 fn describe_result(document: &RoundDocument) -> String {
-    let has = |outcome| document.all_slots().any(|slot| slot.outcome == outcome);
     if document.blocks == 0 && document.missed == 0 {
-        if has(SlotOutcome::Unknown) {
+        if has_slot(document, SlotOutcome::Unknown) {
             return "no blocks".to_owned();
         }
-        if document.is_idle() || has(SlotOutcome::Idle) {
+        if document.is_idle() || has_slot(document, SlotOutcome::Idle) {
             return IDLE_RESULT.to_owned();
         }
     }
@@ -133,6 +136,10 @@ fn describe_result(document: &RoundDocument) -> String {
     let blocks = format_count(u64::from(document.blocks), "block");
     let missed = format_count(u64::from(document.missed), "slot");
     format!("{blocks}, {missed} missed; {sealed}")
+}
+
+fn has_slot(document: &RoundDocument, outcome: SlotOutcome) -> bool {
+    document.all_slots().any(|slot| slot.outcome == outcome)
 }
 
 fn slots_table(document: &RoundDocument, out: &Output) -> String {
@@ -152,9 +159,10 @@ fn slots_table(document: &RoundDocument, out: &Output) -> String {
 
         table.add_row(vec![
             slot.slot.to_string(),
-            juror
-                .as_ref()
-                .map_or_else(|| no_juror.to_owned(), |address| out.member(*juror_name, address)),
+            match juror {
+                Some(address) => out.member(*juror_name, address),
+                None => no_juror.to_owned(),
+            },
             outcome.to_owned(),
             height.map(|height| height.to_string()).unwrap_or_default(),
             hash.map(|hash| hash.0.short()).unwrap_or_default(),
@@ -167,21 +175,29 @@ fn slots_table(document: &RoundDocument, out: &Output) -> String {
 }
 
 fn is_lost(slot: &SlotDocument) -> bool {
-    slot.turn.is_some_and(|it| it.outcome == TurnOutcome::Lost)
+    slot.turn.is_some_and(|turn| turn.outcome == TurnOutcome::Lost)
 }
 
 /// When and why this node has missed a slot, or lost its block.
 fn describe_own_failure(slot: &SlotDocument) -> Option<String> {
-    let cause = slot.turn.map_or(slot.why.map(|it| it.to_string()), |it| it.cause())?;
+    let cause = match slot.turn {
+        Some(turn) => turn.cause()?,
+        None => slot.why?.to_string(),
+    };
     let what = if is_lost(slot) { "lost our block of" } else { "missed our" };
     Some(format!("{what} slot {} at {}: {cause}", slot.slot, format_to_second(slot.starts_at)))
 }
 
 fn slot_notes(slot: &SlotDocument) -> String {
-    let ours = slot.own.then(|| "ours".to_owned());
+    let mut notes = Vec::new();
+    if slot.own {
+        notes.push("ours".to_owned());
+    }
     let further = u64::from(slot.further_blocks);
-    let further = (further > 0).then(|| format_count(further, "other block"));
-    ours.into_iter().chain(further).collect::<Vec<_>>().join("; ")
+    if further > 0 {
+        notes.push(format_count(further, "other block"));
+    }
+    notes.join("; ")
 }
 
 #[cfg(test)]

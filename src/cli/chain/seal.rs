@@ -35,30 +35,39 @@ impl Seal {
         }
 
         let seal: SealDocument = api.fetch_json(&path)?;
-        let mut put = |name: &str, value: &str| out.line(format_args!("{name:<9} {value}"));
-        put("seal", &seal.index.to_string())?;
-        put("id", &seal.id.to_string())?;
-        put("round", &seal.round.to_string())?;
-        put("height", &seal.height.to_string())?;
-        put("block", &seal.block.to_string())?;
-        match (seal.quick, seal.time) {
-            (false, _) => put("state", &seal.state_digest.to_string())?,
-            (true, None) => put("quick", "it makes the block final, and changes no state")?,
-            (true, Some(time)) => {
-                put("quick", &format!("the voters vouch for {}", date::format_to_second(time)))?
-            }
-        }
-
-        put("decided", &describe_decision(&seal))?;
-        if seal.index > 0 {
-            put("registry", changed_label(seal.registry_changed))?;
-            put("voters", changed_label(seal.voters_changed))?;
+        for (name, value) in list_fields(&seal) {
+            out.line(format_args!("{name:<9} {value}"))?;
         }
 
         out.line("")?;
         out.table(&voters_table(&seal, out))?;
         Ok(Exit::Done)
     }
+}
+
+/// What is said of a seal above its voters, each value with its label.
+fn list_fields(seal: &SealDocument) -> Vec<(&'static str, String)> {
+    let mut fields = vec![
+        ("seal", seal.index.to_string()),
+        ("id", seal.id.to_string()),
+        ("round", seal.round.to_string()),
+        ("height", seal.height.to_string()),
+        ("block", seal.block.to_string()),
+    ];
+    fields.push(match (seal.quick, seal.time) {
+        (false, _) => ("state", seal.state_digest.to_string()),
+        (true, None) => ("quick", "it makes the block final, and changes no state".to_owned()),
+        (true, Some(time)) => {
+            ("quick", format!("the voters vouch for {}", date::format_to_second(time)))
+        }
+    });
+
+    fields.push(("decided", describe_decision(seal)));
+    if seal.index > 0 {
+        fields.push(("registry", changed_label(seal.registry_changed).to_owned()));
+        fields.push(("voters", changed_label(seal.voters_changed).to_owned()));
+    }
+    fields
 }
 
 fn describe_decision(seal: &SealDocument) -> String {

@@ -75,7 +75,8 @@ impl Tx {
         drop(progress);
 
         let Some(found) = &answer.found else {
-            let (id, start) = (&self.id, answer.searched.from);
+            let id = &self.id;
+            let start = answer.searched.from;
             let message =
                 format!("no block from {start} to {top} holds message {id}, nor the mempool");
             let action = match (self.from, answer.searched.pruned_below) {
@@ -106,7 +107,7 @@ impl Tx {
         out: &mut Output,
     ) -> CommandResult {
         let traced: Traced = api.fetch_json(&format!("/v1/txs/{}", self.id))?;
-        let Some(first) = traced.trace.first().map(|it| it.at) else {
+        let Some(first) = traced.trace.first().map(|step| step.at) else {
             let message = format!("this node has no trace of message {}", self.id);
             return Err(Failure::new(Exit::Failed, "not_found", message).action(
                 "it traces only the newest messages since its start; try without --trace",
@@ -114,7 +115,8 @@ impl Tx {
         };
 
         if global.json {
-            return out.json("trace", &traced).map(|()| Exit::Done);
+            out.json("trace", &traced)?;
+            return Ok(Exit::Done);
         }
 
         for TraceStep { at, step, height } in traced.trace {
@@ -136,27 +138,33 @@ impl Tx {
     fn search(
         &self,
         api: &ApiClient,
-        mut from: Option<Height>,
+        from: Option<Height>,
         end: Height,
     ) -> Result<FoundDocument, Failure> {
-        let mut first = None;
-        loop {
-            let query = from.map(|from| format!("?from={from}")).unwrap_or_default();
-            let mut answer: FoundDocument =
-                api.fetch_json(&format!("/v1/txs/{}{query}", self.id))?;
-            let searched = &mut answer.searched;
-            (searched.from, searched.pruned_below) =
-                *first.get_or_insert((searched.from, searched.pruned_below));
-            from = answer.searched.next.filter(|next| answer.found.is_none() && *next < end);
-            if from.is_none() {
-                return Ok(answer);
-            }
+        let mut answer = self.fetch_page(api, from)?;
+        let start = answer.searched.from;
+        let pruned_below = answer.searched.pruned_below;
+        while answer.found.is_none()
+            && let Some(next) = answer.searched.next
+            && next < end
+        {
+            answer = self.fetch_page(api, Some(next))?;
         }
+
+        // The result stands for the whole search, which began with the first page.
+        answer.searched.from = start;
+        answer.searched.pruned_below = pruned_below;
+        Ok(answer)
+    }
+
+    fn fetch_page(&self, api: &ApiClient, from: Option<Height>) -> Result<FoundDocument, Failure> {
+        let query = from.map(|from| format!("?from={from}")).unwrap_or_default();
+        api.fetch_json(&format!("/v1/txs/{}{query}", self.id))
     }
 }
 
 fn parse_id(text: &str) -> Result<String, String> {
-    let id = ShortForm::parse_hex(text).map(|it| it.to_string());
+    let id = ShortForm::parse_hex(text).map(|id| id.to_string());
     id.ok_or_else(|| format!("{text:?} is no id: expected 4 to 64 hex digits"))
 }
 
