@@ -397,7 +397,7 @@ impl Rewards {
                 return failure;
             }
 
-let next_payout_from = if self.from.is_none() { unpaid } else { None };
+            let next_payout_from = if self.from.is_none() { unpaid } else { None };
             let message = match next_payout_from {
                 // --to is not before the period's start, so the node's own error is better: it says
                 // up to which round it has sealed.
@@ -596,7 +596,7 @@ fn describe_own_share(
 ) -> String {
     // A member that has changed its reward address has several rows.
     let own: Vec<&Reward> = rewards.iter().filter(|reward| reward.address == address).collect();
-    let rounds = own.iter().map(|reward| reward.rounds).sum();
+    let rounds: u64 = own.iter().map(|reward| reward.rounds).sum();
     if rounds == 0 {
         return "This node earned nothing in these rounds: see `hypernode status`.".to_owned();
     }

@@ -213,11 +213,8 @@ fn check_open_files_limit(status: &Result<StatusDocument, Failure>) -> Option<Fi
     };
     let message = format!("{limit} at most");
     if limit < LOW_OPEN_FILES_LIMIT {
-        return Some(Finding::warning(
-            "open_files",
-            message,
-            "set LimitNOFILE=8192 in the service",
-        ));
+        let action = "set LimitNOFILE=8192 in the service";
+        return Some(Finding::warning("open_files", message, action));
     }
     Some(Finding::good("open_files", message))
 }

@@ -121,7 +121,7 @@ fn admit_commands(answer: &MembersDocument, config: Option<&Path>) -> String {
         let admit = format!("hypernode members{config} admit {name}");
         let is_taken = answer.members.iter().any(|member| member.name == Some(*name));
         let namesakes = answer.requests.iter().filter(|other| other.name == *name).count();
-        text += &if is_taken {
+        let line = if is_taken {
             format!(
                 "\nIf the member {name} has lost the key, and has told you this one himself: {admit} {public_key}"
             )
@@ -130,6 +130,7 @@ fn admit_commands(answer: &MembersDocument, config: Option<&Path>) -> String {
         } else {
             format!("\nTo admit this {name}: {admit} {public_key}")
         };
+        text += &line;
     }
     text
 }

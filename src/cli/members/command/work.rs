@@ -218,7 +218,7 @@ fn apply_outages_to_day_marks(marks: &mut [char], api: &ApiClient, address: &str
     // The times of the days that have their marks already.
     let mut later_present_ms = 0;
     let mut later_known_ms = 0;
-    for (days, mark) in (1..).zip(marks.iter_mut().rev()) {
+    for (days, mark) in (1_u64..).zip(marks.iter_mut().rev()) {
         let since = Some(Since::Ago(days * DAY_MS / 1000));
         let path = outages::api_path(Some(address), since);
         let Ok(OutagesDocument { members, .. }) = api.fetch_json(&path) else { return };

@@ -187,7 +187,7 @@ impl Register {
             operation: order.kind.operation(),
             data: order.data.clone(),
             link,
-            collateral: collateral.map(|coins| coins.to_string()).collect(),
+            collateral: collateral.map(|amount| amount.to_string()).collect(),
             fee: coins(registration_fee(&order.data)),
             code: "ok",
             message:

@@ -381,6 +381,7 @@ fn is_short_enough(report: &PayoutReport) -> bool {
     // A repeat adds the date of the first report.
     report.to_record().content.len() + 64 <= LONG_CONTENT_MAX
 }
+
 fn not_a_payout(path: &Path) -> Failure {
     let message = format!("{} is damaged, or no payout of this network", escape_path(path));
     Failure::new(Exit::Configuration, "payout_unclear", message)
