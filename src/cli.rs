@@ -121,7 +121,10 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         ["help" | "--help" | "-h", "--all" | "-a" | "all", ..] | ["--all", "--help"]
     ) {
         let printed = out.line(tools::help::full_text()).and_then(|()| out.flush());
-        return printed.map_or_else(|it| report_failure(&it, false, &mut out), |()| Exit::Done);
+        return match printed {
+            Ok(()) => Exit::Done,
+            Err(failure) => report_failure(&failure, false, &mut out),
+        };
     }
 
     // The line is read before argh sees it, and again after each step that changes its words.
@@ -145,7 +148,7 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         Ok(()) if !line.has_help_as_argument() => Err(early),
         Ok(()) | Err(()) => parse(&line.words_in_argh_order()),
     });
-    let parsed = parsed.and_then(|it| Ok((it, GlobalOptions::parse(&line.global)?)));
+    let parsed = parsed.and_then(|command| Ok((command, GlobalOptions::parse(&line.global)?)));
 
     let (json, outcome) = match parsed {
         Ok((command, global)) => {
@@ -159,7 +162,7 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
                 migrate::refuse_old_files(&line).and_then(|()| command(&global, &mut out));
             let outcome = freshness::add_caveat(outcome, &line.command_words(), &global, &mut out);
             let outcome = outcome.map_err(|failure| fallback::point_to_devnet(failure, &line));
-            let config = global.config().filter(|_| global.api.is_none());
+            let config = if global.api.is_none() { global.config() } else { None };
             let outcome = outcome.map_err(|failure| fallback::name_start_command(failure, config));
             (json, outcome.map_err(|failure| suggest_for_unknown_member(failure, &line)))
         }
@@ -174,8 +177,9 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
 /// All commands with their options, those of the side products too.
 fn command_tree() -> CommandInfoWithArgs {
     let mut tree = Arguments::get_args_info();
-    let side = SIDE_PRODUCTS.commands.iter();
-    tree.commands.extend(side.map(|it| SubCommandInfo { name: it.name, command: (it.info)() }));
+    for side in SIDE_PRODUCTS.commands.iter() {
+        tree.commands.push(SubCommandInfo { name: side.name, command: (side.info)() });
+    }
     tree
 }
 
@@ -205,11 +209,11 @@ fn expand_home(mut arguments: Vec<String>) -> Vec<String> {
     let command = CommandLine::read(command_tree(), &words).command_words();
     let is_text = command == ["write"] || SIDE_PRODUCTS.syntax(&command).dash_advice.is_some();
 
-    let names_node = |word: &str| word.starts_with("--config") || word.starts_with("--api");
     for at in 0..arguments.len() {
-        if (!is_text
-            || names_node(&arguments[at])
-            || at > 0 && matches!(&*arguments[at - 1], "--config" | "--api"))
+        let names_node = arguments[at].starts_with("--config")
+            || arguments[at].starts_with("--api")
+            || at > 0 && matches!(&*arguments[at - 1], "--config" | "--api");
+        if (!is_text || names_node)
             && let Some(word) = home::expand_argument(&arguments[at])
         {
             arguments[at] = word;
@@ -223,7 +227,7 @@ fn join_printed_times(arguments: Vec<String>) -> Vec<String> {
     let options = ["--at", "--from", "--last", "--mute", "--since", "--start", "--to", "--until"];
     let mut joined: Vec<String> = Vec::new();
     for word in arguments {
-        let may_be_time = word.contains(':') && !joined.iter().any(|it| it == "--");
+        let may_be_time = word.contains(':') && !joined.iter().any(|earlier| earlier == "--");
         match &mut joined[..] {
             [.., option, day]
                 if may_be_time
@@ -258,22 +262,23 @@ fn help_or_usage_error(
     }
 
     let unknown = text.strip_prefix("Unrecognized argument: ");
-    let is_missing =
-        |word: &&str| command.is_empty() && SIDE_PRODUCTS.missing_commands.contains(word);
-    if let Some(name) = unknown.filter(is_missing) {
+    if command.is_empty()
+        && let Some(name) = unknown
+        && SIDE_PRODUCTS.missing_commands.contains(&name)
+    {
         return Err(left_out::failure(name));
     }
 
     let is_dash_in_text = text.contains("argument: -") && !text.contains("argument: --");
-    let dash_advice = SIDE_PRODUCTS.syntax(&command).dash_advice.filter(|_| is_dash_in_text);
+    let dash_advice = SIDE_PRODUCTS.syntax(&command).dash_advice;
     let help = match command.first() {
+        _ if is_dash_in_text && let Some(advice) = dash_advice => advice.to_owned(),
         Some(&"write") if text.contains("argument: -") => {
             "put -- before a text that begins with a dash: hypernode write -- -5.3".to_owned()
         }
         Some(_) => format!("see `hypernode {} --help`", command.join(" ")),
         None => "see `hypernode --help`".to_owned(),
     };
-    let help = dash_advice.map_or(help, str::to_owned);
     let help = unknown.and_then(|word| suggest_for_unknown_word(word, line)).unwrap_or(help);
 
     let message = if command.is_empty() && line.last_argument().is_none() {
@@ -287,36 +292,48 @@ fn help_or_usage_error(
 fn suggest_for_unknown_word(word: &str, line: &CommandLine<'_>) -> Option<String> {
     let (command, first) = line.locate(word);
     // In `members admitt ben`, argh takes the typo for a name and complains about the next word.
-    let first = first.filter(|_| command == ["members"] && !word.starts_with('-'));
-    suggest(&command, first.unwrap_or(word))
+    if command == ["members"] && !word.starts_with('-') {
+        return suggest(&command, first.unwrap_or(word));
+    }
+    suggest(&command, word)
 }
 
 /// `members` takes a mistyped subcommand for a name, so only the node's answer reveals the typo.
 fn suggest_for_unknown_member(failure: Failure, line: &CommandLine<'_>) -> Failure {
     let is_unknown = failure.has_code("no_member") && line.command_words() == ["members"];
-    match line.last_argument().filter(|_| is_unknown).and_then(|it| suggest(&["members"], it)) {
-        Some(advice) => failure.action(advice),
-        None => failure,
+    if is_unknown
+        && let Some(name) = line.last_argument()
+        && let Some(advice) = suggest(&["members"], name)
+    {
+        return failure.action(advice);
     }
+    failure
 }
 
 /// Shortens an error message of argh, and puts it into the style of our own.
 fn reword_usage_error(text: &str) -> String {
-    let invalid = text.strip_prefix("Error parsing ").and_then(|rest| {
-        let (kind, rest) = rest.split_once(" '")?;
-        let (name, why) = rest.split_once('\'')?;
-        let (_, why) = why.split_once("': ")?;
-        matches!(kind, "option" | "positional argument").then(|| format!("{name}: {why}"))
-    });
-    let commands = text.strip_prefix("One of the following subcommands must be present:");
-    let missing = commands.map(|names| {
+    if let Some(message) = reword_invalid_value(text) {
+        return message;
+    }
+    if let Some(names) = text.strip_prefix("One of the following subcommands must be present:") {
         let names: Vec<&str> = names.split_whitespace().filter(|name| *name != "help").collect();
-        format!("expected a command: {}", names.join(", "))
-    });
-    invalid.or(missing).unwrap_or_else(|| {
-        let mut letters = text.strip_suffix("'.").map_or(text, |_| &text[..text.len() - 1]).chars();
-        letters.next().map_or(String::new(), |first| first.to_lowercase().chain(letters).collect())
-    })
+        return format!("expected a command: {}", names.join(", "));
+    }
+
+    let text = if text.ends_with("'.") { &text[..text.len() - 1] } else { text };
+    let mut letters = text.chars();
+    match letters.next() {
+        Some(first) => first.to_lowercase().chain(letters).collect(),
+        None => String::new(),
+    }
+}
+
+/// `NAME: WHY`, if argh's message is about the value of an option or of an argument.
+fn reword_invalid_value(text: &str) -> Option<String> {
+    let (kind, rest) = text.strip_prefix("Error parsing ")?.split_once(" '")?;
+    let (name, rest) = rest.split_once('\'')?;
+    let (_, why) = rest.split_once("': ")?;
+    matches!(kind, "option" | "positional argument").then(|| format!("{name}: {why}"))
 }
 
 fn report_failure(failure: &Failure, json: bool, out: &mut Output) -> Exit {
@@ -337,58 +354,58 @@ fn report_failure(failure: &Failure, json: bool, out: &mut Output) -> Exit {
 impl Command {
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         match self {
-            Command::Devnet(it) => it.run(global, out),
-            Command::Invite(it) => it.run(global, out),
-            Command::Join(it) => it.run(global, out),
-            Command::Setup(it) => it.run(out),
-            Command::Init(it) => it.run(global, out),
-            Command::Run(it) => it.run(global),
-            Command::Status(it) => it.run(global, out),
-            Command::Maintainer(it) => it.run(global, out),
-            Command::Duties(it) => it.run(global, out),
-            Command::Replay(it) => it.run(global, out),
-            Command::Round(it) => it.run(global, out),
-            Command::Members(it) => it.run(global, out),
-            Command::Outages(it) => it.run(global, out),
-            Command::Watch(it) => it.run(global, out),
-            Command::Page(it) => it.run(global, out),
-            Command::Token(it) => it.run(global, out),
-            Command::Rewards(it) => it.run(global, out),
-            Command::Payouts(it) => it.run(global, out),
-            Command::Notice(it) => it.run(global, out),
-            Command::Write(it) => it.run(global, out),
-            Command::Read(it) => it.run(global, out),
-            Command::Stamp(it) => it.run(global, out),
-            Command::Verify(it) => it.run(global, out),
-            Command::Peers(it) => it.run(global, out),
-            Command::Reconnect(it) => it.run(global, out),
-            Command::Heights(it) => it.run(global, out),
-            Command::Block(it) => it.run(global, out),
-            Command::Blocks(it) => it.run(global, out),
-            Command::Headers(it) => it.run(global, out),
-            Command::Seal(it) => it.run(global, out),
-            Command::Mempool(it) => it.run(global, out),
-            Command::Tx(it) => it.run(global, out),
-            Command::Follow(it) => it.run(global, out),
-            Command::Ping(it) => it.run(global, out),
-            Command::Check(it) => it.run(global, out),
-            Command::Registry(it) => it.run(global, out),
-            Command::PowLedger(it) => it.run(global, out),
-            Command::Address(it) => it.run(global, out),
-            Command::Clock(it) => it.run(global, out),
-            Command::Key(it) => it.run(global, out),
-            Command::Network(it) => it.run(global, out),
-            Command::Config(it) => it.run(out),
-            Command::Repair(it) => it.run(global, out),
-            Command::Db(it) => it.run(global, out),
-            Command::Archive(it) => it.run(global, out),
-            Command::SignState(it) => it.run(out),
-            Command::Halt(it) => it.run(global, out),
-            Command::Update(it) => it.run(out),
-            Command::FirstBoot(it) => it.run(out),
-            Command::Man(it) => it.run(out),
-            Command::Completions(it) => it.run(out),
-            Command::Version(it) => it.run(global, out),
+            Command::Devnet(command) => command.run(global, out),
+            Command::Invite(command) => command.run(global, out),
+            Command::Join(command) => command.run(global, out),
+            Command::Setup(command) => command.run(out),
+            Command::Init(command) => command.run(global, out),
+            Command::Run(command) => command.run(global),
+            Command::Status(command) => command.run(global, out),
+            Command::Maintainer(command) => command.run(global, out),
+            Command::Duties(command) => command.run(global, out),
+            Command::Replay(command) => command.run(global, out),
+            Command::Round(command) => command.run(global, out),
+            Command::Members(command) => command.run(global, out),
+            Command::Outages(command) => command.run(global, out),
+            Command::Watch(command) => command.run(global, out),
+            Command::Page(command) => command.run(global, out),
+            Command::Token(command) => command.run(global, out),
+            Command::Rewards(command) => command.run(global, out),
+            Command::Payouts(command) => command.run(global, out),
+            Command::Notice(command) => command.run(global, out),
+            Command::Write(command) => command.run(global, out),
+            Command::Read(command) => command.run(global, out),
+            Command::Stamp(command) => command.run(global, out),
+            Command::Verify(command) => command.run(global, out),
+            Command::Peers(command) => command.run(global, out),
+            Command::Reconnect(command) => command.run(global, out),
+            Command::Heights(command) => command.run(global, out),
+            Command::Block(command) => command.run(global, out),
+            Command::Blocks(command) => command.run(global, out),
+            Command::Headers(command) => command.run(global, out),
+            Command::Seal(command) => command.run(global, out),
+            Command::Mempool(command) => command.run(global, out),
+            Command::Tx(command) => command.run(global, out),
+            Command::Follow(command) => command.run(global, out),
+            Command::Ping(command) => command.run(global, out),
+            Command::Check(command) => command.run(global, out),
+            Command::Registry(command) => command.run(global, out),
+            Command::PowLedger(command) => command.run(global, out),
+            Command::Address(command) => command.run(global, out),
+            Command::Clock(command) => command.run(global, out),
+            Command::Key(command) => command.run(global, out),
+            Command::Network(command) => command.run(global, out),
+            Command::Config(command) => command.run(out),
+            Command::Repair(command) => command.run(global, out),
+            Command::Db(command) => command.run(global, out),
+            Command::Archive(command) => command.run(global, out),
+            Command::SignState(command) => command.run(out),
+            Command::Halt(command) => command.run(global, out),
+            Command::Update(command) => command.run(out),
+            Command::FirstBoot(command) => command.run(out),
+            Command::Man(command) => command.run(out),
+            Command::Completions(command) => command.run(out),
+            Command::Version(command) => command.run(global, out),
         }
     }
 }

@@ -46,11 +46,13 @@ impl<'a> CommandLine<'a> {
                 Some((name, value)) => (name, Some(value)),
                 None => (word, None),
             };
-            let is_movable = global_options::ALL.iter().any(|it| it.long == name);
+            let is_movable = global_options::ALL.iter().any(|flag| flag.long == name);
             // `None` unless this is a known option, with a value exactly if it takes one.
             let option = match (level.takes_value(name), inline_value) {
                 (Some(true), Some("")) => None,
-                (Some(true), _) => inline_value.or_else(|| words.next()).map(|it| (name, Some(it))),
+                (Some(true), _) => {
+                    inline_value.or_else(|| words.next()).map(|value| (name, Some(value)))
+                }
                 (Some(false), None) => Some((name, None)),
                 (Some(false), Some(_)) | (None, _) => None,
             };
@@ -67,7 +69,8 @@ impl<'a> CommandLine<'a> {
             } else if word == "-" && takes_dash(levels.iter().chain([&level])) {
                 // `-` is dropped: like no file at all it means standard input or output, and argh
                 // would take it for an option.
-            } else if word == "--" && words.peek().is_some_and(|it| level.subcommand(it).is_some())
+            } else if word == "--"
+                && words.peek().is_some_and(|next| level.subcommand(next).is_some())
             {
                 // As in argh, a command word after `--` may have options again.
             } else if word == "--" {
@@ -84,7 +87,8 @@ impl<'a> CommandLine<'a> {
         // An option that no command takes goes to the last one, so that argh refuses it. But if a
         // command word is missing or mistyped, the option is dropped, so that argh reports that
         // word instead.
-        let last = Some(levels.len() - 1).filter(|last| levels[*last].info.commands.is_empty());
+        let last = levels.len() - 1;
+        let last = levels[last].info.commands.is_empty().then_some(last);
         let mut line = CommandLine { levels, global: Vec::new(), wants_json };
         for option in movable {
             let declared_at = line.levels.iter().rposition(|level| level.declares(option.0));
@@ -104,13 +108,16 @@ impl<'a> CommandLine<'a> {
             words.extend(level.name);
             // argh refuses options after a request for help.
             let is_argument = level.has_help_as_argument();
-            if is_argument
-                || !level.other_words.first().is_some_and(|it| matches!(*it, "--help" | "help"))
-            {
-                let options = level.options.iter();
-                words.extend(options.flat_map(|(name, value)| [Some(*name), *value]).flatten());
+            let asks_help = matches!(level.other_words[..], ["--help" | "help", ..]);
+            if is_argument || !asks_help {
+                for (name, value) in &level.options {
+                    words.push(*name);
+                    words.extend(*value);
+                }
             }
-            words.extend(is_argument.then_some("--"));
+            if is_argument {
+                words.push("--");
+            }
             words.extend(&level.other_words);
         }
         words
@@ -147,7 +154,7 @@ impl<'a> CommandLine<'a> {
         let at = self.levels.iter().position(|level| level.other_words.contains(&word));
         let at = at.unwrap_or(self.levels.len() - 1);
         let mut arguments = self.levels[at].other_words.iter().copied();
-        let first = arguments.find(|it| *it != "help" && !it.starts_with('-'));
+        let first = arguments.find(|argument| *argument != "help" && !argument.starts_with('-'));
         (self.command_words()[..at].to_vec(), first)
     }
 
@@ -197,7 +204,7 @@ impl<'a> CommandLevel<'a> {
     }
 
     fn subcommand(&self, word: &str) -> Option<&CommandInfoWithArgs> {
-        self.info.commands.iter().find(|it| it.name == word).map(|it| &it.command)
+        self.info.commands.iter().find(|known| known.name == word).map(|known| &known.command)
     }
 
     fn declares(&self, option: &str) -> bool {

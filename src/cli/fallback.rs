@@ -25,7 +25,7 @@ pub(crate) const DEVNET_NODE: &str = "devnet/node-1";
 /// Whether this command is to ask [`DEVNET_NODE`].
 pub(crate) fn asks_devnet(line: &CommandLine<'_>) -> bool {
     let naming = ["--config", "--api", "--network", "--data-dir"];
-    if !line.declares("--config") || naming.iter().any(|it| line.has(it)) {
+    if !line.declares("--config") || naming.iter().any(|option| line.has(option)) {
         return false;
     }
     let user = rustix::process::geteuid().as_raw();
@@ -38,8 +38,9 @@ pub(crate) fn asks_devnet(line: &CommandLine<'_>) -> bool {
         use SettingKey::{ApiSocket, DataDir, Ledger, Network, Secret};
         let keys = [Network, ApiSocket, DataDir, Secret, Ledger];
         let is_configured =
-            layers.file.is_some() || keys.iter().any(|it| layers.raw.get(*it).is_some());
-        !is_configured && !layers.api_socket().is_ok_and(|it| it.try_exists().unwrap_or(true))
+            layers.file.is_some() || keys.iter().any(|key| layers.raw.get(*key).is_some());
+        !is_configured
+            && !layers.api_socket().is_ok_and(|socket| socket.try_exists().unwrap_or(true))
     })
 }
 
@@ -55,40 +56,47 @@ pub(crate) fn point_to_devnet(failure: Failure, line: &CommandLine<'_>) -> Failu
 
 /// Says how to start the node that `--config` names, since a bare `run` would start another one.
 pub(crate) fn name_start_command(failure: Failure, config: Option<&Path>) -> Failure {
-    match config.filter(|it| failure.is_not_running() && !it.starts_with("/etc")) {
-        Some(config) if has_devnet_ended(config) => failure.action(format!(
-            "its devnet has ended: start that again with `{} --keep`, or leave --keep out for a new one",
-            name_devnet_command(config)
-        )),
-        // The advice names the page already.
-        Some(config) if rescue::waits_on_its_page(config) => failure,
-        Some(config) => failure
-            .action(format!("start it with `hypernode run --config {}`", shell_quote(config))),
-        None => failure,
+    let Some(config) = config else { return failure };
+    if !failure.is_not_running() || config.starts_with("/etc") {
+        return failure;
     }
+
+    if has_devnet_ended(config) {
+        return failure.action(format!(
+    "its devnet has ended: start that again with `{} --keep`, or leave --keep out for a new one",
+    name_devnet_command(config)
+));
+    }
+    if rescue::waits_on_its_page(config) {
+        // The advice names the page already.
+        return failure;
+    }
+    failure.action(format!("start it with `hypernode run --config {}`", shell_quote(config)))
 }
 
 /// The command that has made the devnet of this node.
 fn name_devnet_command(config: &Path) -> String {
     let mut command = "hypernode devnet".to_owned();
-    let network = Layers::read(Some(config)).and_then(|it| it.network());
-    match network.map(|it| Kind::of(&it)) {
+    let network = Layers::read(Some(config)).and_then(|layers| layers.network());
+    match network.map(|network| Kind::of(&network)) {
         Ok(Kind::Coin) => command += " --coin",
         Ok(Kind::Ledger) => command += " --ledger",
         Ok(Kind::Members) | Err(_) => {}
     }
 
     let node_folder = if config.is_dir() { Some(config) } else { config.parent() };
-    let folder = node_folder.and_then(|it| fs::canonicalize(it.join("..")).ok());
-    if let Some(folder) = folder.filter(|it| fs::canonicalize("devnet").ok().as_ref() != Some(it)) {
+    let folder = node_folder.and_then(|node| fs::canonicalize(node.join("..")).ok());
+    if let Some(folder) = folder
+        && !fs::canonicalize("devnet").is_ok_and(|default| default == folder)
+    {
         command += &format!(" --dir {}", shell_quote(&folder));
     }
     command
 }
 
 fn has_devnet_ended(config: &Path) -> bool {
-    let settings = Layers::read(Some(config)).and_then(|it| it.settings());
-    let devnet = settings.ok().and_then(|it| it.lives_with);
+    let settings = Layers::read(Some(config)).and_then(|layers| layers.settings());
+    let devnet = settings.ok().and_then(|settings| settings.lives_with);
     devnet.is_some_and(|id| !Path::new(&format!("/proc/{id}")).exists())
 }
 
@@ -129,8 +137,8 @@ fn is_in_devnet(file: &str) -> bool {
 /// Whether `dir` has a devnet that no stranger can have left there.
 fn has_trusted_devnet(dir: &Path, user: u32) -> bool {
     let file = dir.join(DEVNET_NODE).join(CONFIG_FILE_NAME);
-    let mut entries = file.ancestors().take_while(|it| *it != dir);
-    file.is_file() && entries.all(|it| is_trusted_entry(it, user))
+    let mut entries = file.ancestors().take_while(|entry| *entry != dir);
+    file.is_file() && entries.all(|entry| is_trusted_entry(entry, user))
 }
 
 #[cfg(test)]

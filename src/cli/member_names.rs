@@ -25,16 +25,20 @@ pub(crate) fn read(line: &CommandLine<'_>, is_terminal: bool) -> MemberNames {
     let is_wanted = TAKE_MEMBERS.contains(&command)
         || line.has("--sender")
         || is_terminal && SHOW_MEMBERS.contains(&command);
-    let read = || {
-        let layers = Layers::read(line.value("--config").map(Path::new)).ok()?;
-        let network = layers.network().ok()?;
-        let mut names = MemberNames::of(&network);
-        if let Some((name, key)) = find_newcomer(&network, layers.file.as_deref()?) {
-            names.add(name, &network, &key);
-        }
-        Some(names)
-    };
-    (is_wanted && !line.has("--api")).then(read).flatten().unwrap_or_default()
+    if !is_wanted || line.has("--api") {
+        return MemberNames::default();
+    }
+    read_from_config(line).unwrap_or_default()
+}
+
+fn read_from_config(line: &CommandLine<'_>) -> Option<MemberNames> {
+    let layers = Layers::read(line.value("--config").map(Path::new)).ok()?;
+    let network = layers.network().ok()?;
+    let mut names = MemberNames::of(&network);
+    if let Some((name, key)) = find_newcomer(&network, layers.file.as_deref()?) {
+        names.add(name, &network, &key);
+    }
+    Some(names)
 }
 
 /// Replaces those names by addresses, since the node may not know them.
@@ -44,14 +48,18 @@ pub(crate) fn replace_by_addresses<'a>(
     names: &'a MemberNames,
 ) -> Vec<&'a str> {
     let command = line.command_words();
-    let takes_members = command.first().is_some_and(|it| TAKE_MEMBERS.contains(it));
-    let replace = |(at, word): (usize, &&'a str)| {
+    let takes_members = command.first().is_some_and(|first| TAKE_MEMBERS.contains(first));
+    let mut replaced = Vec::new();
+    for (at, word) in words.iter().enumerate() {
         let is_member = match at.checked_sub(1).map(|before| words[before]) {
             Some("--sender" | "--search") => true,
             Some("--config" | "--network" | "--sort") => false,
             _ => takes_members && !command.contains(word),
         };
-        names.address_of(word).filter(|_| is_member).unwrap_or(word)
-    };
-    words.iter().enumerate().map(replace).collect()
+        replaced.push(match names.address_of(word) {
+            Some(address) if is_member => address,
+            _ => *word,
+        });
+    }
+    replaced
 }

@@ -24,28 +24,37 @@ fn parse_with_env(
     endpoint: Option<String>,
     environment: &dyn Fn(&str) -> Option<String>,
 ) -> Result<ObjectStore, Failure> {
-    let wrong = || Failure::usage("an archive is in a directory, or at s3://BUCKET/PREFIX");
     // A stored archive may lie in a directory with blanks or a CR around its name.
-    let has_head = |dir: &str| Path::new(dir).join(HEAD_OBJECT_NAME).is_file();
     let url = if has_head(url) && !has_head(url.trim()) { url } else { url.trim() };
 
     let (scheme, rest) = url.split_once("://").unwrap_or(("file", url));
+    let has_colon = rest.split('/').next().is_some_and(|first| first.contains(':'));
     match scheme.to_ascii_lowercase().as_str() {
         "s3" => parse_bucket(rest, endpoint, environment).map(ObjectStore::S3),
         // A mistyped `s3:/bucket` must not be taken for a local directory.
         "file" if rest.trim().is_empty() || rest.to_ascii_lowercase().starts_with("s3:") => {
-            Err(wrong())
+            Err(location_failure())
         }
-        "file" if !url.contains("://") && rest.split('/').next().is_some_and(|it| it.contains(':')) => {
-            Err(wrong().action("mount another machine's directory first; for a local name with a colon, begin with ./"))
-        }
+        "file" if !url.contains("://") && has_colon => Err(location_failure().action(
+            "mount another machine's directory first; for a local name with a colon, begin with ./",
+        )),
         "file" if endpoint.is_some() => {
-            Err(wrong().action("with --endpoint, write s3:// before the bucket"))
+            Err(location_failure().action("with --endpoint, write s3:// before the bucket"))
         }
         "file" => Ok(ObjectStore::Directory(rest.into())),
-        "http" | "https" => Err(wrong().action("the address of the server goes to --endpoint")),
-        _ => Err(wrong()),
+        "http" | "https" => {
+            Err(location_failure().action("the address of the server goes to --endpoint"))
+        }
+        _ => Err(location_failure()),
     }
+}
+
+fn has_head(dir: &str) -> bool {
+    Path::new(dir).join(HEAD_OBJECT_NAME).is_file()
+}
+
+fn location_failure() -> Failure {
+    Failure::usage("an archive is in a directory, or at s3://BUCKET/PREFIX")
 }
 
 fn parse_bucket(
@@ -57,8 +66,8 @@ fn parse_bucket(
         names
             .iter()
             .filter_map(|name| environment(name))
-            .map(|it| it.trim().to_owned())
-            .find(|it| !it.is_empty())
+            .map(|text| text.trim().to_owned())
+            .find(|text| !text.is_empty())
     };
     let secret = |name: &str| {
         first(&[name]).ok_or_else(|| {
@@ -86,14 +95,15 @@ fn parse_bucket(
     Ok(Bucket {
         endpoint: endpoint
             .or_else(|| first(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]))
-            .map(|it| normalize_endpoint(&it))
+            .map(|endpoint| normalize_endpoint(&endpoint))
             .transpose()?,
         region,
         name: (*name).to_owned(),
         prefix: prefix.join("/"),
         access_key: secret("AWS_ACCESS_KEY_ID")?,
         secret_key: secret("AWS_SECRET_ACCESS_KEY")?,
-        session_token: first(&["AWS_SESSION_TOKEN"]).filter(|it| !it.contains(char::is_control)),
+        session_token: first(&["AWS_SESSION_TOKEN"])
+            .filter(|token| !token.contains(char::is_control)),
         certificates: first(&["AWS_CA_BUNDLE"]),
     })
 }
@@ -101,15 +111,16 @@ fn parse_bucket(
 /// An endpoint without its last slash. One without a scheme gets `https`.
 fn normalize_endpoint(text: &str) -> Result<String, Failure> {
     let (scheme, rest) = text.trim().split_once("://").unwrap_or(("https", text.trim()));
-    let (scheme, rest) = (scheme.to_ascii_lowercase(), rest.trim_end_matches('/'));
+    let scheme = scheme.to_ascii_lowercase();
+    let rest = rest.trim_end_matches('/');
     let is_plain =
         rest.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_:[]/".contains(&byte));
-    match ["http", "https"].contains(&scheme.as_str()) && is_plain && !rest.is_empty() {
-        true => Ok(format!("{scheme}://{rest}")),
-        false => Err(Failure::usage(
+    if !["http", "https"].contains(&scheme.as_str()) || !is_plain || rest.is_empty() {
+        return Err(Failure::usage(
             "an endpoint is such as https://s3.example.org or http://192.168.1.5:9000, without keys",
-        )),
+        ));
     }
+    Ok(format!("{scheme}://{rest}"))
 }
 
 fn is_word(text: &str) -> bool {

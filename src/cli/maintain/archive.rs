@@ -112,7 +112,8 @@ impl Archive {
 impl Check {
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let place = archive_url::parse(&self.url, self.endpoint)?;
-        let (node, mut line) = (Node::read(global.config())?, Progress::new());
+        let node = Node::read(global.config())?;
+        let mut line = Progress::new();
         let checked = objects::check(&place, &node.config.network, &mut |done, all| {
             line.show(format_args!("read {done} of {all} objects"))
         });
@@ -128,11 +129,13 @@ impl Check {
 
 impl Push {
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let size =
-            usize::try_from(self.object_kib).ok().filter(|_| self.object_kib <= OBJECT_KIB_MAX);
-        let size = size.ok_or_else(|| {
-            Failure::usage(format!("--object-kib: 1 to {OBJECT_KIB_MAX} are possible"))
-        })?;
+        let size = match usize::try_from(self.object_kib) {
+            Ok(size) if self.object_kib <= OBJECT_KIB_MAX => size,
+            _ => {
+                let message = format!("--object-kib: 1 to {OBJECT_KIB_MAX} are possible");
+                return Err(Failure::usage(message));
+            }
+        };
 
         // A wrong URL does not end the command yet, so that it is recorded as a failed push.
         let url = self.url.trim();
@@ -144,14 +147,13 @@ impl Push {
         };
 
         let data_dir = &node.config.data_dir;
-        let now = || SystemClock::start().now().wall.0 / 1000;
         // An error is ignored here, because `record_end` will fail too and is reported.
-        let _ = ArchiveState::record_start(data_dir, now());
+        let _ = ArchiveState::record_start(data_dir, unix_seconds());
         let pushed = store.and_then(|store| push(&node, url, &store, size * 1024));
         let error = pushed.as_ref().err().map(Failure::message);
         warn_if_unwritten(
             "the result of this push",
-            ArchiveState::record_end(data_dir, now(), error),
+            ArchiveState::record_end(data_dir, unix_seconds(), error),
         );
 
         let pushed = pushed?;
@@ -169,6 +171,10 @@ impl Push {
         }
         Ok(Exit::Done)
     }
+}
+
+fn unix_seconds() -> u64 {
+    SystemClock::start().now().wall.0 / 1000
 }
 
 fn push(
@@ -195,7 +201,8 @@ fn push(
 
 fn print(url: &str, pushed: &Pushed, out: &mut Output) -> Result<(), Failure> {
     let Pushed { seal, height, objects_sent, bytes_sent, pruned_before, .. } = *pushed;
-    let (objects, size) = (format_count(objects_sent as u64, "object"), format_bytes(bytes_sent));
+    let objects = format_count(objects_sent as u64, "object");
+    let size = format_bytes(bytes_sent);
     out.line(format_args!(
         "{url} reaches to seal {seal}, height {height}; sent {objects}, {size}"
     ))?;
@@ -220,7 +227,9 @@ fn require_snapshots(url: &str, missing_snapshots: &[String]) -> Result<(), Fail
 
 /// A push goes on when the node's disk is full or read-only, since then it is needed most.
 fn warn_if_unwritten(what: &str, written: io::Result<()>) {
-    if let Some(error) = written.err().filter(|it| it.kind() != ErrorKind::NotFound) {
+    if let Err(error) = written
+        && error.kind() != ErrorKind::NotFound
+    {
         print_stderr(format_args!("{what} cannot be noted in the node's data directory: {error}"));
     }
 }

@@ -137,11 +137,11 @@ impl Config {
 impl Objection {
     /// Compares the files with the copy from the node's last start, as its next start will.
     fn find(file: Option<&Path>) -> Option<Objection> {
-        let config = rescue::main_file(file).filter(|it| LastGood::exists(it))?;
-        let is_closed = |copy: &PathBuf| {
+        let config = rescue::main_file(file).filter(|config| LastGood::exists(config))?;
+        let closed_copy = LastGood::paths(&config).into_iter().find(|copy| {
             File::open(copy).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
-        };
-        if let Some(copy) = LastGood::paths(&config).into_iter().find(is_closed) {
+        });
+        if let Some(copy) = closed_copy {
             print_stderr(format_args!(
                 "the node may keep settings from {}, which only sudo can read",
                 escape_path(&copy)
@@ -150,7 +150,8 @@ impl Objection {
 
         let Review { layers, finding } = Review::of(&config).ok()?;
         let finding = finding?;
-        let in_force = (!matches!(finding, review::Finding::Unusable(_))).then_some(layers);
+        let is_unusable = matches!(finding, review::Finding::Unusable(_));
+        let in_force = if is_unusable { None } else { Some(layers) };
         Some(Objection { config, failure: finding.to_failure(), in_force })
     }
 
@@ -174,20 +175,21 @@ impl Objection {
 fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let layers = Layers::read(file)?;
     let objection = Objection::find(file);
-    let problem = objection.as_ref().map(|it| it.failure.message_and_advice());
+    let problem = objection.as_ref().map(|objection| objection.failure.message_and_advice());
     let kept_value = |key| objection.as_ref()?.kept_value(key, &layers);
 
     if json {
-        let row = |key: SettingKey| {
+        let mut settings = Vec::new();
+        for key in SettingKey::all() {
             let (value, source) = layers.text_and_source(key);
             let (value, origin) = match kept_value(key) {
                 Some(kept) => (kept, Origin { source: "last_good", ..origin(None) }),
                 None => (value, origin(source)),
             };
-            Row { key: key.name(), value, origin }
-        };
-        let settings = SettingKey::all().map(row).collect();
-        let (file, files) = (layers.file.as_deref(), layers.raw.files());
+            settings.push(Row { key: key.name(), value, origin });
+        }
+        let file = layers.file.as_deref();
+        let files = layers.raw.files();
         out.json("config.show", &ShownConfig { file, files, settings, problem })?;
         return Ok(Exit::Done);
     }
@@ -200,7 +202,8 @@ fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
             Some(kept) => (kept, Some("the last good copy".to_owned())),
             None => (value, source.map(Source::to_string)),
         };
-        let (key, value) = (key.name().to_owned(), value.unwrap_or("none".to_owned()));
+        let key = key.name().to_owned();
+        let value = value.unwrap_or("none".to_owned());
         table.add_row(match from {
             Some(from) if is_narrow => vec![key, format!("{value} (from {from})")],
             None if is_narrow => vec![key, value],
@@ -222,13 +225,14 @@ fn check(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let layers = Layers::read_leniently(file)?;
     let faults = layers.faults();
     // A mistake in a line is also what the node objects to.
-    let objection = faults.is_empty().then(|| Objection::find(file)).flatten();
+    let objection = if faults.is_empty() { Objection::find(file) } else { None };
     let valid = faults.is_empty() && objection.is_none();
     let exit = if valid { Exit::Done } else { Exit::Configuration };
 
     if json {
         let errors = faults.into_iter().map(finding).chain(objection.map(Objection::into_finding));
-        let (file, files) = (layers.file.as_deref(), layers.raw.files());
+        let file = layers.file.as_deref();
+        let files = layers.raw.files();
         let verdict = Verdict { file, files, valid, errors: errors.collect() };
         out.json("config.check", &verdict)?;
         return Ok(exit);
@@ -260,20 +264,17 @@ fn finding(fault: Fault) -> Finding {
 }
 
 fn origin(read_from: Option<&Source>) -> Origin {
-    let (mut file, mut line, mut variable) = (None, None, None);
-    let source = match read_from {
-        None => "built_in",
+    let built_in = Origin { source: "built_in", file: None, line: None, variable: None };
+    match read_from {
+        None => built_in,
         Some(Source::Line(path, number)) => {
-            (file, line) = (Some(path.clone()), Some(*number));
-            "file"
+            Origin { source: "file", file: Some(path.clone()), line: Some(*number), ..built_in }
         }
         Some(Source::Environment(name)) => {
-            variable = Some(name.clone());
-            "environment"
+            Origin { source: "environment", variable: Some(name.clone()), ..built_in }
         }
-        Some(Source::Flag(_)) => "flag",
-    };
-    Origin { source, file, line, variable }
+        Some(Source::Flag(_)) => Origin { source: "flag", ..built_in },
+    }
 }
 
 #[cfg(test)]

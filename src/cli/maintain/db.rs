@@ -167,18 +167,20 @@ impl Db {
                 let db = InspectedDb::inspect(global.config(), data_dir, Depth::Pages)?;
                 let report = db.report();
                 let damaged = report.damaged;
-                match global.json {
-                    true => out.json("db.stat", &report)?,
-                    false => print(&report, out)?,
+                if global.json {
+                    out.json("db.stat", &report)?;
+                } else {
+                    print(&report, out)?;
                 }
                 Ok(if damaged { Exit::Damaged } else { Exit::Done })
             }
             Action::Check(Check { data_dir }) => {
                 let db = InspectedDb::inspect(global.config(), data_dir, Depth::Records)?;
                 let damaged = db.inspection.flaws.count > 0;
-                match global.json {
-                    true => out.json("db.check", &db.verdict())?,
-                    false => db.print_check(out)?,
+                if global.json {
+                    out.json("db.check", &db.verdict())?;
+                } else {
+                    db.print_check(out)?;
                 }
                 Ok(if damaged { Exit::Damaged } else { Exit::Done })
             }
@@ -249,7 +251,8 @@ impl InspectedDb {
     fn verdict(self) -> Verdict {
         let InspectedDb { dir, inspection: found } = self;
         let Flaws { kept, count } = found.flaws;
-        let finding = |Flaw { table, key, why }| Finding { table, key, message: why };
+        let errors =
+            kept.into_iter().map(|Flaw { table, key, why }| Finding { table, key, message: why });
         Verdict {
             dir,
             network: found.network,
@@ -258,7 +261,7 @@ impl InspectedDb {
             height: found.height,
             sealed_height: found.sealed.map(|(_, height)| height),
             error_count: count,
-            errors: kept.into_iter().map(finding).collect(),
+            errors: errors.collect(),
         }
     }
 
@@ -276,7 +279,7 @@ impl InspectedDb {
             if more > 0 {
                 out.line(format_args!("… and {more} more"))?;
             }
-            if more == 0 && verdict.errors.iter().all(|it| it.table == "journal") {
+            if more == 0 && verdict.errors.iter().all(|finding| finding.table == "journal") {
                 return out.line(format_args!(
                     "only the journal in {dir} is damaged; leave the database where it is and start the node: \
                      it fetches what it lacks from the other members, if there are any. Check the disk too."
@@ -289,7 +292,8 @@ impl InspectedDb {
             ));
         }
 
-        let (entries, height) = (verdict.entries, verdict.height);
+        let entries = verdict.entries;
+        let height = verdict.height;
         let sealed =
             verdict.sealed_height.map_or("nothing".to_owned(), |height| height.to_string());
         out.line(format_args!("{dir}: valid: {entries} rows, height {height}, sealed {sealed}"))
@@ -319,8 +323,6 @@ fn print(report: &DatabaseReport, out: &mut Output) -> Result<(), Failure> {
     out.table(&table)?;
     out.line("")?;
 
-    let mebibytes =
-        |bytes: u64| format!("{}.{:02} MiB", bytes >> 20, ((bytes & 0xf_ffff) * 100) >> 20);
     let network = report.network.map_or("unknown".to_owned(), |id| id.to_string());
     let sealed = match report.sealed_index.zip(report.sealed_height) {
         Some((index, height)) => format!("{height} (seal {index})"),
@@ -346,6 +348,10 @@ fn print(report: &DatabaseReport, out: &mut Output) -> Result<(), Failure> {
         out.line("damaged: `hypernode db check` says what is wrong")?;
     }
     Ok(())
+}
+
+fn mebibytes(bytes: u64) -> String {
+    format!("{}.{:02} MiB", bytes >> 20, ((bytes & 0xf_ffff) * 100) >> 20)
 }
 
 fn store_failure(error: StoreError) -> Failure {
@@ -416,7 +422,8 @@ impl Export {
         let Checkpoint { index: seal, height, .. } = done.sealed;
         let missing_snapshots = &done.spaces_lacking_snapshot;
         let report = Exported { file: path, bytes, seal, height, missing_snapshots };
-        let (name, size) = (escape_path(path), format_bytes(bytes));
+        let name = escape_path(path);
+        let size = format_bytes(bytes);
         let text = format!("{name}: {size}, up to seal {seal}, height {height}");
         out.report(global.json, "db.export", &report, &text)?;
         out.flush()?;

@@ -117,21 +117,16 @@ fn print(evidence: &Evidence, out: &mut Output) -> Result<(), Failure> {
     let ago = words(SystemClock::start().now().wall.since(evidence.at));
     out.line(format_args!("{:<12} {}, {ago} ago", "at", format_to_second(evidence.at)))?;
 
-    let checkpoint = |name: &str, of: &Checkpoint| {
-        let Checkpoint { index, round, height, block, state, .. } = of;
-        let place = format!("seal {index}, round {round}, height {height}");
-        format!("{name:<12} {place}\n{:<12} block {block}\n{:<12} state {state}", "", "")
-    };
     for quorum in &evidence.certificates {
         let votes = quorum.signatures.len();
-        out.line(checkpoint("certificate", &quorum.checkpoint))?;
+        out.line(describe_checkpoint("certificate", &quorum.checkpoint))?;
         // A restart stands in for a certificate, and has no votes.
         if votes > 0 {
             out.line(format_args!("{:<12} {votes} of {} voters", "", evidence.voters.len()))?;
         }
     }
     if let Some(listed) = &evidence.listed {
-        out.line(checkpoint("listed", listed))?;
+        out.line(describe_checkpoint("listed", listed))?;
     }
     if let Some(state) = &evidence.state {
         out.line(format_args!("{:<12} {state}", "our state"))?;
@@ -144,6 +139,12 @@ fn print(evidence: &Evidence, out: &mut Output) -> Result<(), Failure> {
     out.line(
         "the other members before you do anything. What to do: docs/operate/sign-state.md#halt",
     )
+}
+
+fn describe_checkpoint(name: &str, checkpoint: &Checkpoint) -> String {
+    let Checkpoint { index, round, height, block, state, .. } = checkpoint;
+    let place = format!("seal {index}, round {round}, height {height}");
+    format!("{name:<12} {place}\n{:<12} block {block}\n{:<12} state {state}", "", "")
 }
 
 /// The node's data directory, if it has a database.

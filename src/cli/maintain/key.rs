@@ -98,6 +98,12 @@ struct NetworkAddress {
     address: Address,
 }
 
+impl NetworkAddress {
+    fn new(network: Network, key: &PublicKey) -> NetworkAddress {
+        NetworkAddress { address: network.address_of(key), network: network.name }
+    }
+}
+
 impl Key {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         // The subcommands fill these in for the report at the end: the configuration, and the
@@ -106,10 +112,10 @@ impl Key {
         let mut named_network = None;
         let mut key_path = |file: Option<PathBuf>| match file {
             Some(file) => {
-                layers = global.config().and_then(|it| Layers::read(Some(it)).ok());
+                layers = global.config().and_then(|config| Layers::read(Some(config)).ok());
                 Ok(file)
             }
-            None => Layers::read(global.config()).map(|it| layers.insert(it).key()),
+            None => Layers::read(global.config()).map(|read| layers.insert(read).key()),
         };
 
         let (command, file, key) = match self.action {
@@ -155,17 +161,17 @@ impl Key {
             None => {
                 // A founder makes the key before the network file exists, so a missing one is no
                 // error.
-                let layers = layers.filter(|it| it.raw.get(SettingKey::Network).is_some());
-                let own_network = layers.and_then(|it| it.network().ok());
+                let layers = layers.filter(|layers| layers.raw.get(SettingKey::Network).is_some());
+                let own_network = layers.and_then(|layers| layers.network().ok());
                 (vec![Network::main(), Network::test()], own_network)
             }
         };
 
         let public_key = key.public();
-        let address_on =
-            |it: Network| NetworkAddress { address: it.address_of(&public_key), network: it.name };
-        let addresses = networks.into_iter().map(address_on).collect();
-        let report = KeyReport { file, public_key, addresses, own: own_network.map(address_on) };
+        let addresses =
+            networks.into_iter().map(|network| NetworkAddress::new(network, &public_key)).collect();
+        let own = own_network.map(|network| NetworkAddress::new(network, &public_key));
+        let report = KeyReport { file, public_key, addresses, own };
 
         if global.json {
             out.json(command, &report)?;
@@ -174,7 +180,7 @@ impl Key {
 
         out.line(format_args!("key file    {}", report.file.display()))?;
         out.line(format_args!("public key  {}", report.public_key))?;
-        let named = report.addresses.first().filter(|_| is_named);
+        let named = if is_named { report.addresses.first() } else { None };
         if let Some(NetworkAddress { network, address }) = named.or(report.own.as_ref()) {
             out.line(format_args!("address     {address} ({network})"))?;
         }

@@ -32,9 +32,10 @@ impl Migrate {
         }
         let report = migrate(&layers)?;
         report.warnings.iter().for_each(|warning| print_stderr(format_args!("warning: {warning}")));
-        match global.json {
-            true => out.json("db.migrate", &report)?,
-            false => print(&report, out)?,
+        if global.json {
+            out.json("db.migrate", &report)?;
+        } else {
+            print(&report, out)?;
         }
         Ok(Exit::Done)
     }
@@ -46,7 +47,8 @@ fn print(report: &Migration, out: &mut Output) -> Result<(), Failure> {
         return out.line(format_args!("nothing to migrate: network {network}, id {network_id}"));
     }
     if let Some(Export { file, blocks, seals, .. }) = &report.chain {
-        let (blocks, seals) = (format_count(*blocks, "block"), format_count(*seals, "seal"));
+        let blocks = format_count(*blocks, "block");
+        let seals = format_count(*seals, "seal");
         out.line(format_args!("old chain    {}: {blocks}, {seals}", file.display()))?;
     }
     for path in report.kept.iter().map(PathBuf::as_path).map(Path::display) {
@@ -91,7 +93,7 @@ fn find_old_format_path(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathB
     }
 
     let is_checked = matches!(command[..], ["network", "check" | "line"]);
-    let checked = line.last_argument().filter(|_| is_checked).map(PathBuf::from);
+    let checked = if is_checked { line.last_argument().map(PathBuf::from) } else { None };
     if let Some(file) = path("--network").or(checked) {
         let is_built_in = ["main", "test"].map(Path::new).contains(&file.as_path());
         return (!is_built_in && network::is_old(&file)).then_some((file, None));
@@ -101,15 +103,15 @@ fn find_old_format_path(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathB
         let dir = path("--dir").unwrap_or_else(|| "devnet".into());
         let configs = (1..).map(|number| dir.join(format!("node-{number}")).join(CONFIG_FILE_NAME));
         return configs
-            .take_while(|it| it.is_file())
-            .find_map(|it| find_old_path_in_config(Some(&it)));
+            .take_while(|config| config.is_file())
+            .find_map(|config| find_old_path_in_config(Some(&config)));
     }
 
     if let Some(socket) = path("--api") {
         // A node that has a directory of its own keeps its socket beside its configuration.
         let layers = Layers::read(Some(&socket.with_file_name(CONFIG_FILE_NAME))).ok()?;
         let is_its_own = layers.api_socket().ok()?.file_name() == socket.file_name();
-        return is_its_own.then(|| find_old_file(&layers)).flatten();
+        return if is_its_own { find_old_file(&layers) } else { None };
     }
 
     // With a file of its own, `key` reads no configuration.

@@ -66,22 +66,24 @@ impl Repair {
         way: Way,
         backup: Option<&Path>,
     ) -> Result<String, Failure> {
-        let open = |path| {
+        let mut opened = None;
+        if let Some(path) = backup {
             let text = file::read_stored(path, WISH_BYTES_MAX, "backup file")?;
-            chosen.open_backup(&text, &read_password()?)
-        };
-        let opened = backup.map(open).transpose()?;
+            opened = Some(chosen.open_backup(&text, &read_password()?)?);
+        }
 
         let warning = match &opened {
             Some((_, summary)) => Some(format!("this is the backup of {summary}")),
             None => way.is_irreversible().then(|| way.describe().1.trim_end_matches('.').into()),
         };
-        if let Some(warning) = warning.filter(|_| !self.yes) {
+        if !self.yes
+            && let Some(warning) = warning
+        {
             return Err(Failure::new(Exit::Failed, "unconfirmed", warning)
                 .action("nothing was changed. To go on, add --yes"));
         }
 
-        chosen.carry_out(opened.as_ref().map(|it| &it.0))?;
+        chosen.carry_out(opened.as_ref().map(|(backup, _)| backup))?;
         Ok("The next start finishes the repair. A node that waits on its page starts by\n\
             itself. Start any other with `hypernode run --rescue`, or restart its service."
             .to_owned())
@@ -90,8 +92,11 @@ impl Repair {
 
 fn show(node: &StoppedNode<'_>, global: &GlobalOptions, out: &mut Output) -> CommandResult {
     let document = node.to_document();
-    let Some(trouble) = document.trouble.as_ref().filter(|_| !global.json) else {
-        return out.report(global.json, "rescue", &document, "No file of this node is damaged.");
+    let trouble = match &document.trouble {
+        Some(trouble) if !global.json => trouble,
+        _ => {
+            return out.report(global.json, "rescue", &document, "No file of this node is damaged.");
+        }
     };
 
     out.line(trouble.text)?;
@@ -126,7 +131,8 @@ fn download(node: &StoppedNode<'_>, path: &Path) -> Result<String, Failure> {
 /// Reads one line of standard input. A terminal does not show it.
 fn read_password() -> Result<String, Failure> {
     const PASSWORD_BYTES_MAX: u64 = 16 * 1024;
-    let (stdin, mut line) = (io::stdin(), String::new());
+    let stdin = io::stdin();
+    let mut line = String::new();
     let modes = tcgetattr(&stdin).ok();
     if let Some(mut hidden) = modes.clone() {
         print_stderr("type the password of the backup file:");
@@ -138,7 +144,9 @@ fn read_password() -> Result<String, Failure> {
     if let Some(modes) = modes {
         let _ = tcsetattr(&stdin, OptionalActions::Now, &modes);
     }
-    read.map_err(|it| file::io_failure("file", "the password cannot be read".to_owned(), &it))?;
+    read.map_err(|error| {
+        file::io_failure("file", "the password cannot be read".to_owned(), &error)
+    })?;
     Ok(line.trim_end_matches(['\r', '\n']).to_owned())
 }
 

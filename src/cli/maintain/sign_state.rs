@@ -282,7 +282,7 @@ fn show(out: &mut Output, json: bool, look: &Look, network: &Network) -> Command
     match &state.block {
         None => out.line("block     none")?,
         Some(block) => {
-            let (round, slot, hash) = (block.round, block.slot, block.hash);
+            let sign::BlockRecord { round, slot, hash, .. } = block;
             out.line(format_args!("block     round {round} slot {slot}, {hash}"))?;
         }
     }

@@ -177,8 +177,8 @@ impl TokenStore {
             TokenStore::Node(api) => api.fetch_json("/v1/tokens"),
             TokenStore::File(tokens, layers) => {
                 let http = layers.http()?.map(|port| port.at);
-                let hashes = tokens.hashes().map_err(|it| failure(&it))?;
-                let tokens = tokens.list().map_err(|it| failure(&it))?;
+                let hashes = tokens.hashes().map_err(|error| failure(&error))?;
+                let tokens = tokens.list().map_err(|error| failure(&error))?;
                 Ok(TokensDocument { tokens, hashes, http })
             }
         }
@@ -199,7 +199,10 @@ impl TokenStore {
             TokenStore::File(tokens, _) => {
                 let created = SystemClock::start().now().wall;
                 let known = documents::Token { name, write, write_data, created };
-                Ok(NewToken { token: tokens.add(known.clone()).map_err(|it| failure(&it))?, known })
+                Ok(NewToken {
+                    token: tokens.add(known.clone()).map_err(|error| failure(&error))?,
+                    known,
+                })
             }
         }
     }
@@ -210,7 +213,8 @@ impl TokenStore {
         hash: &str,
         write_data: bool,
     ) -> Result<documents::Token, Failure> {
-        let (name, created) = (name.to_owned(), SystemClock::start().now().wall);
+        let name = name.to_owned();
+        let created = SystemClock::start().now().wall;
         let known = documents::Token { name: name.clone(), write: false, write_data, created };
         match self {
             TokenStore::Node(api) => {
@@ -218,7 +222,7 @@ impl TokenStore {
                 api.post("/v1/tokens", &order)?;
             }
             TokenStore::File(tokens, _) => {
-                tokens.accept(known.clone(), hash).map_err(|it| failure(&it))?;
+                tokens.accept(known.clone(), hash).map_err(|error| failure(&error))?;
             }
         }
         Ok(known)
@@ -229,14 +233,20 @@ impl TokenStore {
             TokenStore::Node(api) => {
                 api.post("/v1/tokens", &TokenOrder::Revoke { name: name.to_owned() }).map(drop)
             }
-            TokenStore::File(tokens, _) => tokens.revoke(name).map(drop).map_err(|it| failure(&it)),
+            TokenStore::File(tokens, _) => {
+                tokens.revoke(name).map(drop).map_err(|error| failure(&error))
+            }
         }
     }
 }
 
 fn has_etcd_port(global: &GlobalOptions) -> bool {
     let layers = Layers::read(global.config());
-    layers.and_then(|it| it.value(SettingKey::Etcd, |it| it.etcd_listen.is_some())).unwrap_or(false)
+    layers
+        .and_then(|layers| {
+            layers.value(SettingKey::Etcd, |settings| settings.etcd_listen.is_some())
+        })
+        .unwrap_or(false)
 }
 
 fn rights(token: &documents::Token) -> &'static str {

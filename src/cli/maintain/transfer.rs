@@ -76,7 +76,10 @@ impl Node {
             let topic: String = form_urlencoded::byte_serialize(topic.as_bytes()).collect();
             let path =
                 format!("/v1/snapshots?topic={topic}&height={height}&part={part}&source={member}");
-            client::get(api_socket, &path).ok().filter(|it| it.status == 200).map(|it| it.body)
+            client::get(api_socket, &path)
+                .ok()
+                .filter(|answer| answer.status == 200)
+                .map(|answer| answer.body)
         };
         let database = self.database()?;
         let network = &with_stored_restarts(network, &database.reader());
@@ -220,10 +223,12 @@ pub(crate) fn describe_missing_snapshots(topics: &[String]) -> String {
 
 /// Returns a callback that shows progress as a percentage of the blocks.
 pub(crate) fn progress_printer(verb: &'static str) -> impl FnMut(Height, Height) {
-    let (mut line, mut shown) = (Progress::new(), None);
+    let mut line = Progress::new();
+    let mut shown = None;
     move |at: Height, end: Height| {
         let percent = at.0.min(end.0).saturating_mul(100) / end.0.max(1);
-        if shown.replace(percent) != Some(percent) {
+        if shown != Some(percent) {
+            shown = Some(percent);
             line.show(format_args!("{verb} {percent} % of {end} blocks"));
         }
     }
@@ -315,11 +320,10 @@ fn program_running_failure(dir: &std::path::Path) -> Failure {
 }
 
 fn unreachable_failure(place: &str, why: &str) -> Failure {
-    let action = match why.contains("wrong version number") {
-        true => "this server speaks no TLS: write http:// before the endpoint",
-        false => {
-            "look at the endpoint, and give the same command again: a push goes on where it stopped"
-        }
+    let action = if why.contains("wrong version number") {
+        "this server speaks no TLS: write http:// before the endpoint"
+    } else {
+        "look at the endpoint, and give the same command again: a push goes on where it stopped"
     };
     Failure::new(Exit::Unreachable, "archive_unreachable", format!("{place}: {why}")).action(action)
 }

@@ -199,12 +199,13 @@ impl Check {
             Urgency::Normal => "",
             Urgency::Security => ", which fixes a security fault",
         };
-        let (new, this) = (found.offer.release.version, found.machine.version);
+        let new = found.offer.release.version;
+        let this = found.machine.version;
         out.line(format_args!("there is hypernode {new}{urgent}; this is {this}"))?;
         out.flush()?;
 
-        if let Some(rejected) =
-            Memory::read().unwrap_or_default().rejected.filter(|it| it.version == new)
+        if let Some(rejected) = Memory::read().unwrap_or_default().rejected
+            && rejected.version == new
         {
             print_stderr(format_args!("it was tried here, and taken back: {}", rejected.why));
         }
@@ -243,17 +244,17 @@ impl Status {
 }
 
 fn how_to_install(config: Option<&Path>, source: Option<&Source>) -> String {
-    let config = config.map(|it| format!(" --config {}", shell_quote(it))).unwrap_or_default();
-    let source =
-        source.map(|it| format!(" --source {}", shell_quote(it.to_string()))).unwrap_or_default();
+    let config = config.map(|path| format!(" --config {}", shell_quote(path))).unwrap_or_default();
+    let source = source
+        .map(|source| format!(" --source {}", shell_quote(source.to_string())))
+        .unwrap_or_default();
     format!("to install it: sudo hypernode update apply{config}{source}")
 }
 
 fn report(found: &VerifiedRelease, newer: bool, package: Option<PathBuf>) -> UpdateReport<'_> {
     let Release { version, sequence, channel, urgency, .. } = &found.offer.release;
-    let (version, sequence, urgency) = (*version, *sequence, *urgency);
-    let release = Described { version, sequence, channel, urgency };
-    let moved_to = found.offer.moved.as_ref().map(|it| it.to.source.as_str());
+    let release = Described { version: *version, sequence: *sequence, channel, urgency: *urgency };
+    let moved_to = found.offer.moved.as_ref().map(|moved| moved.to.source.as_str());
     UpdateReport { version: found.machine.version, newer, release, package, moved_to }
 }
 
@@ -319,8 +320,10 @@ fn status_text(report: &status::UpdaterReport) -> String {
         lines.push(("moved", format!("the publishers are now at {source}")));
     }
 
-    let waiting = report.waiting.as_ref().filter(|_| report.trial.is_none());
-    if let Some((version, why)) = waiting.and_then(|it| it.if_newer_than(report.installed)) {
+    if report.trial.is_none()
+        && let Some(waiting) = &report.waiting
+        && let Some((version, why)) = waiting.if_newer_than(report.installed)
+    {
         lines.push(("waiting", format!("hypernode {version}: {why}")));
     }
     if let Some(Rejected { version, why, .. }) = &report.rejected {
@@ -329,9 +332,11 @@ fn status_text(report: &status::UpdaterReport) -> String {
 
     if let Some(problem) = &report.problem {
         lines.push(("problem", problem.message().to_owned()));
-        lines.extend(problem.advice().map(|it| ("", it.to_owned())));
+        lines.extend(problem.advice().map(|advice| ("", advice.to_owned())));
     }
-    if let Some(ms) = report.silent_ms.filter(|_| report.is_source_stale()) {
+    if let Some(ms) = report.silent_ms
+        && report.is_source_stale()
+    {
         lines.push((
             "problem",
             format!(

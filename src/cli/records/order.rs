@@ -40,7 +40,21 @@ impl WriteRequest<'_> {
             return answer;
         }
 
-        let should_retry = |failure: &Failure| match clock.now().mono.0 {
+        while answer.as_ref().is_err_and(|failure| self.should_retry(failure, clock.now().mono.0)) {
+            sleep(POLL_INTERVAL_MAX);
+            answer = self.post();
+        }
+
+        match answer {
+            Err(failure) if is_temporary(&failure) => Err(failure.action(
+                "it may have accepted the text: look at `hypernode read` before you write it again",
+            )),
+            answer => answer,
+        }
+    }
+
+    fn should_retry(&self, failure: &Failure, waited_ms: u64) -> bool {
+        match waited_ms {
             ..RETRY_UNANSWERED_FOR_MS => is_temporary(failure),
             // A node that answers other requests lets this one wait for the quota.
             RETRY_UNANSWERED_FOR_MS..QUOTA_WAIT_MS_MAX => {
@@ -48,29 +62,20 @@ impl WriteRequest<'_> {
                     && self.api.fetch_json::<StatusDocument>("/v1/status").is_ok()
             }
             _ => false,
-        };
-        while answer.as_ref().is_err_and(should_retry) {
-            sleep(POLL_INTERVAL_MAX);
-            answer = self.post();
         }
-
-        answer.map_err(|failure| match is_temporary(&failure) {
-            true => failure.action(
-                "it may have accepted the text: look at `hypernode read` before you write it again",
-            ),
-            false => failure,
-        })
     }
 
     /// Like [`WriteRequest::submit`], but gives a node that is starting or catching up a moment.
     pub(crate) fn submit_when_ready(&self) -> Result<RecordDocument, Failure> {
-        let (clock, mut said_why) = (SystemClock::start(), false);
+        let clock = SystemClock::start();
+        let mut said_why = false;
         loop {
             match self.submit() {
                 Err(failure)
                     if failure.has_code("not_ready") && clock.now().mono.0 < READY_WAIT_MS =>
                 {
-                    if !std::mem::replace(&mut said_why, true) {
+                    if !said_why {
+                        said_why = true;
                         print_stderr(format_args!("{}; waiting for the node", failure.message()));
                     }
                     sleep(POLL_INTERVAL_MAX);
@@ -103,7 +108,10 @@ impl WriteRequest<'_> {
                     last_answer_ms = clock.now().mono.0;
 
                     let is_overdue = !record.sealed && waited >= USUAL_SEAL_WAIT;
-                    if let Some(why) = why_no_seal.filter(|_| is_overdue && !has_reported_delay) {
+                    if is_overdue
+                        && !has_reported_delay
+                        && let Some(why) = why_no_seal
+                    {
                         has_reported_delay = true;
                         print_stderr(format_args!(
                             "{accepted}: {why}. Ctrl-C ends the waiting, and the node keeps the record"
@@ -151,7 +159,9 @@ impl WriteRequest<'_> {
             Ok(_) | Err(_) => self.post()?,
         };
         let dropped = verdict.reasons.iter().find(|reason| reason.code == "dropped");
-        if let Some(reason) = dropped.filter(|_| record.height.is_none()) {
+        if record.height.is_none()
+            && let Some(reason) = dropped
+        {
             return Err(Failure::new(Exit::Failed, "not_a_member", reason.text.as_str()));
         }
         Ok((record, reasons::why_no_seal(&verdict).map(str::to_owned)))

@@ -74,8 +74,12 @@ impl Cursor {
 
     /// Says which records are not shown, unless it has said so before.
     fn report_hidden_topics(&mut self, topics: Vec<String>) {
-        let new = topics.into_iter().filter(|topic| self.hidden_topics.insert(topic.clone()));
-        let options: Vec<String> = new.map(|topic| format!("--topic {topic}")).collect();
+        let mut options = Vec::new();
+        for topic in topics {
+            if self.hidden_topics.insert(topic.clone()) {
+                options.push(format!("--topic {topic}"));
+            }
+        }
         if !options.is_empty() {
             print_stderr(format_args!(
                 "records of programs are hidden; to see them: {}",
@@ -87,9 +91,10 @@ impl Cursor {
 
 /// Explains why a node has no records to show.
 fn explain_no_records(api: &ApiClient) -> &'static str {
-    match api.status().is_ok_and(|status| status.sync.behind) {
-        true => "this node does not have the blocks yet: see `hypernode status`",
-        false => "there are no records yet",
+    if api.status().is_ok_and(|status| status.sync.behind) {
+        "this node does not have the blocks yet: see `hypernode status`"
+    } else {
+        "there are no records yet"
     }
 }
 
@@ -162,14 +167,15 @@ impl Read {
 
     /// Where the newest records begin.
     fn start_cursor(&self, global: &GlobalOptions, api: &ApiClient) -> Result<Cursor, Failure> {
-        let count = self.last.map_or(RecordsDocument::DEFAULT_RECORD_COUNT, |it| {
-            usize::try_from(it).unwrap_or(usize::MAX)
+        let count = self.last.map_or(RecordsDocument::DEFAULT_RECORD_COUNT, |last| {
+            usize::try_from(last).unwrap_or(usize::MAX)
         });
         let (heights, tip) = self.newest_record_heights(global, api, Height(u64::MAX), count)?;
         let first = heights.iter().take(count).next_back().copied().unwrap_or(Height(1));
         Ok(match self.last {
             Some(_) => {
-                let records_to_skip = heights.iter().skip(count).filter(|it| **it == first).count();
+                let records_to_skip =
+                    heights.iter().skip(count).filter(|height| **height == first).count();
                 Cursor { records_to_skip, ..Cursor::at(first) }
             }
             None => Cursor::at(first.min(RecordsDocument::first_recent_height(tip))),
@@ -185,14 +191,16 @@ impl Read {
         mut before: Height,
         count: usize,
     ) -> Result<(Vec<Height>, Height), Failure> {
-        let (mut heights, mut top, mut progress) = (Vec::new(), Height(0), Progress::new());
+        let mut heights = Vec::new();
+        let mut top = Height(0);
+        let mut progress = Progress::new();
         loop {
             let answer = self.fetch_filtered_page(global, api, "before", before)?;
             heights.extend(answer.records.iter().rev().filter_map(|record| record.height));
             top = top.max(answer.searched.to);
-            match answer.older.filter(|_| heights.len() < count) {
-                Some(older) => before = older,
-                None => return Ok((heights, top)),
+            match answer.older {
+                Some(older) if heights.len() < count => before = older,
+                _ => return Ok((heights, top)),
             }
             progress.show(format_args!("looking for records: {before} blocks left"));
         }
@@ -223,12 +231,17 @@ impl Read {
     }
 
     fn fetch(&self, api: &ApiClient, path: &str) -> Result<RecordsDocument, Failure> {
-        let (mut answer, mut progress) = (api.fetch_json(path), Progress::new());
-        let is_early = |it: &&Failure| self.follow && it.has_code("fetching_records");
-        if let Some(it) = answer.as_ref().err().filter(is_early) {
-            print_stderr(format_args!("{}; waiting for them", it.message()));
-        }
-        while let Some(failure) = answer.as_ref().err().filter(is_early) {
+        let mut answer: Result<RecordsDocument, Failure> = api.fetch_json(path);
+        let mut progress = Progress::new();
+        let mut said_why = false;
+        while self.follow
+            && let Err(failure) = &answer
+            && failure.has_code("fetching_records")
+        {
+            if !said_why {
+                said_why = true;
+                print_stderr(format_args!("{}; waiting for them", failure.message()));
+            }
             progress.show(failure.message());
             sleep(POLL_INTERVAL);
             answer = api.fetch_json(path);

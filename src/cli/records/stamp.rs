@@ -77,13 +77,19 @@ impl Stamp {
 
         let header = &proof.header.header;
         if global.json {
-            let (timestamp, height) = (header.timestamp.0, header.height);
-            out.json("stamp", &Stamped { proof: &path, timestamp, height })?;
+            out.json(
+                "stamp",
+                &Stamped { proof: &path, timestamp: header.timestamp.0, height: header.height },
+            )?;
         } else {
-            let (path, date) = (escape_path(&path), date::format_to_second(header.timestamp));
-            let seal = proof.seals.last().map(|seal| seal.certificate.checkpoint.index);
-            let tied = seal.map(|index| format!(", and is tied to seal {index}"));
-            let tied = tied.filter(|_| self.renew.is_some()).unwrap_or_default();
+            let path = escape_path(&path);
+            let date = date::format_to_second(header.timestamp);
+            let tied = match proof.seals.last() {
+                Some(seal) if self.renew.is_some() => {
+                    format!(", and is tied to seal {}", seal.certificate.checkpoint.index)
+                }
+                _ => String::new(),
+            };
             out.line(format_args!("{path} proves that its file existed on {date}{tied}"))?;
         }
         Ok(Exit::Done)
@@ -111,18 +117,15 @@ impl Stamp {
         if !record.sealed && api.why_no_seal().is_none() {
             print_stderr("the hash is on its way; waiting for the members to seal it");
         }
-        let again = |failure: Failure| {
-            failure.action("give the same command again: it goes on with the same record")
-        };
-        let record = order.wait_for_seal(record).map_err(again)?;
+        let record = order.wait_for_seal(record).map_err(advise_to_repeat)?;
 
         let (Some(height), Some(id)) = (record.height, record.id) else {
             return Err(Failure::new(Exit::Later, "not_ready", "the record has no block"));
         };
         // With quick seals we ask for the first seal that covers the block, since only that one has a
         // time near the record's.
-        let has_quick_seals = api.status().is_ok_and(|it| it.beats.is_some());
-        let proof = fetch(api, height, &id, has_quick_seals).map_err(again)?;
+        let has_quick_seals = api.status().is_ok_and(|status| status.beats.is_some());
+        let proof = fetch(api, height, &id, has_quick_seals).map_err(advise_to_repeat)?;
         file::create(&path, &self.text_of(&proof), 0o644, "proof")?;
         Ok((proof, path))
     }
@@ -141,9 +144,10 @@ impl Stamp {
                 .action("it is never overwritten: name a new file with --out"));
         }
         let proof = fetch(api, before.header.header.height, &before.message.id(), false)?;
-        match is_there {
-            true => file::replace_keeping_mode(&path, &self.text_of(&proof))?,
-            false => file::create(&path, &self.text_of(&proof), 0o644, "proof")?,
+        if is_there {
+            file::replace_keeping_mode(&path, &self.text_of(&proof))?;
+        } else {
+            file::create(&path, &self.text_of(&proof), 0o644, "proof")?;
         }
         Ok((proof, path))
     }
@@ -153,22 +157,24 @@ impl Stamp {
     }
 }
 
+fn advise_to_repeat(failure: Failure) -> Failure {
+    failure.action("give the same command again: it goes on with the same record")
+}
+
 /// The error for an existing file at the proof's path. It says whether that file proves the same
 /// content.
 fn proof_exists_failure(path: &Path, wanted: &NewRecord) -> Failure {
     let held = read(path).ok().map(|proof| proof.message.body);
     let is_same = matches!(held, Some(Body::Record(record)) if record.content == wanted.content);
-    let message = match is_same {
-        true => format!("{} exists already, and is a proof of this file", path.display()),
-        false => {
-            format!("{} exists already, and is no proof of this file as it is now", path.display())
-        }
-    };
-    let action = match is_same {
-        true => "nothing is to be done; --renew ties it to the newest seal",
-        false => "choose another name for the new proof with --out",
-    };
-    Failure::new(Exit::Failed, "exists", message).action(action)
+    if is_same {
+        let message = format!("{} exists already, and is a proof of this file", path.display());
+        return Failure::new(Exit::Failed, "exists", message)
+            .action("nothing is to be done; --renew ties it to the newest seal");
+    }
+    let message =
+        format!("{} exists already, and is no proof of this file as it is now", path.display());
+    Failure::new(Exit::Failed, "exists", message)
+        .action("choose another name for the new proof with --out")
 }
 
 fn fetch(api: &ApiClient, height: Height, id: &TxId, is_first: bool) -> Result<Proof, Failure> {

@@ -55,8 +55,7 @@ impl Verify {
 
             // The proof and the network file start from different checkpoints. The advice depends on
             // which of the two is older.
-            let start = |root: &Root| root.listed.as_ref().map(|(checkpoint, _)| checkpoint.index);
-            failure.action(if start(&proof.root) < start(&Root::of(&network)) {
+            failure.action(if listed_index(&proof.root) < listed_index(&Root::of(&network)) {
                 "the proof is older: a member renews it with `hypernode stamp --renew`"
             } else {
                 "the network file is older: get the present one from a member whom you trust"
@@ -78,18 +77,26 @@ impl Verify {
             None => "a seal that the network file lists".to_owned(),
             Some((signed, voters)) => format!("{signed} of {voters} members"),
         };
-        let (date, writer) = (date::format_to_second(proven.at), title(proven.name, &address));
+        let date = date::format_to_second(proven.at);
+        let writer = title(proven.name, &address);
         let file = escape_path(&self.file);
         out.line(format_args!("{file} existed on {date}, written by {writer}, sealed by {seal}"))?;
         if let Some(time) = proven.seal.vouched_time() {
-            let (date, slot) = (date::format_to_second(time), words(network.clock.slot_ms));
+            let date = date::format_to_second(time);
+            let slot = words(network.clock.slot_ms);
             out.line(format_args!("By their own clocks, the members vouch that it existed on {date}, give or take {slot}."))?;
         }
 
-        let (index, id) = (proven.seal.index, proven.seal.id());
+        let index = proven.seal.index;
+        let id = proven.seal.id();
         out.line(format_args!(
             "Old keys may have been stolen since. To be sure, ask a member whom you trust what `hypernode seal {index}` shows: the id must be {id}"
         ))?;
         Ok(Exit::Done)
     }
+}
+
+/// The index of the listed checkpoint from which a root starts, if it has one.
+fn listed_index(root: &Root) -> Option<u64> {
+    root.listed.as_ref().map(|(checkpoint, _)| checkpoint.index)
 }

@@ -61,11 +61,13 @@ impl Cold {
 
         let board = secret::read(&layers.key())?;
         let present = own_cold_key(&members)?;
-        let old = self.old.as_deref().map(ColdKeyFile::read).transpose()?.map(|it| it.key);
+        let old = self.old.as_deref().map(ColdKeyFile::read).transpose()?.map(|file| file.key);
 
         let key = match self.existing_key(&network, &members, old.as_ref())? {
             // An earlier run has finished, so there is nothing to order.
-            Some(kept) if present.is_some_and(|it| it.public_key == kept.public()) => kept,
+            Some(kept) if present.is_some_and(|present| present.public_key == kept.public()) => {
+                kept
+            }
             kept => {
                 let old = old_key_and_order_number(present, old)?;
                 let peers = [&members.others[..], &layers.settings()?.peers].concat();
@@ -85,7 +87,7 @@ impl Cold {
 
                 let unused = format!("the key in {} does not count", escape_path(&self.file));
                 submit_order_and_wait(&api, &order, new.public(), &network)
-                    .map_err(|it| it.after(&unused))?;
+                    .map_err(|failure| failure.after(&unused))?;
                 new
             }
         };
@@ -121,16 +123,17 @@ impl Cold {
             failed("exists", format!("{} exists, and {what}", escape_path(&self.file)))
                 .action("choose another name")
         };
-        let kept = ColdKeyFile::read(&self.file)
-            .map_err(|it| if it.has_code("key_format") { taken("is no cold key") } else { it })?;
+        let kept = ColdKeyFile::read(&self.file).map_err(|failure| {
+            if failure.has_code("key_format") { taken("is no cold key") } else { failure }
+        })?;
 
         let key = kept.key.public();
-        let mut others = known.members.iter().filter(|it| it.address != known.own);
+        let mut others = known.members.iter().filter(|member| member.address != known.own);
         if kept.network.id() != network.id() {
             Err(taken("is for another network"))
-        } else if others.any(|it| it.cold_key.is_some_and(|it| it.public_key == key)) {
+        } else if others.any(|member| member.cold_key.is_some_and(|cold| cold.public_key == key)) {
             Err(taken("is the cold key of another member"))
-        } else if old.is_some_and(|it| it.public() == key) {
+        } else if old.is_some_and(|old| old.public() == key) {
             Err(taken("holds the old key"))
         } else {
             Ok(Some(kept.key))
@@ -146,10 +149,14 @@ fn old_key_and_order_number(
     match (present, old) {
         (None, None) => Ok(None),
         (None, Some(_)) => Err(Failure::usage("--old: this member has no cold key yet")),
-        (Some(it), _) if it.orders >= ORDERS_MAX => Err(cold_order_limit_failure()),
-        (Some(it), Some(old)) if it.public_key == old.public() => Ok(Some((old, it.orders))),
-        (Some(it), Some(_)) => Err(cold_key_mismatch_failure(&it).after("--old holds another key")),
-        (Some(it), None) => Err(cold_key_mismatch_failure(&it)),
+        (Some(present), _) if present.orders >= ORDERS_MAX => Err(cold_order_limit_failure()),
+        (Some(present), Some(old)) if present.public_key == old.public() => {
+            Ok(Some((old, present.orders)))
+        }
+        (Some(present), Some(_)) => {
+            Err(cold_key_mismatch_failure(&present).after("--old holds another key"))
+        }
+        (Some(present), None) => Err(cold_key_mismatch_failure(&present)),
     }
 }
 
@@ -161,9 +168,10 @@ fn submit_order_and_wait(
     network: &Network,
 ) -> Result<(), Failure> {
     let record = NewRecord { topic: TOPIC.to_owned(), content: order.to_text(), number: None };
-    api.post("/v1/records", &record).map_err(|it| it.action(RETRY_ADVICE))?;
+    api.post("/v1/records", &record).map_err(|failure| failure.action(RETRY_ADVICE))?;
 
-    let (clock, round_ms) = (SystemClock::start(), network.clock.round_ms());
+    let clock = SystemClock::start();
+    let round_ms = network.clock.round_ms();
     print_stderr(format_args!(
         "the key counts when its round is sealed; a round takes {}",
         words(round_ms)
@@ -171,8 +179,10 @@ fn submit_order_and_wait(
 
     loop {
         match own_cold_key(&api.fetch_json("/v1/members")?)? {
-            Some(it) if it.public_key == key => return Ok(()),
-            Some(it) if it.orders >= order.number => return Err(cold_key_mismatch_failure(&it)),
+            Some(present) if present.public_key == key => return Ok(()),
+            Some(present) if present.orders >= order.number => {
+                return Err(cold_key_mismatch_failure(&present));
+            }
             Some(_) | None => {}
         }
 
@@ -186,8 +196,8 @@ fn submit_order_and_wait(
 }
 
 fn own_cold_key(known: &MembersDocument) -> Result<Option<ColdKeyDocument>, Failure> {
-    let own = known.members.iter().find(|it| it.address == known.own);
-    own.map(|it| it.cold_key).ok_or_else(|| {
+    let own = known.members.iter().find(|member| member.address == known.own);
+    own.map(|member| member.cold_key).ok_or_else(|| {
         failed("no_member", "this node is no member").action("wait until it is admitted")
     })
 }

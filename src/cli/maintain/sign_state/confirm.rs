@@ -48,27 +48,30 @@ fn require_question(
     gone: &[String],
     is_coin: bool,
 ) -> Result<(), Failure> {
-    let refusal = |message: String| Failure::new(Exit::Failed, "not_asked", message);
     if !asked.stage.is_some_and(RestoreStage::asks_owner) {
-        let message = "the node has no question for you".to_owned();
-        return Err(refusal(message).action("`hypernode status` says what it waits for"));
+        return Err(not_asked("the node has no question for you")
+            .action("`hypernode status` says what it waits for"));
     }
 
     // Among strangers, nobody can say who is gone for good.
     if is_coin && asked.stage == Some(RestoreStage::MembersMissing) {
-        return Err(refusal("the node waits for a new seal".to_owned())
+        return Err(not_asked("the node waits for a new seal")
             .action("it asks you only if two rounds end without one"));
     }
 
     let missing = &asked.missing;
-    if missing.len() == gone.len() && missing.iter().all(|it| gone.contains(it)) {
+    if missing.len() == gone.len() && missing.iter().all(|member| gone.contains(member)) {
         return Ok(());
     }
-    Err(match missing.is_empty() {
-        true => refusal("the node waits for no member".to_owned()).action("leave out --gone"),
-        false => refusal(format!("the node waits for {}", missing.join(", ")))
-            .action("have them switch their boards on, or name each with --gone"),
-    })
+    if missing.is_empty() {
+        return Err(not_asked("the node waits for no member").action("leave out --gone"));
+    }
+    Err(not_asked(format!("the node waits for {}", missing.join(", ")))
+        .action("have them switch their boards on, or name each with --gone"))
+}
+
+fn not_asked(message: impl Into<String>) -> Failure {
+    Failure::new(Exit::Failed, "not_asked", message)
 }
 
 #[cfg(test)]

@@ -106,7 +106,6 @@ impl Document {
         let newest = self.block.map(|block| (block.round, block.slot));
         let gaps = Gaps::read(self.unknown_until, &self.gaps, newest)
             .ok_or("its gaps are not between the slots that it has signed")?;
-        let (block, vote, heartbeat) = (self.block, self.vote, self.heartbeat);
 
         // A node that was still listening may not have known all that its key has signed.
         let is_complete = ![ProtectionState::New, ProtectionState::Waiting]
@@ -114,7 +113,13 @@ impl Document {
             .contains(&&*self.protection);
         let protection =
             if is_complete { ProtectionState::Proven } else { ProtectionState::Waiting };
-        Ok(SignState { block, gaps, vote, heartbeat, protection })
+        Ok(SignState {
+            block: self.block,
+            gaps,
+            vote: self.vote,
+            heartbeat: self.heartbeat,
+            protection,
+        })
     }
 }
 
