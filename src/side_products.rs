@@ -70,12 +70,12 @@ impl SideProducts {
     }
 
     pub(crate) fn find_command(&self, name: &str) -> Option<&'static SideCommand> {
-        self.commands.iter().find(|it| it.name == name)
+        self.commands.iter().find(|command| command.name == name)
     }
 
     /// How the command with these words is typed. The default if it is not a side product's.
     pub(crate) fn syntax(&self, words: &[&str]) -> Syntax {
         let Some((name, subcommands)) = words.split_first() else { return Syntax::default() };
-        self.find_command(name).map(|it| (it.syntax)(subcommands)).unwrap_or_default()
+        self.find_command(name).map(|command| (command.syntax)(subcommands)).unwrap_or_default()
     }
 }

@@ -68,7 +68,8 @@ pub(crate) fn taken_by(command: &[&str]) -> &'static [Flag] {
 /// Adds a command's global options to the help that argh has written for it.
 pub(crate) fn add_to_help(command: &[&str], help: &str) -> String {
     let start = format!("Usage: hypernode {}", command.join(" "));
-    let (mut usage, mut rows) = (start.clone(), String::new());
+    let mut usage = start.clone();
+    let mut rows = String::new();
     for FlagInfo { long, kind, description, .. } in taken_by(command) {
         usage += &match kind {
             FlagInfoKind::Switch => format!(" [{long}]"),

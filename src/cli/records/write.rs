@@ -53,9 +53,10 @@ impl Write {
         // By this random key the node recognises a retry, and so writes the record only once.
         let order =
             WriteRequest { api: &api, new: &new, key: &hex::encode(&secret::random::<16>()?) };
-        let record = match self.wait {
-            true => order.wait_for_seal(order.submit_when_ready()?)?,
-            false => order.submit()?,
+        let record = if self.wait {
+            order.wait_for_seal(order.submit_when_ready()?)?
+        } else {
+            order.submit()?
         };
 
         let number = record.number;
@@ -89,12 +90,8 @@ fn read_stdin_text() -> Result<String, Failure> {
         print_stderr("type the text, and end it with Ctrl-D");
     }
 
-    let too_long = || {
-        let message = format!("the text has more than {LONG_CONTENT_MAX} bytes");
-        Failure::new(Exit::Failed, "too_long", message).action("write it in several records")
-    };
     let bytes = file::read_stdin_bytes(STDIN_BYTES_MAX)
-        .map_err(|it| if it.has_code("too_long") { too_long() } else { it })?;
+        .map_err(|failure| if failure.has_code("too_long") { too_long() } else { failure })?;
 
     let text = hypernode_http::text::decode(&bytes).map_err(|error| {
         Failure::new(Exit::Usage, "input", "standard input cannot be read").with_cause(&error).action(
@@ -105,4 +102,9 @@ fn read_stdin_text() -> Result<String, Failure> {
     let text = text.replace("\r\n", "\n");
     let text = text.strip_suffix(['\n', '\r']).unwrap_or(&text);
     if text.len() > LONG_CONTENT_MAX { Err(too_long()) } else { Ok(text.to_owned()) }
+}
+
+fn too_long() -> Failure {
+    let message = format!("the text has more than {LONG_CONTENT_MAX} bytes");
+    Failure::new(Exit::Failed, "too_long", message).action("write it in several records")
 }

@@ -83,16 +83,13 @@ impl Devnet {
         let options = self.network_options()?;
         let directory = Directory::open(&self.dir)?;
         let kept = self.keep && directory.path().join(NETWORK_FILE).exists();
-        let mut runner = match kept {
-            true => {
-                let files = DevnetFiles::read(&directory)?;
-                self.check_options_match(&files)?;
-                Runner::start_existing(&directory, files, self.run_options(global))?
-            }
-            false => {
-                self.check_options_fit(options.kind)?;
-                Runner::start_new(&directory, options, self.run_options(global))?
-            }
+        let mut runner = if kept {
+            let files = DevnetFiles::read(&directory)?;
+            self.check_options_match(&files)?;
+            Runner::start_existing(&directory, files, self.run_options(global))?
+        } else {
+            self.check_options_fit(options.kind)?;
+            Runner::start_new(&directory, options, self.run_options(global))?
         };
 
         let (summary, agreed) = runner.run(self.rounds)?;
@@ -130,9 +127,10 @@ impl Devnet {
         }
 
         let nodes = self.nodes.unwrap_or(if self.coin { COIN_WEIGHTS.len() as u64 } else { 5 });
-        let nodes = u8::try_from(nodes).ok().filter(|nodes| u64::from(*nodes) <= NODES_MAX);
-        let nodes = nodes
-            .ok_or_else(|| Failure::usage(format!("--nodes: 1 to {NODES_MAX} are possible")))?;
+        let nodes = match u8::try_from(nodes) {
+            Ok(nodes) if u64::from(nodes) <= NODES_MAX => nodes,
+            _ => return Err(Failure::usage(format!("--nodes: 1 to {NODES_MAX} are possible"))),
+        };
 
         let slot_ms = self.slot.map_or(2_000, |slot| slot.as_millis());
         let slot_seconds = u64::try_from(slot_ms / 1000).unwrap_or(u64::MAX);
@@ -140,10 +138,9 @@ impl Devnet {
             return Err(Failure::usage("--slot: expected whole seconds, from 1s to 24h"));
         }
 
-        let slots = self.slots.unwrap_or(5);
-        let slots = u32::try_from(slots).ok().filter(|slots| *slots <= SLOTS_MAX);
-        let slots = slots
-            .ok_or_else(|| Failure::usage(format!("--slots: 1 to {SLOTS_MAX} are possible")))?;
+        let Ok(slots @ ..=SLOTS_MAX) = u32::try_from(self.slots.unwrap_or(5)) else {
+            return Err(Failure::usage(format!("--slots: 1 to {SLOTS_MAX} are possible")));
+        };
 
         Ok(NetworkOptions { nodes, slot_seconds, slots, kind })
     }
@@ -200,7 +197,8 @@ fn print(summary: &Summary, agreed: bool, out: &mut Output) -> Result<(), Failur
     out.line("")?;
 
     let counted = rounds.saturating_sub(1);
-    let (nodes, rounds) = (format_count(*nodes as u64, "node"), format_count(*rounds, "round"));
+    let nodes = format_count(*nodes as u64, "node");
+    let rounds = format_count(*rounds, "round");
     match (blocks * 100).checked_div(*forging_slots) {
         None => out.line(format_args!("{nodes}; no round but the first, which is not counted"))?,
         Some(percent) => {
@@ -236,7 +234,8 @@ fn describe_seals(summary: &Summary, counted: u64) -> String {
     let text = format!("{} of {} sealed", summary.sealed_rounds, format_count(counted, "round"));
     match (summary.seal_delay_ms, summary.seal_delay_max_ms) {
         (Some(median), Some(most)) => {
-            let (median, most) = (format_precise(median), format_precise(most));
+            let median = format_precise(median);
+            let most = format_precise(most);
             format!("{text}, {median} after the last slot (median), {most} at most")
         }
         _ => text,

@@ -29,7 +29,8 @@ pub(super) fn print_contact_and_page(
         ))?;
     }
 
-    if matches!(&node.options.page, PagePort::Http(it) if parse_http_port(it) == Ok(None)) {
+    if matches!(&node.options.page, PagePort::Http(address) if parse_http_port(address) == Ok(None))
+    {
         return Ok(());
     }
     let config = config_option(node);
@@ -38,8 +39,13 @@ pub(super) fn print_contact_and_page(
 
 /// Warns if the ledger is not a file. That is no error, since the coin's node may come later.
 pub(super) fn warn_about_ledger(node: &NewNode) {
-    let Some(ledger) = node.options.ledger.as_deref().filter(|it| !it.is_file()) else { return };
-    let (ledger, config) = (escape_path(ledger), escape_path(&node.config));
+    let Some(ledger) = node.options.ledger.as_deref() else { return };
+    if ledger.is_file() {
+        return;
+    }
+
+    let ledger = escape_path(ledger);
+    let config = escape_path(&node.config);
     print_stderr(format_args!(
         "warning: no ledger file is found at {ledger}; if the path is wrong, correct `ledger` in {config}"
     ));
@@ -47,8 +53,8 @@ pub(super) fn warn_about_ledger(node: &NewNode) {
 
 /// What a printed command needs to find this node. It is empty for the installed node.
 pub(super) fn config_option(node: &NewNode) -> String {
-    match node.config == Path::new(config::FILE) {
-        true => String::new(),
-        false => format!(" --config {}", shell_quote(&node.config)),
+    if node.config == Path::new(config::FILE) {
+        return String::new();
     }
+    format!(" --config {}", shell_quote(&node.config))
 }

@@ -73,7 +73,8 @@ impl Init {
 
 /// The key shows that the node is a reader, and a moved reader easily loses its `ledger`.
 fn warn_of_reader_without_ledger(node: &NewNode, network: &Network) {
-    if node.options.ledger.is_none() && network.readers().iter().any(|it| it.key == node.public_key)
+    if node.options.ledger.is_none()
+        && network.readers().iter().any(|reader| reader.key == node.public_key)
     {
         print_stderr(format_args!(
             "warning: this key is one of the network's readers, so the node needs the coin's ledger. \
@@ -95,9 +96,10 @@ fn print(node: &NewNode, network: &Network, out: &mut Output) -> Result<(), Fail
     out.line(format_args!("address        {}", network.address_of(&node.public_key)))?;
     out.line("")?;
 
-    let next = match node.config == Path::new(config::FILE) {
-        true => "sudo systemctl start hypernode".to_owned(),
-        false => systemd::start_command_text(&node.config),
+    let next = if node.config == Path::new(config::FILE) {
+        "sudo systemctl start hypernode".to_owned()
+    } else {
+        systemd::start_command_text(&node.config)
     };
     if node.is_founder(network) {
         out.line(format_args!("This key is a founder of {}.", network.name))?;

@@ -70,7 +70,8 @@ impl Invite {
     fn revoke(&self, global: &GlobalOptions, api: &ApiClient, out: &mut Output) -> CommandResult {
         let mut change = InvitationChange::RevokeAll;
         if let Some(invitation) = self.invitation_to_revoke()? {
-            let (key, voucher) = (invitation.one_time_key().public(), invitation.voucher);
+            let key = invitation.one_time_key().public();
+            let voucher = invitation.voucher;
             if !voucher.is_signed(
                 &api.status()?.public_key,
                 &key,
@@ -93,9 +94,9 @@ impl Invite {
             0 => "This node knows of no open invitation. For one from an older version or database, give its line after --revoke.".to_owned(),
             _ => format!("Revoked: {}. Members that are away learn it when they are back.", format_count(revoked as u64, "invitation")),
         })?;
-        requests
-            .iter()
-            .try_for_each(|name| out.line(format_args!("The request of {name} is over.")))?;
+        for name in &requests {
+            out.line(format_args!("The request of {name} is over."))?;
+        }
         Ok(Exit::Done)
     }
 
@@ -127,10 +128,10 @@ impl Invite {
         let answer: InvitationDocument = match api.post("/v1/invitations", &change) {
             Err(refusal) if refusal.has_code("cannot_invite") => {
                 // A public network has a join line instead.
-                let query = self.address.as_ref().map(|it| format!("?address={it}"));
+                let query = self.address.as_ref().map(|address| format!("?address={address}"));
                 let path = format!("/v1/join-line{}", query.unwrap_or_default());
                 return match api.fetch_json(&path) {
-                    Err(it) if it.has_code("not_public") => Err(refusal),
+                    Err(failure) if failure.has_code("not_public") => Err(refusal),
                     document => line::print(&document?, global.json, out),
                 };
             }
@@ -163,8 +164,10 @@ impl Invite {
         let hosts: Vec<String> = report.endpoints.iter().map(HostPort::to_string).collect();
         print_stderr(format_args!("your friend must be able to connect to {}", hosts.join(" or ")));
         let StatusDocument { verdict, .. } = api.fetch_json("/v1/status")?;
-        for reason in
-            verdict.reasons.iter().filter(|it| ["wrong_name", "port_closed"].contains(&&*it.code))
+        for reason in verdict
+            .reasons
+            .iter()
+            .filter(|reason| ["wrong_name", "port_closed"].contains(&&*reason.code))
         {
             print_stderr(&reason.text);
         }

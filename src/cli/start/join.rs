@@ -110,17 +110,16 @@ impl Join {
             return Err(Failure::usage("with --restore, name and contact come from the backup"));
         }
 
-        let not_public = || Failure::usage("--check goes with a join line or a network file");
         let node = if self.restore.is_some() {
             self.with_backup(global, out)?
         } else if let Some(path) = &self.cold_key {
             if self.check {
-                return Err(not_public());
+                return Err(check_needs_public_network());
             }
             self.with_cold_key(global, path, out)?
         } else {
             match JoinTarget::given(&self.invitation)? {
-                JoinTarget::Invited(_) if self.check => return Err(not_public()),
+                JoinTarget::Invited(_) if self.check => return Err(check_needs_public_network()),
                 JoinTarget::Invited(invitation) => {
                     self.with_invitation(global, &invitation, out)?
                 }
@@ -173,7 +172,8 @@ impl Join {
         let listen = self.listen.map(|endpoint| endpoint.to_string());
         for (key, given) in [(SettingKey::Listen, &listen), (SettingKey::Http, &self.http)] {
             if given.is_some() && *given != layers.text_and_source(key).0 {
-                let (name, config) = (key.name(), escape_path(&node.config));
+                let name = key.name();
+                let config = escape_path(&node.config);
                 print_stderr(format_args!(
                     "--{name} is not used, since this node exists already: set `{name}` in {config}"
                 ));
@@ -195,9 +195,10 @@ impl Join {
             }
             return Ok(());
         }
-        let network = Layers::read(Some(&node.config)).and_then(|it| it.network());
-        let is_among_friends = network
-            .is_ok_and(|it| it.source == Source::Members && it.profile != Some(Profile::Programs));
+        let network = Layers::read(Some(&node.config)).and_then(|layers| layers.network());
+        let is_among_friends = network.is_ok_and(|network| {
+            network.source == Source::Members && network.profile != Some(Profile::Programs)
+        });
         let may_ask = is_among_friends && !global.json;
         mailbox_question::save_choice(node, self.mailbox.as_ref(), may_ask, out)
     }
@@ -212,8 +213,11 @@ impl Join {
             return Err(Failure::usage("--peer goes with --cold-key, or with a public network"));
         }
         let node = NewNode::prepare_to_join(self.options(), invitation.network_id)?;
-        let default_name = || host_name::hostname_with_key_suffix(&node.public_key, "--name");
-        let standing = node.join_invited(invitation, self.name.map_or_else(default_name, Ok)?)?;
+        let name = match self.name {
+            Some(name) => name,
+            None => host_name::hostname_with_key_suffix(&node.public_key, "--name")?,
+        };
+        let standing = node.join_invited(invitation, name)?;
         print_standing(global, standing, out)?;
         Ok(node)
     }
@@ -316,9 +320,9 @@ impl Join {
 
     fn with_backup(&self, global: &GlobalOptions, out: &mut Output) -> Result<NewNode, Failure> {
         let is_alone = !self.check && self.cold_key.is_none() && self.invitation.is_empty();
-        let restore = match self.restore.as_deref().filter(|_| is_alone) {
-            Some("key") => NewNode::restore_key,
-            Some("cold-key") => NewNode::restore_by_cold_key,
+        let restore = match self.restore.as_deref() {
+            Some("key") if is_alone => NewNode::restore_key,
+            Some("cold-key") if is_alone => NewNode::restore_by_cold_key,
             _ => {
                 return Err(Failure::usage("--restore is for the setup page")
                     .action("run `hypernode setup`, and choose your backup file there"));
@@ -341,6 +345,10 @@ impl Join {
             ..NodeOptions::default()
         }
     }
+}
+
+fn check_needs_public_network() -> Failure {
+    Failure::usage("--check goes with a join line or a network file")
 }
 
 fn print_standing(

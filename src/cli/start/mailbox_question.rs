@@ -25,7 +25,10 @@ pub(super) fn save_choice(
 ) -> Result<(), Failure> {
     let may_ask = may_ask && given.is_none() && io::stdin().is_terminal() && out.is_terminal();
     let answer = if may_ask { ask(out)? } else { None };
-    given.or(answer.as_ref()).map_or(Ok(()), |choice| node.save_mailbox(choice))
+    match given.or(answer.as_ref()) {
+        Some(choice) => node.save_mailbox(choice),
+        None => Ok(()),
+    }
 }
 
 /// Returns `None` if nobody answers.
@@ -34,7 +37,8 @@ fn ask(out: &mut Output) -> Result<Option<MailboxChoice>, Failure> {
     loop {
         out.text("Use the mailbox? [Y/n] ")?;
         out.flush()?;
-        let (stdin, mut answer) = (io::stdin(), String::new());
+        let stdin = io::stdin();
+        let mut answer = String::new();
         let is_typed =
             poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&ANSWER_TIMEOUT)) == Ok(1);
         if !is_typed || stdin.read_line(&mut answer).unwrap_or(0) == 0 {

@@ -200,11 +200,13 @@ fn checkpoint_row(listed: &Listed) -> ListedRow {
 
 fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
     let clock = network.clock;
-    let (slot, round) = (words(clock.slot_ms), words(clock.round_ms()));
+    let slot = words(clock.slot_ms);
+    let round = words(clock.round_ms());
     out.line(format_args!("name         {}", network.name))?;
     out.line(format_args!("id           {}", network.id()))?;
     out.line(format_args!("origin       {}", format_to_second(clock.origin)))?;
-    let (slots, seal_slots) = (clock.slots, clock.seal_slots);
+    let slots = clock.slots;
+    let seal_slots = clock.seal_slots;
     out.line(format_args!("round        {slots} + {seal_slots} slots of {slot}: {round}"))?;
     out.line(format_args!("first round  {}", network.first_round))?;
     if let Some(profile) = network.profile {
@@ -223,7 +225,8 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
         let address = network.address_of(&founder.public_key);
         let weight = founder.weight;
         let name = founder.name.map_or_else(String::new, |name| format!("  {name}"));
-        let endpoint = founder.endpoint.map_or_else(String::new, |it| format!("  {it}"));
+        let endpoint =
+            founder.endpoint.map_or_else(String::new, |endpoint| format!("  {endpoint}"));
         out.line(format_args!("founder      {address}  weight {weight}{name}{endpoint}"))?;
     }
 

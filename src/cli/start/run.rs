@@ -69,7 +69,7 @@ impl Run {
             ));
         }
 
-        let rescued = self.rescue.then(|| rescue::main_file(global.config())).flatten();
+        let rescued = if self.rescue { rescue::main_file(global.config()) } else { None };
         let config = rescued.clone().or_else(|| config::main_file(global.config()));
         let again = self.restart_command(config.as_deref());
         let after = match rescued {
@@ -102,13 +102,15 @@ impl Run {
             install::all(&layers)?;
         }
         // An outdated copy could name an address on which the owner no longer wants a page.
-        if let Some(config) = layers.file.filter(|it| LastGood::exists(it)) {
+        if let Some(config) = layers.file
+            && LastGood::exists(&config)
+        {
             rescue::save_good_files(&config);
         }
-        match self.install_only {
-            true => Ok(AfterStop::Exit),
-            false => self.start(global, Layers::read(global.config())?, None),
+        if self.install_only {
+            return Ok(AfterStop::Exit);
         }
+        self.start(global, Layers::read(global.config())?, None)
     }
 
     fn start(
@@ -130,7 +132,7 @@ impl Run {
             child_command: Some(Rc::new(move |words| child_command(words, config.as_deref()))),
             starts_watch: !has_watch_unit(&layers),
             recorder: self.recorder()?,
-            offers_repair: self.rescue && layers.http().is_ok_and(|it| it.is_some()),
+            offers_repair: self.rescue && layers.http().is_ok_and(|port| port.is_some()),
             rescue,
             change_files: Some(Box::new(Preparer::new(layers, &settings))),
             ..Launch::new(settings.clone(), Timestamp::from_secs(built))
@@ -149,7 +151,11 @@ impl Run {
         }
 
         let mut command = Command::new(std::env::current_exe().unwrap_or("hypernode".into()));
-        command.arg("run").args(self.rescue.then_some("--rescue"));
+        command.arg("run");
+        if self.rescue {
+            command.arg("--rescue");
+        }
+
         let limit = self.record_limit.map(|bytes| format!("{}MiB", bytes.div_ceil(1 << 20)));
         let options = [
             ("--config", config),
@@ -167,8 +173,10 @@ impl Run {
 
     fn recorder(&self) -> Result<Option<Recorder>, Failure> {
         let Some(dir) = &self.record else {
-            let alone = |_| Err(Failure::usage("--record-limit needs --record DIRECTORY"));
-            return self.record_limit.map_or(Ok(None), alone);
+            if self.record_limit.is_some() {
+                return Err(Failure::usage("--record-limit needs --record DIRECTORY"));
+            }
+            return Ok(None);
         };
         log::info!("recording into {}", dir.display());
         Recorder::create(dir, self.record_limit.unwrap_or(RECORDING_BYTES_DEFAULT))
@@ -182,9 +190,12 @@ impl Run {
     }
 
     fn config_layers(&self, global: &GlobalOptions) -> Result<Layers, Failure> {
-        let mut layers = match rescue::main_file(global.config()).filter(|_| self.rescue) {
-            Some(config) => rescue::reload(&config)?,
-            None => Layers::read(global.config())?,
+        let mut layers = if self.rescue
+            && let Some(config) = rescue::main_file(global.config())
+        {
+            rescue::reload(&config)?
+        } else {
+            Layers::read(global.config())?
         };
         layers.raw.set_by_flag("--log", SettingKey::Log, self.log.clone());
         Ok(layers)
@@ -197,8 +208,8 @@ impl Run {
         Box::new(move || {
             let fresh = self
                 .config_layers(&global)
-                .and_then(|it| load_settings(&it))
-                .map_err(|it| it.line())?;
+                .and_then(|layers| load_settings(&layers))
+                .map_err(|failure| failure.line())?;
             // The driver refuses another network, and then nothing may change.
             if fresh.network.id() == started.network.id() {
                 fresh.log.apply();
@@ -219,7 +230,7 @@ fn warn_of_notes(layers: &Layers) {
 
 fn parse_recording_limit(text: &str) -> Result<u64, String> {
     parse_byte_size(text)
-        .filter(|it| *it > 0)
+        .filter(|bytes| *bytes > 0)
         .ok_or_else(|| format!("{text:?} is not a size in MiB or GiB, such as 64MiB"))
 }
 

@@ -101,24 +101,27 @@ impl Setup {
             Some(self.http.as_deref().unwrap_or(DEFAULT_HTTP).to_owned()),
         );
         raw.read_environment(std::env::vars_os());
-        let http = raw.get(SettingKey::Http).map(|it| it.text.clone()).unwrap_or_default();
+        let http =
+            raw.get(SettingKey::Http).map(|setting| setting.text.clone()).unwrap_or_default();
         Ok((Layers::of(raw, Some(config))?, http))
     }
 
     fn command_arguments(&self, http: String) -> CommandArguments {
-        let option = |name: &str, value: Option<String>| {
-            value.into_iter().flat_map(|value| [name.to_owned(), value]).collect::<Vec<_>>()
-        };
-        let both = [
-            vec!["--no-start".to_owned()],
-            option("--http", Some(http)),
-            option("--dir", self.dir.as_ref().map(|it| it.to_string_lossy().into_owned())),
-            option("--listen", self.listen.map(|it| it.to_string())),
-        ];
-        let network_new = [
-            option("--slot", self.slot.map(|it| format!("{}s", it.as_secs()))),
-            option("--slots", self.slots.map(|it| it.to_string())),
-        ];
-        CommandArguments { both: both.concat(), network_new: network_new.concat() }
+        let mut both = vec!["--no-start".to_owned(), "--http".to_owned(), http];
+        if let Some(dir) = &self.dir {
+            both.extend(["--dir".to_owned(), dir.to_string_lossy().into_owned()]);
+        }
+        if let Some(listen) = self.listen {
+            both.extend(["--listen".to_owned(), listen.to_string()]);
+        }
+
+        let mut network_new = Vec::new();
+        if let Some(slot) = self.slot {
+            network_new.extend(["--slot".to_owned(), format!("{}s", slot.as_secs())]);
+        }
+        if let Some(slots) = self.slots {
+            network_new.extend(["--slots".to_owned(), slots.to_string()]);
+        }
+        CommandArguments { both, network_new }
     }
 }

@@ -105,9 +105,10 @@ const OWN_GROUPS: [CommandGroup; 7] = [
 
 /// All groups. The side products come last, if this build has them.
 pub(crate) fn groups() -> Vec<CommandGroup> {
-    let commands = SIDE_PRODUCTS.commands.iter().map(|it| (it.name, it.summary)).collect();
+    let commands =
+        SIDE_PRODUCTS.commands.iter().map(|command| (command.name, command.summary)).collect();
     let extras = CommandGroup { title: "Extras", commands };
-    OWN_GROUPS.into_iter().chain([extras]).filter(|it| !it.commands.is_empty()).collect()
+    OWN_GROUPS.into_iter().chain([extras]).filter(|group| !group.commands.is_empty()).collect()
 }
 
 /// A row for each command, with the title of its group before the first.

@@ -83,9 +83,9 @@ fn main_page(entries: &[CommandEntry]) -> String {
     page.verbatim(&help::overview());
     for group in &help::groups() {
         page.section(&group.title.to_uppercase());
-        tree::entries_in_group(commands, group)
-            .into_iter()
-            .for_each(|entry| add_command_details(&mut page, entry));
+        for entry in tree::entries_in_group(commands, group) {
+            add_command_details(&mut page, entry);
+        }
     }
 
     page.section("CONFIGURATION");

@@ -176,7 +176,9 @@ impl PowLedger {
         };
 
         let report = ledger
-            .and_then(|it| Ok(LedgerSummary { height: it.height()?, waiting: it.waiting()? }))
+            .and_then(|ledger| {
+                Ok(LedgerSummary { height: ledger.height()?, waiting: ledger.waiting()? })
+            })
             .map_err(|error| ledger_failure(&file, &error))?;
 
         let mut text = format!("{}: block {}", file.display(), report.height);

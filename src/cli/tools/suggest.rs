@@ -90,26 +90,16 @@ const SYNONYMS: &[&str] = &[
 /// Advice for a `word` that `command` does not know. `None` if nothing is close.
 pub(crate) fn suggest(command: &[&str], word: &str) -> Option<String> {
     let entries = tree::entries();
-    let entry = entries.iter().find(|it| it.words == command)?;
+    let entry = entries.iter().find(|entry| entry.words == command)?;
     let typed = word.trim_start_matches('-').split('=').next()?.to_lowercase();
 
-    let subcommands = || {
-        let names = similar(&typed, &entry.subcommand_names());
-        ask(names.into_iter().map(|name| command_line(&[command, &[name]].concat())).collect())
-    };
-    let options = || {
-        let levels = entries.iter().filter(|it| command.starts_with(&it.words));
-        let inherited = levels.flat_map(|it| taken_options::taken_by(&it.words));
-        let flags = entry.options().chain(inherited).map(|it| it.long.trim_start_matches('-'));
-        let names = similar(&typed, &Vec::from_iter(BTreeSet::from_iter(flags)));
-        ask(names.iter().map(|name| format!("--{name}")).filter(|it| it != word).collect())
-    };
-
     if word.starts_with('-') {
-        return options().or_else(subcommands);
+        return suggest_option(&entries, entry, &typed, word)
+            .or_else(|| suggest_subcommand(entry, &typed));
     }
     if !command.is_empty() {
-        return subcommands().or_else(options);
+        return suggest_subcommand(entry, &typed)
+            .or_else(|| suggest_option(&entries, entry, &typed, word));
     }
 
     // A first word may also be a command that people know from other programs, a subcommand without
@@ -121,8 +111,27 @@ pub(crate) fn suggest(command: &[&str], word: &str) -> Option<String> {
             let names = closest(&typed, &[entry.subcommand_names(), guessed].concat());
             advice_for_guess(names.first()?)
         })
-        .or_else(subcommands)
-        .or_else(options)
+        .or_else(|| suggest_subcommand(entry, &typed))
+        .or_else(|| suggest_option(&entries, entry, &typed, word))
+}
+
+fn suggest_subcommand(entry: &CommandEntry, typed: &str) -> Option<String> {
+    let names = similar(typed, &entry.subcommand_names());
+    ask(names.into_iter().map(|name| command_line(&[&entry.words[..], &[name]].concat())).collect())
+}
+
+/// Suggests options that are like `typed`, but never the `word` that has just been refused.
+fn suggest_option(
+    entries: &[CommandEntry],
+    entry: &CommandEntry,
+    typed: &str,
+    word: &str,
+) -> Option<String> {
+    let levels = entries.iter().filter(|level| entry.words.starts_with(&level.words));
+    let inherited = levels.flat_map(|level| taken_options::taken_by(&level.words));
+    let flags = entry.options().chain(inherited).map(|flag| flag.long.trim_start_matches('-'));
+    let names = similar(typed, &Vec::from_iter(BTreeSet::from_iter(flags)));
+    ask(names.iter().map(|name| format!("--{name}")).filter(|option| option != word).collect())
 }
 
 fn advice_for_guess(typed: &str) -> Option<String> {
@@ -132,13 +141,14 @@ fn advice_for_guess(typed: &str) -> Option<String> {
 
 /// Suggests the commands whose last word was typed alone, such as `admit`.
 fn nested_commands(entries: &[CommandEntry], typed: &str) -> Option<String> {
-    let found = entries.iter().filter(|it| it.words.last().is_some_and(|last| *last == typed));
-    ask(found.map(|it| command_line(&it.words)).collect())
+    let found =
+        entries.iter().filter(|entry| entry.words.last().is_some_and(|last| *last == typed));
+    ask(found.map(|entry| command_line(&entry.words)).collect())
 }
 
 /// The names that mean the same as `typed`, or else those that are spelled like it.
 fn similar<'a>(typed: &str, names: &[&'a str]) -> Vec<&'a str> {
-    let groups = SYNONYMS.iter().filter(|group| group.split(' ').any(|it| it == typed));
+    let groups = SYNONYMS.iter().filter(|group| group.split(' ').any(|name| name == typed));
     let synonyms = Vec::from_iter(groups.flat_map(|group| group.split(' ')));
     let found = Vec::from_iter(names.iter().copied().filter(|name| synonyms.contains(name)));
     if found.is_empty() || found.contains(&typed) { closest(typed, names) } else { found }
@@ -150,7 +160,10 @@ fn command_line(words: &[&str]) -> String {
 
 fn ask(mut choices: Vec<String>) -> Option<String> {
     choices.truncate(SUGGESTED_MAX);
-    (!choices.is_empty()).then(|| format!("did you mean `{}`?", choices.join("` or `")))
+    if choices.is_empty() {
+        return None;
+    }
+    Some(format!("did you mean `{}`?", choices.join("` or `")))
 }
 
 #[cfg(test)]

@@ -37,8 +37,11 @@ pub(crate) fn entries_in_group<'a>(
     entries: &'a [CommandEntry],
     group: &CommandGroup,
 ) -> Vec<&'a CommandEntry> {
-    let of = |name| entries.iter().filter(move |entry| entry.words.first() == Some(name));
-    group.commands.iter().flat_map(|(name, _)| of(name)).collect()
+    let mut found = Vec::new();
+    for (name, _) in group.commands.iter() {
+        found.extend(entries.iter().filter(|entry| entry.words.first() == Some(name)));
+    }
+    found
 }
 
 fn collect(words: Vec<&'static str>, info: CommandInfoWithArgs, found: &mut Vec<CommandEntry>) {
@@ -70,18 +73,11 @@ impl CommandEntry {
     /// The command's usage line, with optional parts in brackets.
     pub(crate) fn usage(&self) -> String {
         let mut usage = format!("hypernode {}", self.words.join(" "));
-        let mut add = |text: String, optionality: &Optionality| {
-            usage.push_str(&match optionality {
-                Optionality::Required => format!(" {text}"),
-                Optionality::Optional => format!(" [{text}]"),
-                Optionality::Repeating | Optionality::Greedy => format!(" [{text}]..."),
-            });
-        };
         for flag in self.options().filter(|flag| flag.long != "--help") {
-            add(option_usage(flag), &flag.optionality);
+            usage += &mark_optionality(&option_usage(flag), &flag.optionality);
         }
         for positional in self.info.positionals {
-            add(positional.name.to_uppercase(), &positional.optionality);
+            usage += &mark_optionality(&positional.name.to_uppercase(), &positional.optionality);
         }
         usage
     }
@@ -95,6 +91,14 @@ impl CommandEntry {
     }
 }
 
+/// A part of a usage line with the space before it, in brackets if it may be left out.
+fn mark_optionality(text: &str, optionality: &Optionality) -> String {
+    match optionality {
+        Optionality::Required => format!(" {text}"),
+        Optionality::Optional => format!(" [{text}]"),
+        Optionality::Repeating | Optionality::Greedy => format!(" [{text}]..."),
+    }
+}
 /// An option as it is typed: `--config CONFIG`.
 pub(crate) fn option_usage(flag: &FlagInfo<'_>) -> String {
     match flag.kind {

@@ -56,9 +56,10 @@ pub(super) struct Verdict {
 impl Check {
     pub(super) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let verdict = self.judge(global)?;
-        match global.json {
-            true => out.json("network.check", &verdict)?,
-            false => verdict.print(out)?,
+        if global.json {
+            out.json("network.check", &verdict)?;
+        } else {
+            verdict.print(out)?;
         }
 
         Ok(if !verdict.valid {
@@ -71,33 +72,39 @@ impl Check {
     }
 
     pub(super) fn judge(&self, global: &GlobalOptions) -> Result<Verdict, Failure> {
-        let file = self.file.clone().map_or_else(|| global.network_file(), Ok)?;
+        let file = match &self.file {
+            Some(file) => file.clone(),
+            None => global.network_file()?,
+        };
         let text = network_file::read(&file)?;
         let (errors, mut warnings) = review::find_errors_and_warnings(&text);
         let network = Network::parse(&text).ok();
         let now = SystemClock::start().now().wall;
-        let is_before_launch = network.as_ref().is_some_and(|it| now < launch_time(it));
+        let is_before_launch = network.as_ref().is_some_and(|network| now < launch_time(network));
 
         let mut notes = Vec::new();
         if let Some(network) = &network {
-            let own_ledger = || find_own_ledger(global, network).filter(|_| is_before_launch);
-            let ledger = self.ledger.clone().or_else(own_ledger);
+            let mut ledger = self.ledger.clone();
+            if ledger.is_none() && is_before_launch {
+                ledger = find_own_ledger(global, network);
+            }
             let (mut risks, ledger_notes) = check_ledger(network, &file, ledger.as_deref(), now)?;
-            risks.extend(
-                launch_check::check_new_members_rules(network).filter(|_| is_before_launch),
-            );
+            if is_before_launch {
+                risks.extend(launch_check::check_new_members_rules(network));
+            }
 
             let lines = review::KeyLines::new(&text);
-            warnings.extend(risks.into_iter().map(|it| Finding::from_risk(&lines, it)));
+            warnings.extend(risks.into_iter().map(|risk| Finding::from_risk(&lines, risk)));
             notes = [launch_check::notes(network), ledger_notes].concat();
         }
 
-        let is_obstacle = |it: &Finding| is_before_launch && it.code.is_some_and(stops_launch);
-        let (obstacles, warnings): (Vec<_>, Vec<_>) = warnings.into_iter().partition(is_obstacle);
+        let (obstacles, warnings): (Vec<_>, Vec<_>) = warnings
+            .into_iter()
+            .partition(|warning| is_before_launch && warning.code.is_some_and(stops_launch));
         Ok(Verdict {
             file,
             valid: errors.is_empty(),
-            id: network.as_ref().map(|it| it.id().to_string()),
+            id: network.as_ref().map(|network| network.id().to_string()),
             errors: errors.into_iter().chain(obstacles).collect(),
             warnings,
             notes,
@@ -113,23 +120,25 @@ impl Verdict {
 
     /// A server may be set up at any time after the launch, but never without its ledger.
     pub(super) fn apply_to_server(&mut self) {
-        self.warnings.retain(|it| it.code != Some("origin_passed"));
-        let is_fatal = |it: &Finding| matches!(it.code, Some("ledger_unreadable" | "ledger_empty"));
-        let (fatal, others): (Vec<_>, Vec<_>) = self.warnings.drain(..).partition(is_fatal);
+        self.warnings.retain(|warning| warning.code != Some("origin_passed"));
+        let fatal = self.warnings.extract_if(.., |warning| {
+            matches!(warning.code, Some("ledger_unreadable" | "ledger_empty"))
+        });
         self.errors.extend(fatal);
-        self.warnings = others;
     }
 
     pub(super) fn print(&self, out: &mut Output) -> Result<(), Failure> {
         let Verdict { file, errors, warnings, notes, network, .. } = self;
-        let (name, style) = (file.display(), out.style());
-        errors.iter().try_for_each(|it| it.print(file, style.bad("error"), out))?;
-        warnings.iter().try_for_each(|it| it.print(file, style.warn("warning"), out))?;
+        let name = file.display();
+        let style = out.style();
+        errors.iter().try_for_each(|error| error.print(file, style.bad("error"), out))?;
+        warnings.iter().try_for_each(|warning| warning.print(file, style.warn("warning"), out))?;
         notes.iter().try_for_each(|note| out.line(format_args!("{name}: note: {note}")))?;
 
         let Some(network) = network else { return Ok(()) };
         let state = if errors.is_empty() { "valid" } else { "not ready for the launch" };
-        let (founders, id) = (network.founders.len(), network.id());
+        let founders = network.founders.len();
+        let id = network.id();
         out.line(format_args!(
             "{name}: {state}: network {}, id {id}, founders: {founders}",
             network.name
@@ -140,8 +149,8 @@ impl Verdict {
 /// The ledger that the node on this machine reads, if that node is of this network.
 fn find_own_ledger(global: &GlobalOptions, network: &Network) -> Option<PathBuf> {
     let layers = Layers::read(global.config()).ok()?;
-    let is_same = layers.network().is_ok_and(|it| it.id() == network.id());
-    layers.ledger().filter(|_| is_same && network.source == Source::Ledger)
+    let is_same = layers.network().is_ok_and(|own| own.id() == network.id());
+    if is_same && network.source == Source::Ledger { layers.ledger() } else { None }
 }
 
 /// The risks and the notes that the ledger shows.

@@ -63,11 +63,13 @@ impl FileKind {
 
     /// The network of a node's answer. Fails unless it has the id of the one in the file.
     pub(super) fn own_network(&self, text: &str, in_file: &Network) -> Result<Network, Failure> {
-        Some(self.parse_network(text)?).filter(|it| it.id() == in_file.id()).ok_or_else(|| {
+        let own = self.parse_network(text)?;
+        if own.id() != in_file.id() {
             let message = format!("this {} is for another network than the node's", self.name);
-            Failure::new(Exit::Failed, "other_network", message)
-                .action("name its node with --config")
-        })
+            return Err(Failure::new(Exit::Failed, "other_network", message)
+                .action("name its node with --config"));
+        }
+        Ok(own)
     }
 
     pub(super) fn changed(&self) -> Failure {
@@ -101,11 +103,14 @@ impl FileKind {
 
 impl<'a> Keys<'a> {
     pub(super) fn read(paths: &'a [PathBuf]) -> Result<Keys<'a>, Failure> {
-        let read = |path: &'a PathBuf| match secret::read(path) {
-            Ok(key) => Ok((path.as_path(), key)),
-            Err(failure) => Err(failure.action("name the file of a restart key, with mode 600")),
-        };
-        paths.iter().map(read).collect::<Result<_, _>>().map(Keys)
+        let mut keys = Vec::new();
+        for path in paths {
+            let key = secret::read(path).map_err(|failure| {
+                failure.action("name the file of a restart key, with mode 600")
+            })?;
+            keys.push((path.as_path(), key));
+        }
+        Ok(Keys(keys))
     }
 
     /// The secret keys, if each of them is among those that may sign.
@@ -130,7 +135,7 @@ impl<'a> Keys<'a> {
 /// Whether a file is there and holds a trust list. Whoever reads it in full says what is wrong with it.
 pub(super) fn holds_list(path: &Path) -> bool {
     let text = file::read(path, FILE_BYTES_MAX, "file").unwrap_or_default();
-    serde_json::from_str::<serde_json::Value>(&text).is_ok_and(|it| it["next"].is_object())
+    serde_json::from_str::<serde_json::Value>(&text).is_ok_and(|json| json["next"].is_object())
 }
 
 /// Has the keeper's node check something. `None` if no node runs.

@@ -114,7 +114,6 @@ pub(super) fn notes(network: &Network) -> Vec<String> {
         );
     }
 
-    let is_ipv4 = |host: &HostPort| host.endpoint().is_some_and(|it| it.ip.is_ipv4());
     if network.begins_with_todays_rules() && join_line::hosts(network).iter().all(is_ipv4) {
         notes.push(
             "boards with only IPv6 cannot join until `peers` names a server's IPv6 address"
@@ -132,19 +131,25 @@ pub(super) fn notes(network: &Network) -> Vec<String> {
     }
 
     // More than half of the readers, or of the restart keys, decide for all of them.
-    let mut note_majority = |count: usize, noun: &str, power: &str| {
-        if count > 0 {
-            let all = format_count(count as u64, noun);
-            notes.push(format!("{} of {all} can {power}", count / 2 + 1));
-        }
-    };
-    note_majority(
-        network.readers().len(),
-        "reader",
-        "replace all voters, once nodes without a ledger are a quorum",
-    );
-    note_majority(network.restart_keys().len(), "restart key", "take the network over");
+    let readers = network.readers().len();
+    let power = "replace all voters, once nodes without a ledger are a quorum";
+    notes.extend(describe_majority(readers, "reader", power));
+    let restart_keys = network.restart_keys().len();
+    notes.extend(describe_majority(restart_keys, "restart key", "take the network over"));
     notes
+}
+
+fn is_ipv4(host: &HostPort) -> bool {
+    host.endpoint().is_some_and(|endpoint| endpoint.ip.is_ipv4())
+}
+
+/// Says what the majority of a group can do. `None` if the group is empty.
+fn describe_majority(count: usize, noun: &str, power: &str) -> Option<String> {
+    if count == 0 {
+        return None;
+    }
+    let all = format_count(count as u64, noun);
+    Some(format!("{} of {all} can {power}", count / 2 + 1))
 }
 
 /// A founder's name, or its address if it has none.
@@ -162,7 +167,7 @@ pub(super) fn registration_data(network: &Network, founder: &Founder) -> String 
 
 /// Names the flaws of older rules while they can still be avoided.
 fn check_rules(network: &Network) -> Vec<Risk> {
-    let (code, key, message, change) = match network.genesis_rules().map(|it| it.revision()) {
+    let (code, key, message, change) = match network.genesis_rules().map(|rules| rules.revision()) {
         None => (
             "older_form",
             "source",
@@ -213,8 +218,9 @@ fn check_voters(network: &Network) -> Vec<Risk> {
 }
 
 fn check_endpoints(network: &Network) -> Vec<Risk> {
-    let risks = network.founders.iter().enumerate().filter_map(|(item, founder)| {
-        let mut earlier = network.founders[..item].iter().filter_map(|it| it.endpoint);
+    let mut risks = Vec::new();
+    for (item, founder) in network.founders.iter().enumerate() {
+        let mut earlier = network.founders[..item].iter().filter_map(|other| other.endpoint);
         let (code, problem) = match founder.endpoint.map(|endpoint| endpoint.ip) {
             None => {
                 ("endpoint_missing", "has no endpoint at which newcomers can find it".to_owned())
@@ -224,13 +230,12 @@ fn check_endpoints(network: &Network) -> Vec<Risk> {
             }
             // Under today's rules, IPv6 and shared addresses can be registered. But many homes can
             // dial only IPv4.
-            Some(ip) if network.begins_with_todays_rules() => match ip.is_ipv6() {
-                true => (
-                    "endpoint_ipv6",
-                    "has an IPv6 address, which many homes cannot reach".to_owned(),
-                ),
-                false => return None,
-            },
+            Some(ip) if network.begins_with_todays_rules() => {
+                if ip.is_ipv4() {
+                    continue;
+                }
+                ("endpoint_ipv6", "has an IPv6 address, which many homes cannot reach".to_owned())
+            }
             Some(ip) if ip.is_ipv6() => {
                 ("endpoint_ipv6", "has an IPv6 address, which cannot be registered".to_owned())
             }
@@ -238,14 +243,17 @@ fn check_endpoints(network: &Network) -> Vec<Risk> {
                 "endpoint_shared",
                 format!("shares {ip} with another founder, and only one can register it"),
             ),
-            Some(_) => return None,
+            Some(_) => continue,
         };
 
         let message = format!("{} {problem}", founder_title(network, founder));
         let action = "set `endpoint` to a public IPv4 address of its own, with the port";
-        Some(Risk { item: Some(item), ..Risk::new(code, "founders.endpoint", message, action) })
-    });
-    risks.collect()
+        risks.push(Risk {
+            item: Some(item),
+            ..Risk::new(code, "founders.endpoint", message, action)
+        });
+    }
+    risks
 }
 
 fn check_readers(network: &Network) -> Vec<Risk> {
@@ -268,20 +276,19 @@ fn check_readers(network: &Network) -> Vec<Risk> {
         )),
         _ => None,
     };
-    let action = match network.begins_with_todays_rules() {
-        true => {
-            "name three nodes with a ledger in `readers = [\"PUBLIC-KEY@HOST\", …]`, above the tables"
-        }
-        false => {
-            "name three nodes with a ledger, each in a line `# Ledger reader: PUBLIC-KEY@HOST`"
-        }
+    let action = if network.begins_with_todays_rules() {
+        "name three nodes with a ledger in `readers = [\"PUBLIC-KEY@HOST\", …]`, above the tables"
+    } else {
+        "name three nodes with a ledger, each in a line `# Ledger reader: PUBLIC-KEY@HOST`"
     };
     let mut risks = Vec::from_iter(too_few.map(|(code, why)| Risk::new(code, label, why, action)));
 
     for (item, reader) in readers.iter().enumerate() {
         let host = &reader.host;
-        let is_founder_with_other_key = network.founders.iter().any(|it| {
-            it.endpoint.is_some() && it.endpoint == host.endpoint() && it.public_key != reader.key
+        let is_founder_with_other_key = network.founders.iter().any(|founder| {
+            founder.endpoint.is_some()
+                && founder.endpoint == host.endpoint()
+                && founder.public_key != reader.key
         });
         let is_host_repeated = readers[..item].iter().any(|other| other.host == *host);
         if is_founder_with_other_key || is_host_repeated {
@@ -321,13 +328,10 @@ fn check_restart_keys(network: &Network) -> Vec<Risk> {
         )),
         _ => None,
     };
-    let action = match network.begins_with_todays_rules() {
-        true => {
-            "let three people run `hypernode key new FILE`, and name their keys in `restart_keys = [\"PUBLIC-KEY\", …]`, above the tables"
-        }
-        false => {
-            "let three people run `hypernode key new FILE`, and name each key in a line `# Restart key: PUBLIC-KEY`"
-        }
+    let action = if network.begins_with_todays_rules() {
+        "let three people run `hypernode key new FILE`, and name their keys in `restart_keys = [\"PUBLIC-KEY\", …]`, above the tables"
+    } else {
+        "let three people run `hypernode key new FILE`, and name each key in a line `# Restart key: PUBLIC-KEY`"
     };
     let mut risks = Vec::from_iter(too_few.map(|(code, why)| Risk::new(code, label, why, action)));
 

@@ -13,7 +13,6 @@ use hypernode_core::coin::registry::payees::LargePayee;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{Founder, Network};
 use hypernode_core::types::pow::Coin;
 use hypernode_node::disk::ledger::LedgerFile;
@@ -75,22 +74,14 @@ pub(super) fn find_risks_and_notes(
         let risk = check_founder(network, &ledger, founder, &explain_command, now);
         risks.extend(risk.map(|risk| Risk { item: Some(item), ..risk }));
     }
-    let strangers = check_strangers(network, &ledger, &explain_command);
-    risks.extend(strangers.filter(|_| now < launch_time(network)));
+    if now < launch_time(network) {
+        risks.extend(check_strangers(network, &ledger, &explain_command));
+    }
     (risks, ledger.large_payees)
 }
 
 #[allow(clippy::disallowed_methods, reason = "the command does nothing else while it waits")]
 fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
-    let unreadable = |fault: &LedgerFault| {
-        Risk::new(
-            "ledger_unreadable",
-            "ledger",
-            format!("{}: {fault}", escape_path(path)),
-            fault.action(),
-        )
-    };
-
     let mut file = LedgerFile::new(path);
     let mut progress = Progress::new();
     let mut follower = LedgerFollower::new(Rc::new(network.clone()));
@@ -101,14 +92,16 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
         let news = file.read(follower.tip(), PROGRESS_INTERVAL);
         match &news {
             LedgerNews::Blocks { blocks, .. } => {
-                times.extend(blocks.iter().filter_map(|it| Some((it.height, it.mined_at?))));
+                times.extend(
+                    blocks.iter().filter_map(|block| Some((block.height, block.mined_at?))),
+                );
                 tries = 0;
             }
             LedgerNews::Fault(LedgerFault::Locked) if tries < LOCK_TRIES => {
                 std::thread::sleep(LOCK_PAUSE);
                 tries += 1;
             }
-            LedgerNews::Fault(fault) => return Err(unreadable(fault)),
+            LedgerNews::Fault(fault) => return Err(unreadable(path, fault)),
             LedgerNews::Anew | LedgerNews::Gone { .. } => {}
         }
 
@@ -120,7 +113,10 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
     }
 
     if let Some((height, what)) = follower.damage() {
-        return Err(unreadable(&LedgerFault::Damaged(format!("from block {height} on: {what}"))));
+        return Err(unreadable(
+            path,
+            &LedgerFault::Damaged(format!("from block {height} on: {what}")),
+        ));
     }
     let (Some((first, oldest)), Some((height, newest))) = (times.pop_first(), times.pop_last())
     else {
@@ -142,6 +138,11 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
         newest_mined_at: newest,
         block_ms: (newest.since(oldest) / (height - first)).max(1),
     })
+}
+
+fn unreadable(path: &Path, fault: &LedgerFault) -> Risk {
+    let message = format!("{}: {fault}", escape_path(path));
+    Risk::new("ledger_unreadable", "ledger", message, fault.action())
 }
 
 /// Checks where the ledger and the clock stand today.
@@ -194,7 +195,8 @@ fn check_progress(network: &Network, ledger: &Ledger, now: Timestamp) -> Vec<Ris
 fn check_block_time(network: &Network, block_ms: u64) -> Vec<Risk> {
     let mut risks = Vec::new();
     let pace = format!("with a block every {}", words(block_ms));
-    let (clock, rules) = (network.clock, &network.ledger);
+    let clock = network.clock;
+    let rules = &network.ledger;
 
     let blocks_per_round = clock.slot_ms * u64::from(clock.slots) / block_ms;
     if blocks_per_round < ADVISED_BLOCKS_PER_ROUND_MIN {
@@ -263,8 +265,11 @@ fn check_founder(
         return Some(Risk::new("founder_unregistered", "founders", message, action));
     };
 
-    let differs = |listed: &Endpoint| !entry.ip.is_unspecified() && *listed != entry.endpoint();
-    if let Some(listed) = founder.endpoint.filter(|it| it.ip.is_ipv4()).filter(differs) {
+    if let Some(listed) = founder.endpoint
+        && listed.ip.is_ipv4()
+        && !entry.ip.is_unspecified()
+        && listed != entry.endpoint()
+    {
         let message = format!("{who} is registered at {}, not at {listed}", entry.endpoint());
         let action = format!(
             "correct the endpoint, and see in `{explain_command}` that the owner is the right one"
@@ -281,24 +286,33 @@ fn check_founder(
     // The wait runs from the newest block. Once the launch has passed, it is too late to move it.
     let launch = launch_time(network);
     let counts_too_late = now < launch && wait_ms > launch.since(ledger.newest_mined_at);
-    counts_too_late.then(|| {
-        let message = format!("the registration of {who} counts from block {needed}, which is expected after the launch");
-        let action = format!("move `origin` to more than {} from now", words(wait_ms));
-        Risk::new("founder_late", "founders", message, action)
-    })
+    if !counts_too_late {
+        return None;
+    }
+
+    let message = format!(
+        "the registration of {who} counts from block {needed}, which is expected after the launch"
+    );
+    let action = format!("move `origin` to more than {} from now", words(wait_ms));
+    Some(Risk::new("founder_late", "founders", message, action))
 }
 
 /// Warns if others than the founders could stop the seals from the first day.
 fn check_strangers(network: &Network, ledger: &Ledger, explain_command: &str) -> Option<Risk> {
     let founders: BTreeSet<_> =
-        network.founders.iter().map(|it| network.address_of(&it.public_key)).collect();
-    let weight = |entry: &Registered| u64::from(entry.weight);
-    let all: u64 = ledger.registered.iter().map(weight).sum();
-    let others: u64 =
-        ledger.registered.iter().filter(|it| !founders.contains(&it.address)).map(weight).sum();
-    (others > 0 && 3 * others >= all).then(|| {
-        let message = format!("others than the founders hold {others} of the registered weight of {all}, enough to stop the seals");
-        let action = format!("see who they are in `{explain_command}`; if they belong to another network, choose another prefix or first height");
-        Risk::new("strangers_registered", "ledger.first_height", message, action)
-    })
+        network.founders.iter().map(|founder| network.address_of(&founder.public_key)).collect();
+    let all: u64 = ledger.registered.iter().map(|entry| u64::from(entry.weight)).sum();
+    let strangers = ledger.registered.iter().filter(|entry| !founders.contains(&entry.address));
+    let others: u64 = strangers.map(|entry| u64::from(entry.weight)).sum();
+    if others == 0 || 3 * others < all {
+        return None;
+    }
+
+    let message = format!(
+        "others than the founders hold {others} of the registered weight of {all}, enough to stop the seals"
+    );
+    let action = format!(
+        "see who they are in `{explain_command}`; if they belong to another network, choose another prefix or first height"
+    );
+    Some(Risk::new("strangers_registered", "ledger.first_height", message, action))
 }

@@ -174,7 +174,10 @@ struct NewNetworkDocument {
 
 impl New {
     pub(crate) fn run(mut self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let member = self.member.map_or_else(|| host_name::from_hostname("--as"), Ok)?;
+        let member = match self.member {
+            Some(member) => member,
+            None => host_name::from_hostname("--as")?,
+        };
         if !self.is_public() {
             self.refuse_public_options()?;
             if self.profile.is_none() && !global.json {
@@ -245,7 +248,7 @@ impl New {
         let main = Network::main().clock;
         let (seconds, slots) = match self.profile {
             // A registration counts only if a round outlasts the lag of the blocks' median time.
-            _ if self.coin.as_ref().is_some_and(|it| it.to_string() == "bitcoin") => {
+            _ if self.coin.as_ref().is_some_and(|coin| coin.to_string() == "bitcoin") => {
                 (2 * main.slot_ms / 1000, main.slots.into())
             }
             _ if self.is_public() => (main.slot_ms / 1000, main.slots.into()),
@@ -263,7 +266,7 @@ impl New {
             _ if self.members.is_empty() => 10,
             _ => 120,
         };
-        self.start.map_or(Duration::from_secs(seconds), |it| it.delay)
+        self.start.map_or(Duration::from_secs(seconds), |start| start.delay)
     }
 
     /// The value of `--public`. Its port defaults to the one on which the node listens.
@@ -279,7 +282,8 @@ impl New {
         node: &NewNode,
         out: &mut Output,
     ) -> Result<(), Failure> {
-        let (round, start) = (words(network.clock.round_ms()), words(ms(self.start_delay())));
+        let round = words(network.clock.round_ms());
+        let start = words(ms(self.start_delay()));
         out.line(format_args!(
             "Network {} begins in {start}, with you as {member}.",
             network.name
@@ -289,9 +293,10 @@ impl New {
         ))?;
 
         out.line(format_args!("Your key is {}.", node.key.display()))?;
-        out.line(match self.members.is_empty() {
-            true => "Keep a copy of it: in a network of up to three boards, only yours can let others in.",
-            false => "Keep a copy of it.",
+        out.line(if self.members.is_empty() {
+            "Keep a copy of it: in a network of up to three boards, only yours can let others in."
+        } else {
+            "Keep a copy of it."
         })?;
         hints::print_contact_and_page(node, self.contact.as_ref(), out)?;
 
@@ -325,12 +330,11 @@ impl New {
             Some(ClockSource::Local) => "local",
         };
         let delayed = SystemClock::start().now().wall.0 + ms(self.start_delay());
-        let origin = self.start.and_then(|it| it.at).map_or(delayed, |at| at.0).div_ceil(1000);
+        let origin =
+            self.start.and_then(|start| start.at).map_or(delayed, |at| at.0).div_ceil(1000);
         let (slot_seconds, slots) = self.round_shape();
-        let (source, tables) = match self.is_public() {
-            true => ("ledger", self.public_tables()),
-            false => ("members", String::new()),
-        };
+        let source = if self.is_public() { "ledger" } else { "members" };
+        let tables = if self.is_public() { self.public_tables() } else { String::new() };
 
         // The network is parsed from text, so that it passes the same checks as any network file.
         let text = format!(
@@ -340,7 +344,7 @@ impl New {
             self.prefix.unwrap_or(Constants::default().prefix),
         );
         let mut network = Network::parse(&text)
-            .and_then(|it| it.with_todays_rules(self.profile()))
+            .and_then(|network| network.with_todays_rules(self.profile()))
             .map_err(|error| invalid_network(&error))?;
         if self.is_public() {
             self.complete_public(&mut network)?;
@@ -364,9 +368,10 @@ fn ms(duration: Duration) -> u64 {
 }
 
 fn parse_profile(text: &str) -> Result<Profile, String> {
-    let is_meant = |it: &Profile| it.name().eq_ignore_ascii_case(text.trim());
-    let found = [Profile::Friends, Profile::Programs].into_iter().find(is_meant);
-    found.ok_or_else(|| format!("{text:?} is neither friends nor programs"))
+    [Profile::Friends, Profile::Programs]
+        .into_iter()
+        .find(|profile| profile.name().eq_ignore_ascii_case(text.trim()))
+        .ok_or_else(|| format!("{text:?} is neither friends nor programs"))
 }
 
 /// Asks what the network is for. `None` if there is no terminal.
@@ -381,13 +386,13 @@ fn ask_profile(out: &mut Output) -> Result<Option<Profile>, Failure> {
         out.text("[friends] ")?;
         out.flush()?;
         let mut answer = String::new();
-        match io::stdin().read_line(&mut answer).map(|bytes| (bytes, parse_profile(&answer))) {
-            Ok((0, _)) | Err(_) => {
-                return Err(Failure::usage("give --for friends or --for programs"));
-            }
-            Ok((_, Ok(profile))) => return Ok(Some(profile)),
-            Ok(_) if answer.trim().is_empty() => return Ok(Some(Profile::Friends)),
-            Ok(_) => out.line("Type friends or programs.")?,
+        if !io::stdin().read_line(&mut answer).is_ok_and(|bytes| bytes > 0) {
+            return Err(Failure::usage("give --for friends or --for programs"));
+        }
+        match parse_profile(&answer) {
+            Ok(profile) => return Ok(Some(profile)),
+            Err(_) if answer.trim().is_empty() => return Ok(Some(Profile::Friends)),
+            Err(_) => out.line("Type friends or programs.")?,
         }
     }
 }

@@ -158,9 +158,10 @@ impl Restart {
             network_file,
         };
 
-        match global.json {
-            true => out.json("network.restart", &report)?,
-            false => self.print(&report, &network, out)?,
+        if global.json {
+            out.json("network.restart", &report)?;
+        } else {
+            self.print(&report, &network, out)?;
         }
         Ok(Exit::Done)
     }
@@ -231,7 +232,8 @@ impl Restart {
     /// if it is too late to forge others, this waits until the round can be sealed with them.
     fn draft(&self, global: &GlobalOptions) -> Result<RestartDocument, Failure> {
         FILE.note_new_file(self.file.as_deref());
-        let (node, order) = (global.client()?, self.order(None));
+        let node = global.client()?;
+        let order = self.order(None);
         let document: RestartDocument = api::parse(&node.post("/v1/restart", &order)?)?;
 
         let clock = FILE.parse_network(&document.network)?.clock;
@@ -263,8 +265,8 @@ impl Restart {
         let listed = document.restart.to_listed();
         let path = self.network_file(&document.restart);
         // A restart cannot be repeated, so a path that does not work must be found before it.
-        let is_written =
-            network_file::load_file(&path).is_ok_and(|it| it.checkpoints.contains(&listed));
+        let is_written = network_file::load_file(&path)
+            .is_ok_and(|network| network.checkpoints.contains(&listed));
         if !is_written {
             self.check_network_file(&document.restart)?;
         }
@@ -283,7 +285,7 @@ impl Restart {
         // The new network file is made from the node's answer, since nothing has proven the network
         // that came with `document`.
         let mut text = api::parse::<RestartDocument>(&answer)?.network;
-        if !Network::parse(&text).is_ok_and(|it| it.checkpoints.contains(&listed)) {
+        if !Network::parse(&text).is_ok_and(|network| network.checkpoints.contains(&listed)) {
             text = format!("{text}\n{}", listed.to_toml());
         }
         keeper::write_network_file(&path, &text)?;
@@ -291,21 +293,21 @@ impl Restart {
     }
 
     fn network_file(&self, restart: &restart::Restart) -> PathBuf {
-        let default = || PathBuf::from(format!("network-seal-{}.toml", restart.checkpoint.index));
-        self.out.clone().unwrap_or_else(default)
+        self.out.clone().unwrap_or_else(|| {
+            PathBuf::from(format!("network-seal-{}.toml", restart.checkpoint.index))
+        })
     }
 
     /// Fails if the new network file could not be written.
     fn check_network_file(&self, restart: &restart::Restart) -> Result<(), Failure> {
-        let checked = file::check_creatable(&self.network_file(restart), "network file");
-        checked.map_err(|failure| match failure.has_code("exists") && self.out.is_none() {
-            true => failure.action(
+        match file::check_creatable(&self.network_file(restart), "network file") {
+            Err(failure) if failure.has_code("exists") && self.out.is_none() => Err(failure.action(
                 "nothing is sent. You may have sent a restart for this seal before, and a second \
                  one divides the nodes. If a trust list has voided it, or the file is of another \
                  network, name a new one with --out",
-            ),
-            false => failure,
-        })
+            )),
+            checked => checked,
+        }
     }
 
     fn print(
@@ -315,7 +317,8 @@ impl Restart {
         out: &mut Output,
     ) -> Result<(), Failure> {
         let RestartReport { index, id, round, .. } = report;
-        let (name, voters) = (&network.name, format_count(report.voters as u64, "voter"));
+        let name = &network.name;
+        let voters = format_count(report.voters as u64, "voter");
         let missing = format_count(report.missing_signatures as u64, "more signature");
         out.line(format_args!(
             "Restart of {name} at seal {index}, with {voters}. Its id is {id}."
@@ -324,7 +327,7 @@ impl Restart {
             "It seals all rounds up to {round} with their rewards, and drops later blocks."
         ))?;
 
-        if let Some(seals) = report.undone_seals.map(|it| format_count(it, "seal")) {
+        if let Some(seals) = report.undone_seals.map(|count| format_count(count, "seal")) {
             out.line(format_args!(
                 "It undoes {seals} of other members. Their boards halt, and offer to fetch the chain again."
             ))?;
@@ -379,8 +382,9 @@ fn list_vote_changes(change: &str, voters: &[VoterDocument]) -> Vec<String> {
 }
 
 fn needs_heaviest(voters: &[Voter]) -> bool {
-    let weights = || voters.iter().map(|it| u64::from(it.weight));
-    let (all, heaviest) = (weights().sum(), weights().max().unwrap_or(0));
+    let weights = voters.iter().map(|voter| u64::from(voter.weight));
+    let all: u64 = weights.clone().sum();
+    let heaviest = weights.max().unwrap_or(0);
     !is_two_thirds(all - heaviest, all)
 }
 

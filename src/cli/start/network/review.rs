@@ -76,8 +76,10 @@ pub(crate) fn find_errors_and_warnings(text: &str) -> (Vec<Finding>, Vec<Finding
                 return (placeholders, Vec::new());
             }
 
-            let comments = ignored_keys(&network, text).chain(doubtful_comments(&network, text));
-            (Vec::new(), comments.chain(warnings(&network, text)).collect())
+            let mut findings = ignored_keys(&network, text);
+            findings.extend(doubtful_comments(&network, text));
+            findings.extend(warnings(&network, text));
+            (Vec::new(), findings)
         }
         Err(NetworkError::Syntax { line, why }) => {
             (vec![Finding { line, message: why, ..Finding::default() }], Vec::new())
@@ -94,8 +96,9 @@ fn find_placeholder_keys(network: &Network, text: &str) -> Vec<Finding> {
     if network.source != Source::Ledger {
         return Vec::new();
     }
-    let founders = network.founders.iter().map(|it| ("founders.public_key", it.public_key));
-    let readers = network.readers().iter().map(|it| ("readers", it.key));
+    let founders =
+        network.founders.iter().map(|founder| ("founders.public_key", founder.public_key));
+    let readers = network.readers().iter().map(|reader| ("readers", reader.key));
     let keepers = network.restart_keys().iter().map(|key| ("restart_keys", *key));
 
     let mut findings = Vec::new();
@@ -122,46 +125,58 @@ fn find_placeholder_keys(network: &Network, text: &str) -> Vec<Finding> {
 
 /// Warns of comments with a key that the network does not use. Readers and restart keys may be
 /// comments, so one with a mistyped label is no error.
-fn ignored_keys(network: &Network, text: &str) -> impl Iterator<Item = Finding> {
-    let is_ignored = |word: &str| {
-        word.to_ascii_lowercase().parse::<PublicKey>().is_ok_and(|key| {
-            let is_id = key.0 == network.id().0
-                || network.checkpoints.iter().any(|it| it.checkpoint.id().0 == key.0);
-            !is_id && !network.restart_keys().contains(&key) && !network.is_reader(&key)
-        })
+fn ignored_keys(network: &Network, text: &str) -> Vec<Finding> {
+    if network.source != Source::Ledger {
+        return Vec::new();
+    }
+    let action = if network.begins_with_todays_rules() {
+        MOVE_KEY
+    } else {
+        "begin it with \"# Ledger reader:\" or \"# Restart key:\""
     };
-    let is_suspect = move |(_, line): &(usize, &str)| {
-        network.source == Source::Ledger
-            && line.trim_start().starts_with('#')
-            && line.split([' ', ':', '@', '"']).any(is_ignored)
-    };
-    let action = match network.begins_with_todays_rules() {
-        true => MOVE_KEY,
-        false => "begin it with \"# Ledger reader:\" or \"# Restart key:\"",
-    };
-    text.lines().enumerate().filter(is_suspect).map(move |(at, _)| Finding {
-        line: Some(at + 1),
-        message: "the key in this comment has no effect".to_owned(),
-        action: Some(action.to_owned()),
-        ..Finding::default()
-    })
+
+    let mut findings = Vec::new();
+    for (at, line) in text.lines().enumerate() {
+        let is_comment = line.trim_start().starts_with('#');
+        if is_comment && line.split([' ', ':', '@', '"']).any(|word| is_unused_key(network, word)) {
+            findings.push(Finding {
+                line: Some(at + 1),
+                message: "the key in this comment has no effect".to_owned(),
+                action: Some(action.to_owned()),
+                ..Finding::default()
+            });
+        }
+    }
+    findings
+}
+
+/// Whether a word looks like a public key, and is no id, restart key or reader of the network.
+fn is_unused_key(network: &Network, word: &str) -> bool {
+    let Ok(key) = word.to_ascii_lowercase().parse::<PublicKey>() else { return false };
+    let is_id = key.0 == network.id().0
+        || network.checkpoints.iter().any(|listed| listed.checkpoint.id().0 == key.0);
+    !is_id && !network.restart_keys().contains(&key) && !network.is_reader(&key)
 }
 
 /// Warns of notes that look as if they named a key, and of keys that a TOML tool would drop.
 fn doubtful_comments(network: &Network, text: &str) -> impl Iterator<Item = Finding> {
     key_comments(text).filter_map(|(line, has_key)| {
-        let (message, action) = match has_key {
-            false => (
+        let (message, action) = if !has_key {
+            (
                 "this comment has no key, so it counts as a note",
                 "if it is one, begin it with other words",
-            ),
-            true if network.begins_with_todays_rules() => {
-                ("a tool that rewrites the file may drop this comment with its key", MOVE_KEY)
-            }
-            true => return None,
+            )
+        } else if network.begins_with_todays_rules() {
+            ("a tool that rewrites the file may drop this comment with its key", MOVE_KEY)
+        } else {
+            return None;
         };
-        let (message, action) = (message.to_owned(), Some(action.to_owned()));
-        Some(Finding { line: Some(line), message, action, ..Finding::default() })
+        Some(Finding {
+            line: Some(line),
+            message: message.to_owned(),
+            action: Some(action.to_owned()),
+            ..Finding::default()
+        })
     })
 }
 
@@ -201,9 +216,9 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
         warn("slot_seconds", None, "short for boards: 2 or more are advised".to_owned());
     }
 
-    let endpoints = || network.founders.iter().filter_map(|it| it.endpoint);
-    let has_loopback_founder = endpoints().any(|it| it.ip.is_loopback());
-    let has_remote_founder = endpoints().any(|it| !it.ip.is_loopback());
+    let endpoints = network.founders.iter().filter_map(|founder| founder.endpoint);
+    let has_loopback_founder = endpoints.clone().any(|endpoint| endpoint.ip.is_loopback());
+    let has_remote_founder = endpoints.clone().any(|endpoint| !endpoint.ip.is_loopback());
     for (number, founder) in network.founders.iter().enumerate() {
         let Some(endpoint @ Endpoint { ip, .. }) = founder.endpoint else {
             continue;
@@ -242,7 +257,7 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
     }
 
     found.extend(
-        launch_check::find_risks(network).into_iter().map(|it| Finding::from_risk(&lines, it)),
+        launch_check::find_risks(network).into_iter().map(|risk| Finding::from_risk(&lines, risk)),
     );
     found
 }
@@ -259,7 +274,7 @@ pub(super) struct KeyLines<'a> {
 impl<'a> KeyLines<'a> {
     pub(super) fn new(text: &'a str) -> KeyLines<'a> {
         let breaks = text.match_indices('\n').map(|(at, _)| at).collect();
-        KeyLines { document: DeTable::parse(text).ok().map(|it| it.into_inner()), breaks }
+        KeyLines { document: DeTable::parse(text).ok().map(|table| table.into_inner()), breaks }
     }
 
     /// The line number of a dotted key. If its first part is an array, `item` selects the element.
@@ -284,7 +299,7 @@ impl<'a> KeyLines<'a> {
                 _ => break,
             }
         }
-        at.map(|at| self.breaks.partition_point(|it| *it < at) + 1)
+        at.map(|at| self.breaks.partition_point(|position| *position < at) + 1)
     }
 }
 

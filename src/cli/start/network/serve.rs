@@ -104,10 +104,13 @@ impl Serve {
             out.flush()?;
         }
 
-        let server = check.passes().then(|| server.start(&file)).transpose()?;
-        if server.is_some() {
+        let server = if check.passes() {
+            let outcome = server.start(&file)?;
             require_ledger_is_read(global)?;
-        }
+            Some(outcome)
+        } else {
+            None
+        };
         let exit = if server.is_some() { Exit::Done } else { Exit::Failed };
         match &server {
             _ if global.json => out.json("network.serve", &ServeDocument { server, check })?,
@@ -142,7 +145,8 @@ impl Serve {
         };
         out.line(format_args!("\nThis server runs. Its key {} is {role}.", outcome.public_key))?;
 
-        let (now, launch) = (SystemClock::start().now(), launch_time(network));
+        let now = SystemClock::start().now();
+        let launch = launch_time(network);
         if now.wall < launch {
             out.line(format_args!("The network begins on {}.", date::format_to_second(launch)))?;
         }
@@ -189,7 +193,8 @@ fn require_ledger_is_read(global: &GlobalOptions) -> Result<(), Failure> {
         }
 
         // A lock ends by itself, and so may a fault from before this command.
-        fault = ledger.message.filter(|_| ledger.code.as_deref() != Some("locked"));
+        let is_locked = ledger.code.as_deref() == Some("locked");
+        fault = if is_locked { None } else { ledger.message };
         sleep(POLL_PAUSE);
     }
 
@@ -208,12 +213,13 @@ pub(super) fn coin_node(
     cookie: Option<&Path>,
 ) -> Result<Option<CoinNode>, Failure> {
     let Some(user) = user else {
-        return match rpc.is_some() || cookie.is_some() {
-            true => Err(Failure::usage("--rpc and --cookie go with --coin-user")),
-            false => Ok(None),
-        };
+        if rpc.is_some() || cookie.is_some() {
+            return Err(Failure::usage("--rpc and --cookie go with --coin-user"));
+        }
+        return Ok(None);
     };
-    let (rpc, cookie) = (rpc.map(str::to_owned), cookie.map(absolute).transpose()?);
+    let rpc = rpc.map(str::to_owned);
+    let cookie = cookie.map(absolute).transpose()?;
     Ok(Some(CoinNode { user: user.to_owned(), rpc, cookie }))
 }
 
@@ -224,8 +230,8 @@ pub(super) fn command_text(ledger: &LedgerSource, join_line: &str) -> String {
         LedgerSource::File(path) => words.push(format!("--ledger {}", shell_quote(path))),
         LedgerSource::Follower(CoinNode { user, rpc, cookie }) => {
             words.push(format!("--coin-user {user}"));
-            words.extend(rpc.iter().map(|it| format!("--rpc {}", shell_quote(it))));
-            words.extend(cookie.iter().map(|it| format!("--cookie {}", shell_quote(it))));
+            words.extend(rpc.iter().map(|rpc| format!("--rpc {}", shell_quote(rpc))));
+            words.extend(cookie.iter().map(|cookie| format!("--cookie {}", shell_quote(cookie))));
         }
     }
     words.push(join_line.to_owned());
@@ -234,8 +240,8 @@ pub(super) fn command_text(ledger: &LedgerSource, join_line: &str) -> String {
 
 /// A backup may have any mode, unlike a node's key file.
 fn read_key(path: &Path) -> Result<SecretKey, Failure> {
-    match path == Path::new("-") {
-        true => secret::parse(&file::read_stdin(KEY_FILE_BYTES_MAX)?, "standard input"),
-        false => secret::parse(&file::read(path, KEY_FILE_BYTES_MAX, "key")?, &escape_path(path)),
+    if path == Path::new("-") {
+        return secret::parse(&file::read_stdin(KEY_FILE_BYTES_MAX)?, "standard input");
     }
+    secret::parse(&file::read(path, KEY_FILE_BYTES_MAX, "key")?, &escape_path(path))
 }

@@ -186,7 +186,7 @@ impl Trust {
                 ));
             }
         }
-        if let Some(path) = self.file.as_ref().filter(|_| !is_in_force) {
+        if !is_in_force && let Some(path) = &self.file {
             FILE.write(path, &document)?;
         }
 
@@ -265,7 +265,8 @@ impl Trust {
             ("alone=1", self.alone || self.force),
             ("without_rival=1", self.may_leave_rival()),
         ];
-        let query = Vec::from_iter(options.iter().filter(|(_, is_set)| *is_set).map(|(it, _)| *it));
+        let query =
+            Vec::from_iter(options.iter().filter(|(_, is_set)| *is_set).map(|(option, _)| *option));
         if query.is_empty() { path.to_owned() } else { format!("{path}?{}", query.join("&")) }
     }
 
@@ -329,7 +330,8 @@ impl Trust {
             if !self.only_shows(purpose) {
                 draft.rival_changes.apply_to(&mut draft.next.list, self.may_leave_rival());
             }
-            return self.edit(&mut draft.next.list, &network).map(|()| draft);
+            self.edit(&mut draft.next.list, &network)?;
+            return Ok(draft);
         };
 
         // The next keeper may repeat the first one's whole command. So changes are allowed beside a
@@ -383,9 +385,12 @@ impl Trust {
         document: &TrustDocument,
     ) -> Result<PathBuf, Failure> {
         let signed = &document.next;
-        let default = || PathBuf::from(format!("network-list-{}.toml", signed.list.number));
-        let path = self.out.clone().unwrap_or_else(default);
-        let is_written = network_file::load_file(&path).is_ok_and(|it| signed.is_in_force_on(&it));
+        let path = self
+            .out
+            .clone()
+            .unwrap_or_else(|| PathBuf::from(format!("network-list-{}.toml", signed.list.number)));
+        let is_written =
+            network_file::load_file(&path).is_ok_and(|network| signed.is_in_force_on(&network));
         if !is_written {
             file::check_creatable(&path, "network file")?;
         }

@@ -38,7 +38,8 @@ complete -F _hypernode hypernode
 /// Generates the completion script for bash.
 pub(crate) fn script(entries: &[CommandEntry]) -> String {
     let commands: Vec<String> = entries[1..].iter().map(CommandEntry::path).collect();
-    let (mut values, mut choices) = (String::new(), String::new());
+    let mut values = String::new();
+    let mut choices = String::new();
 
     for entry in entries {
         let place = entry.path();

@@ -1,7 +1,5 @@
 //! fish: a line for each command and option, with the words that must stand before it.
 
-use std::fmt::Write;
-
 use crate::cli::tools::tree::{CommandEntry, ValueKind, one_line_description, option_value_kind};
 
 /// The start of the script, with functions that test which command has been typed.
@@ -29,7 +27,6 @@ complete -c hypernode -f
 /// Generates the completion script for fish.
 pub(crate) fn script(entries: &[CommandEntry]) -> String {
     let mut text = HEAD.to_owned();
-    let mut line = |line: String| writeln!(text, "{line}").expect("a string takes all text");
 
     for entry in entries {
         let words = entry.words.join(" ");
@@ -42,13 +39,11 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
 
         for command in &entry.info.commands {
             let description = quote(&one_line_description(command.command.description));
-            line(format!("{head} -a {} -d {description}", command.name));
+            text += &format!("{head} -a {} -d {description}\n", command.name);
         }
 
-        if let Some(takes) =
-            value_completion_flags(entry.first_positional_kind()).filter(|_| !is_group)
-        {
-            line(format!("{head} {takes}"));
+        if !is_group && let Some(takes) = value_completion_flags(entry.first_positional_kind()) {
+            text += &format!("{head} {takes}\n");
         }
 
         for flag in entry.options() {
@@ -60,7 +55,7 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
                     format!(" -r {}", value_completion_flags(value).unwrap_or("-f".to_owned()))
                 }
             };
-            line(format!("{head} -l {name}{takes} -d {description}"));
+            text += &format!("{head} -l {name}{takes} -d {description}\n");
         }
     }
     text

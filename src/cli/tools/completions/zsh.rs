@@ -34,7 +34,8 @@ fi
 /// Generates the completion script for zsh.
 pub(crate) fn script(entries: &[CommandEntry]) -> String {
     let commands: Vec<String> = entries[1..].iter().map(CommandEntry::path).collect();
-    let (mut values, mut choices) = (String::new(), String::new());
+    let mut values = String::new();
+    let mut choices = String::new();
 
     for entry in entries {
         let place = entry.path();
@@ -54,11 +55,10 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
         let pairs =
             pairs.map(|command| described_choice(command.name, command.command.description));
         let pairs: Vec<String> = pairs.collect();
-        let act = match pairs.is_empty() {
-            true => value_completion_action(entry.first_positional_kind()),
-            false => {
-                format!("commands=({}); _describe command commands; ", pairs.join(" "))
-            }
+        let act = if pairs.is_empty() {
+            value_completion_action(entry.first_positional_kind())
+        } else {
+            format!("commands=({}); _describe command commands; ", pairs.join(" "))
         };
 
         let options: Vec<String> =
@@ -74,14 +74,16 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
 }
 
 fn value_completion_action(value: ValueKind) -> String {
-    let words =
-        |words: &[&str]| format!("choices=({}); _describe value choices; ", words.join(" "));
     match value {
         ValueKind::Path => "_files; ".to_owned(),
-        ValueKind::Word(list) => words(list),
-        ValueKind::WordOrPath(list) => words(list) + "_files; ",
+        ValueKind::Word(words) => offer_words(words),
+        ValueKind::WordOrPath(words) => offer_words(words) + "_files; ",
         ValueKind::Other => String::new(),
     }
+}
+
+fn offer_words(words: &[&str]) -> String {
+    format!("choices=({}); _describe value choices; ", words.join(" "))
 }
 
 /// A name and what it is for, as `_describe` takes them.

@@ -5,7 +5,7 @@ use hypernode_base::input::join_target::line_failure;
 use hypernode_base::text::output::{Output, shell_quote};
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::Name;
-use hypernode_core::types::network::{Founder, LedgerReader, LedgerRules, Network, NetworkError};
+use hypernode_core::types::network::{Founder, LedgerReader, LedgerRules, Network};
 use hypernode_core::types::pow::Coin;
 use hypernode_node::documents::join_line::JoinLineDocument;
 use hypernode_node::documents::wallet::tool_options;
@@ -44,12 +44,14 @@ impl New {
 
     /// What each founder has to register. The first one's IP is in it only if it was typed.
     pub(super) fn registrations(&self, network: &Network) -> Vec<FounderRegistration> {
-        let describe = |(number, founder): (usize, &Founder)| {
-            let endpoint = founder.endpoint.filter(|_| number > 0 || self.public.is_some());
+        let mut registrations = Vec::new();
+        for (number, founder) in network.founders.iter().enumerate() {
+            let is_typed = number > 0 || self.public.is_some();
+            let endpoint = if is_typed { founder.endpoint } else { None };
             let data = registration_data(network, &Founder { endpoint, ..*founder });
-            FounderRegistration { name: founder.name, data }
-        };
-        network.founders.iter().enumerate().map(describe).collect()
+            registrations.push(FounderRegistration { name: founder.name, data });
+        }
+        registrations
     }
 
     /// Fails if an option is given that only a public network has.
@@ -133,17 +135,22 @@ impl New {
             (None, Some(ledger)) if self.dir.is_none() => LedgerSource::File(ledger.clone()),
             (None, _) => return Ok(None),
         };
-        Ok(JoinLineDocument::new(network).ok().map(|it| serve::command_text(&ledger, &it.line)))
+        Ok(JoinLineDocument::new(network)
+            .ok()
+            .map(|document| serve::command_text(&ledger, &document.line)))
     }
 
     /// The tables `[parameters]` and `[ledger]`. Most defaults are those of the network `main`.
     pub(super) fn public_tables(&self) -> String {
-        let (main, unset) = (Network::main(), LedgerRules::default());
-        let (depth, step) =
-            (self.depth.unwrap_or(main.ledger.depth), self.step.unwrap_or(DEFAULT_STEP));
+        let main = Network::main();
+        let unset = LedgerRules::default();
+        let depth = self.depth.unwrap_or(main.ledger.depth);
+        let step = self.step.unwrap_or(DEFAULT_STEP);
         let first_height = self.first_height.unwrap_or(unset.first_height);
-        let controller =
-            self.controller.as_ref().map_or(unset.controller, |it| it.trim().to_ascii_lowercase());
+        let controller = self
+            .controller
+            .as_ref()
+            .map_or(unset.controller, |address| address.trim().to_ascii_lowercase());
         format!(
             "[parameters]\n{}[ledger]\ndepth = {depth}\nstep = {step}\nfirst_height = {first_height}\n\
              controller = {}\naddresses = \"all\"\ncollateral = {}\n",
@@ -161,16 +168,17 @@ impl New {
                 named.iter().map(|text| parse_reader(text, network)).collect::<Result<_, _>>()?
             }
         };
-        let invalid = |error: NetworkError| invalid_network(&error);
-        network.set_readers(readers).map_err(invalid)?;
-        network.set_restart_keys(self.restart_keys.clone()).map_err(invalid)?;
+        network.set_readers(readers).map_err(|error| invalid_network(&error))?;
+        network
+            .set_restart_keys(self.restart_keys.clone())
+            .map_err(|error| invalid_network(&error))?;
         if let Some(coin) = self.coin.clone() {
             coin.put_into(network);
         }
-        self.register_with
-            .iter()
-            .try_for_each(|it| network.set_register_command(it))
-            .map_err(invalid)
+        if let Some(command) = &self.register_with {
+            network.set_register_command(command).map_err(|error| invalid_network(&error))?;
+        }
+        Ok(())
     }
 
     pub(super) fn print_public(
@@ -179,8 +187,8 @@ impl New {
         node: &NewNode,
         out: &mut Output,
     ) -> Result<(), Failure> {
-        let (start, round) =
-            (date::format_to_second(network.clock.origin), words(network.clock.round_ms()));
+        let start = date::format_to_second(network.clock.origin);
+        let round = words(network.clock.round_ms());
         out.line(format_args!(
             "Network {} begins on {start}. A round takes {round}.",
             network.name
@@ -298,8 +306,10 @@ fn to_reader(founder: &Founder) -> Option<LedgerReader> {
 /// Parses `KEY@HOST`, `FOUNDER@HOST`, or the name of a founder that has an endpoint.
 fn parse_reader(text: &str, network: &Network) -> Result<LedgerReader, Failure> {
     let (who, host) = text.split_once('@').map_or((text, None), |(who, host)| (who, Some(host)));
-    let is_meant = |name: Name| name.to_string().eq_ignore_ascii_case(who.trim());
-    let reader = match (network.founders.iter().find(|it| it.name.is_some_and(is_meant)), host) {
+    let founder = network.founders.iter().find(|founder| {
+        founder.name.is_some_and(|name| name.to_string().eq_ignore_ascii_case(who.trim()))
+    });
+    let reader = match (founder, host) {
         (Some(founder), Some(host)) => format!("{}@{host}", founder.public_key).parse(),
         (Some(founder), None) => {
             to_reader(founder).ok_or_else(|| format!("{who} has no address; write {who}@HOST"))

@@ -3,7 +3,6 @@
 use hypernode_base::failure::Failure;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::network::trust_list::TrustList;
 
@@ -19,7 +18,7 @@ impl Trust {
         self.remove.iter().try_for_each(|text| remove(list, text.trim(), network))?;
 
         for reader in &self.add_reader {
-            list.readers.retain(|it| it.key != reader.key);
+            list.readers.retain(|known| known.key != reader.key);
             list.readers.push(reader.clone());
         }
 
@@ -33,7 +32,7 @@ impl Trust {
         for text in &self.add_host {
             let host = HostPort::typed(text)
                 .map_err(|why| Failure::usage(format!("--add-host: {why}")))?;
-            list.hosts.retain(|it| *it != host);
+            list.hosts.retain(|known| *known != host);
             list.hosts.push(host);
         }
 
@@ -44,14 +43,18 @@ impl Trust {
 
 /// Removes all that has this public key, host or name. A typo must not leave a stolen key in.
 fn remove(list: &mut TrustList, text: &str, network: &Network) -> Result<(), Failure> {
-    let is_named = |name: Name| name.as_str().eq_ignore_ascii_case(text);
-    let founder = network.founders.iter().find(|it| it.name.is_some_and(is_named));
+    let founder = network
+        .founders
+        .iter()
+        .find(|founder| founder.name.is_some_and(|name| name.as_str().eq_ignore_ascii_case(text)));
     let key = parse_key(text.split_once('@').map_or(text, |(key, _)| key))
-        .or(founder.map(|it| it.public_key));
-    let (host, before) = (HostPort::typed(text).ok(), list.clone());
-    list.readers.retain(|it| Some(it.key) != key && Some(&it.host) != host.as_ref());
-    list.restart_keys.retain(|it| Some(*it) != key);
-    list.hosts.retain(|it| Some(it) != host.as_ref());
+        .or(founder.map(|founder| founder.public_key));
+    let host = HostPort::typed(text).ok();
+
+    let before = list.clone();
+    list.readers.retain(|reader| Some(reader.key) != key && Some(&reader.host) != host.as_ref());
+    list.restart_keys.retain(|known| Some(*known) != key);
+    list.hosts.retain(|known| Some(known) != host.as_ref());
     if *list == before {
         return Err(Failure::usage(format!("--remove: {text:?} is not on the list"))
             .action("copy a whole key or host from `hypernode network trust`"));

@@ -13,8 +13,10 @@ use hypernode_node::documents::AccountDocument;
 /// behind the reader's own router may be unable to reach it.
 pub(super) fn visit(list: &TrustList, network: &Network) -> Result<Vec<String>, Failure> {
     let mut warnings = Vec::new();
-    for reader in list.readers.iter().filter(|it| !network.readers().contains(it)) {
-        match with_peer(network.id(), &reader.host, async |it: &mut PeerClient| Ok(it.hello.key)) {
+    for reader in list.readers.iter().filter(|reader| !network.readers().contains(reader)) {
+        match with_peer(network.id(), &reader.host, async |peer: &mut PeerClient| {
+            Ok(peer.hello.key)
+        }) {
             Ok(key) if key == reader.key => {}
             Ok(key) => {
                 let message = format!("the node at {} has another key: {key}", reader.host);
@@ -37,9 +39,12 @@ pub(super) fn list_unregistered(
     api: &ApiClient,
 ) -> Vec<String> {
     let mut warnings = Vec::new();
-    for reader in list.readers.iter().filter(|it| !network.readers().contains(it)) {
+    for reader in list.readers.iter().filter(|reader| !network.readers().contains(reader)) {
         let path = format!("/v1/addresses/{}", network.address_of(&reader.key));
-        if api.fetch_json::<AccountDocument>(&path).is_ok_and(|it| it.registered.is_none()) {
+        if api
+            .fetch_json::<AccountDocument>(&path)
+            .is_ok_and(|account| account.registered.is_none())
+        {
             warnings.push(format!(
                 "the new reader at {} is not registered, so it cannot report payouts or tell holders \
                  of outages; register it if it is to pay",

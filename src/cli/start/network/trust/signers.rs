@@ -18,7 +18,8 @@ pub(super) struct Signers {
 
 impl Signers {
     pub(super) fn of(document: &TrustDocument, network: &Network, options: &Trust) -> Signers {
-        let (present, new) = (network.restart_keys(), &document.next.list.restart_keys);
+        let present = network.restart_keys();
+        let new = &document.next.list.restart_keys;
         let mut signers =
             Signers { groups: vec![present.to_vec(), new.clone()], added: Vec::new() };
         if !options.force && !options.without_added_keys {
@@ -27,7 +28,7 @@ impl Signers {
             signers.added.extend(new.iter().filter(|key| !tried.contains(key)));
         }
         if !options.may_leave_rival() {
-            signers.groups.extend(document.rival.as_ref().map(|it| it.restart_keys.clone()));
+            signers.groups.extend(document.rival.as_ref().map(|rival| rival.restart_keys.clone()));
         }
         signers
     }

@@ -38,9 +38,10 @@ impl Reach {
 
 /// What the keepers should know about a network with their new list.
 pub(super) fn warnings(after: &Network, rival: Option<&TrustList>) -> Vec<String> {
-    let risks = find_trust_risks(after).into_iter().map(|it| format!("{}: {}", it.key, it.message));
-    let rival = rival.map(|it| {
-        format!("some nodes have another list {}, so most of its keys must sign too, unless you add --force", it.number)
+    let risks =
+        find_trust_risks(after).into_iter().map(|risk| format!("{}: {}", risk.key, risk.message));
+    let rival = rival.map(|list| {
+        format!("some nodes have another list {}, so most of its keys must sign too, unless you add --force", list.number)
     });
     risks.chain(rival).collect()
 }
@@ -124,7 +125,7 @@ fn print_reunion(report: &TrustReport, network: &Network, out: &mut Output) -> R
         out.line("These members have another last seal than this node. Those on another chain lose its seals, and must fetch the chain again. Do not pay the rounds of such a chain.")?;
     }
     for MemberElsewhere { address, name, seal } in &report.elsewhere {
-        let name = name.as_ref().map_or(String::new(), |it| format!("  {it}"));
+        let name = name.as_ref().map_or(String::new(), |name| format!("  {name}"));
         out.line(format_args!("  at seal {seal}  {address}{name}"))?;
     }
 
@@ -162,30 +163,36 @@ fn print_next_signature(
 
 /// Marks what the list adds with `+`, and what it removes with `-`.
 fn print_rows(report: &TrustReport, network: &Network, out: &mut Output) -> Result<(), Failure> {
-    let (old, new) = (rows(&TrustList::after(network), network), rows(&report.list, network));
+    let old = rows(&TrustList::after(network), network);
+    let new = rows(&report.list, network);
     for row in &new {
         out.line(format_args!("{} {row}", if old.contains(row) { ' ' } else { '+' }))?;
     }
-    old.iter()
-        .filter(|it| !new.contains(it))
-        .try_for_each(|it| out.line(format_args!("- {it}")))?;
+    for row in old.iter().filter(|row| !new.contains(row)) {
+        out.line(format_args!("- {row}"))?;
+    }
     print_warnings(report, out)
 }
 
 fn print_warnings(report: &TrustReport, out: &mut Output) -> Result<(), Failure> {
     out.flush()?;
-    report.warnings.iter().for_each(|it| print_stderr(format_args!("warning: {it}")));
+    for warning in &report.warnings {
+        print_stderr(format_args!("warning: {warning}"));
+    }
     Ok(())
 }
 
 fn rows(list: &TrustList, network: &Network) -> Vec<String> {
     let readers = list.readers.iter().map(|reader| {
-        let founder = network.founders.iter().find(|it| it.public_key == reader.key);
-        let name = founder.and_then(|it| it.name).map(|it| format!("{it} ")).unwrap_or_default();
+        let founder = network.founders.iter().find(|founder| founder.public_key == reader.key);
+        let name = founder
+            .and_then(|founder| founder.name)
+            .map(|name| format!("{name} "))
+            .unwrap_or_default();
         format!("reader       {}\n{:15}{name}at {}", reader.key, "", reader.host)
     });
-    let keys = list.restart_keys.iter().map(|it| format!("restart key  {it}"));
-    let hosts = list.hosts.iter().map(|it| format!("host         {it}"));
-    let restarts = list.restarts.iter().map(|it| format!("restart      {it}"));
+    let keys = list.restart_keys.iter().map(|key| format!("restart key  {key}"));
+    let hosts = list.hosts.iter().map(|host| format!("host         {host}"));
+    let restarts = list.restarts.iter().map(|id| format!("restart      {id}"));
     readers.chain(keys).chain(hosts).chain(restarts).collect()
 }
