@@ -220,8 +220,11 @@ impl Pluggable for Sim {
 }
 
 fn check_at_most(option: &str, number: Option<u64>, most: u32) -> Result<Option<u32>, Failure> {
-    let usage = || Failure::usage(format!("--{option}: 1 to {most} are possible"));
-    number.map(|it| u32::try_from(it).ok().filter(|it| *it <= most).ok_or_else(usage)).transpose()
+    let Some(number) = number else { return Ok(None) };
+    match u32::try_from(number) {
+        Ok(number) if number <= most => Ok(Some(number)),
+        _ => Err(Failure::usage(format!("--{option}: 1 to {most} are possible"))),
+    }
 }
 
 fn run_coin(options: &Options, mut printer: Printer) -> CommandResult {
@@ -235,7 +238,9 @@ fn run_coin(options: &Options, mut printer: Printer) -> CommandResult {
     printer.line(&format!("on the coin's network: {}", counts.replace('_', " ")))?;
     if !run.report.violations.is_empty() {
         printer.line("the story of the run:")?;
-        run.story.iter().try_for_each(|it| printer.line(&format!("  {it}")))?;
+        for line in &run.story {
+            printer.line(&format!("  {line}"))?;
+        }
     }
     printer.shrink = Some(shrink_coin);
     printer.finish(&run.report, Some(Details::Coin(&run.counts)), &run.command())
@@ -244,10 +249,13 @@ fn run_coin(options: &Options, mut printer: Printer) -> CommandResult {
 fn run_recovery(seed: &str, mut printer: Printer) -> CommandResult {
     let run = hypernode_sim::run_recovery(seed);
     let routers: Vec<&str> = run.routers.iter().map(|router| router.name()).collect();
-    let (profile, routers) = (run.profile.name(), routers.join(", "));
+    let routers = routers.join(", ");
+    let profile = run.profile.name();
     printer.line(&format!("a network for {profile}, behind these routers: {routers}"))?;
-    run.recoveries.iter().try_for_each(|it| printer.line(&format!("  {it}")))?;
-    let recovery_ms = run.recoveries.iter().map(|it| it.took_ms).collect();
+    for recovery in &run.recoveries {
+        printer.line(&format!("  {recovery}"))?;
+    }
+    let recovery_ms = run.recoveries.iter().map(|recovery| recovery.took_ms).collect();
     printer.finish(&run.report, Some(Details::Recovery { recovery_ms }), &run.command())
 }
 
@@ -298,7 +306,7 @@ fn run_switch(options: &Options, mut printer: Printer) -> CommandResult {
         format_count(closed_ports, "closed port"),
         format_count(blackouts, "blackout"),
     ))?;
-    let made = attacks.iter().map(|(name, count)| (*name, *count)).filter(|it| it.1 > 0);
+    let made = attacks.iter().map(|(name, count)| (*name, *count)).filter(|(_, count)| *count > 0);
     printer.line(&format!("attacks of proposers: {}", list(made.collect())))?;
     let summary = SwitchSummary { proposers_blocks, attacks, closed_ports, blackouts };
     printer.finish(&run.report, Some(Details::Switch(summary)), &run.command())
@@ -313,9 +321,10 @@ impl Printer<'_> {
     /// Prints the report. If the run has failed, also prints the `command` that replays it.
     fn finish(self, report: &Report, details: Option<Details>, command: &str) -> CommandResult {
         let elapsed_ms = self.clock.now().mono.0;
-        match self.json {
-            true => self.out.json("sim", &summarise(report, details, elapsed_ms))?,
-            false => print_report(report, elapsed_ms, self.out)?,
+        if self.json {
+            self.out.json("sim", &summarise(report, details, elapsed_ms))?;
+        } else {
+            print_report(report, elapsed_ms, self.out)?;
         }
 
         if report.violations.is_empty() {
@@ -323,7 +332,9 @@ impl Printer<'_> {
         }
         self.out.flush()?;
         // Scripts need only the result.
-        if let Some(shrink) = self.shrink.filter(|_| !self.json) {
+        if !self.json
+            && let Some(shrink) = self.shrink
+        {
             let runs = (SHRINK_BUDGET_MS / elapsed_ms.max(1)).min(SHRINK_RUNS_MAX);
             print_minimal_faults(report, shrink, u32::try_from(runs).unwrap_or(0));
         }
@@ -387,8 +398,8 @@ fn print_report(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<()
     ))?;
 
     if report.prunings + report.jumps > 0 {
-        let (prunings, jumps) =
-            (format_count(report.prunings, "time"), format_count(report.jumps, "jump"));
+        let prunings = format_count(report.prunings, "time");
+        let jumps = format_count(report.jumps, "jump");
         out.line(format_args!("nodes pruned {prunings}; {jumps} to the newest seal"))?;
     }
     if report.conflicts > 0 {
@@ -432,7 +443,8 @@ fn print_report(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<()
 fn print_minimal_faults(report: &Report, shrink: Shrink, runs_max: u32) {
     if runs_max > 0 && !report.plan.is_empty() {
         let least = shrink(report, runs_max);
-        let (kept, all) = (least.plan.len(), report.plan.len());
+        let kept = least.plan.len();
+        let all = report.plan.len();
         print_stderr(format_args!("{kept} of {all} faults are enough for a violation:"));
         for fault in &least.plan {
             print_stderr(format_args!("  {fault}"));

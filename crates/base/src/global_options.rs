@@ -40,16 +40,11 @@ pub struct GlobalOptions {
 impl GlobalOptions {
     /// Reads options of [`ALL`], each with its value. Errors are worded like those of argh.
     pub fn parse(given: &[(&str, Option<&str>)]) -> Result<GlobalOptions, String> {
-        let path = |option: &str| {
-            let mut values = given.iter().filter(|it| it.0 == option).map(|it| it.1);
-            match (values.next(), values.next()) {
-                (_, Some(_)) => Err(format!("{option}: duplicate values provided")),
-                (Some(None), _) => Err(format!("no value provided for option '{option}'")),
-                (value, None) => Ok(value.flatten().map(PathBuf::from)),
-            }
-        };
-        let json = given.contains(&(JSON.long, None));
-        Ok(GlobalOptions { config: path(CONFIG.long)?, api: path(API.long)?, json })
+        Ok(GlobalOptions {
+            config: find_path(given, CONFIG.long)?,
+            api: find_path(given, API.long)?,
+            json: given.contains(&(JSON.long, None)),
+        })
     }
 
     pub fn config(&self) -> Option<&Path> {
@@ -63,7 +58,10 @@ impl GlobalOptions {
 
     /// The network that `--network` has named, or else that of the node.
     pub fn network(&self, named: Option<&str>) -> Result<Network, Failure> {
-        named.map_or_else(|| configured_network(&Layers::read(self.config())?), network_file::load)
+        match named {
+            Some(name) => network_file::load(name),
+            None => configured_network(&Layers::read(self.config())?),
+        }
     }
 
     /// Like [`Self::network`], for a command that prints the network's trusted keys and hosts. Those
@@ -88,6 +86,16 @@ impl GlobalOptions {
             Failure::usage("no network file is given")
                 .action("name it, or name a node that has one with --config")
         })
+    }
+}
+
+/// The value of an option that takes a path, and may be given once.
+fn find_path(given: &[(&str, Option<&str>)], option: &str) -> Result<Option<PathBuf>, String> {
+    let mut values = given.iter().filter(|(name, _)| *name == option).map(|(_, value)| *value);
+    match (values.next(), values.next()) {
+        (_, Some(_)) => Err(format!("{option}: duplicate values provided")),
+        (Some(None), _) => Err(format!("no value provided for option '{option}'")),
+        (value, None) => Ok(value.flatten().map(PathBuf::from)),
     }
 }
 

@@ -50,9 +50,10 @@ pub async fn fetch(
         }
     };
 
-    let (stream, http) = (IgnoreWriteErrors(stream), http1::Builder::new());
+    let stream = IgnoreWriteErrors(stream);
+    let http = http1::Builder::new();
     exchange(stream, &http, request.map(Full::new), read).await.map_err(|error| {
-        match error.source().and_then(|it| it.downcast_ref::<io::Error>()) {
+        match error.source().and_then(|cause| cause.downcast_ref::<io::Error>()) {
             Some(cause) => io::Error::new(cause.kind(), cause.to_string()),
             None => io::Error::new(ErrorKind::InvalidData, error),
         }
@@ -79,7 +80,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for IgnoreWriteErrors<S> {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(context, bytes).map(|it| it.or(Ok(bytes.len())))
+        Pin::new(&mut self.0).poll_write(context, bytes).map(|written| written.or(Ok(bytes.len())))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -76,7 +76,7 @@ impl Json for Vec<u8> {
 
     fn from_json(value: &Value) -> Result<Self, String> {
         let bytes = match value {
-            Value::Array(list) => list.iter().map(|it| it.as_u64()?.try_into().ok()).collect(),
+            Value::Array(list) => list.iter().map(|byte| byte.as_u64()?.try_into().ok()).collect(),
             _ => value.as_str().and_then(decode_base64),
         };
         bytes.ok_or_else(|| "expected base64".to_owned())
@@ -157,7 +157,9 @@ pub fn write_field<T: Json + Default + PartialEq>(
 ) {
     if *value != T::default() {
         push_comma(out);
-        [b"\"", name.as_bytes(), b"\":"].iter().for_each(|part| out.extend(*part));
+        out.push(b'"');
+        out.extend(name.as_bytes());
+        out.extend(b"\":");
         match names {
             [] => value.write_json(out),
             _ => out.extend(with_variant_name(value.to_json(), names).to_string().bytes()),
@@ -172,7 +174,9 @@ fn with_variant_name(json: Value, names: &[&str]) -> Value {
 
 /// Adds a comma, unless a list or an object has just begun.
 fn push_comma(out: &mut Vec<u8>) {
-    out.extend((!matches!(out.last(), Some(b'[' | b'{'))).then_some(b','));
+    if !matches!(out.last(), Some(b'[' | b'{')) {
+        out.push(b',');
+    }
 }
 
 /// Reads a field, whose name may also be in camel case.
@@ -191,22 +195,34 @@ fn find_field<'a>(
     name: &str,
     names: &[&str],
 ) -> Result<Option<Cow<'a, Value>>, String> {
-    let plain = |text: &str| text.replace('_', "").to_ascii_lowercase();
     let fields = object.as_object().ok_or("expected an object")?;
-    let found = fields
-        .get(name)
-        .or_else(|| fields.iter().find(|it| plain(it.0) == plain(name)).map(|it| it.1));
-    let number = |it: &Value| match names.iter().position(|name| it == name) {
-        Some(number) => Ok(Value::from(number)),
-        None if i32::from_json(it).is_ok() => Ok(it.clone()),
-        None => Err(format!("{name}: expected one of {}", names.join(", "))),
-    };
+    let found = fields.get(name).or_else(|| {
+        let (_, value) = fields.iter().find(|(key, _)| fold_case(key) == fold_case(name))?;
+        Some(value)
+    });
     Ok(Some(match found {
         None | Some(Value::Null) => return Ok(None),
         Some(value) if names.is_empty() => Cow::Borrowed(value),
-        Some(Value::Array(list)) => Cow::Owned(list.iter().map(number).collect::<Result<_, _>>()?),
-        Some(value) => Cow::Owned(number(value)?),
+        Some(Value::Array(list)) => {
+            let numbers = list.iter().map(|variant| variant_number(variant, name, names));
+            Cow::Owned(numbers.collect::<Result<_, _>>()?)
+        }
+        Some(variant) => Cow::Owned(variant_number(variant, name, names)?),
     }))
+}
+
+/// The form of a field's name in which snake case and camel case are equal.
+fn fold_case(name: &str) -> String {
+    name.replace('_', "").to_ascii_lowercase()
+}
+
+/// The number of an enum's variant, which is given as one of these `names` or as a number.
+fn variant_number(variant: &Value, field: &str, names: &[&str]) -> Result<Value, String> {
+    match names.iter().position(|name| variant == name) {
+        Some(number) => Ok(Value::from(number)),
+        None if i32::from_json(variant).is_ok() => Ok(variant.clone()),
+        None => Err(format!("{field}: expected one of {}", names.join(", "))),
+    }
 }
 
 /// Declares protobuf messages with their JSON. A field is `tag name: Type = (prost's kind)`, then

@@ -67,12 +67,10 @@ impl Connections {
             while !self.try_make_room(max) {
                 Timer::after(EVICTION_POLL_INTERVAL).await;
             }
-            let (accepted_at, listener_connections) =
-                (Some(Instant::now()), Rc::downgrade(&self.0));
             let connection = Rc::new(Connection {
                 client_id,
-                accepted_at,
-                listener_connections,
+                accepted_at: Some(Instant::now()),
+                listener_connections: Rc::downgrade(&self.0),
                 ..Connection::default()
             });
             if let Some(executor) = executor.upgrade() {
@@ -93,15 +91,17 @@ impl Connections {
     fn try_make_room(&self, max: usize) -> bool {
         let mut all = self.0.borrow_mut();
         all.retain(|(_, task)| !task.is_finished());
-        let count =
-            |(it, _): &Entry| (it.client_id, usize::from(it.long_lived_permit.get().is_none()));
-        let held: Vec<_> = all.iter().map(count).collect();
-        if held.iter().map(|it| it.1).sum::<usize>() < max {
+        let counted = all.iter().map(|(connection, _)| {
+            let counts_here = connection.long_lived_permit.get().is_none();
+            (connection.client_id, usize::from(counts_here))
+        });
+        let held: Vec<_> = counted.collect();
+        if held.iter().map(|(_, count)| count).sum::<usize>() < max {
             return true;
         }
         let at = index_to_evict(&held);
         let Connection { accepted_at, is_request_queued, .. } = &*all[at].0;
-        let may_evict = accepted_at.is_some_and(|it| it.elapsed() >= EVICTION_GRACE)
+        let may_evict = accepted_at.is_some_and(|at| at.elapsed() >= EVICTION_GRACE)
             && !is_request_queued.get();
         if may_evict {
             drop(all.remove(at));
@@ -119,9 +119,11 @@ impl Connection {
         let mut all = all.borrow_mut();
         all.retain(|(_, task)| !task.is_finished());
         loop {
-            let unread = all.iter().map(|(it, _)| (it.client_id, it.answer_bytes.get()));
+            let unread = all
+                .iter()
+                .map(|(connection, _)| (connection.client_id, connection.answer_bytes.get()));
             let held: Vec<_> = unread.chain([(self.client_id, bytes)]).collect();
-            if held.iter().map(|it| it.1).sum::<usize>() <= total_max {
+            if held.iter().map(|(_, bytes)| bytes).sum::<usize>() <= total_max {
                 self.answer_bytes.set(bytes);
                 return true;
             }
@@ -144,7 +146,8 @@ pub async fn accept_without_eviction<'a, S, F: Future<Output = ()> + 'a>(
     serve: impl Fn(S) -> F,
     warn: impl Fn(io::Error),
 ) -> ! {
-    let (connections, permits) = (Connections::default(), Arc::new(Semaphore::new(max)));
+    let connections = Connections::default();
+    let permits = Arc::new(Semaphore::new(max));
     let next = async || Ok(((permits.acquire_arc().await, serve(next().await?)), 0));
     let hold_permit = |(permit, serving): (_, F), _| async move {
         serving.await;
@@ -169,7 +172,8 @@ pub async fn accept_or_refuse<'a, S, F: Future<Output = ()> + 'a>(
     serve: impl Fn(S, bool) -> F,
     warn: impl Fn(io::Error),
 ) -> ! {
-    let [served, refused] = [max, REFUSED_CONNECTIONS_MAX].map(|it| Arc::new(Semaphore::new(it)));
+    let [served, refused] =
+        [max, REFUSED_CONNECTIONS_MAX].map(|permits| Arc::new(Semaphore::new(permits)));
     loop {
         let stream = match next().await {
             Ok(stream) => stream,
@@ -179,14 +183,15 @@ pub async fn accept_or_refuse<'a, S, F: Future<Output = ()> + 'a>(
                 continue;
             }
         };
-        let permit = served.try_acquire_arc().map(|it| (it, false));
+        let permit = served.try_acquire_arc().map(|permit| (permit, false));
         let permit = permit.or_else(|| Some((refused.try_acquire_arc()?, true)));
         if let (Some((permit, is_refused)), Some(executor)) = (permit, executor.upgrade()) {
             let serving = Box::pin(serve(stream, is_refused));
             let task = async move {
-                match is_refused {
-                    true => drop(crate::timeout(REFUSAL_TIMEOUT, serving).await),
-                    false => serving.await,
+                if is_refused {
+                    crate::timeout(REFUSAL_TIMEOUT, serving).await;
+                } else {
+                    serving.await;
                 }
                 drop(permit);
             };
@@ -206,9 +211,9 @@ pub async fn serve_http1<B: Body<Error = Infallible> + 'static>(
 ) -> hyper::Result<()> {
     let respond = &respond;
     let respond = |request| -> AnyResponse<'_, B::Data> {
-        Box::pin(
-            async move { Ok(respond(request).await.map(|it| Box::pin(it) as AnyBody<B::Data>)) },
-        )
+        Box::pin(async move {
+            Ok(respond(request).await.map(|body| Box::pin(body) as AnyBody<B::Data>))
+        })
     };
     serve_erased(&mut stream, head_timeout, configure, &respond).await
 }
@@ -245,9 +250,12 @@ pub fn response(status: StatusCode, media_type: &'static str, body: Bytes) -> Fu
 /// Picks the oldest connection of the user who holds the most, given the user of each connection
 /// and the amount that it holds.
 fn index_to_evict(held: &[(u32, usize)]) -> usize {
-    let total = |user: u32| held.iter().filter(|it| it.0 == user).map(|it| it.1).sum::<usize>();
     let holders = held.iter().enumerate().filter(|(_, (_, amount))| *amount > 0);
-    holders.rev().max_by_key(|(_, (user, _))| total(*user)).map_or(0, |(at, _)| at)
+    holders.rev().max_by_key(|(_, (user, _))| total_held_by(*user, held)).map_or(0, |(at, _)| at)
+}
+
+fn total_held_by(user: u32, held: &[(u32, usize)]) -> usize {
+    held.iter().filter(|(holder, _)| *holder == user).map(|(_, amount)| amount).sum()
 }
 
 #[cfg(test)]

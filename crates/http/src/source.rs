@@ -49,12 +49,12 @@ impl<'a> RequestSender<'a> {
     pub fn forwarded_for(self) -> Option<IpAddr> {
         let last = |name| self.0.headers.get_all(name).iter().next_back()?.to_str().ok();
         let listed = last("x-forwarded-for").or_else(|| last("x-real-ip"));
-        let client = listed.and_then(|it| it.rsplit(',').next()).or_else(|| {
+        let client = listed.and_then(|list| list.rsplit(',').next()).or_else(|| {
             let mut pairs = last("forwarded")?.rsplit(',').next()?.split(';');
             pairs.find_map(|pair| pair.trim().strip_prefix("for="))
         })?;
         let client = client.trim().trim_matches('"');
-        let with_port = client.parse::<SocketAddr>().map(|it| it.ip());
+        let with_port = client.parse::<SocketAddr>().map(|address| address.ip());
         with_port.or_else(|_| client.trim_matches(['[', ']']).parse()).ok()
     }
 
@@ -74,29 +74,32 @@ impl<'a> RequestSender<'a> {
     /// `https://rpc.example.org`.
     pub fn host_matches_any_origin(self, origins: &[String]) -> bool {
         let host = self.header("x-forwarded-host").or(self.host()).map(host_name);
-        origins.iter().filter_map(|it| strip_scheme(it)).any(|site| Some(host_name(site)) == host)
+        origins
+            .iter()
+            .filter_map(|origin| strip_scheme(origin))
+            .any(|site| Some(host_name(site)) == host)
     }
 
     /// Whether the request has no `Origin`, or comes from the page that this port serves, perhaps
     /// under one of these names.
     pub fn is_same_origin(self, names: &[String]) -> bool {
+        let Some(origin) = self.origin() else { return true };
+        let Some(site) = strip_scheme(origin) else { return false };
         // A reverse proxy may put its own `Host` in.
-        let is_own = |site: &str| {
-            self.host().is_some_and(|it| site.eq_ignore_ascii_case(it))
-                || names.contains(&host_name(site))
-        };
-        self.origin().is_none_or(|origin| strip_scheme(origin).is_some_and(is_own))
+        self.host().is_some_and(|host| site.eq_ignore_ascii_case(host))
+            || names.contains(&host_name(site))
     }
 
     /// Whether a browser sends the request for a web site that is not among these origins.
     pub fn is_foreign_site(self, origins: &[String]) -> bool {
         match self.origin() {
-            Some(origin) => !origins.iter().any(|it| it.eq_ignore_ascii_case(origin)),
+            Some(origin) => !origins.iter().any(|allowed| allowed.eq_ignore_ascii_case(origin)),
             // A browser names no origin in a GET to the site's own name, which its owner can point
             // at us.
             None => {
                 let agent = self.header(USER_AGENT.as_str());
-                self.0.method == Method::GET && agent.is_some_and(|it| it.starts_with("Mozilla/"))
+                self.0.method == Method::GET
+                    && agent.is_some_and(|agent| agent.starts_with("Mozilla/"))
             }
         }
     }
@@ -113,12 +116,12 @@ impl<'a> RequestSender<'a> {
 
     /// The host that the request names, in `Host` or in HTTP/2's `:authority`.
     fn host(self) -> Option<&'a str> {
-        self.header(HOST.as_str()).or(self.0.uri.authority().map(|it| it.as_str()))
+        self.header(HOST.as_str()).or(self.0.uri.authority().map(|authority| authority.as_str()))
     }
 
     /// The value of a header. One that is not text becomes `?`, which matches no name.
     fn header(self, name: &str) -> Option<&'a str> {
-        self.0.headers.get(name).map(|it| it.to_str().unwrap_or("?"))
+        self.0.headers.get(name).map(|header| header.to_str().unwrap_or("?"))
     }
 }
 
@@ -135,7 +138,8 @@ fn is_local_host(host: &str) -> bool {
 }
 
 fn is_dns_name(name: &str) -> bool {
-    !name.is_empty() && name.bytes().all(|it| it.is_ascii_alphanumeric() || b".-_".contains(&it))
+    !name.is_empty()
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
 }
 
 fn strip_scheme(origin: &str) -> Option<&str> {
@@ -144,8 +148,10 @@ fn strip_scheme(origin: &str) -> Option<&str> {
 
 /// A host without its port, brackets and last dot.
 fn host_name(host: &str) -> String {
-    let is_port = |(_, port): &(&str, &str)| port.bytes().all(|byte| byte.is_ascii_digit());
-    let name = host.rsplit_once(':').filter(is_port).map_or(host, |(name, _)| name);
+    let name = match host.rsplit_once(':') {
+        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
+        _ => host,
+    };
     name.trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase()
 }
 

@@ -12,10 +12,11 @@ pub fn is_batch(text: &str) -> bool {
 /// roots do. Only the member's own runner may write those. Calls are data, and a text that is no
 /// batch is skipped by all. A part could hide a root.
 pub fn is_runner_only_record(text: &str) -> bool {
-    let is_data = |it: &Entry| {
-        matches!(it, Entry::Call(_) | Entry::Numbered(_) | Entry::Signed(..) | Entry::Barrier)
-    };
     Batch::parse(text).is_some_and(|batch| !batch.entries.iter().all(is_data))
+}
+
+fn is_data(entry: &Entry) -> bool {
+    matches!(entry, Entry::Call(_) | Entry::Numbered(_) | Entry::Signed(..) | Entry::Barrier)
 }
 
 #[cfg(test)]

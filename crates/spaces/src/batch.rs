@@ -87,8 +87,10 @@ impl Entry {
     pub fn from_parts(bytes: &[u8]) -> Option<Entry> {
         let (kind, rest) = postcard::take_from_bytes::<u32>(bytes).ok()?;
         let is_call = kind == 0;
-        let entry = (is_call || !CallGroup::has_too_many_calls(rest)).then_some(bytes)?;
-        let entry = postcard::from_bytes(entry).ok()?;
+        if !is_call && CallGroup::has_too_many_calls(rest) {
+            return None;
+        }
+        let entry = postcard::from_bytes(bytes).ok()?;
         matches!(entry, Entry::Call(_) | Entry::Numbered(_) | Entry::Signed(..)).then_some(entry)
     }
 
@@ -99,11 +101,11 @@ impl Entry {
         }
         let whole = encode(&self);
         let last = (whole.len() - 1) / PART_PAYLOAD_BYTES;
-        let part = |(bytes, number): (&[u8], u16)| {
+        let parts = whole.chunks(PART_PAYLOAD_BYTES).zip(0u16..).map(|(bytes, number)| {
             let is_last = usize::from(number) == last;
             Entry::Part(Part { id, number, is_last, bytes: bytes.to_vec() })
-        };
-        whole.chunks(PART_PAYLOAD_BYTES).zip(0..).map(part).collect()
+        });
+        parts.collect()
     }
 
     /// An upper bound on the encoded size. Entries that add up to `CALL_BYTES_MAX` fit one record.

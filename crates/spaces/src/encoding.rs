@@ -35,7 +35,8 @@ pub fn hex(root: &StateRoot) -> String {
 /// The value of each base64 digit, and `NO_DIGIT` for all other bytes.
 const BASE64_VALUES: [u8; 256] = {
     let digits = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let (mut values, mut value) = ([NO_DIGIT; 256], 0);
+    let mut values = [NO_DIGIT; 256];
+    let mut value = 0;
     while value < 64 {
         values[digits[value as usize] as usize] = value;
         value += 1;
@@ -49,10 +50,10 @@ const NO_DIGIT: u8 = 0xff;
 /// That library takes constant time, which makes it slow, and calls are no secrets from this
 /// machine. So we look up the groups of four plain digits, and give it the rest with the padding.
 pub(crate) fn decode_base64(text: &str) -> Option<Vec<u8>> {
-    let (mut bytes, mut rest) = (Vec::with_capacity(text.len() / 4 * 3), text.as_bytes());
-    while let Some((&[a, b, c, d], after)) = rest.split_first_chunk() {
-        let value = |digit: u8| u32::from(BASE64_VALUES[usize::from(digit)]);
-        let (a, b, c, d) = (value(a), value(b), value(c), value(d));
+    let mut bytes = Vec::with_capacity(text.len() / 4 * 3);
+    let mut rest = text.as_bytes();
+    while let Some((digits, after)) = rest.split_first_chunk::<4>() {
+        let [a, b, c, d] = digits.map(|digit| u32::from(BASE64_VALUES[usize::from(digit)]));
         if a | b | c | d == u32::from(NO_DIGIT) {
             break;
         }

@@ -1,26 +1,31 @@
 //! The errors that a program returns to the runner, and that the runner returns to clients.
 
-use std::fmt;
-
 use crate::limit::CALL_BYTES_MAX;
 
 /// Why a call or a read has failed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The program has refused the call, with this reason.
+    #[error("the program has refused the call")]
     Refused(Vec<u8>),
     /// The call is longer than the key space takes.
+    #[error("the call is too long; a record holds {CALL_BYTES_MAX} bytes")]
     TooLong,
     /// The call would make the state larger than the program's `BYTES_MAX`.
+    #[error("the key space is full")]
     Full,
     /// The call is done, but its result was too long to keep until its caller asked again.
+    #[error("the call is done, but its result was too long to keep")]
     Forgotten,
     /// The node is unavailable at present, for this reason. A call may still run later, unless the
     /// reason begins with [`Error::NOT_WRITTEN`].
+    #[error("{0}")]
     Unavailable(String),
     /// The node has pruned old calls that the key space has not run yet.
+    #[error("old calls have gone, so it needs a snapshot")]
     Gone,
     /// The key space has stopped on this member, for this reason.
+    #[error("the key space has stopped: {0}")]
     Stopped(String),
 }
 
@@ -32,24 +37,6 @@ impl Error {
     pub const GIVEN_UP: &str = "the write was not sealed in time";
 }
 
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Error::Refused(_) => f.write_str("the program has refused the call"),
-            Error::TooLong => {
-                write!(f, "the call is too long; a record holds {CALL_BYTES_MAX} bytes")
-            }
-            Error::Full => f.write_str("the key space is full"),
-            Error::Unavailable(why) => f.write_str(why),
-            Error::Forgotten => {
-                f.write_str("the call is done, but its result was too long to keep")
-            }
-            Error::Gone => f.write_str("old calls have gone, so it needs a snapshot"),
-            Error::Stopped(why) => write!(f, "the key space has stopped: {why}"),
-        }
-    }
-}
-
 impl From<Fault> for Error {
     fn from(fault: Fault) -> Error {
         match fault {
@@ -58,8 +45,6 @@ impl From<Fault> for Error {
         }
     }
 }
-
-impl std::error::Error for Error {}
 
 /// Why a call has no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]

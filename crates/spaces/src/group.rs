@@ -122,8 +122,9 @@ impl Signature {
     /// Whether this is a valid signature of `group` by the key of its owner.
     pub fn is_valid_for(&self, topic: &str, group: &CallGroup) -> bool {
         let signature = ed25519_compact::Signature::from_slice(self.halves.as_flattened());
-        let verify = |it| PublicKey::new(self.key).verify(signing_digest(topic, group), &it);
-        owner_id(&self.key) == group.owner && signature.and_then(verify).is_ok()
+        let Ok(signature) = signature else { return false };
+        owner_id(&self.key) == group.owner
+            && PublicKey::new(self.key).verify(signing_digest(topic, group), &signature).is_ok()
     }
 }
 

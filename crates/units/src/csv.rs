@@ -9,15 +9,16 @@ pub fn render<const N: usize>(head: &str, rows: impl Iterator<Item = [String; N]
 /// with `=`, `+`, `-` or `@`. An apostrophe in front makes it text. In many countries spreadsheets
 /// split lines at semicolons, and then ignore our quotes, so a cell can begin there too.
 fn escape_cell(text: String) -> String {
-    let defuse = |part: &str| match part.chars().next().is_none_or(char::is_alphanumeric) {
-        true => part.to_owned(),
-        false => format!("'{part}"),
-    };
-    let text = text.split(';').map(defuse).collect::<Vec<_>>().join(";");
-    match text.contains([',', ';', '"', '\t', '\n', '\r']) {
-        true => format!("\"{}\"", text.replace('"', "\"\"")),
-        false => text,
+    let text = text.split(';').map(defuse_formula).collect::<Vec<_>>().join(";");
+    if text.contains([',', ';', '"', '\t', '\n', '\r']) {
+        return format!("\"{}\"", text.replace('"', "\"\""));
     }
+    text
+}
+
+fn defuse_formula(part: &str) -> String {
+    let is_harmless = part.chars().next().is_none_or(char::is_alphanumeric);
+    if is_harmless { part.to_owned() } else { format!("'{part}") }
 }
 
 #[cfg(test)]

@@ -29,9 +29,7 @@ pub fn parse(
         "yesterday" => Some((today.saturating_sub(DAY_MS), today)),
         "tomorrow" => Some((today + DAY_MS, today + 2 * DAY_MS)),
         _ => parse_date(bare).or_else(|| parse_date(&words_to_digits(bare)?)).or_else(|| {
-            // A shorter number than Unix milliseconds may be a year, or seconds.
-            let unix_ms = parse_unsigned(bare).ok().filter(|_| bare.len() == 13);
-            let at = unix_ms
+            let at = parse_unix_ms(bare)
                 .or_else(|| parse_time_of_day(bare, now.0, direction))
                 .or_else(|| parse_distance(bare, now.0, direction))?;
             Some((at, at))
@@ -42,9 +40,20 @@ pub fn parse(
     })
 }
 
+fn parse_unix_ms(text: &str) -> Option<u64> {
+    // A shorter number than Unix milliseconds may be a year, or seconds.
+    if text.len() != 13 {
+        return None;
+    }
+    parse_unsigned(text).ok()
+}
+
 fn parse_date(text: &str) -> Option<(u64, u64)> {
-    let (start, end) = date::parse_unix_range(&text.is_ascii().then(|| text.to_uppercase())?)?;
-    let decimals = text.split_once('.').map_or("", |(_, it)| it).chars();
+    if !text.is_ascii() {
+        return None;
+    }
+    let (start, end) = date::parse_unix_range(&text.to_uppercase())?;
+    let decimals = text.split_once('.').map_or("", |(_, rest)| rest).chars();
     let decimals: String = decimals.take_while(char::is_ascii_digit).collect();
     let ms = parse_unsigned(&format!("{decimals:0<3.3}")).ok()?;
     Some((start * 1000 + ms, end * 1000 + ms))
@@ -61,7 +70,10 @@ fn words_to_digits(text: &str) -> Option<String> {
 
 /// The last or the next moment at which clocks in UTC show this time.
 fn parse_time_of_day(text: &str, now: u64, direction: Direction) -> Option<u64> {
-    let (offset, _) = parse_date(&format!("1970-01-01 {text}")).filter(|_| text.contains(':'))?;
+    if !text.contains(':') {
+        return None;
+    }
+    let (offset, _) = parse_date(&format!("1970-01-01 {text}"))?;
     let at = now - now % DAY_MS + offset;
     Some(match direction {
         Direction::Past if at > now => at.saturating_sub(DAY_MS),

@@ -21,7 +21,7 @@ pub fn parse_positive(text: &str) -> Result<u64, String> {
 /// do for memory.
 pub fn parse_byte_size(text: &str) -> Option<u64> {
     let text = text.trim().to_ascii_lowercase();
-    let (number, unit) = text.split_at(text.find(|it: char| it.is_ascii_alphabetic())?);
+    let (number, unit) = text.split_at(text.find(|letter: char| letter.is_ascii_alphabetic())?);
     let unit: u64 = match unit {
         "m" | "mb" | "mib" => 1 << 20,
         "g" | "gb" | "gib" => 1 << 30,
@@ -30,8 +30,10 @@ pub fn parse_byte_size(text: &str) -> Option<u64> {
     };
     let (units, decimals) = number.trim_end().split_once('.').unwrap_or((number.trim_end(), "0"));
     // Three decimals are refused, because the point could be a thousands separator.
-    let hundredths =
-        parse_unsigned(&format!("{decimals:0<2}")).ok().filter(|_| decimals.len() <= 2)?;
+    if decimals.len() > 2 {
+        return None;
+    }
+    let hundredths = parse_unsigned(&format!("{decimals:0<2}")).ok()?;
     parse_unsigned(units).ok()?.checked_mul(unit)?.checked_add(hundredths * unit / 100)
 }
 
@@ -54,14 +56,16 @@ pub fn format_count(number: u64, noun: &str) -> String {
 
 /// Parses Unix seconds with up to three decimals, and returns milliseconds.
 pub fn parse_seconds_as_ms(text: &str) -> Result<u64, String> {
+    seconds_as_ms(text).ok_or_else(|| format!("{text:?} is not a unix time in seconds"))
+}
+
+fn seconds_as_ms(text: &str) -> Option<u64> {
     let (seconds, decimals) = text.split_once('.').unwrap_or((text, "0"));
-    let error = || format!("{text:?} is not a unix time in seconds");
     if decimals.is_empty() || decimals.len() > 3 {
-        return Err(error());
+        return None;
     }
-    let ms = parse_unsigned(&format!("{decimals:0<3}")).map_err(|_| error())?;
-    let seconds = parse_unsigned(seconds).map_err(|_| error())?;
-    seconds.checked_mul(1000).and_then(|total| total.checked_add(ms)).ok_or_else(error)
+    let ms = parse_unsigned(&format!("{decimals:0<3}")).ok()?;
+    parse_unsigned(seconds).ok()?.checked_mul(1000)?.checked_add(ms)
 }
 
 #[cfg(test)]

@@ -57,14 +57,14 @@ impl ShortForm {
         let (start, end) = text.split_once('…').unwrap_or((&text, ""));
         let short = ShortForm { start: start.to_owned(), end: end.to_owned() };
         let is_valid = (CHARS_MIN..=HASH_CHARS).contains(&short.bytes().count())
-            && short.bytes().all(|it| it.is_ascii_alphanumeric());
+            && short.bytes().all(|byte| byte.is_ascii_alphanumeric());
         is_valid.then_some(short)
     }
 
     /// Reads a whole or shortened hash, in small or capital letters.
     pub fn parse_hex(text: &str) -> Option<ShortForm> {
         ShortForm::parse(&text.to_ascii_lowercase())
-            .filter(|short| short.bytes().all(|it| it.is_ascii_hexdigit()))
+            .filter(|short| short.bytes().all(|byte| byte.is_ascii_hexdigit()))
     }
 
     /// Whether this is a short form of `whole`.
@@ -75,8 +75,8 @@ impl ShortForm {
     /// Like [`Self::matches`], for a hash in hex.
     pub fn matches_hash(&self, hash: &Hash) -> bool {
         // The first byte rules out most hashes without formatting them.
-        let first = self.start.get(..2).and_then(|it| u8::from_str_radix(it, 16).ok());
-        first.is_none_or(|it| it == hash.0[0]) && self.matches(&hash.to_string())
+        let first = self.start.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
+        first.is_none_or(|byte| byte == hash.0[0]) && self.matches(&hash.to_string())
     }
 
     /// Fails if more than one candidate has been found for this short form.
@@ -121,8 +121,11 @@ pub fn parse_number_or_hash(text: &str) -> Result<String, String> {
     if is_grouped && parse_unsigned(&digits).is_ok() {
         return Ok(digits);
     }
-    let hash = ShortForm::parse_hex(text).filter(|_| !text.bytes().all(|it| it.is_ascii_digit()));
-    hash.map(|it| it.to_string()).ok_or_else(|| format!("{text:?} is no number and no hash"))
+    let has_only_digits = text.bytes().all(|byte| byte.is_ascii_digit());
+    match ShortForm::parse_hex(text) {
+        Some(hash) if !has_only_digits => Ok(hash.to_string()),
+        _ => Err(format!("{text:?} is no number and no hash")),
+    }
 }
 
 /// Gives the whole address of the one member whose address `who` shortens. A member's name, a

@@ -69,8 +69,10 @@ impl App for LeftOutApp {
                 Err(ApiError::new(StatusCode::NOT_FOUND, CODE, message, ADVICE))
             })
         });
-        let both = |(path, access)| [get(path, access, refuse), post(path, access, refuse)];
-        PATHS.into_iter().flat_map(both).collect()
+        PATHS
+            .into_iter()
+            .flat_map(|(path, access)| [get(path, access, refuse), post(path, access, refuse)])
+            .collect()
     }
 
     fn start(self: Rc<Self>, context: &AppContext) -> Vec<Task<()>> {
@@ -99,7 +101,8 @@ impl App for LeftOutApp {
     }
 
     fn find_problems(&self, handle: &NodeHandle, _engine: &Engine) -> Vec<Reason> {
-        let text = self.stopped.borrow().as_ref().and_then(|it| it.describe(handle.now().wall));
+        let text =
+            self.stopped.borrow().as_ref().and_then(|stopped| stopped.describe(handle.now().wall));
         Vec::from_iter(text.map(|text| Reason::new(CODE, text)))
     }
 }
@@ -125,12 +128,14 @@ impl Stopped {
 async fn find_and_note_stopped(handle: &NodeHandle, dir: &Path) -> Option<Stopped> {
     let mut usage = Usage::default();
     read_own_records(handle, None, &mut usage).await;
-    let has_restored = PendingRestore::read(dir).is_ok_and(|it| !it.monitors.is_empty());
+    let has_restored = PendingRestore::read(dir).is_ok_and(|restore| !restore.monitors.is_empty());
     let monitors = usage.has_monitors() || has_restored;
     let store = usage.has_calls || handle.settings.configured.etcd_listen.is_some();
-    let stopped =
-        (monitors || store).then(|| Stopped { since: handle.now().wall, monitors, store })?;
+    if !monitors && !store {
+        return None;
+    }
 
+    let stopped = Stopped { since: handle.now().wall, monitors, store };
     if let Err(error) = json_file::write(&dir.join(NOTE_FILE), &stopped) {
         log::warn!("{NOTE_FILE} cannot be saved, so its alert may be sent again: {error}");
     }
@@ -157,19 +162,23 @@ async fn list_stopped_monitors(handle: &NodeHandle, brought: Vec<CarriedMonitor>
 
 /// Reads our records in the chain, in turn with the node's clients. A failed read ends that early.
 async fn read_own_records(handle: &NodeHandle, topic: Option<&str>, usage: &mut Usage) {
-    let read_page = |(from, skip): (Height, usize)| {
-        let engine = handle.engine();
-        let node = engine.node().ok()?;
-        let sender = Some(node.network().address_of(&node.public_key()));
-        let filter = Filter { topic: topic.map(str::to_owned), prefix: None, sender };
-        let page = PageRequest { count: Some(RECORDS_PER_PAGE), skip };
-        engine.read(|db| RecordSearch::new(db, node, &filter).search_forward(Some(from), page)).ok()
-    };
-
     let mut position = Some((Height(1), 0));
-    while let Some(at) = position {
-        let Some(page) = handle.throttle(|| read_page(at)).await else { break };
-        page.records.iter().for_each(|it| usage.add(&it.topic, &it.content));
+    while let Some((from, skip)) = position {
+        let read = handle.throttle(|| {
+            let engine = handle.engine();
+            let node = engine.node().ok()?;
+            let sender = Some(node.network().address_of(&node.public_key()));
+            let filter = Filter { topic: topic.map(str::to_owned), prefix: None, sender };
+            let page = PageRequest { count: Some(RECORDS_PER_PAGE), skip };
+            engine
+                .read(|db| RecordSearch::new(db, node, &filter).search_forward(Some(from), page))
+                .ok()
+        });
+        let Some(page) = read.await else { break };
+
+        for record in &page.records {
+            usage.add(&record.topic, &record.content);
+        }
         position = page.searched.next.map(|next| (next, page.skip));
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use hypernode_node::host::gauges::{self, HOT_MILLIDEGREES, Voltage};
 
-use super::{Finding, Level};
+use super::Finding;
 
 const POWER_SUPPLY_ADVICE: &str =
     "use the power supply made for the board: databases break when power is short";
@@ -16,22 +16,23 @@ const POWER_SUPPLY_ADVICE: &str =
 pub fn check(sys: &Path) -> Vec<Finding> {
     // A device tree describes a board. PCs and servers have ACPI.
     let is_board = sys.join("firmware/devicetree/base/model").exists();
-    let note = |subject, message: &str, action: &str| {
-        let finding = Finding::warning(subject, message, action);
-        is_board.then_some(Finding { level: Level::Note, ..finding })
-    };
-    let temperature = check_temperature(sys).or_else(|| {
+
+    let mut findings = Vec::new();
+    if let Some(temperature) = check_temperature(sys) {
+        findings.push(temperature);
+    } else if is_board {
         let message = "unknown: this kernel shows no temperature for this board";
-        note("temperature", message, "give the board a heat sink and free air")
-    });
-    let power = gauges::read_voltage(sys).map(describe_voltage).or_else(|| {
-        note(
-            "power",
-            "unknown: this kernel does not report low voltage on this board",
-            POWER_SUPPLY_ADVICE,
-        )
-    });
-    temperature.into_iter().chain(power).collect()
+        let action = "give the board a heat sink and free air";
+        findings.push(Finding::note("temperature", message).with_action(action));
+    }
+
+    if let Some(voltage) = gauges::read_voltage(sys) {
+        findings.push(describe_voltage(voltage));
+    } else if is_board {
+        let message = "unknown: this kernel does not report low voltage on this board";
+        findings.push(Finding::note("power", message).with_action(POWER_SUPPLY_ADVICE));
+    }
+    findings
 }
 
 fn check_temperature(sys: &Path) -> Option<Finding> {

@@ -58,13 +58,13 @@ impl ApiClient {
     /// Makes a client for the node that `--api` or `--config` names, or else for the installed
     /// node.
     pub fn from_options(api: Option<&Path>, config: Option<&Path>) -> Result<ApiClient, Failure> {
-        let local = |socket| ApiClient { socket, remote: None, timeout: client::DEFAULT_TIMEOUT };
-        if let (Some(url), None) =
-            (api.and_then(Path::to_str).filter(|it| it.contains("://")), config)
+        if config.is_none()
+            && let Some(url) = api.and_then(Path::to_str)
+            && url.contains("://")
         {
             let remote = parse_remote("--api", url, non_empty_env_var(TOKEN_ENV_VAR))?;
             let socket = format!("http://{}", remote.host).into();
-            return Ok(ApiClient { remote: Some(remote), ..local(socket) });
+            return Ok(ApiClient { remote: Some(remote), ..ApiClient::local(socket) });
         }
         match (api, config) {
             (Some(_), Some(_)) => Err(Failure::usage("--api and --config exclude each other")),
@@ -76,9 +76,13 @@ impl ApiClient {
                 Err(Failure::usage(message)
                     .action("name it by a shorter path, such as a relative one"))
             }
-            (Some(socket), None) => Ok(local(socket.to_owned())),
-            (None, config) => Ok(local(Layers::read(config)?.api_socket()?)),
+            (Some(socket), None) => Ok(ApiClient::local(socket.to_owned())),
+            (None, config) => Ok(ApiClient::local(Layers::read(config)?.api_socket()?)),
         }
+    }
+
+    fn local(socket: PathBuf) -> ApiClient {
+        ApiClient { socket, remote: None, timeout: client::DEFAULT_TIMEOUT }
     }
 
     /// The path of the node's socket, or the URL of a remote node.
@@ -134,7 +138,8 @@ impl ApiClient {
     pub fn status(&self) -> Result<Status, Failure> {
         let StatusDocument { status, verdict, .. } = self.fetch_json("/v1/status")?;
         status.ok_or_else(|| {
-            let texts: Vec<String> = verdict.reasons.into_iter().map(|it| it.text).collect();
+            let texts: Vec<String> =
+                verdict.reasons.into_iter().map(|reason| reason.text).collect();
             Failure::new(Exit::Storage, "storage", texts.join("; "))
         })
     }
@@ -156,8 +161,10 @@ impl ApiClient {
         let sends = u8::from(sends_alerts);
         let path = format!("/v1/health/stream?every={every_seconds}&sends={sends}");
         let silence_max = Duration::from_secs(every_seconds) + EVENT_DELAY_MAX;
-        let failure_of = |data: &str| parse(data).and_then(&mut handle).err();
-        match client::follow_events(&self.socket, &path, silence_max, failure_of) {
+        let followed = client::follow_events(&self.socket, &path, silence_max, |data: &str| {
+            parse(data).and_then(&mut handle).err()
+        });
+        match followed {
             Ok(Some(failure)) => failure,
             Ok(None) => {
                 Failure::new(Exit::Failed, "not_found", "this node is too old to be followed")
@@ -176,10 +183,11 @@ impl ApiClient {
     /// Fails if the node was named by a URL. Commands that change the node's files need its local
     /// socket.
     pub fn require_local(&self) -> Result<(), Failure> {
-        self.remote.as_ref().map_or(Ok(()), |_| {
-            Err(Failure::usage("this command works on the files of the node")
-                .action("give it on the node's machine, without --api http://…"))
-        })
+        if self.remote.is_some() {
+            return Err(Failure::usage("this command works on the files of the node")
+                .action("give it on the node's machine, without --api http://…"));
+        }
+        Ok(())
     }
 
     /// Sends the node SIGHUP, so that it reads its configuration and its network file again.
@@ -227,7 +235,7 @@ impl ApiClient {
                 )
             }
             ClientError::NotRunning
-                if self.socket.to_str().is_some_and(|it| it.parse::<SocketAddr>().is_ok()) =>
+                if self.socket.to_str().is_some_and(|text| text.parse::<SocketAddr>().is_ok()) =>
             {
                 Failure::new(Exit::Unreachable, "not_running", message)
                     .action("for a TCP port, write --api http://HOST:PORT")
@@ -269,14 +277,16 @@ impl ApiClient {
     reason = "a secret must not stand on a command line, where all users see it"
 )]
 pub fn non_empty_env_var(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|it| !it.trim().is_empty())
+    std::env::var(name).ok().filter(|text| !text.trim().is_empty())
 }
 
 /// Parses the URL of a node's port, given with `option`. A token at its end, as in the links of
 /// `hypernode page`, overrides `token`.
 pub fn parse_remote(option: &str, url: &str, token: Option<String>) -> Result<RemoteNode, Failure> {
-    let (address, linked) =
-        url.split_once("#token=").map_or((url, None), |(it, token)| (it, Some(token)));
+    let (address, linked) = match url.split_once("#token=") {
+        Some((address, token)) => (address, Some(token)),
+        None => (url, None),
+    };
     let (scheme, host) = address.split_once("://").unwrap_or_default();
     if !scheme.eq_ignore_ascii_case("http") {
         return Err(Failure::usage(format!("{option} takes {}http://HOST:PORT", if option == "--api" { "a socket or " } else { "" }))
@@ -292,8 +302,9 @@ pub fn parse_remote(option: &str, url: &str, token: Option<String>) -> Result<Re
         .action(format!("put the token into the environment variable {TOKEN_ENV_VAR}")));
     }
     let token = linked.map(str::to_owned).or(token);
-    let token = token.map(|it| TokenFile::unquoted(&it).to_owned()).filter(|it| !it.is_empty());
-    if token.as_ref().is_some_and(|it| !it.bytes().all(|byte| byte.is_ascii_graphic())) {
+    let token =
+        token.map(|token| TokenFile::unquoted(&token).to_owned()).filter(|token| !token.is_empty());
+    if token.as_ref().is_some_and(|token| !token.bytes().all(|byte| byte.is_ascii_graphic())) {
         return Err(Failure::usage(format!("{TOKEN_ENV_VAR} holds more than a token"))
             .action("it is the last line that `hypernode token new` prints"));
     }
@@ -332,11 +343,12 @@ fn failure_from_answer(answer: &Answer) -> Failure {
                 _ if DENIED_STATUSES.contains(&answer.status) => Exit::Permission,
                 _ => Exit::Failed,
             };
-            let action = match answer.status == DENIED_STATUSES[0] {
-                true => Some(format!(
+            let action = if answer.status == DENIED_STATUSES[0] {
+                Some(format!(
                     "make one with `hypernode token new NAME` on the node's machine, and set {TOKEN_ENV_VAR} to it"
-                )),
-                false => action,
+                ))
+            } else {
+                action
             };
             let failure = Failure::new(exit, code, message);
             match action {

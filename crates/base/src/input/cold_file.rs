@@ -55,13 +55,12 @@ impl ColdKeyFile {
     /// Reads a cold key file. Permissions are not checked, since a USB stick has none. Errors never
     /// quote the contents.
     pub fn read(path: &Path) -> Result<ColdKeyFile, Failure> {
-        let wrong = |why: &str| {
+        let text = file::read_stored(path, FILE_BYTES_MAX, FILE_KIND)?;
+        ColdKeyFile::parse_pasted(&text).map_err(|why| {
             let message = format!("{} is no {FILE_KIND}: {why}", path.display());
             Failure::new(Exit::Configuration, "key_format", message)
                 .action("give the whole file that `hypernode key cold` has made")
-        };
-        let text = file::read_stored(path, FILE_BYTES_MAX, FILE_KIND)?;
-        ColdKeyFile::parse_pasted(&text).map_err(|why| wrong(&why))
+        })
     }
 
     /// Parses a file that may have gone through a mail or a word processor.
@@ -90,7 +89,7 @@ impl ColdKeyFile {
         let key =
             key.map_err(|_| format!("`secret` in line {} is damaged", line(secret.span().start)))?;
         if public_key.get_ref().trim().parse().ok() != Some(key.public()) {
-            let [first, second] = [secret, public_key].map(|it| line(it.span().start));
+            let [first, second] = [secret, public_key].map(|field| line(field.span().start));
             return Err(format!(
                 "`secret` in line {first} or `public_key` in line {second} is damaged"
             ));
@@ -112,7 +111,8 @@ impl ColdKeyFile {
 /// a comment, a section, `key = …` or the end of a long text. Any other line must therefore be the
 /// rest of the line before it.
 fn repair_pasted(text: &str) -> String {
-    let text: String = text.chars().filter(|it| !is_invisible(*it) || it.is_whitespace()).collect();
+    let text: String =
+        text.chars().filter(|letter| !is_invisible(*letter) || letter.is_whitespace()).collect();
     let text = text.replace(['‘', '’'], "'").replace(CURLY_QUOTES, "\"");
     let mut lines: Vec<String> = Vec::new();
     let mut last_whole = 0;
@@ -121,11 +121,9 @@ fn repair_pasted(text: &str) -> String {
         let line = line.trim_start_matches(['>', ' ']).trim_end();
         // Chats put such a fence around code.
         let line = if line.starts_with("```") { "" } else { line };
-        let is_key =
-            |key: &str| key.trim_end().chars().all(|it| it.is_ascii_lowercase() || it == '_');
         let is_whole = line.starts_with(['#', '['])
             || ["\"\"\"", "'''"].contains(&line)
-            || line.split_once('=').is_some_and(|(key, _)| is_key(key));
+            || line.split_once('=').is_some_and(|(key, _)| is_toml_key(key));
         match lines.get_mut(last_whole) {
             Some(before) if !is_whole || before.ends_with('=') => {
                 before.push_str(line);
@@ -140,6 +138,9 @@ fn repair_pasted(text: &str) -> String {
     lines.join("\n") + "\n"
 }
 
+fn is_toml_key(text: &str) -> bool {
+    text.trim_end().chars().all(|letter| letter.is_ascii_lowercase() || letter == '_')
+}
 /// The error for a member whose cold keys have signed the maximum number of orders.
 pub fn cold_order_limit_failure() -> Failure {
     let message =

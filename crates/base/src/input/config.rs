@@ -88,9 +88,10 @@ impl Layers {
 
     /// The path of the PoW ledger, unless it is unset or empty.
     pub fn ledger(&self) -> Option<PathBuf> {
-        self.text(SettingKey::Ledger)
-            .filter(|text| !text.is_empty())
-            .map(|_| self.path(SettingKey::Ledger))
+        if self.text(SettingKey::Ledger)?.is_empty() {
+            return None;
+        }
+        Some(self.path(SettingKey::Ledger))
     }
 
     /// The directory of the database.
@@ -146,9 +147,9 @@ impl Layers {
         for &key in keys {
             let Some(setting) = self.raw.get(key) else { continue };
             let is_address = matches!(key, SettingKey::Owner | SettingKey::Reward);
-            let network = is_address.then(|| self.network().ok()).flatten();
-            let coin = network.as_ref().and_then(|it| Coin::of(it).cloned());
-            let forms = network.map_or(AddressForms::All, |it| it.address_forms());
+            let network = if is_address { self.network().ok() } else { None };
+            let coin = network.as_ref().and_then(|network| Coin::of(network).cloned());
+            let forms = network.map_or(AddressForms::All, |network| network.address_forms());
             let given = Given { text: setting.text.trim(), path: self.path(key), forms, coin };
             settings.set(key, &given).map_err(|why| {
                 let message = format!("{}: {}: {why}", setting.source, key.name());
@@ -157,7 +158,9 @@ impl Layers {
             })?;
         }
         // `http = "off"` turns the local page off, too.
-        settings.local_page.take_if(|_| self.raw.get(SettingKey::Http).is_some());
+        if self.raw.get(SettingKey::Http).is_some() {
+            settings.local_page = None;
+        }
         Ok(settings)
     }
 
@@ -177,12 +180,11 @@ impl Layers {
 
     /// The text in effect for a key, and its source. A default has no source.
     pub fn text_and_source(&self, key: SettingKey) -> (Option<String>, Option<&Source>) {
-        let path = |path: PathBuf| path.to_string_lossy().into_owned();
         let text = self.text(key).map(str::to_owned);
         let text = match key {
-            SettingKey::Network => self.network_file().map(path).or(text),
-            SettingKey::Ledger => self.ledger().map(path),
-            _ if key.row().form == Form::Path => Some(path(self.path(key))),
+            SettingKey::Network => self.network_file().as_deref().map(path_text).or(text),
+            SettingKey::Ledger => self.ledger().as_deref().map(path_text),
+            _ if key.row().form == Form::Path => Some(path_text(&self.path(key))),
             _ => text,
         };
         (text, self.raw.get(key).map(|setting| &setting.source))
@@ -214,7 +216,8 @@ impl Layers {
 
     /// The network with the newest trust list that the node has saved. Fails if we may not read that.
     pub(crate) fn network_in_force(&self) -> Result<Network, Failure> {
-        let (file, dir) = (self.network()?, self.data_dir());
+        let file = self.network()?;
+        let dir = self.data_dir();
         if file.restart_keys().is_empty() {
             return Ok(file);
         }
@@ -227,8 +230,10 @@ impl Layers {
 
     /// The file of the network; `None` if it is built in, or if none is named.
     pub fn network_file(&self) -> Option<PathBuf> {
-        let is_built_in = matches!(self.text(SettingKey::Network)?, "main" | "test");
-        (!is_built_in).then(|| self.path(SettingKey::Network))
+        match self.text(SettingKey::Network)? {
+            "main" | "test" => None,
+            _ => Some(self.path(SettingKey::Network)),
+        }
     }
 
     /// The configured text of a key, or its default.
@@ -250,6 +255,10 @@ impl Layers {
             Some(Fault::invalid_value(setting.source.clone(), key, &failure))
         })
     }
+}
+
+fn path_text(path: &Path) -> String {
+    path.to_string_lossy().into_owned()
 }
 
 /// The main configuration file that counts with this value of `--config`.
@@ -279,8 +288,9 @@ fn is_trusted(file: &Path, user: u32) -> bool {
 
 /// Whether a file or folder belongs to `user`, or lies where not everybody can write.
 pub fn is_trusted_entry(path: &Path, user: u32) -> bool {
-    let is_open_to_all = fs::metadata(folder_of(path)).is_ok_and(|it| it.mode() & 0o002 != 0);
-    !is_open_to_all || fs::symlink_metadata(path).is_ok_and(|it| it.uid() == user)
+    let is_open_to_all =
+        fs::metadata(folder_of(path)).is_ok_and(|folder| folder.mode() & 0o002 != 0);
+    !is_open_to_all || fs::symlink_metadata(path).is_ok_and(|entry| entry.uid() == user)
 }
 
 #[cfg(test)]

@@ -87,17 +87,20 @@ fn stdin_failure(error: &io::Error) -> Failure {
 
 /// Fails now if a new file of this name could not be made later.
 pub fn check_creatable(path: &Path, what: &str) -> Result<(), Failure> {
-    let is_free = match std::fs::symlink_metadata(path) {
-        Ok(_) => Err(ErrorKind::AlreadyExists.into()),
-        Err(error) if error.kind() == ErrorKind::NotFound && path.file_name().is_some() => Ok(()),
-        Err(error) => Err(error),
-    };
+    try_creating(path).map_err(|error| create_failure(path, what, &error))
+}
+
+fn try_creating(path: &Path) -> io::Result<()> {
+    match std::fs::symlink_metadata(path) {
+        Ok(_) => return Err(ErrorKind::AlreadyExists.into()),
+        Err(error) if error.kind() == ErrorKind::NotFound && path.file_name().is_some() => {}
+        Err(error) => return Err(error),
+    }
     let is_folder = path.as_os_str().as_encoded_bytes().ends_with(b"/");
-    let is_free =
-        is_free.and_then(|()| if is_folder { Err(ErrorKind::NotFound.into()) } else { Ok(()) });
-    is_free
-        .and_then(|()| Draft::create_beside(path).map(drop))
-        .map_err(|error| create_failure(path, what, &error))
+    if is_folder {
+        return Err(ErrorKind::NotFound.into());
+    }
+    Draft::create_beside(path).map(drop)
 }
 
 /// Atomically replaces a file's contents. Owner and mode are kept, and a symlink is followed.

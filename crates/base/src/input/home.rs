@@ -12,17 +12,27 @@ pub(crate) fn expand_path(text: &str, base: &Path) -> Result<PathBuf, String> {
     if !is_home || base.join(first).symlink_metadata().is_ok() {
         return Ok(base.join(text));
     }
-    let home = std::env::var_os("HOME").map(PathBuf::from).filter(|home| home.is_absolute());
-    let home = home.filter(|_| matches!(first, "~" | "$HOME"));
-    let rest = text[first.len()..].trim_start_matches('/');
-    home.map(|home| home.join(rest))
-        .ok_or(format!("it is not known where {first} is: write the whole path"))
+
+    if matches!(first, "~" | "$HOME")
+        && let Some(home) = std::env::var_os("HOME").map(PathBuf::from)
+        && home.is_absolute()
+    {
+        let rest = text[first.len()..].trim_start_matches('/');
+        return Ok(home.join(rest));
+    }
+    Err(format!("it is not known where {first} is: write the whole path"))
 }
 
 /// Expands a leading `~/` in an argument or in the value of `--option=`.
 pub fn expand_argument(word: &str) -> Option<String> {
-    let value_at = word.strip_prefix("--").and_then(|_| word.find('=')).map_or(0, |at| at + 1);
+    let value_at = match word.find('=') {
+        Some(at) if word.starts_with("--") => at + 1,
+        _ => 0,
+    };
     let (option, value) = word.split_at(value_at);
-    let found = value.starts_with("~/").then(|| expand_path(value, Path::new("")).ok())??;
+    if !value.starts_with("~/") {
+        return None;
+    }
+    let found = expand_path(value, Path::new("")).ok()?;
     Some(format!("{option}{}", found.to_str()?))
 }

@@ -9,7 +9,7 @@ use crate::failure::Failure;
 pub fn parse_name(text: &str) -> Result<Name, String> {
     let text = text.trim().to_lowercase();
     Name::parse(&text).map_err(|error| {
-        let odd = text.chars().find(|it| !it.is_ascii_alphanumeric() && *it != '-');
+        let odd = text.chars().find(|letter| !letter.is_ascii_alphanumeric() && *letter != '-');
         let spelt = [
             ("ä", "ae"),
             ("ö", "oe"),
@@ -53,8 +53,9 @@ pub fn hostname_with_key_suffix(key: &PublicKey, option: &str) -> Result<Name, F
 /// left.
 fn derive_member_name(host: &str) -> Option<Name> {
     let host = host.split('.').next().unwrap_or_default().to_ascii_lowercase();
-    let plain = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '-' };
-    let text: String = host.chars().map(plain).take(NAME_MAX).collect();
+    let letters = host.chars().take(NAME_MAX);
+    let text: String =
+        letters.map(|letter| if letter.is_ascii_alphanumeric() { letter } else { '-' }).collect();
     Name::parse(text.trim_matches('-')).ok()
 }
 

@@ -27,29 +27,35 @@ pub fn given(words: &[String]) -> Result<Invitation, Failure> {
     if !words.is_empty() || io::stdin().is_terminal() {
         return parse(&words.join(" "));
     }
-    piped()?.map_or_else(|| parse(""), Ok)
+    match piped()? {
+        Some(invitation) => Ok(invitation),
+        None => parse(""),
+    }
 }
 
 /// The invitation in standard input, or `None` if that is empty.
 pub fn piped() -> Result<Option<Invitation>, Failure> {
     let bytes = file::read_stdin_bytes(SEARCHED_TEXT_BYTES_MAX)?;
-    let parse = || parse(&encoding_rs::UTF_8.decode(&bytes).0);
-    (!bytes.is_empty()).then(parse).transpose()
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+    parse(&encoding_rs::UTF_8.decode(&bytes).0).map(Some)
 }
 
 /// The invitation in a text, such as the mail in which it came.
 pub(crate) fn parse(text: &str) -> Result<Invitation, Failure> {
-    let wrong = |why: &str| {
-        Failure::new(Exit::Usage, "invitation", format!("this is no invitation: {why}"))
-            .action("copy the whole line that `hypernode invite` has printed, from hn1 to its end")
-    };
-    let bytes = pasted::find_word(text, Invitation::PREFIX).map_err(|why| wrong(&why))?;
+    let bytes = pasted::find_word(text, Invitation::PREFIX).map_err(|why| no_invitation(&why))?;
     let invitation: Invitation = codec::decode(&bytes, INVITATION_BYTES_MAX)
-        .map_err(|_| wrong("another version of hypernode may have made it"))?;
+        .map_err(|_| no_invitation("another version of hypernode may have made it"))?;
     if invitation.endpoints.is_empty() || invitation.endpoints.len() > ENDPOINTS_MAX {
-        return Err(wrong("it names no members"));
+        return Err(no_invitation("it names no members"));
     }
     Ok(invitation)
+}
+
+fn no_invitation(why: &str) -> Failure {
+    Failure::new(Exit::Usage, "invitation", format!("this is no invitation: {why}"))
+        .action("copy the whole line that `hypernode invite` has printed, from hn1 to its end")
 }
 
 #[cfg(test)]

@@ -53,8 +53,10 @@ impl JoinTarget {
             return Err(unrecognised(text));
         }
         let unquoted = unquote_pasted_file(text);
-        let has_mark = |line: &str| NETWORK_FILE_MARKS.iter().any(|it| line.starts_with(it));
-        let network = if unquoted.lines().any(has_mark) && !is_formatted(text) {
+        let has_mark = unquoted
+            .lines()
+            .any(|line| NETWORK_FILE_MARKS.iter().any(|mark| line.starts_with(mark)));
+        let network = if has_mark && !is_formatted(text) {
             network_file::parse(&unquoted).map_err(|error| {
                 Failure::new(Exit::Configuration, "network", "the network file is wrong")
                     .with_cause(&error)
@@ -112,7 +114,7 @@ pub fn line_failure(error: LineError) -> Failure {
 
 /// Whether a text is meant as the name of a file, which need not exist.
 pub fn is_like_path(text: &str) -> bool {
-    let has_ending = [".toml", ".txt"].iter().any(|it| text.to_lowercase().ends_with(it));
+    let has_ending = [".toml", ".txt"].iter().any(|ending| text.to_lowercase().ends_with(ending));
     (has_ending || text.starts_with('/'))
         && !text.contains('\n')
         && !is_link(text)
@@ -122,17 +124,17 @@ pub fn is_like_path(text: &str) -> bool {
 /// Whether an invitation or a join line seems to begin somewhere in a text.
 fn mentions_line(text: &str) -> bool {
     let text = text.to_lowercase();
-    let mut words = text.split(|it: char| !it.is_ascii_alphanumeric());
+    let mut words = text.split(|letter: char| !letter.is_ascii_alphanumeric());
     words.any(|word| word.starts_with("hn1") || word.starts_with(join_line::PREFIX))
 }
 
 fn is_link(text: &str) -> bool {
-    ["http://", "https://"].iter().any(|it| text.trim_start().starts_with(it))
+    ["http://", "https://"].iter().any(|scheme| text.trim_start().starts_with(scheme))
 }
 
 fn is_formatted(text: &str) -> bool {
     text.contains('\0')
-        || ["<", "{\\rtf", "%PDF"].iter().any(|it| text.trim_start().starts_with(it))
+        || ["<", "{\\rtf", "%PDF"].iter().any(|start| text.trim_start().starts_with(start))
 }
 
 /// Says what a text is that names no network. It may hold a secret, so none of it is repeated.

@@ -42,7 +42,9 @@ pub fn read(path: &Path) -> Result<String, Failure> {
 
 /// The text of a network file with a checkpoint added, unless the file has it.
 pub fn with_checkpoint(path: &Path, listing: &ListingDocument) -> Result<String, Failure> {
-    if load_file(path)?.listed(listing.index).map(|it| it.checkpoint.id()) == Some(listing.id) {
+    if load_file(path)?.listed(listing.index).map(|listed| listed.checkpoint.id())
+        == Some(listing.id)
+    {
         return read(path);
     }
     let text = format!("{}\n\n{}", read(path)?.trim_end(), listing.toml);
@@ -58,7 +60,9 @@ pub fn with_checkpoint(path: &Path, listing: &ListingDocument) -> Result<String,
 pub fn parse(text: &str) -> Result<Network, NetworkError> {
     Network::parse(text).map_err(|error| match error {
         NetworkError::Syntax { line, why } => {
-            let why = match why.strip_prefix("unknown field `").and_then(|it| it.split('`').next())
+            let why = match why
+                .strip_prefix("unknown field `")
+                .and_then(|rest| rest.split('`').next())
             {
                 Some("revision") => "the key \"revision\" belongs in the table [rules]".to_owned(),
                 Some(key @ ("peers" | "readers" | "restart_keys")) if !why.contains("`origin`") => {
@@ -79,15 +83,19 @@ pub fn parse(text: &str) -> Result<Network, NetworkError> {
 /// has those already. It keeps its checkpoints, since the node's chain may rest on them, except for
 /// restarts that a newer trust list has voided.
 pub fn updated(path: &Path, given: &Network) -> Result<Option<String>, Failure> {
-    let (present, mut merged) = (load_file(path)?, given.clone());
+    let present = load_file(path)?;
     if given.list_number() < present.list_number() {
         let message = "this join line or file is older than the node's, and may name lost keys";
         return Err(Failure::new(Exit::Failed, "older_line", message)
             .action("take the newest one from the coin's own site"));
     }
-    let newer_list = ListMark::of(given).filter(|it| it.number > present.list_number());
-    let kept =
-        present.checkpoints.iter().filter(|it| !newer_list.is_some_and(|list| list.voids(it)));
+
+    let mut merged = given.clone();
+    let newer_list = ListMark::of(given).filter(|list| list.number > present.list_number());
+    let kept = present
+        .checkpoints
+        .iter()
+        .filter(|listed| !newer_list.is_some_and(|list| list.voids(listed)));
     merged.checkpoints.extend(kept.cloned());
     merged.checkpoints.sort_by_key(|listed| listed.checkpoint.index);
     merged.checkpoints.dedup();

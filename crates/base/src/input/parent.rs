@@ -36,8 +36,8 @@ pub fn exit_with_parent(layers: &Layers) -> Result<(), Failure> {
     let parent = Pid::from_raw(text.parse().map_err(|_| failure("not a process"))?);
     set_parent_process_death_signal(Some(Signal::KILL))
         .map_err(|error| failure("the kernel does not know it").with_cause(&error))?;
-    match getppid() == parent {
-        true => Ok(()),
-        false => Err(failure("the process that started this one is gone")),
+    if getppid() != parent {
+        return Err(failure("the process that started this one is gone"));
     }
+    Ok(())
 }

@@ -66,7 +66,11 @@ fn parse_coming(
 
 /// `None` unless the text is a duration, or a number whose unit was forgotten.
 fn parse_length(text: &str) -> Option<Result<Duration, String>> {
-    Some(duration::parse(text)).filter(|it| it.is_ok() || parse_unsigned(text).is_ok())
+    let parsed = duration::parse(text);
+    if parsed.is_err() && parse_unsigned(text).is_err() {
+        return None;
+    }
+    Some(parsed)
 }
 
 fn now() -> Timestamp {

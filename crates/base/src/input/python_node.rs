@@ -16,16 +16,22 @@ const GUIDE: &str = "docs/holder/from-python.md says how to move over";
 /// What a text is and what to do, if it is one of those files. It may hold a key, so nothing of it is
 /// repeated.
 pub(crate) fn recognise(text: &str) -> Option<(&'static str, String)> {
-    let is_setting =
-        |line: &str| line.split_once('=').is_some_and(|(name, _)| SETTINGS.contains(&name.trim()));
     let is_wallet = text.trim_start().starts_with('{')
-        && ["\"privkey\"", "\"pubkey\""].iter().all(|it| text.contains(it));
+        && ["\"privkey\"", "\"pubkey\""].iter().all(|field| text.contains(field));
     if is_wallet {
         let action = format!("keep it secret; this node makes a key of its own, and {GUIDE}");
         return Some(("holds the key of a Python Hypernode", action));
     }
-    let action = format!("this node needs none of them; {GUIDE}");
-    text.lines().any(is_setting).then_some(("holds the settings of a Python Hypernode", action))
+
+    let has_setting = text
+        .lines()
+        .filter_map(|line| line.split_once('='))
+        .any(|(name, _)| SETTINGS.contains(&name.trim()));
+    if has_setting {
+        let action = format!("this node needs none of them; {GUIDE}");
+        return Some(("holds the settings of a Python Hypernode", action));
+    }
+    None
 }
 
 /// Turns the failure to read `text` into one that says what it is, if it is one of those files.

@@ -39,8 +39,9 @@ pub fn read(path: &Path) -> Result<SecretKey, Failure> {
     key_file::read_key(path).map_err(|error| {
         let exit = Exit::from_code(error.exit_code());
         let failure = Failure::new(exit, error.code(), error.to_string()).action(error.action());
-        let is_file = path.metadata().is_ok_and(|it| it.is_file());
-        let text = is_file.then(|| file::read(path, KEY_FILE_BYTES_MAX, "key file").ok()).flatten();
+        let is_file = path.metadata().is_ok_and(|metadata| metadata.is_file());
+        let text =
+            if is_file { file::read(path, KEY_FILE_BYTES_MAX, "key file").ok() } else { None };
         python_node::explain(failure, &escape_path(path), &text.unwrap_or_default())
     })
 }

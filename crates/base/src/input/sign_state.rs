@@ -37,7 +37,8 @@ pub fn mark(
     key: PublicKey,
     protection: ProtectionState,
 ) -> Result<SignStateFile, Failure> {
-    let (dir, id) = (&config.sign_dir, config.network.id());
+    let dir = &config.sign_dir;
+    let id = config.network.id();
     let mut guard = match SignStateFile::open(dir, id, key) {
         Err(SignStateError::Damaged { .. }) => {
             let aside = SignStateFile::put_aside(dir).map_err(sign_state_failure)?;

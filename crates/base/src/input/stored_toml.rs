@@ -45,20 +45,22 @@ pub fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
     toml_size::check(&text).map_err(|error| {
         refused(format!("is wrong: {error}")).action("look at its name: this is something else")
     })?;
-    // In a comment any encoding does no harm.
-    let is_foreign = |line: &str| {
-        classify_chars(line).any(|it| it.0 == '\u{fffd}' && it.1 != SyntaxRegion::Comment)
-    };
-    if let Some(at) = text.lines().position(is_foreign) {
+    if let Some(at) = text.lines().position(has_foreign_letter) {
         return Err(refused(format!("has a letter in line {} that is not saved in UTF-8", at + 1)));
     }
     Ok(if DeTable::parse(&text).is_ok() { text } else { with_plain_spaces(&text) })
 }
 
+/// Whether a line has a letter that was not saved in UTF-8. In a comment that does no harm.
+fn has_foreign_letter(line: &str) -> bool {
+    classify_chars(line)
+        .any(|(letter, region)| letter == '\u{fffd}' && region != SyntaxRegion::Comment)
+}
+
 /// Whether a line has a backslash that makes a tab, a line end or the like of the next letter.
 pub(crate) fn has_control_escape(line: &str) -> bool {
-    let text: String =
-        classify_chars(line).filter(|it| it.1 == SyntaxRegion::Text('"')).map(|it| it.0).collect();
+    let quoted = classify_chars(line).filter(|(_, region)| *region == SyntaxRegion::Text('"'));
+    let text: String = quoted.map(|(letter, _)| letter).collect();
     let text = text.replace(r"\\", "");
     [r"\b", r"\e", r"\f", r"\n", r"\r", r"\t"].iter().any(|code| text.contains(code))
 }
@@ -71,17 +73,24 @@ pub fn has_open_quote(line: &str) -> bool {
 /// Outside strings and comments, replaces Unicode spaces with plain ones and deletes invisible
 /// characters.
 fn with_plain_spaces(text: &str) -> String {
-    let plain = |(letter, region): (char, SyntaxRegion)| match region {
-        SyntaxRegion::Code if is_invisible(letter) => None,
-        SyntaxRegion::Code if letter.is_whitespace() => Some(' '),
-        _ => Some(letter),
-    };
-    text.lines().flat_map(|line| classify_chars(line).filter_map(plain).chain(['\n'])).collect()
+    let mut plain = String::new();
+    for line in text.lines() {
+        for (letter, region) in classify_chars(line) {
+            match region {
+                SyntaxRegion::Code if is_invisible(letter) => {}
+                SyntaxRegion::Code if letter.is_whitespace() => plain.push(' '),
+                _ => plain.push(letter),
+            }
+        }
+        plain.push('\n');
+    }
+    plain
 }
 
 /// Classifies each character of a line as code, string or comment.
 fn classify_chars(line: &str) -> impl Iterator<Item = (char, SyntaxRegion)> {
-    let (mut region, mut is_escaped) = (SyntaxRegion::Code, false);
+    let mut region = SyntaxRegion::Code;
+    let mut is_escaped = false;
     line.chars().map(move |letter| {
         let before = region;
         region = match (region, letter) {
@@ -91,14 +100,10 @@ fn classify_chars(line: &str) -> impl Iterator<Item = (char, SyntaxRegion)> {
             _ => region,
         };
         is_escaped = !is_escaped && letter == '\\' && region == SyntaxRegion::Text('"');
-        (
-            letter,
-            if before == SyntaxRegion::Code && region != SyntaxRegion::Comment {
-                before
-            } else {
-                region
-            },
-        )
+
+        // An opening quote still counts as code, but a `#` belongs to its comment.
+        let is_code = before == SyntaxRegion::Code && region != SyntaxRegion::Comment;
+        (letter, if is_code { SyntaxRegion::Code } else { region })
     })
 }
 

@@ -32,7 +32,8 @@ pub struct Trusted {
 impl NetworkSummary {
     pub fn new(network: &Network) -> NetworkSummary {
         // Nobody has the key of an address that is all zeros.
-        let controller = Some(&network.ledger.controller).filter(|it| it.contains(|it| it != '0'));
+        let controller = &network.ledger.controller;
+        let has_controller = controller.contains(|digit| digit != '0');
         let groups: [(&str, &str, Vec<String>); 4] = [
             (
                 "reader",
@@ -50,12 +51,16 @@ impl NetworkSummary {
             (
                 "controller",
                 "This address on the ledger can end any registration.",
-                controller.into_iter().cloned().collect(),
+                if has_controller { vec![controller.clone()] } else { Vec::new() },
             ),
             (
                 "checkpoint",
                 "A checkpoint fixes the history before it, and may name new voters.",
-                network.checkpoints.iter().map(|it| it.checkpoint.id().to_string()).collect(),
+                network
+                    .checkpoints
+                    .iter()
+                    .map(|listed| listed.checkpoint.id().to_string())
+                    .collect(),
             ),
         ];
         let trust = groups.into_iter().filter(|(_, _, keys)| !keys.is_empty()).map(
@@ -66,21 +71,26 @@ impl NetworkSummary {
             },
         );
 
-        let no_readers = network.readers().is_empty().then_some(
-            "This network names no readers. A node without its own copy of the ledger cannot \
-             check a registration, or help to admit new members.",
-        );
-        let no_hosts = join_line::hosts(network).is_empty().then_some(
-            "This network names no address of any node, so a new node may find nobody. A \
-             member's join line has addresses.",
-        );
+        let mut warnings = Vec::new();
+        if network.readers().is_empty() {
+            warnings.push(
+                "This network names no readers. A node without its own copy of the ledger cannot \
+                 check a registration, or help to admit new members.",
+            );
+        }
+        if join_line::hosts(network).is_empty() {
+            warnings.push(
+                "This network names no address of any node, so a new node may find nobody. A \
+                 member's join line has addresses.",
+            );
+        }
 
         NetworkSummary {
             network: network.name.clone(),
             id: network.id(),
             collateral: network.collateral(),
             trust: trust.collect(),
-            warnings: no_readers.into_iter().chain(no_hosts).collect(),
+            warnings,
         }
     }
 }

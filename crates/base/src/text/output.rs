@@ -64,7 +64,8 @@ impl Output {
     /// From now on, a terminal gets wrapped lines, and members by these names.
     pub fn write_for_people(&mut self, names: MemberNames) {
         if self.is_terminal {
-            (self.is_for_people, self.names) = (true, names);
+            self.is_for_people = true;
+            self.names = names;
         }
     }
 
@@ -154,7 +155,12 @@ impl Output {
         body: &impl Serialize,
         text: &str,
     ) -> CommandResult {
-        if json { self.json(command, body) } else { self.line(text) }.map(|()| Exit::Done)
+        if json {
+            self.json(command, body)?;
+        } else {
+            self.line(text)?;
+        }
+        Ok(Exit::Done)
     }
 
     pub fn flush(&mut self) -> Result<(), Failure> {
@@ -170,7 +176,7 @@ pub fn shorten_address(address: &str) -> String {
 /// The width of a terminal, or `usize::MAX` for anything else.
 fn terminal_columns(stream: impl AsFd) -> usize {
     let columns = tcgetwinsize(stream).ok().map(|size| usize::from(size.ws_col));
-    columns.filter(|it| *it > 0).unwrap_or(usize::MAX)
+    columns.filter(|columns| *columns > 0).unwrap_or(usize::MAX)
 }
 
 /// Writes a line to standard error. The line is dropped if writing fails or stays blocked, so that
@@ -190,23 +196,27 @@ pub fn escape_path(path: &Path) -> String {
 /// A path as one word of a command that people copy into a shell.
 pub fn shell_quote(path: impl AsRef<Path>) -> String {
     let path = escape_path(path.as_ref());
-    match path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
-        true => path,
-        false => format!("'{}'", path.replace('\'', r"'\''")),
+    if path.chars().all(|letter| letter.is_alphanumeric() || "/._-".contains(letter)) {
+        return path;
     }
+    format!("'{}'", path.replace('\'', r"'\''"))
 }
 
 /// Escapes all control characters except newlines, tabs and our own colour codes, in case a command
 /// forgot [`plain`]. The escapes are those of JSON, so JSON keeps its meaning.
 fn escape_controls(mut text: &str, style: Style) -> String {
     let mut safe = String::with_capacity(text.len());
-    while let Some(at) = text.find(|it| is_active(it) && !matches!(it, '\n' | '\t')) {
+    while let Some(at) = text.find(|letter| is_active(letter) && !matches!(letter, '\n' | '\t')) {
         let (before, rest) = text.split_at(at);
-        let (colour, code) =
-            (style.leading_colour_code(rest), rest.chars().next().unwrap_or_default());
         safe += before;
-        safe += &colour.map_or_else(|| format!("\\u{:04x}", u32::from(code)), str::to_owned);
-        text = &rest[colour.map_or(code.len_utf8(), str::len)..];
+        if let Some(colour) = style.leading_colour_code(rest) {
+            safe += colour;
+            text = &rest[colour.len()..];
+        } else {
+            let control = rest.chars().next().unwrap_or_default();
+            safe += &format!("\\u{:04x}", u32::from(control));
+            text = &rest[control.len_utf8()..];
+        }
     }
     safe + text
 }

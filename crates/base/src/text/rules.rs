@@ -28,28 +28,30 @@ pub fn describe(rules: &RulesStatus, beats_ms: Option<u64>) -> String {
 
 /// Says how soon records are sealed, and who can read them.
 pub fn describe_effects(rules: &RulesStatus, beats_ms: Option<u64>) -> String {
-    let parts = [
-        rules.pace_ms.map(|_| "records are sealed at once".to_owned()),
-        beats_ms.map(|ms| format!("when idle, blocks come every {}", words(ms))),
-        Some(
-            if rules.private { "only members can read" } else { "anybody who connects can read" }
-                .to_owned(),
-        ),
-    ];
-    parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+    let mut parts = Vec::new();
+    if rules.pace_ms.is_some() {
+        parts.push("records are sealed at once".to_owned());
+    }
+    if let Some(ms) = beats_ms {
+        parts.push(format!("when idle, blocks come every {}", words(ms)));
+    }
+    let access =
+        if rules.private { "only members can read" } else { "anybody who connects can read" };
+    parts.push(access.to_owned());
+    parts.join("; ")
 }
 
 /// Describes what the switch to the rules of version 0.3 waits for. `None` after the switch.
 pub fn describe_switch(switch: &SwitchStatus) -> Option<String> {
+    if switch.height.is_some() {
+        return None;
+    }
     let step = match (switch.voted, switch.waits_for_count) {
         (true, _) => "this node has voted for them, and you need to do nothing".to_owned(),
         (false, 0) => "the nodes vote for them a day after the last member's update, unless their owners have said no".to_owned(),
         (false, _) => format!("they wait for the update of {}", names_or_count(switch.waited_for(), switch.waits_for_count)),
     };
-    switch
-        .height
-        .is_none()
-        .then(|| format!("the network has not switched to its newest rules yet: {step}"))
+    Some(format!("the network has not switched to its newest rules yet: {step}"))
 }
 
 fn names_or_count(names: String, count: impl std::fmt::Display) -> String {

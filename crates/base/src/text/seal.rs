@@ -28,15 +28,18 @@ pub fn describe_missing_voters(open: &OpenSeal, names: &[String]) -> Option<Stri
     let (away, running) = names.split_at(away_count.min(names.len()));
 
     let groups = [("missing", away, away_count), ("running, but no vote", running, running_count)];
-    let lists =
-        groups.into_iter().filter(|(.., count)| *count > 0).map(
-            |(label, names, count)| match count.saturating_sub(names.len()) {
-                0 => format!("{label}: {}", names.join(", ")),
-                more if names.is_empty() => format!("{label}: {more}"),
-                more => format!("{label}: {} and {more} more", names.join(", ")),
-            },
-        );
-    Some(Vec::from_iter(lists).join("; ")).filter(|it| !it.is_empty())
+    let mut lists = Vec::new();
+    for (label, names, count) in groups {
+        if count == 0 {
+            continue;
+        }
+        lists.push(match count.saturating_sub(names.len()) {
+            0 => format!("{label}: {}", names.join(", ")),
+            more if names.is_empty() => format!("{label}: {more}"),
+            more => format!("{label}: {} and {more} more", names.join(", ")),
+        });
+    }
+    if lists.is_empty() { None } else { Some(lists.join("; ")) }
 }
 
 /// Describes a late seal and its missing voters in one line. The line may be truncated, so the

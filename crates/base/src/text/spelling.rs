@@ -8,7 +8,8 @@ pub fn closest<'a>(typed: &str, names: &[&'a str]) -> Vec<&'a str> {
         edits if typed.len() >= 3 && name.starts_with(typed) => edits.min(1),
         edits => edits,
     };
-    let least = names.iter().map(|name| distance(name)).min().filter(|it| *it <= typed.len() / 3);
+    let least =
+        names.iter().map(|name| distance(name)).min().filter(|edits| *edits <= typed.len() / 3);
     names.iter().copied().filter(|name| Some(distance(name)) == least).collect()
 }
 

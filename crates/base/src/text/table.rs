@@ -34,17 +34,22 @@ impl Table {
     /// Leaves out the columns with these headings, in this order, until a row fits into `room`.
     pub fn drop_columns_to_fit(&mut self, heads: &[&str], room: usize) {
         for head in heads {
-            let column = self.rows[0].iter().position(|it| it == head);
-            if let Some(column) = column.filter(|_| !self.fits(room)) {
+            let column = self.rows[0].iter().position(|heading| heading == head);
+            if let Some(column) = column
+                && !self.fits(room)
+            {
                 self.right_aligned.remove(column);
-                self.rows.iter_mut().for_each(|row| drop(row.remove(column)));
+                for row in &mut self.rows {
+                    row.remove(column);
+                }
             }
         }
     }
 
     fn widths(&self) -> Vec<usize> {
-        let width_of = |column: usize| self.rows.iter().map(|row| width(&row[column])).max();
-        (0..self.right_aligned.len()).filter_map(width_of).collect()
+        (0..self.right_aligned.len())
+            .filter_map(|column| self.rows.iter().map(|row| width(&row[column])).max())
+            .collect()
     }
 
     pub fn fits(&self, room: usize) -> bool {
@@ -54,10 +59,12 @@ impl Table {
     /// Renders the table for a terminal that is `room` columns wide. If it does not fit, empty
     /// columns are left out and rows wrap between cells.
     pub fn render_to_width(&self, room: usize) -> String {
-        let (widths, fits) = (self.widths(), self.fits(room));
-        let is_shown =
-            |column: &usize| fits || self.rows[1..].iter().any(|row| !row[*column].is_empty());
-        let shown: Vec<usize> = (0..widths.len()).filter(is_shown).collect();
+        let widths = self.widths();
+        let fits = self.fits(room);
+        let shown: Vec<usize> = (0..widths.len())
+            .filter(|column| fits || self.rows[1..].iter().any(|row| !row[*column].is_empty()))
+            .collect();
+
         let mut lines = Vec::new();
         for row in &self.rows {
             let mut line = String::new();
@@ -65,8 +72,8 @@ impl Table {
                 if !line.is_empty() && width(&line) + widths[column] > room {
                     lines.push(std::mem::replace(&mut line, "  ".to_owned()));
                 }
-                let (cell, gap) =
-                    (row[column].as_str(), " ".repeat(widths[column] - width(&row[column])));
+                let cell = row[column].as_str();
+                let gap = " ".repeat(widths[column] - width(cell));
                 line.extend(if self.right_aligned[column] {
                     [&*gap, cell, "  "]
                 } else {

@@ -22,18 +22,20 @@ pub(super) fn restore_spaces(text: &str) -> String {
 
 /// Wraps each line of a text to `columns`. After a label, the rest is indented like the first line.
 pub fn wrap(text: &str, columns: usize) -> String {
-    let fit = |line: &str| match width(line) > columns {
-        true => wrap_line(line, columns),
-        false => line.to_owned(),
-    };
-    text.split('\n').map(fit).collect::<Vec<_>>().join("\n")
+    let lines = text
+        .split('\n')
+        .map(|line| if width(line) > columns { wrap_line(line, columns) } else { line.to_owned() });
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 fn wrap_line(line: &str, columns: usize) -> String {
-    let (mut text, mut used, mut indent) = (String::new(), 0, 0);
+    let mut text = String::new();
+    let mut used = 0;
+    let mut indent = 0;
     let mut is_first_line = true;
     for (gap, piece) in split_into_pieces(line) {
-        let (start, length) = (used + gap, width(piece));
+        let start = used + gap;
+        let length = width(piece);
         if is_first_line && gap > 1 {
             indent = if start <= columns / 2 { start } else { 2 };
         }
@@ -45,7 +47,8 @@ fn wrap_line(line: &str, columns: usize) -> String {
         } else {
             let margin = indent.min(columns.saturating_sub(length));
             text.extend(["\n", &" ".repeat(margin), piece]);
-            (used, is_first_line) = (margin + length, false);
+            used = margin + length;
+            is_first_line = false;
         }
     }
     text
@@ -53,19 +56,20 @@ fn wrap_line(line: &str, columns: usize) -> String {
 
 /// The parts of a line that must not be broken, each with the number of spaces before it.
 fn split_into_pieces(line: &str) -> Vec<(usize, &str)> {
-    let (mut pieces, mut rest) = (Vec::<(usize, &str)>::new(), line.trim_end_matches(' '));
+    let mut pieces: Vec<(usize, &str)> = Vec::new();
+    let mut rest = line.trim_end_matches(' ');
     while !rest.is_empty() {
         let text = rest.trim_start_matches(' ');
-        let (gap, word_end) = (rest.len() - text.len(), text.find(' ').unwrap_or(text.len()));
-        let follows_label = |it: &(usize, &str)| it.1.ends_with(':') && it.1 != "Usage:";
-        let may_be_command = gap > 1 || pieces.last().is_none_or(follows_label);
-        let quoted = text[..word_end].find('`').filter(|at| *at <= 1).and_then(|open| {
-            let close = open + 1 + text[open + 1..].find('`')?;
-            Some(text[close..].find(' ').map_or(text.len(), |at| close + at))
-        });
-        let end = match may_be_command && PROGRAMS.contains(&&text[..word_end]) {
-            true => text.len(),
-            false => quoted.unwrap_or(word_end),
+        let gap = rest.len() - text.len();
+        let word = &text[..text.find(' ').unwrap_or(text.len())];
+
+        let is_first_or_after_label =
+            pieces.last().is_none_or(|(_, last)| last.ends_with(':') && *last != "Usage:");
+        let is_command = (gap > 1 || is_first_or_after_label) && PROGRAMS.contains(&word);
+        let end = if is_command {
+            text.len()
+        } else {
+            find_end_of_quote(text, word).unwrap_or(word.len())
         };
         pieces.push((gap, &text[..end]));
         rest = &text[end..];
@@ -73,20 +77,30 @@ fn split_into_pieces(line: &str) -> Vec<(usize, &str)> {
     pieces
 }
 
+/// If the first `word` of a text opens backticks, the end of the word that closes them.
+fn find_end_of_quote(text: &str, word: &str) -> Option<usize> {
+    let open = word.find('`').filter(|at| *at <= 1)?;
+    let close = open + 1 + text[open + 1..].find('`')?;
+    Some(text[close..].find(' ').map_or(text.len(), |at| close + at))
+}
+
 /// The columns that a terminal gives a text. This knows colour codes, the common accents, East
 /// Asian scripts and emoji, and counts one for all else.
 pub fn width(text: &str) -> usize {
     let mut is_in_code = false;
-    let columns = |it: char| match u32::from(it) {
-        _ if is_in_code || it == '\x1b' => {
-            is_in_code = it != 'm';
-            0
+    let mut columns = 0;
+    for letter in text.chars() {
+        if is_in_code || letter == '\x1b' {
+            is_in_code = letter != 'm';
+            continue;
         }
-        0x300..=0x36f | 0x200b..=0x200d | 0xfe00..=0xfe0f => 0,
-        0x2e80..=0xa4cf | 0xac00..=0xd7a3 | 0xff01..=0xff60 | 0x1f300..=0x1faff => 2,
-        _ => 1,
-    };
-    text.chars().map(columns).sum()
+        columns += match u32::from(letter) {
+            0x300..=0x36f | 0x200b..=0x200d | 0xfe00..=0xfe0f => 0,
+            0x2e80..=0xa4cf | 0xac00..=0xd7a3 | 0xff01..=0xff60 | 0x1f300..=0x1faff => 2,
+            _ => 1,
+        };
+    }
+    columns
 }
 
 #[cfg(test)]

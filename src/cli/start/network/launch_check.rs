@@ -190,7 +190,8 @@ fn check_rules(network: &Network) -> Vec<Risk> {
 
 fn check_voters(network: &Network) -> Vec<Risk> {
     let mut risks = Vec::new();
-    let (founders, needed) = (network.founders.len(), network.constants.forge_peers_min);
+    let founders = network.founders.len();
+    let needed = network.constants.forge_peers_min;
     if founders < ADVISED_FOUNDERS_MIN {
         let count = format_count(founders as u64, "founder");
         let message = format!("with only {count}, the first few strangers hold most of the votes");

@@ -120,11 +120,13 @@ impl Raw {
             let source = Source::Line(path.to_owned(), at);
             // The first error of a line is the cause of those behind it.
             if faults.len() < ERRORS_PER_FILE_MAX {
-                let cause = || toml_error::cause(text, at, error.message());
-                faults.entry(at).or_insert_with(|| Fault::syntax(source, &cause()));
+                faults.entry(at).or_insert_with(|| {
+                    Fault::syntax(source, &toml_error::cause(text, at, error.message()))
+                });
             }
         }
-        for (at, _) in (1..).zip(text.lines()).filter(|(_, it)| stored_toml::has_control_escape(it))
+        for (at, _) in
+            (1..).zip(text.lines()).filter(|(_, line)| stored_toml::has_control_escape(line))
         {
             let source = Source::Line(path.to_owned(), at);
             faults.entry(at).or_insert_with(|| Fault::syntax(source, stored_toml::BACKSLASH_ERROR));
@@ -170,7 +172,8 @@ fn parse_setting(
             Some(if *is_on { "on" } else { "off" }.to_owned())
         }
         (DeValue::Array(items), Form::List) => {
-            let hosts: Option<Vec<&str>> = items.iter().map(|it| it.get_ref().as_str()).collect();
+            let hosts: Option<Vec<&str>> =
+                items.iter().map(|host| host.get_ref().as_str()).collect();
             hosts.map(|hosts| hosts.join(", "))
         }
         _ => None,
@@ -193,15 +196,8 @@ pub fn drop_in_files(beside: &Path) -> Result<Vec<PathBuf>, Failure> {
             return Err(file::io_failure("file", message, &error));
         }
     };
-    // Editors and macOS put hidden files of theirs beside a file (`.#x.toml`, `._x.toml`).
-    let is_hidden = |path: &Path| {
-        path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
-    };
-    let is_toml = |path: &PathBuf| {
-        !is_hidden(path) && path.extension().is_some_and(|extension| extension == "toml")
-    };
     let mut files: Vec<PathBuf> =
-        entries.flatten().map(|entry| entry.path()).filter(is_toml).collect();
+        entries.flatten().map(|entry| entry.path()).filter(|path| is_drop_in(path)).collect();
     if files.len() > DROP_IN_FILES_MAX {
         let message = format!("{} holds more than {DROP_IN_FILES_MAX} files", folder.display());
         return Err(Failure::new(Exit::Configuration, "configuration", message)
@@ -211,11 +207,19 @@ pub fn drop_in_files(beside: &Path) -> Result<Vec<PathBuf>, Failure> {
     Ok(files)
 }
 
+fn is_drop_in(path: &Path) -> bool {
+    // Editors and macOS put hidden files of theirs beside a file (`.#x.toml`, `._x.toml`).
+    let is_hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
+    !is_hidden && path.extension().is_some_and(|extension| extension == "toml")
+}
+
 /// The name most similar to `text`. Substring matches come first, then edit distance decides.
 fn most_similar_name<'a>(text: &str, names: &[&'a str]) -> &'a str {
-    let apart = |name: &str| !name.contains(text) && !text.contains(name);
-    let nearest = names.iter().min_by_key(|name| (apart(name), strsim::osa_distance(text, name)));
-    nearest.copied().unwrap_or_default()
+    let nearest = names.iter().copied().min_by_key(|name| {
+        let is_apart = !name.contains(text) && !text.contains(*name);
+        (is_apart, strsim::osa_distance(text, name))
+    });
+    nearest.unwrap_or_default()
 }
 
 #[cfg(test)]
