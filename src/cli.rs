@@ -177,7 +177,7 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
 /// All commands with their options, those of the side products too.
 fn command_tree() -> CommandInfoWithArgs {
     let mut tree = Arguments::get_args_info();
-    for side in SIDE_PRODUCTS.commands.iter() {
+    for side in SIDE_PRODUCTS.commands {
         tree.commands.push(SubCommandInfo { name: side.name, command: (side.info)() });
     }
     tree

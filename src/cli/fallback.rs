@@ -63,9 +63,9 @@ pub(crate) fn name_start_command(failure: Failure, config: Option<&Path>) -> Fai
 
     if has_devnet_ended(config) {
         return failure.action(format!(
-    "its devnet has ended: start that again with `{} --keep`, or leave --keep out for a new one",
-    name_devnet_command(config)
-));
+            "its devnet has ended: start that again with `{} --keep`, or leave --keep out for a new one",
+            name_devnet_command(config)
+        ));
     }
     if rescue::waits_on_its_page(config) {
         // The advice names the page already.

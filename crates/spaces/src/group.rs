@@ -121,8 +121,8 @@ impl GatewaySigningKey {
 impl Signature {
     /// Whether this is a valid signature of `group` by the key of its owner.
     pub fn is_valid_for(&self, topic: &str, group: &CallGroup) -> bool {
-        let signature = ed25519_compact::Signature::from_slice(self.halves.as_flattened());
-        let Ok(signature) = signature else { return false };
+        let bytes = self.halves.as_flattened();
+        let Ok(signature) = ed25519_compact::Signature::from_slice(bytes) else { return false };
         owner_id(&self.key) == group.owner
             && PublicKey::new(self.key).verify(signing_digest(topic, group), &signature).is_ok()
     }

@@ -281,8 +281,7 @@ fn show(out: &mut Output, json: bool, look: &Look, network: &Network) -> Command
     out.line(format_args!("network   {name} ({network_id})"))?;
     match &state.block {
         None => out.line("block     none")?,
-        Some(block) => {
-            let sign::BlockRecord { round, slot, hash, .. } = block;
+        Some(sign::BlockRecord { round, slot, hash }) => {
             out.line(format_args!("block     round {round} slot {slot}, {hash}"))?;
         }
     }

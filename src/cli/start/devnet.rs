@@ -138,8 +138,9 @@ impl Devnet {
             return Err(Failure::usage("--slot: expected whole seconds, from 1s to 24h"));
         }
 
-        let Ok(slots @ ..=SLOTS_MAX) = u32::try_from(self.slots.unwrap_or(5)) else {
-            return Err(Failure::usage(format!("--slots: 1 to {SLOTS_MAX} are possible")));
+        let slots = match u32::try_from(self.slots.unwrap_or(5)) {
+            Ok(slots) if slots <= SLOTS_MAX => slots,
+            _ => return Err(Failure::usage(format!("--slots: 1 to {SLOTS_MAX} are possible"))),
         };
 
         Ok(NetworkOptions { nodes, slot_seconds, slots, kind })

@@ -99,6 +99,7 @@ fn mark_optionality(text: &str, optionality: &Optionality) -> String {
         Optionality::Repeating | Optionality::Greedy => format!(" [{text}]..."),
     }
 }
+
 /// An option as it is typed: `--config CONFIG`.
 pub(crate) fn option_usage(flag: &FlagInfo<'_>) -> String {
     match flag.kind {

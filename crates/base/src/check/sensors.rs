@@ -66,6 +66,7 @@ mod tests {
     use std::fs;
 
     use super::*;
+    use crate::check::Level;
 
     const BOARD: (&str, &str) = ("firmware/devicetree/base/model", "Raspberry Pi 5\0");
     const MONITOR: (&str, &str) = ("class/hwmon/hwmon1/name", "rpi_volt\n");

@@ -141,6 +141,7 @@ fn repair_pasted(text: &str) -> String {
 fn is_toml_key(text: &str) -> bool {
     text.trim_end().chars().all(|letter| letter.is_ascii_lowercase() || letter == '_')
 }
+
 /// The error for a member whose cold keys have signed the maximum number of orders.
 pub fn cold_order_limit_failure() -> Failure {
     let message =

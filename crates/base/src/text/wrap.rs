@@ -30,8 +30,8 @@ pub fn wrap(text: &str, columns: usize) -> String {
 
 fn wrap_line(line: &str, columns: usize) -> String {
     let mut text = String::new();
-    let mut used = 0;
-    let mut indent = 0;
+    let mut used: usize = 0;
+    let mut indent: usize = 0;
     let mut is_first_line = true;
     for (gap, piece) in split_into_pieces(line) {
         let start = used + gap;
