@@ -118,8 +118,10 @@ pub fn sync(seed: &str) -> Sync {
     let from = best.blocks[kept].header.header.round.0 + 1;
     let shorter = best.extend(&participants, kept, from..ROUNDS, |_, slot| slot.0 % 3 != 1);
     let length = 3_600_000;
-    let fault = |kind, host, amount| Fault { kind, at: 0, until: length, host, amount, seed: 1 };
-    let plan = vec![fault(FaultKind::Slow, STALLER, 1), fault(FaultKind::Lie, LIAR, 0)];
+    let fault =
+        Fault { kind: FaultKind::Slow, at: 0, until: length, host: STALLER, amount: 1, seed: 1 };
+    let lie = Fault { kind: FaultKind::Lie, host: LIAR, amount: 0, ..fault };
+    let plan = vec![fault, lie];
     // Start in a seal slot, so that the chain does not grow for a while.
     let seal_slot = Slot(participants.network.clock.slots);
     let start = participants.network.clock.start_of(Round(ROUNDS - 1), seal_slot);
@@ -180,15 +182,14 @@ pub fn relay(seed: &str, kind: NetworkKind, nodes: usize, rounds: u64) -> Relay 
     }
     world.run_until(world.round_start_time(rounds));
     let total = Traffic::sum(&world.traffic);
-    let bytes_of = |kinds: &[u8]| {
-        kinds.iter().filter_map(|kind| total.received.get(kind)).map(|count| count.bytes).sum()
-    };
     let gossip = [Message::Have(vec![]), Message::Want(vec![]), Message::Messages(vec![])];
+    let gossip_counts = gossip.iter().filter_map(|message| total.received.get(&message.kind()));
+    let message_bytes = gossip_counts.map(|count| count.bytes).sum();
     Relay {
         nodes: nodes as u64,
         messages: world.checks.messages.len() as u64,
         bodies_received: total.bodies_received,
-        message_bytes: bytes_of(&gossip.map(|message| message.kind())),
+        message_bytes,
         bytes: total.bytes_received(),
         violations: world.checks.violations,
     }

@@ -17,10 +17,12 @@ fn network_in_seal_slot() -> (World, Round) {
     (world, round)
 }
 
+fn has_one_tip(world: &World) -> bool {
+    (1..NODES).all(|host| world.checks.tips[host] == world.checks.tips[0])
+}
+
 /// Writes a record, and runs until the first host follows its block.
 fn write_until_tips_differ(world: &mut World, round: Round) {
-    let has_one_tip =
-        |world: &World| (1..NODES).all(|host| world.checks.tips[host] == world.checks.tips[0]);
     assert!(has_one_tip(world));
     world.write_texts(0, round, 1);
     assert!(run_while(world, world.now + 4_000, 1, has_one_tip));
@@ -28,7 +30,10 @@ fn write_until_tips_differ(world: &mut World, round: Round) {
 
 fn assert_disagreement(world: &World) {
     let violations = &world.checks.violations;
-    assert!(violations.iter().any(|it| it.what.starts_with("no agreement")), "{violations:?}");
+    assert!(
+        violations.iter().any(|violation| violation.what.starts_with("no agreement")),
+        "{violations:?}"
+    );
 }
 
 #[test]
@@ -58,7 +63,8 @@ fn lasting_fork_is_a_disagreement() {
     world.run_until(world.end_of_forging(1));
     world.check_agreement(Round(1));
     assert_disagreement(&world);
-    let (oracle, tips) = (&world.checks.oracle, &world.checks.tips);
+    let oracle = &world.checks.oracle;
+    let tips = &world.checks.tips;
     assert!(!oracle.chain_contains(&tips[0].hash, &tips[3]));
     assert!(!oracle.chain_contains(&tips[3].hash, &tips[0]));
 }

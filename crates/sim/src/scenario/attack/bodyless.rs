@@ -121,23 +121,26 @@ impl Script for HeaderSender {
     fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         let key = self.key.public();
         let is_hidden = |forger, round| forger == key && round == ATTACK_ROUND;
-        let own = |it: &SignedHeader| is_hidden(it.header.forger, it.header.round);
         drop_sends(effects, |message| match message {
-            Message::NewBlock { header, ids } if own(header) => {
-                if !std::mem::replace(&mut self.has_scheduled, true) {
-                    self.schedule_headers(header, ids, context);
+            Message::NewBlock { header, ids }
+                if is_hidden(header.header.forger, header.header.round) =>
+            {
+                if !self.has_scheduled {
+                    self.has_scheduled = true;
                 }
                 true
             }
             Message::Tip(tip) => {
                 let block = context.view.oracle.get(&tip.point.hash);
-                block.is_some_and(|it| is_hidden(it.forger, it.round))
+                block.is_some_and(|block| is_hidden(block.forger, block.round))
             }
-            Message::Headers { headers, .. } => headers.iter().any(own),
+            Message::Headers { headers, .. } => {
+                headers.iter().any(|signed| is_hidden(signed.header.forger, signed.header.round))
+            }
             _ => false,
         });
-        while let Some(entry) =
-            self.scheduled.first_entry().filter(|it| *it.key() <= context.view.time)
+        while let Some(entry) = self.scheduled.first_entry()
+            && *entry.key() <= context.view.time
         {
             let message = entry.remove();
             if let Message::NewBlock { header, .. } = &*message {
@@ -163,14 +166,13 @@ pub fn bodyless(seed: &str, kind: NetworkKind, bait: Bait) -> Bodyless {
             .iter()
             .position(|juror| *juror == address);
         if slot.is_some_and(|slot| slot % ATTACKER_SLOT_INTERVAL as usize == 0) {
-            let (scheduled, shown, key) = (BTreeMap::new(), shown.clone(), key.clone());
             world.make_attacker(
                 host,
                 Box::new(HeaderSender {
-                    key,
+                    key: key.clone(),
                     bait,
-                    scheduled,
-                    announced_hashes: shown,
+                    scheduled: BTreeMap::new(),
+                    announced_hashes: shown.clone(),
                     has_scheduled: false,
                 }),
             );
@@ -178,16 +180,17 @@ pub fn bodyless(seed: &str, kind: NetworkKind, bait: Bait) -> Bodyless {
     }
     runner::finish_and_check(&mut world, ROUNDS);
 
-    let (notes, shown) = (notes.borrow(), shown.borrow());
+    let notes = notes.borrow();
+    let shown = shown.borrow();
     let honest: Vec<usize> = world.honest_hosts().collect();
     let chain = world.honest_tip().map(|tip| world.checks.oracle.chain(&tip.hash));
-    let is_filled = |slot: &u32| {
-        let mut chain = chain.iter().flatten();
-        chain.any(|block| (block.round, block.slot) == (ATTACK_ROUND, Slot(*slot)))
-    };
     let slots: Vec<u32> = (0..participants.network.clock.slots)
-        .filter(|it| it % ATTACKER_SLOT_INTERVAL != 0)
+        .filter(|slot| slot % ATTACKER_SLOT_INTERVAL != 0)
         .collect();
+    let filled = slots.iter().filter(|slot| {
+        let mut blocks = chain.iter().flatten();
+        blocks.any(|block| block.round == ATTACK_ROUND && block.slot == Slot(**slot))
+    });
     let missed = world.checks.duties.iter().filter(|((host, round, _), why)| {
         let behind = why.is_some_and(|why| why.name() == "behind");
         behind && *round == ATTACK_ROUND && world.hosts[*host].honest
@@ -195,8 +198,8 @@ pub fn bodyless(seed: &str, kind: NetworkKind, bait: Bait) -> Bodyless {
     let end = world.finish_time(ATTACK_ROUND.0);
     let index = runner::honest_seals(&world)
         .iter()
-        .find(|it| it.closes(ATTACK_ROUND))
-        .map_or(0, |it| it.index);
+        .find(|seal| seal.closes(ATTACK_ROUND))
+        .map_or(0, |seal| seal.index);
     let last = honest.iter().map(|host| notes.sealed.get(&(*host, index)).copied());
     let last = last.map(|at| at.unwrap_or(u64::MAX)).max().unwrap_or(u64::MAX);
     Bodyless {
@@ -208,7 +211,7 @@ pub fn bodyless(seed: &str, kind: NetworkKind, bait: Bait) -> Bodyless {
             .min()
             .unwrap_or(0),
         slots: slots.len() as u64,
-        filled: slots.iter().filter(|slot| is_filled(slot)).count() as u64,
+        filled: filled.count() as u64,
         behind: missed.count() as u64,
         sealed_within: last.saturating_sub(end).div_ceil(participants.network.clock.slot_ms),
         rounds: ROUNDS,

@@ -52,11 +52,11 @@ struct Flooder {
 impl Flooder {
     /// Makes evidence against the attacker itself: two headers for one slot in each recent round.
     fn make_evidence(&mut self, context: &ScriptContext) {
-        let (network, verifier) =
-            (&context.view.participants.network, &context.view.participants.verifier);
+        let network = &context.view.participants.network;
+        let verifier = &context.view.participants.verifier;
         let round = Round(FLOOD_ROUND - 1);
         for offence in round.0 - EVIDENCE_WINDOW_ROUNDS..=round.0 {
-            let signed = |height| {
+            let [first, second] = [1, 2].map(|height| {
                 let header = Header {
                     height: Height(height),
                     round: Round(offence),
@@ -69,8 +69,8 @@ impl Flooder {
                     forger: self.key.public(),
                 };
                 header.sign(&self.key, network, verifier)
-            };
-            let evidence = Evidence::of_blocks(&signed(1), &signed(2)).expect("they differ");
+            });
+            let evidence = Evidence::of_blocks(&first, &second).expect("they differ");
             let body = Body::Equivocation(Box::new(evidence));
             let tx = Tx::sign(round, body, &self.key, network, verifier);
             self.evidence_txs.insert(tx.id(), tx);
@@ -112,20 +112,26 @@ pub fn flood(seed: &str, kind: NetworkKind, nodes: usize, attackers: usize) -> F
     world.limits = Limits { messages: MEMPOOL_CAPACITY, ..Limits::default() };
     let starts_at = world.round_start_time(FLOOD_ROUND) - 10_000;
     for host in 0..attackers {
-        let (key, evidence_txs) = (world.hosts[host].key.clone(), BTreeMap::new());
-        world.make_attacker(host, Box::new(Flooder { key, starts_at, evidence_txs }));
+        let key = world.hosts[host].key.clone();
+        world.make_attacker(
+            host,
+            Box::new(Flooder { key, starts_at, evidence_txs: BTreeMap::new() }),
+        );
     }
     world.run_until(world.round_start_time(FLOOD_ROUND + 1));
     let honest: BTreeSet<PublicKey> =
         world.hosts[attackers..].iter().map(|host| host.public_key()).collect();
     let chain = world.checks.oracle.chain(&world.checks.tips[nodes - 1].hash);
-    let heard = |round: Round| {
-        let blocks = chain.iter().filter(|block| block.round == round);
-        let said = blocks.flat_map(|block| &block.keys).filter_map(TxKey::statement);
-        let said = said.filter(|it| it.round == round && it.subject == Subject::Heartbeat);
-        said.filter(|it| honest.contains(&it.sender)).count()
-    };
-    let (before, flooded) = (heard(Round(FLOOD_ROUND - 1)), heard(Round(FLOOD_ROUND)));
+    let [before, flooded] = [Round(FLOOD_ROUND - 1), Round(FLOOD_ROUND)].map(|round| {
+        chain
+            .iter()
+            .filter(|block| block.round == round)
+            .flat_map(|block| &block.keys)
+            .filter_map(TxKey::statement)
+            .filter(|statement| statement.round == round && statement.subject == Subject::Heartbeat)
+            .filter(|heartbeat| honest.contains(&heartbeat.sender))
+            .count()
+    });
     let keys = chain.iter().flat_map(|block| &block.keys);
     let evidence = keys.filter(|key| key.statement().is_none()).count();
     Flood { evidence, before, flooded, violations: world.checks.violations }

@@ -75,15 +75,17 @@ impl Withholder {
     /// Whether the attacker sends this message. It withholds its block of a round's last slot.
     fn should_send(&mut self, message: &Message, context: &ScriptContext) -> bool {
         if let Message::NewBlock { header, .. } = message {
-            let (fields, point) = (&header.header, header.point());
+            let fields = &header.header;
+            let point = header.point();
             let last = fields.slot.0 + 1 == context.view.participants.network.clock.slots;
             // Skip the last round, since the run would end before the consequences show.
             if fields.forger != self.own_key || !last || fields.round.0 + 1 == ROUNDS {
                 return true;
             }
             if self.held.as_ref().is_none_or(|held| held.point != point) {
-                let (round, announcement) = (fields.round, Rc::new(message.clone()));
-                self.held = Some(WithheldBlock { point, round, announcement, body: None });
+                let announcement = Rc::new(message.clone());
+                self.held =
+                    Some(WithheldBlock { point, round: fields.round, announcement, body: None });
             }
             return false;
         }
@@ -130,7 +132,7 @@ impl Script for Withholder {
         {
             held.body = tables::body(context.view.disk, &held.point);
         }
-        if let Some(held) = self.held.take_if(|_| due) {
+        if due && let Some(held) = self.held.take() {
             let body = held.body.unwrap_or_default();
             self.published.borrow_mut().push((held.point, held.round, body));
             effects.push(Output::Send { peers: context.ready.clone(), message: held.announcement });
@@ -153,8 +155,9 @@ pub fn late_block(seed: &str, kind: NetworkKind, publish_when: Moment) -> LateBl
     let participants = runner::find_participants(seed, &spec, |_| true);
     let last = Slot(participants.network.clock.slots - 1);
     let plan = participants.round_plan_from_genesis(Round(0));
-    let is_last = |host: &usize| plan.juror(last) == Some(&participants.address(*host));
-    let attacker = (0..spec.nodes).find(is_last).expect("every slot has a juror");
+    let attacker = (0..spec.nodes)
+        .find(|host| plan.juror(last) == Some(&participants.address(*host)))
+        .expect("every slot has a juror");
     let (mut world, notes) = runner::observed_world(seed, participants.clone(), 0);
     let shown = PublishedBlocks::default();
     let own_key = participants.keys[attacker].public();
@@ -164,33 +167,37 @@ pub fn late_block(seed: &str, kind: NetworkKind, publish_when: Moment) -> LateBl
     );
     runner::finish_and_check(&mut world, ROUNDS);
 
-    let (notes, shown) = (notes.borrow(), shown.borrow());
-    let count = |of: &dyn Fn(&Point) -> u64| shown.iter().map(|(point, ..)| of(point)).sum();
+    let notes = notes.borrow();
+    let shown = shown.borrow();
     let seals = runner::honest_seals(&world);
     let chain = world.honest_tip().map(|tip| world.checks.oracle.chain(&tip.hash));
     let chain = chain.unwrap_or_default();
-    let went_on = |(point, round, _): &&(Point, Round, Vec<Tx>)| {
-        let sealed = seals.iter().find(|seal| seal.closes(*round));
-        let next = chain.iter().find(|block| block.round > *round);
-        sealed.zip(next).is_some_and(|(sealed, next)| {
-            next.previous == sealed.block && sealed.block != point.hash
-        })
-    };
-    LateBlocks {
+    let mut result = LateBlocks {
         honest: world.honest_hosts().count() as u64,
         shown: shown.len() as u64,
-        refused: count(&|point| {
-            Observations::count_honest(notes.refused.get(&(point.hash, "round_sealed")), &world)
-        }),
-        held: count(&|point| Observations::count_honest(notes.stored.get(&point.hash), &world)),
-        followed: count(&|point| {
-            Observations::count_honest(notes.followed.get(&point.hash), &world)
-        }),
+        refused: 0,
+        held: 0,
+        followed: 0,
         charges: notes.count_punishments(&world),
-        in_chain: count(&|point| chain.iter().filter(|block| block.point == *point).count() as u64),
-        went_on: shown.iter().filter(went_on).count() as u64,
+        in_chain: 0,
+        went_on: 0,
         rounds: ROUNDS,
         sealed: seals.len().saturating_sub(1) as u64,
         violations: world.checks.violations.clone(),
+    };
+    for (point, round, _) in shown.iter() {
+        let refusers = notes.refused.get(&(point.hash, "round_sealed"));
+        result.refused += Observations::count_honest(refusers, &world);
+        result.held += Observations::count_honest(notes.stored.get(&point.hash), &world);
+        result.followed += Observations::count_honest(notes.followed.get(&point.hash), &world);
+        result.in_chain += chain.iter().filter(|block| block.point == *point).count() as u64;
+        if let Some(sealed) = seals.iter().find(|seal| seal.closes(*round))
+            && let Some(next) = chain.iter().find(|block| block.round > *round)
+            && next.previous == sealed.block
+            && sealed.block != point.hash
+        {
+            result.went_on += 1;
+        }
     }
+    result
 }

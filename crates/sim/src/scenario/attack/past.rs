@@ -86,7 +86,10 @@ impl Script for FalseSealServer {
     }
 
     fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
-        for effect in effects.iter_mut().filter(|_| context.view.time >= self.starts_at) {
+        if context.view.time < self.starts_at {
+            return;
+        }
+        for effect in effects.iter_mut() {
             let Output::Send { message, .. } = effect else { continue };
             if let Message::Tip(tip) = &**message {
                 let mut tip = *tip;
@@ -111,7 +114,7 @@ impl Script for FalseSealServer {
 /// Certifies made-up checkpoints for the old seals, with the keys of all voters.
 fn false_seals(participants: &Participants, of: &[Checkpoint]) -> Vec<Seal> {
     let electorate = Electorate::new(&participants.anchor.state.voters);
-    let forge = |index: u64| {
+    let seals = (1..=FORGED_SEALS).map(|index| {
         let old = of[usize::try_from(index).expect("few")];
         let height = Height(2 * index);
         let block = BlockHash(hash("another past", &[&index.to_be_bytes()]));
@@ -130,16 +133,16 @@ fn false_seals(participants: &Participants, of: &[Checkpoint]) -> Vec<Seal> {
         let votes: Vec<_> = votes.collect();
         let certificate = Quorum::new(checkpoint, 0, &votes);
         Seal { certificate, registry: None, voters: None }
-    };
-    (1..=FORGED_SEALS).map(forge).collect()
+    });
+    seals.collect()
 }
 
 /// Counts the false certificates on a host's disk.
 fn count_stored_seals(world: &World, host: usize, of: &[Seal]) -> u64 {
     let rows = world.hosts[host].disk.rows(Table::Seals);
     let held = rows.filter_map(|(_, row)| tables::parse::<StoredSeal>(row));
-    held.filter(|held| of.iter().any(|it| it.certificate.checkpoint == *held.checkpoint())).count()
-        as u64
+    held.filter(|held| of.iter().any(|seal| seal.certificate.checkpoint == *held.checkpoint()))
+        .count() as u64
 }
 
 /// The index of the newest seal whose state is on a host's disk.
@@ -173,7 +176,8 @@ pub fn old_keys(seed: &str, kind: NetworkKind, newcomer: Newcomer) -> Past {
     world.checks.seals.may_break_agreement = newcomer != Newcomer::Nobody;
     world.run_until(world.settled_start_time(ROUNDS_BEFORE_ATTACK));
     let past = runner::honest_seals(&world);
-    let (seals, answered) = (false_seals(&participants, &past), Rc::new(Cell::new((0, 0))));
+    let seals = false_seals(&participants, &past);
+    let answered = Rc::new(Cell::new((0, 0)));
     let forger = FalseSealServer {
         starts_at: world.now,
         seals: seals.clone(),
@@ -197,20 +201,19 @@ pub fn old_keys(seed: &str, kind: NetworkKind, newcomer: Newcomer) -> Past {
 
     let notes = notes.borrow();
     let above = NEWCOMER + 1..world.participants.nodes;
-    let noticed = |host: &usize| notes.conflicts.contains(host);
-    let halted = |host: &usize| world.checks.seals.halted.contains(host);
+    let halted = &world.checks.seals.halted;
     let tip = world.honest_tip();
     Past {
         answered: answered.get().0,
         answered_newcomer: answered.get().1,
-        noticed: above.clone().filter(noticed).count() as u64,
-        halted: above.clone().filter(halted).count() as u64,
+        noticed: above.clone().filter(|host| notes.conflicts.contains(host)).count() as u64,
+        halted: above.clone().filter(|host| halted.contains(host)).count() as u64,
         deceived: above.map(|host| count_stored_seals(&world, host, &seals)).sum(),
         seals_before,
         seals: world.common_seal_index(),
         held: count_stored_seals(&world, NEWCOMER, &seals),
-        newcomer_noticed: noticed(&NEWCOMER),
-        newcomer_halted: halted(&NEWCOMER),
+        newcomer_noticed: notes.conflicts.contains(&NEWCOMER),
+        newcomer_halted: halted.contains(&NEWCOMER),
         newcomer_follows: Some(world.checks.tips[NEWCOMER]) == tip
             && stored_state_index(&world, NEWCOMER) == world.common_seal_index(),
         violations: world.checks.violations.clone(),

@@ -80,14 +80,18 @@ impl PrivateProposer {
     ) -> Vec<Output> {
         let own = self.key.public();
         if let Message::NewBlock { header, .. } = &*message {
-            let (hash, fields) = (header.hash(), &header.header);
+            let hash = header.hash();
+            let fields = &header.header;
             let early =
                 fields.slot.0 + COMPETING_BLOCKS < context.view.participants.network.clock.slots;
             if fields.forger == own && early && !self.blocks.contains_key(&hash) {
-                let (point, round) = (header.point(), fields.round);
-                let announcement = message.clone();
-                self.blocks
-                    .insert(hash, PrivateBlock { point, round, announcement, is_published: false });
+                let block = PrivateBlock {
+                    point: header.point(),
+                    round: fields.round,
+                    announcement: message.clone(),
+                    is_published: false,
+                };
+                self.blocks.insert(hash, block);
             }
             if self.is_hidden(&hash) {
                 return Vec::new();
@@ -136,7 +140,7 @@ impl PrivateProposer {
     ) -> Option<Vec<Output>> {
         let round = proposal.checkpoint.round;
         let block = self.blocks.values_mut().find(|block| block.round == round)?;
-        let (index, view) = (proposal.vote.index, proposal.vote.view);
+        let Vote { index, view, .. } = proposal.vote;
         let oracle = context.view.oracle;
         let before = oracle.seals_at(index.checked_sub(1)?).next()?.checkpoint.id();
         let checkpoint = oracle.compute_checkpoint(&block.point.hash, &before)?;
@@ -149,8 +153,12 @@ impl PrivateProposer {
             self.attempts.borrow_mut().push(attempt);
         }
         let messages = [announcement, Rc::new(Message::Proposal(Box::new(forged)))];
-        let send = |message| Output::Send { peers: peers.to_vec(), message };
-        Some(messages.into_iter().map(send).collect())
+        Some(
+            messages
+                .into_iter()
+                .map(|message| Output::Send { peers: peers.to_vec(), message })
+                .collect(),
+        )
     }
 }
 
@@ -188,32 +196,42 @@ pub fn private_block(seed: &str, kind: NetworkKind) -> PrivateBlocks {
     world.make_attacker(attacker, Box::new(keeper));
     runner::finish_and_check(&mut world, ROUNDS);
 
-    let (notes, attempts) = (notes.borrow(), attempts.borrow());
-    let fewest = |of: &dyn Fn(&PrivateProposal) -> u64| attempts.iter().map(of).min().unwrap_or(0);
+    let notes = notes.borrow();
+    let attempts = attempts.borrow();
     let prepared = |index: &u64, view: &u32, value: Option<Hash>| {
         Observations::count_honest(notes.prepares.get(&(*index, *view, value)), &world)
     };
-    let block = |(.., checkpoint): &PrivateProposal| checkpoint.block;
     let chain = world.honest_tip().map(|tip| world.checks.oracle.chain(&tip.hash));
-    let is_private = |hash: &BlockHash| attempts.iter().any(|attempt| block(attempt) == *hash);
+    let private: Vec<BlockHash> =
+        attempts.iter().map(|(.., checkpoint)| checkpoint.block).collect();
+    let heard = attempts.iter().map(|(.., checkpoint)| {
+        Observations::count_honest(notes.proposals.get(&checkpoint.id()), &world)
+    });
+    let held =
+        private.iter().map(|hash| Observations::count_honest(notes.stored.get(hash), &world));
+    let followed =
+        private.iter().map(|hash| Observations::count_honest(notes.followed.get(hash), &world));
     PrivateBlocks {
         honest: world.honest_hosts().count() as u64,
         proposed: attempts.len() as u64,
         proposed_at_once: attempts.iter().filter(|(_, view, _)| *view == 0).count() as u64,
-        heard: fewest(&|(.., value)| {
-            Observations::count_honest(notes.proposals.get(&value.id()), &world)
-        }),
-        held: fewest(&|attempt| {
-            Observations::count_honest(notes.stored.get(&block(attempt)), &world)
-        }),
-        prepared: attempts.iter().map(|(i, v, it)| prepared(i, v, Some(it.id()))).sum(),
-        prepared_nil: fewest(&|(index, view, _)| prepared(index, view, None)),
-        followed: attempts
+        heard: heard.min().unwrap_or(0),
+        held: held.min().unwrap_or(0),
+        prepared: attempts
             .iter()
-            .map(|attempt| Observations::count_honest(notes.followed.get(&block(attempt)), &world))
+            .map(|(index, view, checkpoint)| prepared(index, view, Some(checkpoint.id())))
             .sum(),
-        in_chain: chain.into_iter().flatten().filter(|it| is_private(&it.point.hash)).count()
-            as u64,
+        prepared_nil: attempts
+            .iter()
+            .map(|(index, view, _)| prepared(index, view, None))
+            .min()
+            .unwrap_or(0),
+        followed: followed.sum(),
+        in_chain: chain
+            .into_iter()
+            .flatten()
+            .filter(|block| private.contains(&block.point.hash))
+            .count() as u64,
         rounds: ROUNDS,
         sealed: runner::honest_seals(&world).len().saturating_sub(1) as u64,
         violations: world.checks.violations.clone(),

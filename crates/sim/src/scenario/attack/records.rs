@@ -41,7 +41,8 @@ pub fn crowded(seed: &str, kind: NetworkKind, orders: usize) -> Crowded {
     world.limits = Limits { messages: 40, ..Limits::default() };
     // Only long records use up the quota of friends, which is a mebibyte.
     let padded_bytes = if kind == NetworkKind::Friends { 16_000 } else { 0 };
-    let (rounds, mut are_seals_prompt) = (1..5, true);
+    let rounds = 1..5;
+    let mut are_seals_prompt = true;
     for round in rounds.clone() {
         world.run_until(world.now.max(world.round_start_time(round) - 10_000));
         (0..orders).for_each(|_| world.write_padded(0, Round(round - 1), padded_bytes));
@@ -52,7 +53,11 @@ pub fn crowded(seed: &str, kind: NetworkKind, orders: usize) -> Crowded {
     }
     let chain = world.checks.oracle.chain(&world.checks.tips[1].hash);
     let statements = chain.iter().flat_map(|block| {
-        block.keys.iter().filter_map(TxKey::statement).map(|it| (it, (block.round, block.slot)))
+        block
+            .keys
+            .iter()
+            .filter_map(TxKey::statement)
+            .map(|statement| (statement, (block.round, block.slot)))
     });
     Crowded {
         records: chain.iter().map(|block| block.records.len()).sum(),
@@ -88,7 +93,8 @@ impl Script for Censor {
             return false;
         }
         if let Message::Tip(tip) = message {
-            let (network, disk) = (&context.view.participants.network, context.view.disk);
+            let network = &context.view.participants.network;
+            let disk = context.view.disk;
             let is_known = tip.seal.index == 0 || tables::seal(disk, tip.seal.index).is_some();
             return is_known && !network.clock.is_finished(tip.round, context.view.now.wall);
         }
@@ -107,12 +113,14 @@ impl Script for Censor {
 /// Runs a network in which just under a third of the members censor. The last member writes a
 /// record in the middle of each round.
 pub fn censored(seed: &str, kind: NetworkKind, nodes: usize, slots: u32, rounds: u64) -> Censored {
-    let (attacker_count, victim) = ((nodes - 1) / 3, nodes - 1);
+    let attacker_count = (nodes - 1) / 3;
+    let victim = nodes - 1;
     let mut spec = small_spec(nodes).with_kind(kind);
     (spec.slots, spec.slot_seconds, spec.record_bytes) = (slots, 10, 65_536);
     let mut world = honest_network(seed, &spec);
-    (0..attacker_count)
-        .for_each(|host| world.make_attacker(host, Box::new(Censor { attacker_count })));
+    for host in 0..attacker_count {
+        world.make_attacker(host, Box::new(Censor { attacker_count }));
+    }
     for round in 1..rounds {
         world.run_until((world.round_start_time(round) + world.end_of_forging(round)) / 2);
         world.write_texts(victim, Round(round), 1);
@@ -124,7 +132,8 @@ pub fn censored(seed: &str, kind: NetworkKind, nodes: usize, slots: u32, rounds:
         .map(|host| network.address_of(&host.public_key()))
         .collect();
     let sealed = world.checks.seals.newest_adopted(victim).expect("rounds were sealed");
-    let (tip, last) = (sealed.block, sealed.round);
+    let tip = sealed.block;
+    let last = sealed.round;
     let honest_rounds = (0..=last.0).map(Round).filter(|round| {
         let draw = world.checks.oracle.draw(&tip, *round).expect("its anchor is sealed");
         let jurors: BTreeSet<_> = draw.jurors.iter().copied().collect();
@@ -133,7 +142,8 @@ pub fn censored(seed: &str, kind: NetworkKind, nodes: usize, slots: u32, rounds:
     let honest_rounds = honest_rounds.collect();
     let chain = world.checks.oracle.chain(&tip);
     let records = world.checks.acked_writes.iter().map(|(_, ordered, text)| {
-        let block = chain.iter().find(|block| block.records.iter().any(|it| it.text == *text));
+        let block =
+            chain.iter().find(|block| block.records.iter().any(|record| record.text == *text));
         (*ordered, block.map(|block| block.round))
     });
     Censored { records: records.collect(), honest_rounds, violations: world.checks.violations }

@@ -69,13 +69,16 @@ pub fn sabotage(
         world.make_attacker(host, Box::new(Saboteur { trick, own_key }));
     }
     let slot_ms = world.participants.network.clock.slot_ms;
-    let (mut sealed, mut slowest_ms) = (0, 0);
+    let mut sealed = 0;
+    let mut slowest_ms = 0;
     for round in 0..rounds {
         let end = world.finish_time(round);
         world.run_until(end);
         let late = world.round_start_time(round + 1).midpoint(world.end_of_forging(round + 1));
-        let goes_on = |world: &_| !all_sealed_round(world, attackers..nodes, round);
-        sealed += u64::from(run_while(&mut world, late, 500, goes_on));
+        let is_sealed = run_while(&mut world, late, 500, |world| {
+            !all_sealed_round(world, attackers..nodes, round)
+        });
+        sealed += u64::from(is_sealed);
         slowest_ms = slowest_ms.max(world.now - end);
     }
     let views = world.checks.seals.total_views();

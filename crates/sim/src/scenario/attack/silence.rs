@@ -20,7 +20,6 @@ use crate::checks::Violation;
 use crate::honest_network::{self, vote_and_slot_percent};
 use crate::participants::NetworkKind;
 use crate::script::{ObservedEvent, Script, ScriptContext};
-use crate::world::World;
 
 /// The attack begins before this round.
 const FIRST_ATTACK_ROUND: u64 = 2;
@@ -78,8 +77,8 @@ struct Silencer {
 
 impl Silencer {
     fn victims(&self, context: &ScriptContext) -> Vec<PeerId> {
-        let is_victim = |peer: &PeerId| context.view.net.remote_host(*peer) >= self.attacker_count;
-        context.ready.iter().copied().filter(is_victim).collect()
+        let peers = context.ready.iter().copied();
+        peers.filter(|peer| context.view.net.remote_host(*peer) >= self.attacker_count).collect()
     }
 
     fn count_request(&self, from: PeerId, context: &ScriptContext) {
@@ -123,7 +122,9 @@ impl Script for Silencer {
         if now < self.starts_at {
             return;
         }
-        if let Some((peer, _)) = context.received.filter(|(_, it)| is_want(it)) {
+        if let Some((peer, message)) = context.received
+            && is_want(message)
+        {
             self.count_request(peer, context);
         }
         let victims = self.victims(context);
@@ -133,10 +134,10 @@ impl Script for Silencer {
         }
         let Some((peer, message)) = context.received else { return };
         if let Message::Have(ids) = message {
-            let new = ids.iter().copied().filter(|id| self.announced.insert(*id));
-            let message = Rc::new(Message::Have(new.collect()));
-            if !matches!(&*message, Message::Have(ids) if ids.is_empty()) && !victims.is_empty() {
-                effects.push(Output::Send { peers: victims, message });
+            let new: Vec<TxId> =
+                ids.iter().copied().filter(|id| self.announced.insert(*id)).collect();
+            if !new.is_empty() && !victims.is_empty() {
+                effects.push(Output::Send { peers: victims, message: Rc::new(Message::Have(new)) });
             }
         } else if let Message::Compact(CompactMessage::Have(series, positions)) = message {
             let known = self.announced_numbers.len();
@@ -172,17 +173,15 @@ pub fn silence(
     let starts_at = world.round_start_time(FIRST_ATTACK_ROUND) - 5_000;
     let baited = Rc::new(Cell::new(0));
     for host in 0..attackers {
-        let (next_flood_at, announced, fake_id_counter) =
-            (BTreeMap::new(), BTreeSet::new(), (host as u64) << 40);
         world.make_attacker(
             host,
             Box::new(Silencer {
                 trick,
                 attacker_count: attackers,
                 starts_at,
-                next_flood_at,
-                fake_id_counter,
-                announced,
+                next_flood_at: BTreeMap::new(),
+                fake_id_counter: (host as u64) << 40,
+                announced: BTreeSet::new(),
                 announced_numbers: BTreeSet::new(),
                 baited: baited.clone(),
             }),
@@ -197,20 +196,20 @@ pub fn silence(
         }
     }));
     world.run_until(starts_at);
-    let votes =
-        |world: &World| vote_and_slot_percent(world, nodes - 1, attackers).map(|[votes, _]| votes);
-    let before = votes(&world);
+    let before = vote_and_slot_percent(&world, nodes - 1, attackers).map(|[votes, _]| votes);
     world.run_until(world.round_start_time(FIRST_ATTACK_ROUND + rounds));
 
-    let (honest, round_ms) = (nodes - attackers, honest_network::round_ms(&world));
+    let after = vote_and_slot_percent(&world, nodes - 1, attackers).map(|[votes, _]| votes);
+    let honest = nodes - attackers;
+    let round_ms = honest_network::round_ms(&world);
     let last = world.round_start_time(FIRST_ATTACK_ROUND + rounds - 1);
-    let mut it = Silence {
+    let mut result = Silence {
         heartbeats: 0,
         hosts: honest as u64 - 1,
         missed: 0,
         baited: baited.get(),
         slowest_ms: 0,
-        votes: [before, votes(&world)],
+        votes: [before, after],
         violations: world.checks.violations.clone(),
     };
     for times in heard.borrow().values() {
@@ -221,9 +220,9 @@ pub fn silence(
         let in_time =
             times.iter().filter(|(host, time)| **host >= attackers && **time < sent + round_ms);
         let took: Vec<u64> = in_time.map(|(_, time)| time - sent).collect();
-        it.heartbeats += 1;
-        it.missed += honest as u64 - took.len() as u64;
-        it.slowest_ms = it.slowest_ms.max(took.into_iter().max().unwrap_or(0));
+        result.heartbeats += 1;
+        result.missed += honest as u64 - took.len() as u64;
+        result.slowest_ms = result.slowest_ms.max(took.into_iter().max().unwrap_or(0));
     }
-    it
+    result
 }

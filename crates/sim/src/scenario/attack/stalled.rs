@@ -102,9 +102,8 @@ struct ChainServer {
 impl ChainServer {
     fn answer(&self, message: &Message) -> Option<Message> {
         let chain = self.chain.borrow();
-        let mine = |point: &&Point| chain.iter().any(|header| header.point() == **point);
         if let Message::Find { request, locator } = message {
-            let point = *locator.iter().find(mine)?;
+            let point = *locator.iter().find(|point| has_point(&chain, point))?;
             return Some(Message::Intersect { request: *request, point });
         }
         if let Message::WantHeaders { request, above } = message {
@@ -113,9 +112,17 @@ impl ChainServer {
             return Some(Message::Headers { request: *request, headers });
         }
         let Message::WantBodies { request, points } = message else { return None };
-        let bodies: Vec<_> = points.iter().take_while(mine).map(|_| Vec::new()).collect();
+        let bodies: Vec<_> = points
+            .iter()
+            .take_while(|point| has_point(&chain, point))
+            .map(|_| Vec::new())
+            .collect();
         (!bodies.is_empty()).then_some(Message::Bodies { request: *request, bodies })
     }
+}
+
+fn has_point(chain: &[SignedHeader], point: &Point) -> bool {
+    chain.iter().any(|header| header.point() == *point)
 }
 
 impl Script for ChainServer {
@@ -125,9 +132,10 @@ impl Script for ChainServer {
 
     fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         self.vote_withholder.tamper(effects, context);
-        if let Some((peer, message)) = context.received {
-            let answer = self.answer(message).map(Rc::new);
-            effects.extend(answer.map(|message| Output::Send { peers: vec![peer], message }));
+        if let Some((peer, request)) = context.received
+            && let Some(answer) = self.answer(request)
+        {
+            effects.push(Output::Send { peers: vec![peer], message: Rc::new(answer) });
         }
         let Some(last) = self.chain.borrow().last().cloned() else { return };
         // From now on the attacker announces nothing of the public chain.
@@ -137,10 +145,10 @@ impl Script for ChainServer {
         let peers: Vec<_> = new.copied().collect();
         if !peers.is_empty() {
             self.tip_announced_to.extend(&peers);
-            let (point, round, slot) = (last.point(), fields.round, fields.slot);
+            let Header { round, slot, seal, .. } = *fields;
             // Claim more than the real weight, or nobody would ask for the chain.
             let weight = u64::from(u32::MAX);
-            let tip = Tip { point, round, slot, weight, seal: fields.seal, forger: None };
+            let tip = Tip { point: last.point(), round, slot, weight, seal, forger: None };
             effects.push(Output::Send { peers, message: Rc::new(Message::Tip(tip)) });
         }
     }
@@ -209,7 +217,8 @@ fn count_juror_polls_and_errors(
     rounds: std::ops::Range<u64>,
 ) -> (u64, u64) {
     let clock = world.participants.network.clock;
-    let (mut asked, mut otherwise) = (0, 0);
+    let mut asked = 0;
+    let mut otherwise = 0;
     for (round, slot, juror) in slot_jurors(world, tip, rounds) {
         world.run_until(
             world.round_start_time(round.0) + clock.slot_ms * (2 * u64::from(slot.0) + 1) / 2,
@@ -248,8 +257,11 @@ pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
     let shown = PublishedChain::default();
     for host in 0..fifth {
         let vote_withholder = VoteWithholder { from: world.settled_start_time(STALL_ROUND), until };
-        let (chain, tip_announced_to) = (shown.clone(), BTreeSet::new());
-        let server = ChainServer { vote_withholder, chain, tip_announced_to };
+        let server = ChainServer {
+            vote_withholder,
+            chain: shown.clone(),
+            tip_announced_to: BTreeSet::new(),
+        };
         world.make_attacker(host, Box::new(server));
         // Until then the attacker is offline, and only its key is used.
         world.start_at(host, world.round_start_time(back - 1));
@@ -266,10 +278,12 @@ pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
     let public = oracle.ancestors(&tip.hash).filter(|block| block.round.0 >= rounds.start).count();
     let keys = &participants.keys[..fifth];
     let chain = forge_private_chain(&mut world, keys, root, rounds.clone());
-    let own = |owner: &PublicKey| keys.iter().any(|key| key.public() == *owner);
-    let owned =
-        slot_jurors(&mut world, tip, rounds).iter().filter(|(.., owner)| own(owner)).count();
-    let (below, disk) = (world.checks.oracle.chain(&root.hash), &world.hosts[nodes - 1].disk);
+    let owned = slot_jurors(&mut world, tip, rounds)
+        .iter()
+        .filter(|(.., owner)| keys.iter().any(|key| key.public() == *owner))
+        .count();
+    let below = world.checks.oracle.chain(&root.hash);
+    let disk = &world.hosts[nodes - 1].disk;
     let below = below.iter().filter_map(|block| tables::header(disk, &block.point));
     let whole = below.map(|stored| stored.header).chain(chain.iter().cloned()).collect();
     *shown.borrow_mut() = whole;
@@ -295,7 +309,7 @@ pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
         private: chain.len() as u64,
         public: public as u64,
         slots: owned as u64,
-        fault: last.and_then(|last| world.checks.oracle.get(&last)).and_then(|it| it.fault),
+        fault: last.and_then(|last| world.checks.oracle.get(&last)).and_then(|block| block.fault),
         received: Observations::count_honest(
             last.and_then(|last| notes.headers.get(&last)),
             &world,

@@ -112,7 +112,8 @@ impl Staller {
     ) -> Option<Rc<Message>> {
         if let Message::Tip(tip) = &**message {
             let mut tip = *tip;
-            (tip.seal.index, tip.weight) = (tip.seal.index + 1_000, tip.weight + 100_000);
+            tip.seal.index += 1_000;
+            tip.weight += 100_000;
             tip.point.height = Height(tip.point.height.0 + 100_000);
             return Some(Rc::new(Message::Tip(tip)));
         }
@@ -138,12 +139,13 @@ impl Staller {
     /// Returns the disconnects, dials and delayed answers whose time has come.
     fn take_timed_effects(&mut self, now: u64) -> Vec<Output> {
         let mut effects = Vec::new();
-        let hangs_up = self.strategy == Stalling::HangsUp;
-        let late =
-            self.last_request.filter(|(at, _)| hangs_up && now >= at + JUST_BELOW_TIMEOUT_MS);
-        if let Some((_, peer)) = late {
+        if self.strategy == Stalling::HangsUp
+            && let Some((at, peer)) = self.last_request
+            && now >= at + JUST_BELOW_TIMEOUT_MS
+        {
             effects.push(Output::Close { peer, reason: ByeReason::Stopping });
-            (self.last_request, self.dial_at) = (None, Some(now + 500));
+            self.last_request = None;
+            self.dial_at = Some(now + 500);
         }
         if self.dial_at.take_if(|at| now >= *at).is_some() {
             effects.push(Output::Dial { endpoint: self.victim_endpoint });
@@ -174,15 +176,18 @@ impl Script for Staller {
         if is_apart && self.dial_at.is_none() && now >= self.starts_at {
             self.dial_at = Some(now + REDIAL_MS);
         }
-        for effect in std::mem::replace(effects, self.take_timed_effects(now)) {
+        let own_effects = std::mem::take(effects);
+        *effects = self.take_timed_effects(now);
+        for effect in own_effects {
             let Output::Send { peers, message } = effect else {
                 effects.push(effect);
                 continue;
             };
             let (late, others): (Vec<_>, Vec<_>) = peers.into_iter().partition(is_late_one);
             for peer in late {
-                let message = self.stall_message(&message, peer, now);
-                effects.extend(message.map(|message| Output::Send { peers: vec![peer], message }));
+                if let Some(message) = self.stall_message(&message, peer, now) {
+                    effects.push(Output::Send { peers: vec![peer], message });
+                }
             }
             if !others.is_empty() {
                 effects.push(Output::Send { peers: others, message });
@@ -206,17 +211,16 @@ pub fn stallers(
     let victim_endpoint = world.hosts[LATE_HOST].endpoint;
     let start = world.round_start_time(if returns { RETURN_ROUND } else { START_ROUND });
     for host in (LATE_HOST + 1..=members).chain(NODES..NODES + strangers) {
-        let (asked, last_request, dial_at, delayed_answers) = (0, None, None, Vec::new());
-        let (is_stranger, starts_at) = (host >= NODES, start);
+        let is_stranger = host >= NODES;
         let staller = Staller {
             strategy,
             victim_endpoint,
             is_stranger,
-            starts_at,
-            request_count: asked,
-            last_request,
-            dial_at,
-            delayed_answers,
+            starts_at: start,
+            request_count: 0,
+            last_request: None,
+            dial_at: None,
+            delayed_answers: Vec::new(),
         };
         world.make_attacker(host, Box::new(staller));
         if is_stranger {
@@ -230,12 +234,11 @@ pub fn stallers(
     }
     world.run_until(start);
     world.start_at(LATE_HOST, start);
-    let is_behind = |world: &crate::world::World| {
+    let until = start + CATCH_UP_ROUNDS_MAX * honest_network::round_ms(&world);
+    let caught_up = honest_network::run_while(&mut world, until, 100, |world| {
         let newest = honest_network::adopted_seal_index(world, NODES - 1);
         honest_network::adopted_seal_index(world, LATE_HOST) < newest
-    };
-    let until = start + CATCH_UP_ROUNDS_MAX * honest_network::round_ms(&world);
-    let caught_up = honest_network::run_while(&mut world, until, 100, is_behind);
+    });
     let questions = [
         Message::WantSeals { request: 0, after: 0 },
         Message::Find { request: 0, locator: Vec::new() },
@@ -243,7 +246,11 @@ pub fn stallers(
     ];
     let asked = |host: usize| -> u64 {
         let received = &world.traffic[host].received;
-        questions.iter().filter_map(|it| received.get(&it.kind())).map(|count| count.frames).sum()
+        questions
+            .iter()
+            .filter_map(|question| received.get(&question.kind()))
+            .map(|count| count.frames)
+            .sum()
     };
     Stalled {
         took_ms: caught_up.then(|| world.now - start),

@@ -86,7 +86,8 @@ pub fn unheard(
     for host in &mut world.hosts[nodes - victims..] {
         host.script = Some(Box::new(Victim));
     }
-    let (mut votes, mut tickets) = ([0; 2], [0; 2]);
+    let mut votes = [0; 2];
+    let mut tickets = [0; 2];
     for round in 2..2 + rounds {
         let Some([voting, drawing]) = vote_and_slot_percent(&world, nodes - 1, attackers) else {
             break;
@@ -98,16 +99,18 @@ pub fn unheard(
     }
     let leaked = count_leaked(&world, nodes - victims);
     let sealed = adopted_seal_index(&world, nodes - 1);
-    let voting = |world: &World| {
-        let voters = state_of(world, nodes - 1).map_or(Vec::new(), |state| state.voters);
-        let hosts = voters.iter().filter_map(|voter| world.participants.host_of(&voter.public_key));
-        hosts.filter(|host| *host >= nodes - victims).count()
-    };
-    let silenced = voting(&world);
+    let silenced = count_voting_victims(&world, nodes - 1, nodes - victims);
     world.hosts.iter_mut().for_each(|host| host.script = None);
     world.run_until(world.round_start_time(2 + rounds + ROUNDS_AFTER_ATTACK) - 1_000);
-    let victims = [silenced, voting(&world)];
+    let victims = [silenced, count_voting_victims(&world, nodes - 1, nodes - victims)];
     Unheard { votes, tickets, victims, leaked, sealed, violations: world.checks.violations }
+}
+
+/// Counts the hosts from `first_victim` on that are voters in the state of `observer`.
+fn count_voting_victims(world: &World, observer: usize, first_victim: usize) -> usize {
+    let voters = state_of(world, observer).map_or(Vec::new(), |state| state.voters);
+    let hosts = voters.iter().filter_map(|voter| world.participants.host_of(&voter.public_key));
+    hosts.filter(|host| *host >= first_victim).count()
 }
 
 /// Counts the messages that the hosts from `first_victim` on have signed in the attack, and that
@@ -118,5 +121,5 @@ fn count_leaked(world: &World, first_victim: usize) -> usize {
 
     let others = chain.iter().filter(|block| !is_victim(block.forger));
     let said = others.flat_map(|block| &block.keys).filter_map(TxKey::statement);
-    said.filter(|it| it.round.0 >= 2 && is_victim(it.sender)).count()
+    said.filter(|statement| statement.round.0 >= 2 && is_victim(statement.sender)).count()
 }

@@ -33,19 +33,22 @@ pub fn away(seed: &str, kind: NetworkKind, rounds: u64, absence: u64) -> Away {
     let mut world = honest_network(seed, &spec);
     let mut rng = Rng::from_text(seed).fork("away");
     let starts: Vec<u64> = (0..NODES).map(|_| 2 + rng.below(rounds - absence)).collect();
-    let (mut all, mut sealed, mut stalled) = (0, 0, 0);
+    let mut all = 0;
+    let mut sealed = 0;
+    let mut stalled = 0;
     let mut before: BTreeSet<usize> = BTreeSet::new();
     for round in 1..=rounds {
         // Whoever goes or comes does so in the middle of a round, when the one before is sealed.
         world.run_until(world.round_start_time(round) + round_ms(&world) / 2);
-        let gone = |host: &usize| (starts[*host]..starts[*host] + absence).contains(&round);
-        let now: BTreeSet<usize> = (0..NODES).filter(gone).collect();
+        let now: BTreeSet<usize> = (0..NODES)
+            .filter(|host| (starts[*host]..starts[*host] + absence).contains(&round))
+            .collect();
         now.difference(&before).for_each(|host| world.switch_off(*host));
         before.difference(&now).for_each(|host| world.start_at(*host, world.now));
-        let (least, there) = (NODES - 1, NODES - before.union(&now).count());
+        let running_throughout = NODES - before.union(&now).count();
         before = now;
         world.run_until(world.round_start_time(round + 1) + round_ms(&world) / 2 - 1);
-        if there < least {
+        if running_throughout < NODES - 1 {
             stalled += 1;
             continue;
         }

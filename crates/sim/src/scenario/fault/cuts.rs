@@ -67,7 +67,8 @@ pub fn cut(seed: &str, kind: NetworkKind, how: How, step: Step, voted: usize) ->
     world.partition(&sides, true);
     world.run_until(world.now + lasts_ms);
     world.heal_partition(&sides);
-    let (healed_at, votes_lost) = (world.now, world.votes_lost);
+    let healed_at = world.now;
+    let votes_lost = world.votes_lost;
     let late = healed_at + 20 * base_ms;
     let sealed =
         run_while(&mut world, late, 50, |world| !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX));

@@ -54,13 +54,12 @@ pub fn halves(seed: &str, kind: NetworkKind, slots: u64) -> Halves {
     let slot_ms = world.participants.network.clock.slot_ms;
     let end = world.finish_time(TARGET_ROUND);
     world.run_until(end - 1_000);
-    let is_second = |host: usize| host >= NODES / 2;
-    let (to, for_ms) = ((0..NODES).map(is_second).collect(), slot_ms / 2);
-    world.drop_votes(TARGET_SEAL_INDEX, Step::Commit, to, for_ms);
-    let has_seal = |world: &World, host: usize| seal_of(world, host, TARGET_SEAL_INDEX).is_some();
-    let nobody = |world: &World| !(0..NODES).any(|host| has_seal(world, host));
-    run_while(&mut world, end + slot_ms / 2, 1, nobody);
-    let sides: Vec<_> = (0..NODES).map(|host| usize::from(is_second(host))).collect();
+    let second_half = (0..NODES).map(|host| host >= NODES / 2).collect();
+    world.drop_votes(TARGET_SEAL_INDEX, Step::Commit, second_half, slot_ms / 2);
+    run_while(&mut world, end + slot_ms / 2, 1, |world| {
+        (0..NODES).all(|host| seal_of(world, host, TARGET_SEAL_INDEX).is_none())
+    });
+    let sides: Vec<_> = (0..NODES).map(|host| usize::from(host >= NODES / 2)).collect();
     world.partition(&sides, true);
     let votes_lost = world.votes_lost;
     // Let the messages in flight within the first half arrive.
@@ -76,8 +75,9 @@ pub fn halves(seed: &str, kind: NetworkKind, slots: u64) -> Halves {
     let learnt =
         run_while(&mut world, late, 200, |world| !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX));
     let learnt_ms = learnt.then_some(world.now - healed_at);
-    let differ = |world: &World| (1..NODES).any(|it| world.checks.tips[it] != world.checks.tips[0]);
-    let agreed = run_while(&mut world, late, 200, differ);
+    let agreed = run_while(&mut world, late, 200, |world| {
+        (1..NODES).any(|host| world.checks.tips[host] != world.checks.tips[0])
+    });
     let agreed_ms = agreed.then_some(world.now - healed_at);
     let last_round = healed_at / round_ms(&world) + 2;
     // Two rounds later, when that round has had time for its seal.
@@ -120,10 +120,11 @@ fn seal_index_per_block(world: &World, host: usize) -> Vec<u64> {
 
 /// Counts the rounds for which the chains of two hosts have different anchors.
 fn count_differing_anchors(world: &World, one: usize, other: usize) -> usize {
-    let anchor = |host: usize, round: u64| {
-        world.checks.oracle.anchor(&world.checks.tips[host].hash, Round(round))
-    };
+    let oracle = &world.checks.oracle;
+    let one = &world.checks.tips[one].hash;
+    let other = &world.checks.tips[other].hash;
     (TARGET_ROUND..TARGET_ROUND + 8)
-        .filter(|round| anchor(one, *round) != anchor(other, *round))
+        .map(Round)
+        .filter(|round| oracle.anchor(one, *round) != oracle.anchor(other, *round))
         .count()
 }

@@ -94,12 +94,10 @@ fn restart(world: &mut World, host: usize, listed: &Listed, rng: &mut Rng) {
     world.restart_with_checkpoint(host, listed);
     let slot_ms = world.participants.network.clock.slot_ms;
     if rng.one_in(2) {
-        let (trigger, effects_left, until) =
-            (CrashTrigger::Any, rng.below(20), world.now + slot_ms);
         let crash = ScheduledCrash {
-            trigger,
-            effects_left,
-            until,
+            trigger: CrashTrigger::Any,
+            effects_left: rng.below(20),
+            until: world.now + slot_ms,
             down_ms: 5_000,
             power: true,
             restore: false,

@@ -103,6 +103,7 @@ pub fn outage(seed: &str, kind: NetworkKind, nodes: usize, away: Away) -> Outage
 /// Blocks of each round of the outage on the chain of the first host.
 fn blocks_per_outage_round(world: &World) -> Vec<u64> {
     let chain = world.checks.oracle.chain(&world.checks.tips[0].hash);
-    let of = |round: u64| chain.iter().filter(|block| block.round.0 == round).count() as u64;
-    (ROUNDS_BEFORE_OUTAGE..ROUNDS_BEFORE_OUTAGE + OUTAGE_ROUNDS).map(of).collect()
+    (ROUNDS_BEFORE_OUTAGE..ROUNDS_BEFORE_OUTAGE + OUTAGE_ROUNDS)
+        .map(|round| chain.iter().filter(|block| block.round.0 == round).count() as u64)
+        .collect()
 }

@@ -54,23 +54,28 @@ pub struct Power {
 pub fn power(seed: &str, kind: NetworkKind, cut: Cut, effects_left: u64) -> Power {
     let mut world = honest_network(seed, &small_spec(NODES).with_kind(kind));
     let slot_ms = world.participants.network.clock.slot_ms;
-    let (end, round_ms) = (world.finish_time(TARGET_ROUND), round_ms(&world));
+    let end = world.finish_time(TARGET_ROUND);
+    let round_ms = round_ms(&world);
     world.run_until(end - 1_000);
     let (struck, down_ms) = match cut {
         Cut::All => (0..NODES, slot_ms / 2),
         Cut::Third => (0..NODES / 3 + 1, round_ms + slot_ms),
     };
     for host in struck.clone() {
-        let (trigger, until) = (CrashTrigger::Locking, end + slot_ms);
-        let crash =
-            ScheduledCrash { trigger, effects_left, until, down_ms, power: true, restore: false };
+        let crash = ScheduledCrash {
+            trigger: CrashTrigger::Locking,
+            effects_left,
+            until: end + slot_ms,
+            down_ms,
+            power: true,
+            restore: false,
+        };
         world.schedule_crash(host, crash);
     }
     if cut == Cut::Third {
         let to: Vec<bool> = (0..NODES).map(|host| !struck.contains(&host)).collect();
         world.drop_votes(TARGET_SEAL_INDEX, Step::Prepare, to, slot_ms);
     }
-    let is_up = |world: &World, host: usize| world.hosts[host].node().is_some();
     run_while(&mut world, end + 20_000, 500, |world| struck.clone().any(|host| is_up(world, host)));
     let down: Vec<usize> = struck.clone().filter(|host| !is_up(&world, *host)).collect();
     let prepared = down
@@ -90,19 +95,22 @@ pub fn power(seed: &str, kind: NetworkKind, cut: Cut, effects_left: u64) -> Powe
         !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX + 1)
     });
     let seal = seal_of(&world, 0, TARGET_SEAL_INDEX);
-    let kept = |lock: &Lock| seal.is_some_and(|seal| seal.id() == lock.value);
     Power {
         crashed: down.len(),
         prepared,
         locked: locks.len(),
         votes_lost,
-        locks_kept: locks.iter().all(kept),
+        locks_kept: locks.iter().all(|lock| seal.is_some_and(|seal| seal.id() == lock.value)),
         sealed_round: seal.map(|seal| seal.round.0),
         finished_round,
         took_ms,
         went_on,
         violations: world.checks.violations,
     }
+}
+
+fn is_up(world: &World, host: usize) -> bool {
+    world.hosts[host].node().is_some()
 }
 
 /// The last round with a block on a host's chain that is finished.

@@ -189,7 +189,8 @@ fn restart(world: &mut World, listed: &Listed, hosts: usize, recovery: &mut Reco
         world.run_until(world.now + world.participants.network.clock.slot_ms * 3 / 2);
     }
     recovery.restarts_ms = world.now - from;
-    let (until, next) = (world.now + 4 * recovery.round_ms, listed.checkpoint.index + 1);
+    let until = world.now + 4 * recovery.round_ms;
+    let next = listed.checkpoint.index + 1;
     let resumed = run_while(world, until, 500, |world| !all_sealed(world, 0..hosts, next));
     recovery.resumed_ms = resumed.then_some(world.now - from);
 }

@@ -49,10 +49,8 @@ pub fn restored(
     effects: u64,
     protection: ProtectionState,
 ) -> Restored {
-    let participants =
-        runner::find_participants(seed, &runner::short_slot_spec(NODES, 5).with_kind(kind), |_| {
-            true
-        });
+    let spec = runner::short_slot_spec(NODES, 5).with_kind(kind);
+    let participants = runner::find_participants(seed, &spec, |_| true);
     let (mut world, _) = runner::observed_world(seed, participants, 0);
     let round_ms = world.round_start_time(1) - world.round_start_time(0);
     world.run_until(world.round_start_time(BACKUP_ROUND) + round_ms / 2);

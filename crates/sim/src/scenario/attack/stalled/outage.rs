@@ -28,7 +28,8 @@ impl Script for Flooder {
 
     fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
         let newest = self.server.chain.borrow().last().map(SignedHeader::hash);
-        if std::mem::replace(&mut self.announced_tip, newest) != newest {
+        if self.announced_tip != newest {
+            self.announced_tip = newest;
             self.server.tip_announced_to.clear();
         }
         self.server.tamper(effects, context);
@@ -58,10 +59,16 @@ fn rounds_to_resume(seed: &str, kind: NetworkKind) -> Option<u64> {
     let spec = NetworkSpec { kind, slots: 5, slot_seconds: 10, ..small_spec(NODES) };
     let mut world = honest_network(seed, &spec);
     world.run_until(world.round_start_time(OUTAGE_START_ROUND));
-    let (root, shown) = (world.checks.tips[0], PublishedChain::default());
-    let header = |block: &_| tables::header(&world.hosts[0].disk, block).unwrap().header;
-    let below: Vec<_> =
-        world.checks.oracle.chain(&root.hash).iter().map(|it| header(&it.point)).collect();
+    let root = world.checks.tips[0];
+    let shown = PublishedChain::default();
+    let disk = &world.hosts[0].disk;
+    let below: Vec<_> = world
+        .checks
+        .oracle
+        .chain(&root.hash)
+        .iter()
+        .map(|block| tables::header(disk, &block.point).unwrap().header)
+        .collect();
     for host in 0..HOSTILE_NODES {
         let vote_withholder = VoteWithholder { from: world.now, until: u64::MAX };
         let server = ChainServer {
