@@ -26,6 +26,10 @@ fn final_height(world: &World, host: usize) -> Height {
     world.hosts[host].node().unwrap().sealed_height()
 }
 
+fn total_flush_count(world: &World) -> u64 {
+    world.hosts.iter().map(|host| host.flush_count).sum()
+}
+
 /// How many flushes a host makes until a write through it is final: the median of 21 writes.
 fn flushes_of_a_write(world: &mut World) -> u64 {
     let counts = (0..21).map(|_| {
@@ -51,8 +55,9 @@ fn nothing_waits_for_a_flush_before_the_switch() {
     let mut world = paced_network("unswitched", 10, 30, 1);
     world.write_texts(0, world.round().unwrap(), 1);
     let until = world.now + round_ms(&world);
-    let is_flushed = |world: &World| world.hosts.iter().all(|it| it.disk.unflushed_count() == 0);
-    assert!(!run_while(&mut world, until, 5, is_flushed));
+    assert!(!run_while(&mut world, until, 5, |world| {
+        world.hosts.iter().all(|host| host.disk.unflushed_count() == 0)
+    }));
     assert_eq!(final_record_count(&world, 0), 1);
 }
 
@@ -61,10 +66,9 @@ fn idle_network_flushes_nothing_once_its_journals_are_taken_in() {
     let mut world = journaling_network("idle");
     time_write_ms(&mut world, 0);
     world.run_until(world.now + 3 * round_ms(&world));
-    let flushes = |world: &World| world.hosts.iter().map(|it| it.flush_count).sum::<u64>();
-    let before = flushes(&world);
+    let before = total_flush_count(&world);
     world.run_until(world.now + 5 * round_ms(&world));
-    assert_eq!(flushes(&world), before);
+    assert_eq!(total_flush_count(&world), before);
 }
 
 /// A program drops its state if a fresh read names a height below the block that it has run.
@@ -90,7 +94,7 @@ fn final_write_outlives_a_power_cut_of_all_and_no_fresh_read_denies_it() {
     (0..NODES).for_each(|host| world.start_at(host, world.now + 1_000));
     world.run_until(world.now + 1_001);
     let heights: Vec<Height> = (0..NODES).map(|host| final_height(&world, host)).collect();
-    assert!(heights.iter().all(|it| *it < height), "all lose the seal: {heights:?} {height}");
+    assert!(heights.iter().all(|kept| *kept < height), "all lose the seal: {heights:?} {height}");
     let until = world.now + 3 * round_ms(&world);
     while lowest_fresh.get().is_none() && world.now < until {
         world.send_request(0, world.round().unwrap(), Request::Fresh);

@@ -57,25 +57,24 @@ impl PrebuiltChain {
     }
 
     pub(crate) fn tip(&self, participants: &Participants) -> Point {
-        self.blocks
-            .last()
-            .map_or_else(|| genesis(&participants.network), |block| block.header.point())
+        match self.blocks.last() {
+            Some(block) => block.header.point(),
+            None => genesis(&participants.network),
+        }
     }
 
     /// Bytes of all headers and bodies, encoded.
     pub(crate) fn encoded_size(&self) -> u64 {
-        let size = |block: &Block| {
-            codec::encode(&block.header).len() + codec::encode(&block.messages).len()
-        };
-        self.blocks.iter().map(|block| size(block) as u64).sum()
+        let sizes = self
+            .blocks
+            .iter()
+            .map(|block| codec::encode(&block.header).len() + codec::encode(&block.messages).len());
+        sizes.map(|size| size as u64).sum()
     }
 
     /// A disk with this chain, as a node that followed it would have left it.
     pub(crate) fn to_disk(&self, participants: &Participants) -> Disk {
         let mut batch = Batch::default();
-        let mut put = |table: Table, key: Vec<u8>, value: Vec<u8>| {
-            batch.0.insert((table, key), Some(value));
-        };
         let (mut state, _) = replay(participants, &[]);
         let mut weight = 0;
         let mut forgers: BTreeSet<(Round, PublicKey)> = BTreeSet::new();
@@ -90,9 +89,11 @@ impl PrebuiltChain {
             };
             let undo = state.apply(header, &block.messages);
             let main = MainRecord { hash: point.hash, undo };
-            put(Table::Headers, tables::point_key(&point), codec::encode(&stored));
-            put(Table::Bodies, tables::point_key(&point), codec::encode(&block.messages));
-            put(Table::Main, tables::height_key(point.height), codec::encode(&main));
+            batch.0.extend([
+                ((Table::Headers, tables::point_key(&point)), Some(codec::encode(&stored))),
+                ((Table::Bodies, tables::point_key(&point)), Some(codec::encode(&block.messages))),
+                ((Table::Main, tables::height_key(point.height)), Some(codec::encode(&main))),
+            ]);
         }
         let mut disk = Disk::default();
         disk.persist(&batch).expect("a new disk has room");
@@ -101,13 +102,13 @@ impl PrebuiltChain {
 }
 
 fn heartbeats(participants: &Participants, round: Round) -> Vec<IdentifiedTx> {
-    let hns = participants.keys.iter().take(participants.nodes);
-    let of = |key| {
+    let mut heartbeats = Vec::new();
+    for key in participants.keys.iter().take(participants.nodes) {
         let body = Body::Heartbeat { version: 1, commitment: Hash::default(), seal_tag: 1 };
         let tx = Tx::sign(round, body, key, &participants.network, &participants.verifier);
-        IdentifiedTx { id: tx.id(), tx }
-    };
-    hns.map(of).collect()
+        heartbeats.push(IdentifiedTx { id: tx.id(), tx });
+    }
+    heartbeats
 }
 
 /// Describes `block` as the parent of the next block. The chain has no seals, so `anchor` is always

@@ -192,9 +192,11 @@ fn network_with_calls(holders: usize, leaves: u64) -> (World, Snapshot) {
         if round == 30 {
             snapshot.height = final_height(&world, 0);
             let chain = world.checks.oracle.chain(&world.checks.tips[0].hash);
-            let below = chain.iter().filter(|it| it.point.height < snapshot.height);
-            snapshot.records =
-                below.flat_map(|it| &it.records).filter(|it| it.is_program_call).count() as u64;
+            let below = chain.iter().filter(|block| block.point.height < snapshot.height);
+            snapshot.records = below
+                .flat_map(|block| &block.records)
+                .filter(|record| record.is_program_call)
+                .count() as u64;
             (0..holders).for_each(|host| {
                 write_record(&mut world, host, snapshot::TOPIC, snapshot.to_text())
             });
@@ -207,7 +209,7 @@ fn blocks_below(world: &World, host: usize, height: Height) -> usize {
     world.hosts[host]
         .disk
         .rows(Table::Main)
-        .filter(|it| it.0[..] < height.0.to_be_bytes()[..])
+        .filter(|(key, _)| key[..] < height.0.to_be_bytes()[..])
         .count()
 }
 
@@ -246,9 +248,10 @@ fn record_that_is_left_out_among_gone_calls_is_missed() {
     let network = world.participants.network.clone();
     let items = export(&world.hosts[0].disk, &network).unwrap();
     let now = world.hosts[0].clock.now(world.now);
-    let without =
-        |at: usize| import([&items[..at], &items[at + 1..]].concat(), &network, now).err();
-    assert!((0..items.len()).any(|at| without(at) == Some(ImportError::Records)));
+    let mut errors = (0..items.len()).map(|left_out| {
+        import([&items[..left_out], &items[left_out + 1..]].concat(), &network, now).err()
+    });
+    assert!(errors.any(|error| error == Some(ImportError::Records)));
 
     let leave_out: fn(&mut Message) = |message| {
         if let Message::Past { answer, .. } = message

@@ -64,20 +64,36 @@ fn write_steadily(world: &mut World, hosts: Range<usize>, until: u64) {
 /// The rounds, slots, blocks and shares of each member, by the newest state of host 0.
 fn figures(world: &World) -> Vec<[u64; 4]> {
     let members = state_of(world, 0).unwrap().figures.members;
-    members.iter().map(|it| [it.rounds, it.slots, it.blocks, it.shares]).collect()
+    members
+        .iter()
+        .map(|member| [member.rounds, member.slots, member.blocks, member.shares])
+        .collect()
 }
 
 /// Lets the last host attack whenever it can, and behave otherwise.
 fn make_hostile_proposer(world: &mut World, attack: ProposerAttack) {
     let host = &mut world.hosts[NODES - 1];
     let mut wrapper = Byzantine::new(host.key.clone(), Rc::default(), Rng::from_text("hostile"));
-    (wrapper.proposer.attacks, wrapper.proposer.is_active) = (vec![attack], true);
-    (host.honest, host.byzantine) = (false, Some(wrapper));
+    wrapper.proposer.attacks = vec![attack];
+    wrapper.proposer.is_active = true;
+    host.honest = false;
+    host.byzantine = Some(wrapper);
     world.checks.mark_dishonest(&host.public_key());
 }
 
 fn count_attacks(world: &World) -> u64 {
     world.hosts[NODES - 1].byzantine.as_ref().unwrap().proposer.counts.values().sum()
+}
+
+/// The blocks of all members, by the newest state of host 0.
+fn count_blocks(world: &World) -> u64 {
+    figures(world).iter().map(|[_, _, blocks, _]| blocks).sum()
+}
+
+/// The records in the chain that a host follows, final or not.
+fn count_records_in_chain(world: &World, host: usize) -> usize {
+    let chain = world.checks.oracle.ancestors(&world.checks.tips[host].hash);
+    chain.map(|block| block.records.len()).sum()
 }
 
 #[test]
@@ -98,10 +114,12 @@ fn beat_under_steady_load_has_the_figures_of_an_idle_one() {
     assert!(busy.checks.oracle.count_final_proposers_blocks() > 500);
     for round in [beat, last].map(Round) {
         let chain = busy.checks.oracle.ancestors(&busy.checks.tips[0].hash);
-        let blocks: Vec<&CheckedBlock> = chain.filter(|it| it.round == round).collect();
-        assert_eq!(blocks.iter().filter(|it| !it.is_marked).count(), 5, "jurors' blocks");
-        let said = blocks.iter().flat_map(|it| &it.keys).filter_map(TxKey::statement);
-        let heartbeats = said.filter(|it| (it.subject, it.round) == (Subject::Heartbeat, round));
+        let blocks: Vec<&CheckedBlock> = chain.filter(|block| block.round == round).collect();
+        assert_eq!(blocks.iter().filter(|block| !block.is_marked).count(), 5, "jurors' blocks");
+        let said = blocks.iter().flat_map(|block| &block.keys).filter_map(TxKey::statement);
+        let heartbeats = said.filter(|statement| {
+            (statement.subject, statement.round) == (Subject::Heartbeat, round)
+        });
         assert_eq!(heartbeats.count(), NODES);
     }
     assert!(figures(&busy).iter().all(|[_, slots, blocks, _]| slots == blocks));
@@ -114,15 +132,12 @@ fn jurors_forge_the_records_while_there_is_no_quorum() {
     run_to(&mut world, FIRST_ROUND + 2);
     [3, 4].into_iter().for_each(|host| world.switch_off(host));
     let (before, seal) = (final_record_count(&world, 0), last_seal(&world, 0));
-    let count_in_chain = |world: &World| {
-        let chain = world.checks.oracle.ancestors(&world.checks.tips[2].hash);
-        chain.map(|block| block.records.len()).sum::<usize>()
-    };
     for written in 1..=2 {
         world.write_texts(0, world.round().unwrap(), 1);
         // The record waits for a slot, and then for a juror that runs.
         let until = world.now + 7 * SLOT_MS;
-        assert!(run_while(&mut world, until, 100, |it| count_in_chain(it) < before + written));
+        assert!(run_while(&mut world, until, 100, |world| count_records_in_chain(world, 2)
+            < before + written));
         assert!(!tip(&world, 2).is_marked);
     }
     assert_eq!(last_seal(&world, 0), seal);
@@ -144,7 +159,7 @@ fn lock_that_is_older_than_a_slot_is_still_decided() {
     let lock = |world: &World, host: usize| {
         world.hosts[host].disk.signed.vote.filter(|vote| vote.index == index)?.lock
     };
-    assert!(run_while(&mut world, until, 1, |it| lock(it, 0).and(lock(it, 1)).is_none()));
+    assert!(run_while(&mut world, until, 1, |world| lock(world, 0).and(lock(world, 1)).is_none()));
     let locked = lock(&world, 0).unwrap().value;
     // After the restart nobody has the proposal, so the block must be proposed again.
     (0..NODES).for_each(|host| world.restart(host, 3 * SLOT_MS));
@@ -162,7 +177,10 @@ fn export_holds_every_final_block_and_the_one_that_the_voters_are_locked_on() {
     assert!(last.index > world.status(0).unwrap().seal.index + 30);
     world.write_texts(0, world.round().unwrap(), 1);
     let (until, next) = (world.now + SLOT_MS, last.index + 1);
-    assert!(run_while(&mut world, until, 1, |it| it.hosts[0].disk.prepare_quorum(next).is_none()));
+    assert!(run_while(&mut world, until, 1, |world| world.hosts[0]
+        .disk
+        .prepare_quorum(next)
+        .is_none()));
 
     let (host, network) = (&world.hosts[0], &world.participants.network);
     let items = export(&host.disk, network).unwrap();
@@ -181,18 +199,19 @@ fn answered_write_survives_when_all_voters_lose_power() {
         let count = final_record_count(&world, writer) + 1;
         world.write_texts(writer, world.round().unwrap(), 1);
         let until = world.now + SLOT_MS;
-        assert!(run_while(&mut world, until, 1, |it| final_record_count(it, writer) < count));
+        assert!(run_while(&mut world, until, 1, |world| final_record_count(world, writer) < count));
         let answered = last_seal(&world, writer);
         assert!(answered.height > height);
         (0..NODES).for_each(|host| world.switch_off(host));
         // The writer stays off, so the others must come to the same seal by themselves.
-        let others = || (0..NODES).filter(move |host| *host != writer);
-        rescued += u32::from(others().all(|host| last_seal(&world, host).index < answered.index));
-        others().for_each(|host| world.start_at(host, world.now + 1_000));
+        let others = (0..NODES).filter(|host| *host != writer);
+        rescued +=
+            u32::from(others.clone().all(|host| last_seal(&world, host).index < answered.index));
+        others.clone().for_each(|host| world.start_at(host, world.now + 1_000));
         world.run_until(world.now + 4 * SLOT_MS);
-        for host in others() {
+        for host in others {
             let seal = tables::seal(&world.hosts[host].disk, answered.index);
-            assert_eq!(seal.map(|it| *it.checkpoint()), Some(answered));
+            assert_eq!(seal.map(|stored| *stored.checkpoint()), Some(answered));
             assert_eq!(final_record_count(&world, host), count);
         }
         world.start_at(writer, world.now);
@@ -275,7 +294,6 @@ fn restarted_member_rejoins_the_voting_under_steady_load() {
 fn hostile_proposer_cannot_drop_the_blocks_of_a_beat_in_an_early_view() {
     let mut world = switched_network("drops");
     make_hostile_proposer(&mut world, ProposerAttack::DropJurorsBlocks);
-    let count_blocks = |world: &World| figures(world).iter().map(|it| it[2]).sum::<u64>();
     let (before, beats) = (count_blocks(&world), 12);
     for beat in (0..beats).map(|number| FIRST_ROUND + 1 + number * ROUNDS_PER_BEAT) {
         // Each write needs a seal of the jurors' blocks that have come since the last one.
@@ -293,7 +311,7 @@ fn hostile_proposer_cannot_drop_the_blocks_of_a_beat_in_an_early_view() {
 #[test]
 fn hostile_proposer_delays_a_write_by_one_view_at_most() {
     let others = ProposerAttack::ALL.into_iter();
-    for attack in others.filter(|it| *it != ProposerAttack::DropJurorsBlocks) {
+    for attack in others.filter(|attack| *attack != ProposerAttack::DropJurorsBlocks) {
         let mut world = switched_network("delays");
         make_hostile_proposer(&mut world, attack);
         let first = last_seal(&world, 0).index;

@@ -117,7 +117,7 @@ fn readers_serve_more_boards_than_they_can_hold_connections() {
     stage.world.ledger.sell(5);
     stage.run_rounds(3);
     assert!(!stage.votes(0) && !stage.votes(5) && stage.is_registry_current());
-    let accepted = stage.world.status(0).map(|it| it.peers.accepted);
+    let accepted = stage.world.status(0).map(|status| status.peers.accepted);
     assert_eq!(accepted, Some(0), "the visits of this round are over");
     stage.check();
 }
@@ -143,7 +143,7 @@ fn one_restart_brings_seals_back_pays_all_rounds_and_lets_others_in() {
     stage.run_rounds(1);
     assert!(all_sealed_round(&stage.world, stage.running(), round + 1));
     let figures = stage.state().figures;
-    let paid = figures.of(&stage.world.participants.address(1)).map(|it| it.rounds);
+    let paid = figures.of(&stage.world.participants.address(1)).map(|member| member.rounds);
     assert_eq!(paid, Some(figures.rounds), "a member that always ran has missed a round");
     assert!(figures.rounds > round, "the rounds of the stall are lost");
     stage.world.black_out();

@@ -22,12 +22,11 @@ pub(crate) fn paced_network(
     beat_rounds: u64,
     pace_ms: u64,
 ) -> World {
-    let setting = |(parameter, value)| Setting { parameter, value };
-    network_with_settings(
-        seed,
-        slot_seconds,
-        &[(BEAT_ROUNDS, beat_rounds), (PACE_MS, pace_ms)].map(setting),
-    )
+    let settings = [
+        Setting { parameter: BEAT_ROUNDS, value: beat_rounds },
+        Setting { parameter: PACE_MS, value: pace_ms },
+    ];
+    network_with_settings(seed, slot_seconds, &settings)
 }
 
 /// Like `paced_network`, after the switch: proposers forge the blocks for records.
@@ -48,7 +47,7 @@ pub(crate) fn final_record_count(world: &World, host: usize) -> usize {
     assert_eq!(world.checks.violations, []);
     let height = world.hosts[host].node().unwrap().sealed_height();
     let chain = world.checks.oracle.ancestors(&world.checks.tips[host].hash);
-    chain.filter(|it| it.point.height <= height).map(|it| it.records.len()).sum()
+    chain.filter(|block| block.point.height <= height).map(|block| block.records.len()).sum()
 }
 
 /// Writes one record, and returns the milliseconds until it is final there.
@@ -65,11 +64,11 @@ fn write_latencies(world: &mut World, hosts: usize) -> Vec<u64> {
     world.net.set_latency(30);
     world.hosts.iter_mut().for_each(|host| host.flush_ms = 15);
     let mut rng = Rng::from_text("writes");
-    let one = |_| {
+    let mut waits = Vec::new();
+    for _ in 0..100 {
         world.run_until(world.now + 1_000 + rng.below(9_000));
-        time_write_ms(world, rng.index(hosts))
-    };
-    let mut waits: Vec<u64> = (0..100).map(one).collect();
+        waits.push(time_write_ms(world, rng.index(hosts)));
+    }
     waits.sort_unstable();
     println!(
         "milliseconds by tenths: {:?}, longest {}",
@@ -149,13 +148,17 @@ fn slot_needs_a_block_only_while_a_record_waits() {
         let until = world.now + 10 * round_ms(&world);
         let is_its_turn = |world: &World| {
             let status = world.status(0).unwrap();
-            let at = status.round.zip(status.slot).filter(|at| !slots_of_absent.contains(at));
-            at.filter(|_| status.juror == Some(absent) && !status.seal_slot)
+            let at = (status.round?, status.slot?);
+            let is_new_turn =
+                !slots_of_absent.contains(&at) && status.juror == Some(absent) && !status.seal_slot;
+            is_new_turn.then_some(at)
         };
         world.run_until(world.round_start_time(world.round().unwrap().0 + 1) + 500);
         assert!(run_while(&mut world, until, 500, |world| is_its_turn(world).is_none()));
         let at = is_its_turn(&world).unwrap();
-        writes.then(|| world.write_texts(1, at.0, 1));
+        if writes {
+            world.write_texts(1, at.0, 1);
+        }
         world.run_until(world.now + 11_000);
         assert_eq!(needed(&world, at), Some(writes));
         slots_of_absent.push(at);
@@ -203,7 +206,8 @@ fn juror_forges_again_and_again_in_its_slot_and_earns_one_block() {
         world.checks.oracle.count_quick_seals_and_blocks()
     );
     let after = state_of(&world, 0).unwrap().figures;
-    let [old, new] = [&before, &after].map(|it| it.members.iter().map(|it| it.blocks).sum::<u64>());
+    let [old, new] = [&before, &after]
+        .map(|figures| figures.members.iter().map(|member| member.blocks).sum::<u64>());
     assert!(new - old <= 5 * (after.rounds - before.rounds));
     assert_eq!(final_record_count(&world, 4), 400);
     assert_no_violations(world);

@@ -32,8 +32,10 @@ pub(crate) fn network_with_settings(seed: &str, slot_seconds: u64, settings: &[S
     (spec.activity_rounds, spec.voting_rounds) = (1, 3);
     let mut world = honest_network(seed, &spec);
     run_to(&mut world, 2);
-    for (host, setting) in (0..NODES).flat_map(|host| settings.iter().map(move |it| (host, *it))) {
-        world.vote_on_setting(host, Round(2), setting);
+    for host in 0..NODES {
+        for setting in settings {
+            world.vote_on_setting(host, Round(2), *setting);
+        }
     }
     run_to(&mut world, ROUNDS_PER_BEAT + 2);
     world
@@ -60,7 +62,7 @@ pub(crate) fn health(world: &World, host: usize) -> Health {
 fn rounds_with_blocks(world: &World, from: u64) -> Vec<u64> {
     let chain = world.checks.oracle.chain(&world.checks.tips[0].hash);
     let mut rounds: Vec<u64> =
-        chain.iter().map(|block| block.round.0).filter(|it| *it >= from).collect();
+        chain.iter().map(|block| block.round.0).filter(|round| *round >= from).collect();
     rounds.dedup();
     rounds
 }
@@ -76,8 +78,10 @@ fn idle_network_writes_nothing_between_beats_and_is_healthy() {
     let (seen, clock, start) =
         (writes.clone(), world.participants.network.clock, world.round_start_time(0));
     world.event_observer = Some(Box::new(move |event| {
-        let written =
-            event.outputs.iter().filter(|it| matches!(it, Output::Persist(_) | Output::Guard(_)));
+        let written = event
+            .outputs
+            .iter()
+            .filter(|output| matches!(output, Output::Persist(_) | Output::Guard(_)));
         seen.borrow_mut().extend(written.map(|_| (event.time + 1_000 - start) / clock.round_ms()));
     }));
     for round in ROUNDS_PER_BEAT + 3..=5 * ROUNDS_PER_BEAT + 2 {
@@ -89,7 +93,12 @@ fn idle_network_writes_nothing_between_beats_and_is_healthy() {
     assert_eq!(rounds_with_blocks(&world, ROUNDS_PER_BEAT + 1), [20, 30, 40, 50]);
     let (status, figures) = (world.status(0).unwrap(), state_of(&world, 0).unwrap().figures);
     assert_eq!((status.duties.missed, status.seal.round), (0, Round(50)));
-    assert!(figures.members.iter().all(|it| it.rounds == figures.rounds && it.tests.passed > 0));
+    assert!(
+        figures
+            .members
+            .iter()
+            .all(|member| member.rounds == figures.rounds && member.tests.passed > 0)
+    );
     let beat = world.checks.oracle.ancestors(&world.checks.tips[0].hash).take(5);
     assert!(
         beat.filter(|block| block.reveal.is_some()).count() == 5,
@@ -118,17 +127,21 @@ fn record_between_beats_is_sealed_in_its_round_and_earns_nothing() {
     assert_no_violations(world);
 }
 
+/// Whether host 0 says that no round has been sealed for too long.
+fn is_late(world: &World) -> bool {
+    world.verdict(0).unwrap().reasons.iter().any(|reason| {
+        ["votes_missing", "no_seal"].contains(&&*reason.code) && reason.text.starts_with("no round")
+    })
+}
+
 #[test]
 fn seal_is_late_when_a_beat_or_a_record_has_none() {
     for writes in [false, true] {
         let mut world = quiet_network("late");
         (1..NODES).skip(2).for_each(|host| world.switch_off(host));
-        writes.then(|| world.write_texts(0, Round(12), 1));
-        let is_late = |world: &World| {
-            world.verdict(0).unwrap().reasons.iter().any(|it| {
-                ["votes_missing", "no_seal"].contains(&&*it.code) && it.text.starts_with("no round")
-            })
-        };
+        if writes {
+            world.write_texts(0, Round(12), 1);
+        }
         run_to(&mut world, 16);
         assert_eq!(is_late(&world), writes);
         run_to(&mut world, 23);
@@ -142,7 +155,7 @@ fn voters_that_only_seem_away_are_no_reason_to_go_on_without_them() {
     (3..NODES).for_each(|host| world.switch_off(host));
     run_to(&mut world, 17);
     let reasons = world.verdict(0).unwrap().reasons;
-    let reason = reasons.iter().find(|it| it.code == "votes_missing").unwrap();
+    let reason = reasons.iter().find(|reason| reason.code == "votes_missing").unwrap();
     assert!(!reason.text.contains("members gone"), "{reason:?}");
 }
 
@@ -156,7 +169,7 @@ fn idle_member_misses_its_quorum_within_seconds() {
             // A ping goes out at least every 20 s.
             world.run_until(world.now + 26_000);
             let reasons = world.verdict(0).unwrap().reasons;
-            assert_eq!(reasons.iter().any(|it| it.code == "votes_missing"), is_missed);
+            assert_eq!(reasons.iter().any(|reason| reason.code == "votes_missing"), is_missed);
         }
     }
 }
@@ -183,17 +196,22 @@ fn members_come_and_go_and_write_while_the_beat_changes() {
             world.run_until(world.round_start_time(round) + rng.below(60_000));
             match (rng.below(12), away) {
                 (0, None) => {
-                    away = Some(1 + rng.index(NODES - 1)).inspect(|host| world.switch_off(*host))
+                    let host = 1 + rng.index(NODES - 1);
+                    world.switch_off(host);
+                    away = Some(host);
                 }
-                (1, Some(_)) => {
-                    away.take().into_iter().for_each(|host| world.start_at(host, world.now))
+                (1, Some(host)) => {
+                    world.start_at(host, world.now);
+                    away = None;
                 }
                 (2, _) => vote_for_beat_rounds(&mut world, [1, 2, 3, 7, 10][rng.index(5)]),
                 (3 | 4, _) => world.write_texts(0, Round(round), 1),
                 _ => {}
             }
         }
-        away.into_iter().for_each(|host| world.start_at(host, world.now));
+        if let Some(host) = away {
+            world.start_at(host, world.now);
+        }
         run_to(&mut world, 104);
         assert!(
             (0..NODES)
@@ -213,8 +231,8 @@ fn idle_node_sleeps_through_short_slots_and_knows_that_they_needed_no_block() {
     run_to(&mut world, 20);
     let wakes = Rc::new(RefCell::new(0));
     let counter = wakes.clone();
-    world.event_observer = Some(Box::new(move |it| {
-        *counter.borrow_mut() += u64::from(it.host == 0 && matches!(it.event, Input::Wake));
+    world.event_observer = Some(Box::new(move |event| {
+        *counter.borrow_mut() += u64::from(event.host == 0 && matches!(event.event, Input::Wake));
     }));
     for round in 21..=40 {
         run_to(&mut world, round);

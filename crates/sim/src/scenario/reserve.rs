@@ -48,7 +48,7 @@ fn run_rounds(world: &mut World, rounds: u64) {
 fn run_seconds(world: &mut World, seconds: u64) {
     for _ in 0..seconds {
         world.run_until(world.now + 1_000);
-        world.checks.violations.retain(|it| !it.what.contains("holds the better"));
+        world.checks.violations.retain(|violation| !violation.what.contains("holds the better"));
     }
 }
 
@@ -81,7 +81,7 @@ fn time_write_seconds(world: &mut World) -> u64 {
 }
 
 fn health_reason_codes(world: &World, host: usize) -> Vec<String> {
-    world.verdict(host).unwrap().reasons.into_iter().map(|it| it.code).collect()
+    world.verdict(host).unwrap().reasons.into_iter().map(|reason| reason.code).collect()
 }
 
 fn address(world: &World, key: &SecretKey) -> Address {

@@ -5,7 +5,6 @@
 //! All members are founders, so that their nodes run from the start. The ledger begins with nobody:
 //! the first one who registers there drops all others from the registry.
 
-use hypernode_core::types::checkpoint::Voter;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::rng::Rng;
@@ -45,10 +44,12 @@ fn run_with_changes(world: &mut World, until: u64, rng: &mut Rng) {
     while world.now < until {
         if rng.one_in(2) {
             let host = rng.index(world.participants.nodes);
-            world.ledger.send(match world.ledger.book().has_node(host) {
-                true => Transaction::Unregister { owner: host, host },
-                false => Transaction::Register { owner: host, reward: host, host },
-            });
+            let transaction = if world.ledger.book().has_node(host) {
+                Transaction::Unregister { owner: host, host }
+            } else {
+                Transaction::Register { owner: host, reward: host, host }
+            };
+            world.ledger.send(transaction);
         }
         world.run_until(until.min(world.now + POW_BLOCK_INTERVAL_MS));
     }
@@ -65,12 +66,11 @@ pub enum Absences {
 fn pick_spare_host(world: &World, rng: &mut Rng) -> Option<usize> {
     let host = rng.index(world.participants.nodes);
     let voters = state_of(world, host)?.voters;
-    let weight = |voters: &mut dyn Iterator<Item = &Voter>| -> u64 {
-        voters.map(|voter| u64::from(voter.weight)).sum()
-    };
-    let stays = |voter: &&Voter| world.participants.host_of(&voter.public_key) != Some(host);
-    let left = weight(&mut voters.iter().filter(stays));
-    (3 * left > 2 * weight(&mut voters.iter())).then_some(host)
+    let total: u64 = voters.iter().map(|voter| u64::from(voter.weight)).sum();
+    let others =
+        voters.iter().filter(|voter| world.participants.host_of(&voter.public_key) != Some(host));
+    let left: u64 = others.map(|voter| u64::from(voter.weight)).sum();
+    (3 * left > 2 * total).then_some(host)
 }
 
 /// Restarts the absent host when its time is up. If none is absent, may switch one off.
@@ -78,10 +78,12 @@ fn rotate_absence(world: &mut World, away: &mut Option<(usize, u64)>, round: u64
     if let Some((host, _)) = away.take_if(|(_, until)| round >= *until) {
         return world.start_at(host, world.now);
     }
-    if away.is_none() && round > 0 {
-        *away =
-            pick_spare_host(world, rng).map(|host| (host, round + 1 + rng.below(AWAY_ROUNDS_MAX)));
-        away.iter().for_each(|(host, _)| world.switch_off(*host));
+    if away.is_none()
+        && round > 0
+        && let Some(host) = pick_spare_host(world, rng)
+    {
+        *away = Some((host, round + 1 + rng.below(AWAY_ROUNDS_MAX)));
+        world.switch_off(host);
     }
 }
 

@@ -76,15 +76,13 @@ pub fn decisions(seed: &str, kind: NetworkKind, rounds: u64) -> Decisions {
             before = state;
         }
     }
-    let same = |host| {
-        let state = state_of(&world, host);
-        state.is_some_and(|it| {
-            let members = (it.registry, it.voters);
-            members == (before.registry.clone(), before.voters.clone())
-                && it.parameters == before.parameters
+    let agreed = followers(&world).into_iter().all(|host| {
+        state_of(&world, host).is_some_and(|state| {
+            state.registry == before.registry
+                && state.voters == before.voters
+                && state.parameters == before.parameters
         })
-    };
-    let agreed = followers(&world).into_iter().all(same);
+    });
     world.check_disks();
     Decisions {
         nodes,
@@ -110,7 +108,8 @@ fn foremost_host(world: &World) -> usize {
 fn count_empty_slots(world: &mut World, rounds: u64, shut_out: &BTreeSet<usize>) -> u64 {
     let tip = world.checks.tips[foremost_host(world)].hash;
     let oracle = &mut world.checks.oracle;
-    let filled: BTreeSet<_> = oracle.ancestors(&tip).map(|it| (it.round, it.slot)).collect();
+    let filled: BTreeSet<_> =
+        oracle.ancestors(&tip).map(|block| (block.round, block.slot)).collect();
     let excused: Vec<_> = shut_out.iter().map(|host| world.participants.address(*host)).collect();
 
     let mut empty = 0;
@@ -126,11 +125,13 @@ fn count_empty_slots(world: &mut World, rounds: u64, shut_out: &BTreeSet<usize>)
 /// The hosts that can follow the chain: on a private network the members by the newest seal, and on
 /// any other all.
 fn followers(world: &World) -> Vec<usize> {
-    let is_private = world.participants.network.genesis_rules().is_some_and(|it| it.is_private());
+    let is_private =
+        world.participants.network.genesis_rules().is_some_and(|rules| rules.is_private());
     let state = state_of(world, foremost_host(world));
     let state = state.as_ref().unwrap_or(&world.participants.anchor.state);
-    let is_member = |host: &usize| state.member(&world.participants.address(*host)).is_some();
-    (0..world.hosts.len()).filter(|host| !is_private || is_member(host)).collect()
+    (0..world.hosts.len())
+        .filter(|host| !is_private || state.member(&world.participants.address(*host)).is_some())
+        .collect()
 }
 
 /// Draws a decision: to admit, drop or rename a member, or to set a parameter, perhaps out of
@@ -146,8 +147,10 @@ fn random_decision(participants: &Participants, rng: &mut Rng) -> Decision {
             Parameter::DialCount => [1, 3, 20],
             Parameter::RecordBytes => [0, 300, 2 << 20],
         };
-        let (parameter, value) = (parameter.number(), values[rng.index(3)]);
-        return Decision::Set(Setting { parameter, value });
+        return Decision::Set(Setting {
+            parameter: parameter.number(),
+            value: values[rng.index(3)],
+        });
     }
     let member = participants.address(rng.index(participants.nodes));
     if rng.one_in(3) {

@@ -157,16 +157,18 @@ impl Friends {
     pub fn called_away(&self, of: usize, since: u64) -> Vec<u64> {
         let key = self.key(of).public();
         let seen = self.alert_log.borrow();
-        let found = seen.away_reports.iter().filter(|it| it.2 == key && it.0 / 1000 >= since);
-        found.map(|it| it.0 / 1000 - since).collect()
+        let found =
+            seen.away_reports.iter().filter(|(ms, _, member)| *member == key && ms / 1000 >= since);
+        found.map(|(ms, ..)| ms / 1000 - since).collect()
     }
 
     /// The alerts to the owner of host `to`, with their times in seconds after `since`.
     pub fn mails(&self, to: usize, since: u64) -> Vec<(u64, Occasion)> {
         let key = self.key(to).public();
         let seen = self.alert_log.borrow();
-        let found = seen.notices.iter().filter(|it| it.1.member == key && it.0 / 1000 >= since);
-        found.map(|it| (it.0 / 1000 - since, it.1.occasion)).collect()
+        let found =
+            seen.notices.iter().filter(|(ms, notice)| notice.member == key && ms / 1000 >= since);
+        found.map(|(ms, notice)| (ms / 1000 - since, notice.occasion)).collect()
     }
 
     /// The disk writes and the frames that watching has cost all hosts together.

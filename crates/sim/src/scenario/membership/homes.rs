@@ -88,7 +88,9 @@ impl Homes {
         let [high, low] = self.address_changes.to_be_bytes();
         let ip = [10, 128 + high, low, 1].into();
         self.world.change_address(host, ip);
-        if let Some(name) = self.founder_dns_name.name().filter(|_| host == 0) {
+        if host == 0
+            && let Some(name) = self.founder_dns_name.name()
+        {
             self.world.names.insert(name.clone(), vec![ip]);
         }
     }
@@ -115,9 +117,10 @@ impl Homes {
 
     /// Signs a peer record with these addresses, with the key and the current time of `host`.
     pub fn record(&self, host: usize, hosts: Vec<HostPort>) -> PeerRecord {
-        let (host, all) = (&self.world.hosts[host], &self.world.participants);
+        let host = &self.world.hosts[host];
+        let participants = &self.world.participants;
         let now = host.clock.now(self.world.now).wall;
-        PeerRecord::sign(&host.key, hosts, now, &all.network, &all.verifier)
+        PeerRecord::sign(&host.key, hosts, now, &participants.network, &participants.verifier)
     }
 
     /// Sends an address message from a host to all its peers, bypassing its node.

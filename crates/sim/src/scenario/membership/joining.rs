@@ -122,9 +122,10 @@ impl JoiningNetwork {
     /// Waits until a newcomer is a member, and asserts that this happens at the time that it was
     /// told.
     fn assert_admitted_on_time(&mut self, host: usize, told: &AdmissionProgress) {
-        let is_out = |world: &World| world.status(host).unwrap().standing != Some(Standing::Member);
         let until = self.world.now + 6 * ROUND_MS;
-        assert!(run_while(&mut self.world, until, SECOND_MS, is_out));
+        assert!(run_while(&mut self.world, until, SECOND_MS, |world| {
+            world.status(host).unwrap().standing != Some(Standing::Member)
+        }));
         let now = self.world.hosts[0].clock.now(self.world.now).wall;
         let off_ms = now.0.abs_diff(told.expected_at.expect("a time").0);
         // Before the pace is decided, rounds are expected to end one slot early.
@@ -133,9 +134,10 @@ impl JoiningNetwork {
 
     /// Waits until there are `voters` voters, and returns the round of the seal that brought them.
     fn wait_for_voter_count(&mut self, voters: usize) -> Round {
-        let are_few = |it: &World| it.hosts[0].node().unwrap().sealed_state().voters.len() < voters;
         let until = self.world.now + 10 * ROUND_MS;
-        assert!(run_while(&mut self.world, until, SECOND_MS, are_few));
+        assert!(run_while(&mut self.world, until, SECOND_MS, |world| {
+            world.hosts[0].node().unwrap().sealed_state().voters.len() < voters
+        }));
         assert_eq!(self.world.checks.violations, []);
         self.node(0).sealed_state().round
     }
@@ -156,7 +158,7 @@ fn three_friends_of_a_new_network_are_in_when_they_were_told_and_vote_after_five
         (1..4).for_each(|host| village.vote(0, host, true));
         village.run_for_ms(3 * SECOND_MS);
         let mut told: Vec<_> = (1..4).map(|host| (host, village.admission(host))).collect();
-        told.sort_by_key(|(_, it)| it.expected_at);
+        told.sort_by_key(|(_, progress)| progress.expected_at);
         for (host, told) in told {
             village.assert_admitted_on_time(host, &told);
             assert!(village.world.status(host).unwrap().rules.unwrap().private);
@@ -292,9 +294,10 @@ fn newcomer_does_not_believe_a_stranger_and_knows_nothing_without_members() {
     let seen = reports.clone();
     village.world.event_observer = Some(Box::new(move |event| {
         for output in event.outputs {
-            if let Output::Send { message, .. } = output {
-                let is_report = matches!(**message, Message::JoinProgress(JoinMessage::Report(_)));
-                seen.borrow_mut().extend(is_report.then(|| message.clone()));
+            if let Output::Send { message, .. } = output
+                && matches!(**message, Message::JoinProgress(JoinMessage::Report(_)))
+            {
+                seen.borrow_mut().push(message.clone());
             }
         }
     }));

@@ -21,7 +21,8 @@ pub struct ListedOutage {
 impl Village {
     /// The outages that a running host lists, the oldest first.
     pub fn listed_outages(&self, at: usize) -> Vec<ListedOutage> {
-        let (world, observer) = (&self.world, &self.world.hosts[at]);
+        let world = &self.world;
+        let observer = &world.hosts[at];
         let (node, now) = (observer.node().expect("the host runs"), observer.clock.now(world.now));
         let second = |time: Timestamp| world.now.saturating_sub(now.wall.since(time)) / 1000;
         let mut listed = Vec::new();

@@ -8,13 +8,13 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::network::{Network, Setting};
 
-/// A parameter that means nothing to any version.
-const UNKNOWN_PARAMETER: u16 = 60;
 use crate::checks::Violation;
 use crate::honest_network::{all_sealed_round, honest_network, round_ms, small_spec};
 use crate::participants::NetworkKind;
 use crate::world::World;
 
+/// A parameter that means nothing to any version.
+const UNKNOWN_PARAMETER: u16 = 60;
 const HOSTS: usize = 5;
 /// Host 0 has the old program.
 const OLD_HOST: usize = 0;

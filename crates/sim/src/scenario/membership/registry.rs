@@ -25,7 +25,7 @@ const POW_BLOCK_INTERVAL_MS: u64 = 20_000;
 pub struct LateRegistry {
     pub nodes: usize,
     pub silent: usize,
-    /// members that never learn the registry.
+    /// The number of members that never learn the registry.
     pub unknowing: usize,
     /// The number of founders that are not in the ledger's registry.
     pub dropped: usize,
@@ -65,26 +65,28 @@ pub fn late_registry(
         sealed += u64::from(all_sealed_round(&world, running.clone(), round));
     }
     let expected = world.ledger.book().registry();
-    let taken = |host| state_of(&world, host).is_some_and(|state| state.registry == expected);
-    let all = running.clone().filter(|host| taken(*host)).count();
+    let takers = running
+        .clone()
+        .filter(|host| state_of(&world, *host).is_some_and(|state| state.registry == expected))
+        .count();
     let indices: Vec<u64> = running.clone().map(|host| adopted_seal_index(&world, host)).collect();
-    let agreed = (all == 0 || all == running.len()) && indices.iter().all(|it| *it == indices[0]);
+    let agreed = (takers == 0 || takers == running.len())
+        && indices.iter().all(|index| *index == indices[0]);
     let figures = state_of(&world, OFFLINE_MEMBERS).map(|state| state.figures).unwrap_or_default();
     let tests_not_passed = [knowing.clone(), knowing.end..NODES].map(|hosts| {
         let members = hosts.filter_map(|host| figures.of(&participants.address(host)));
-        members.map(|it| it.tests.failed + it.tests.disputed).sum()
+        members.map(|member| member.tests.failed + member.tests.disputed).sum()
     });
     world.check_disks();
     let violations = world.checks.violations;
-    let (nodes, silent, rounds, taken) = (NODES, OFFLINE_MEMBERS, ROUNDS, all > 0);
     LateRegistry {
-        nodes,
-        silent,
+        nodes: NODES,
+        silent: OFFLINE_MEMBERS,
         unknowing,
         dropped,
         sealed,
-        rounds,
-        taken,
+        rounds: ROUNDS,
+        taken: takers > 0,
         agreed,
         tests_not_passed,
         violations,

@@ -47,20 +47,19 @@ pub fn vanish(seed: &str, kind: NetworkKind, nodes: usize, loss: u64) -> Vanishe
     let (noted, victim) = (seen.clone(), world.participants.keys[VICTIM].public());
     world.event_observer = Some(Box::new(move |event| {
         for effect in event.outputs {
-            let note = |is_away, member| {
-                let (time, reporter, is_about_victim) = (event.time, event.host, member == victim);
-                noted.borrow_mut().push(PresenceReport {
-                    time,
-                    reporter,
-                    is_away,
-                    is_about_victim,
-                });
-            };
-            if let Output::Note(Note::MemberAway { member, .. }) = effect {
-                note(true, *member);
+            let (is_away, member) = if let Output::Note(Note::MemberAway { member, .. }) = effect {
+                (true, *member)
             } else if let Output::Note(Note::MemberBack { member, .. }) = effect {
-                note(false, *member);
-            }
+                (false, *member)
+            } else {
+                continue;
+            };
+            noted.borrow_mut().push(PresenceReport {
+                time: event.time,
+                reporter: event.host,
+                is_away,
+                is_about_victim: member == victim,
+            });
         }
     }));
     world.net.impairments.iter_mut().for_each(|impairments| impairments.loss_per_mille += loss);
@@ -81,26 +80,22 @@ pub fn vanish(seed: &str, kind: NetworkKind, nodes: usize, loss: u64) -> Vanishe
     );
     world.run_until(cut + 2 * MINUTE_MS);
     let seen = seen.borrow();
-    let of_victim = |is_away: bool, from: u64| {
-        let is_meant = move |it: &&PresenceReport| it.is_about_victim && it.is_away == is_away;
-        let found = seen.iter().filter(is_meant).filter(move |it| (from..cut).contains(&it.time));
-        found.map(move |it| it.time - from)
-    };
-    let count = of_victim(true, off).count();
-    assert_eq!(count, nodes - 1, "each of the others notices once");
-    let is_wrong = |it: &&PresenceReport| {
-        it.is_away && it.time < cut && !(it.is_about_victim && it.time >= off)
-    };
-    let is_misled =
-        |it: &&PresenceReport| it.is_away && it.time >= cut && it.reporter >= nodes - few;
+    let of_victim = seen.iter().filter(|report| report.is_about_victim && report.time < cut);
+    let noticed = of_victim.clone().filter(|report| report.is_away && report.time >= off);
+    let noticed_ms = noticed.map(|report| report.time - off);
+    assert_eq!(noticed_ms.clone().count(), nodes - 1, "each of the others notices once");
+    let back = of_victim.filter(|report| !report.is_away && report.time >= on);
+
+    let alarms = seen.iter().filter(|report| report.is_away);
+    let false_alarms = alarms
+        .clone()
+        .filter(|report| report.time < cut && !(report.is_about_victim && report.time >= off));
+    let misled = alarms.filter(|report| report.time >= cut && report.reporter >= nodes - few);
     Vanished {
-        noticed_ms: (
-            of_victim(true, off).min().unwrap_or(0),
-            of_victim(true, off).max().unwrap_or(0),
-        ),
-        back_ms: of_victim(false, on).max().unwrap_or(0),
-        false_alarms: seen.iter().filter(is_wrong).count(),
-        misled: seen.iter().filter(is_misled).count(),
+        noticed_ms: (noticed_ms.clone().min().unwrap_or(0), noticed_ms.max().unwrap_or(0)),
+        back_ms: back.map(|report| report.time - on).max().unwrap_or(0),
+        false_alarms: false_alarms.count(),
+        misled: misled.count(),
         violations: world.checks.violations,
     }
 }

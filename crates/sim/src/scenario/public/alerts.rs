@@ -44,7 +44,7 @@ impl Stage {
                     continue;
                 }
 
-                let sent = notices.iter().map(|it| (it.member, it.occasion)).collect();
+                let sent = notices.iter().map(|notice| (notice.member, notice.occasion)).collect();
                 self.call(by, WatchCall { sent, ..call });
                 for notice in notices {
                     let about = self.world.participants.host_of(&notice.member).expect("a host");
@@ -74,29 +74,32 @@ impl Stage {
     }
 
     fn alert_status(&self, host: usize) -> AlertStatus {
-        self.world.status(host).and_then(|it| it.alerts).expect("it runs")
+        self.world.status(host).and_then(|status| status.alerts).expect("it runs")
     }
 
     /// The other hosts that have the contact of this one on their disks.
     fn keepers_of(&self, host: usize, contact: &str) -> Vec<usize> {
         let key = self.world.hosts[host].public_key().0;
-        let has_contact = |other: &usize| {
-            let mut rows = self.world.hosts[*other].disk.rows(Table::Watched);
-            rows.any(|(of, row)| *of == key && String::from_utf8_lossy(row).contains(contact))
-        };
-        (0..self.world.hosts.len()).filter(|other| *other != host).filter(has_contact).collect()
+        let others = (0..self.world.hosts.len()).filter(|other| *other != host);
+        others
+            .filter(|other| {
+                let mut rows = self.world.hosts[*other].disk.rows(Table::Watched);
+                rows.any(|(of, row)| *of == key && String::from_utf8_lossy(row).contains(contact))
+            })
+            .collect()
     }
 
     /// Restarts a board and its watchers with the rows that release 0.7.0 has left on their disks.
     fn inherit(&mut self, board: usize, watchers: [usize; 3]) {
-        let key_of = |host: usize| self.world.hosts[host].public_key();
+        let hosts = &self.world.hosts;
         let request = Entrusted {
             contact: Contact::parse(OLD_CONTACT).ok(),
-            watchers: watchers.map(key_of).to_vec(),
+            watchers: watchers.map(|host| hosts[host].public_key()).to_vec(),
             ..Entrusted::default()
         };
         let row = codec::encode(&(request, BTreeMap::<Occasion, Told>::new(), (Timestamp(0), 0)));
-        let batch = Batch([((Table::Watched, key_of(board).0.to_vec()), Some(row))].into());
+        let batch =
+            Batch([((Table::Watched, hosts[board].public_key().0.to_vec()), Some(row))].into());
 
         self.world.hosts[board].contact = Contact::parse(OLD_CONTACT).ok();
         for host in watchers.into_iter().chain([board]) {
@@ -116,7 +119,7 @@ fn watched_crowd(seed: &str, members: usize, open: usize) -> Stage {
 }
 
 fn events(sent: &[Sent]) -> Vec<(usize, Occasion)> {
-    sent.iter().map(|it| (it.about, it.occasion)).collect()
+    sent.iter().map(|message| (message.about, message.occasion)).collect()
 }
 
 #[test]
@@ -136,7 +139,7 @@ fn only_readers_learn_a_contact_and_its_owner_can_test_it_at_once() {
     assert_eq!(stage.keepers_of(board, NEW_CONTACT), READERS);
     assert_eq!(stage.alert_status(board).watchers.len(), SERVERS - 1);
     for host in SERVERS..30 {
-        assert!(stage.keepers_of(host, "mailto:").iter().all(|it| READERS.contains(it)));
+        assert!(stage.keepers_of(host, "mailto:").iter().all(|keeper| READERS.contains(keeper)));
     }
 
     stage.world.deliver(board, Input::Contact(None), 0);
@@ -156,17 +159,19 @@ fn owner_gets_one_alarm_from_a_reader_and_one_all_clear_from_the_board() {
     stage.use_web_contact(board);
 
     for is_power_cut in [true, false] {
-        match is_power_cut {
-            true => stage.world.switch_off(board),
-            false => stage.world.set_internet_down(board, true),
+        if is_power_cut {
+            stage.world.switch_off(board);
+        } else {
+            stage.world.set_internet_down(board, true);
         }
         let sent = stage.watch(0..30, 2 * stage.round_ms());
         let [Sent { after_ms, by, about, occasion: Away }] = sent[..] else { panic!("{sent:?}") };
         assert!(after_ms <= 120_000 && READERS.contains(&by) && about == board, "{sent:?}");
 
-        match is_power_cut {
-            true => stage.world.start_at(board, stage.world.now),
-            false => stage.world.set_internet_down(board, false),
+        if is_power_cut {
+            stage.world.start_at(board, stage.world.now);
+        } else {
+            stage.world.set_internet_down(board, false);
         }
         let sent = stage.watch(0..30, 3 * stage.round_ms());
         let [Sent { after_ms, by, occasion: Back, .. }] = sent[..] else { panic!("{sent:?}") };
@@ -226,8 +231,8 @@ fn forty_boards_fail_at_once_while_a_reader_is_down_and_each_owner_is_told_once(
     }
     dead.iter().for_each(|host| stage.world.switch_off(*host));
     let mut sent = stage.watch(0..125, 2 * stage.round_ms());
-    assert!(sent.iter().all(|it| it.after_ms <= ALARM_WITHIN_MS), "{sent:?}");
-    sent.sort_by_key(|it| it.about);
+    assert!(sent.iter().all(|message| message.after_ms <= ALARM_WITHIN_MS), "{sent:?}");
+    sent.sort_by_key(|message| message.about);
     assert_eq!(events(&sent), Vec::from_iter(dead.iter().map(|host| (*host, Away))));
 
     // The reader that returns hears from the others whom they have told.
@@ -248,9 +253,9 @@ fn readers_that_have_missed_the_search_find_the_dead_board_by_its_heartbeat() {
     stage.world.restart(late, 1_000);
     assert_eq!(stage.watch(0..SERVERS, 3 * SLOT_MS), []);
     let presence = stage.node(late).presence();
-    let is_down =
-        |host: &usize| presence.not_up_since(&stage.world.hosts[*host].public_key()).is_some();
-    assert_eq!(Vec::from_iter((0..20).filter(is_down)), [dead]);
+    let down = (0..20)
+        .filter(|host| presence.not_up_since(&stage.world.hosts[*host].public_key()).is_some());
+    assert_eq!(Vec::from_iter(down), [dead]);
     assert_eq!(presence.away(&key), None);
 }
 

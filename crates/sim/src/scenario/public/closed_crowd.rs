@@ -59,7 +59,7 @@ pub(super) fn launch_with_slots(
 impl Stage {
     pub(super) fn reason_codes(&self, host: usize) -> Vec<String> {
         let reasons = self.world.verdict(host).expect("it runs").reasons;
-        reasons.into_iter().map(|it| it.code).collect()
+        reasons.into_iter().map(|reason| reason.code).collect()
     }
 
     pub(super) fn assert_all_are_well(&self) {
@@ -74,6 +74,10 @@ impl Stage {
         self.world.traffic.fill(Traffic::default());
         self.run_for(ms);
         Traffic::sum(&self.world.traffic)
+    }
+
+    fn is_proven(&self, host: usize) -> bool {
+        self.world.hosts[host].disk.signed.protection == ProtectionState::Proven
     }
 
     fn set_slowdown(&mut self, slowdown: u64) {
@@ -158,9 +162,9 @@ fn boards_say_that_the_network_has_too_few_open_ports() {
         }
         stage.run_for(2 * SLOT_MS);
         // The owner of the last open port is told, too.
-        for host in (0..16).filter(|it| *it >= open || open == 1) {
+        for host in (0..16).filter(|host| *host >= open || open == 1) {
             let mut codes = stage.reason_codes(host);
-            codes.retain(|it| it.contains("open_ports") || it == "few_peers");
+            codes.retain(|code| code.contains("open_ports") || code == "few_peers");
             assert_eq!(codes, expected, "host {host} with {open} open ports");
         }
     }
@@ -170,7 +174,8 @@ fn boards_say_that_the_network_has_too_few_open_ports() {
 fn cloned_card_signs_only_with_substitutes_that_bring_seals() {
     let mut stage = launch("island", 40, 4, 1);
     let (hub, clones) = (3, [30, 31, 32, 33, 34]);
-    let island = Vec::from_iter((0..40).map(|it| usize::from(it == hub || clones.contains(&it))));
+    let island =
+        Vec::from_iter((0..40).map(|host| usize::from(host == hub || clones.contains(&host))));
     stage.world.partition(&island, true);
     for host in clones {
         stage.world.restart(host, 1_000);
@@ -178,14 +183,11 @@ fn cloned_card_signs_only_with_substitutes_that_bring_seals() {
         let disk = &mut stage.world.hosts[host].disk;
         disk.signed = SignState { protection: ProtectionState::Waiting, ..disk.signed };
     }
-    let is_proven = |stage: &Stage, host: usize| {
-        stage.world.hosts[host].disk.signed.protection == ProtectionState::Proven
-    };
     stage.run_rounds(5);
     for host in clones {
-        assert!(stage.node(host).connected_members().count() > 0 && !is_proven(&stage, host));
+        assert!(stage.node(host).connected_members().count() > 0 && !stage.is_proven(host));
     }
     stage.world.heal_partition(&island);
     stage.run_rounds(4);
-    assert!(clones.iter().all(|host| is_proven(&stage, *host)));
+    assert!(clones.iter().all(|host| stage.is_proven(*host)));
 }

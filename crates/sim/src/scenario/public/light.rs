@@ -50,7 +50,7 @@ impl Stage {
 }
 
 fn count(all: &Conversations, is_counted: impl Fn(&Message) -> bool) -> usize {
-    all.values().flatten().filter(|it| is_counted(it)).count()
+    all.values().flatten().filter(|message| is_counted(message)).count()
 }
 
 fn is_registry_part(message: &Message) -> bool {
@@ -65,11 +65,10 @@ fn visits_carry_only_questions_and_a_new_registry_travels_as_its_changes() {
     let all = stage.overhear(3);
     assert!(stage.is_registry_current() && !stage.votes(50));
 
-    let is_greeting = |it: &Message| matches!(it, Message::Floor(_));
     let mut visits = all.clone();
     visits.retain(|_, frames| frames.contains(&Message::Compact(CompactMessage::Visit)));
     let begun = visits.len();
-    visits.retain(|_, frames| !frames.iter().any(is_greeting));
+    visits.retain(|_, frames| !frames.iter().any(|frame| matches!(frame, Message::Floor(_))));
     assert!(visits.len() > MEMBERS && 10 * visits.len() > 9 * begun, "{} of {begun}", visits.len());
 
     // Hello, ping, pong and bye; contacts and their confirmations; readings, restarts, inquiries, and
@@ -78,7 +77,8 @@ fn visits_carry_only_questions_and_a_new_registry_travels_as_its_changes() {
     let kinds = BTreeSet::from_iter(visits.values().flatten().map(Message::kind));
     assert!(kinds.is_subset(&allowed), "{kinds:?}");
 
-    let changes = count(&all, |it| matches!(it, Message::Compact(CompactMessage::Changes { .. })));
+    let changes =
+        count(&all, |frame| matches!(frame, Message::Compact(CompactMessage::Changes { .. })));
     assert!(changes >= MEMBERS - SERVERS - 1, "{changes}");
     assert_eq!(count(&all, is_registry_part), 0);
     stage.check();
@@ -91,15 +91,16 @@ fn heartbeats_go_by_number_and_votes_are_packed() {
     assert!(all_sealed_round(&stage.world, 0..70, stage.round()));
     stage.assert_all_are_well();
 
-    let by_number = count(&all, |it| matches!(it, Message::Compact(CompactMessage::Have(..))));
-    let by_id = count(&all, |it| matches!(it, Message::Have(_)));
+    let by_number =
+        count(&all, |frame| matches!(frame, Message::Compact(CompactMessage::Have(..))));
+    let by_id = count(&all, |frame| matches!(frame, Message::Have(_)));
     assert!(by_number > 20 * by_id, "{by_number} announcements by number, and {by_id} by id");
 
-    let packed = count(&all, |it| matches!(it, Message::Compact(CompactMessage::Votes(_))));
-    let whole = count(&all, |it| matches!(it, Message::Votes(_)));
+    let packed = count(&all, |frame| matches!(frame, Message::Compact(CompactMessage::Votes(_))));
+    let whole = count(&all, |frame| matches!(frame, Message::Votes(_)));
     assert!(packed > 20 * whole, "{packed} answers are packed, and {whole} are not");
 
-    let fetched = count(&all, |it| matches!(it, Message::Seals { .. }));
+    let fetched = count(&all, |frame| matches!(frame, Message::Seals { .. }));
     assert!(fetched < 2 * 70 / 10, "{fetched} seals were fetched by voters");
     stage.check();
 }

@@ -21,6 +21,10 @@ use crate::script::{Script, ScriptContext, drop_sends};
 /// The hosts that run from the start. Two of them may fail.
 const VOTERS: usize = 7;
 
+fn has_votes(message: &Message) -> bool {
+    !message.votes().is_empty() || matches!(message, Message::Prepared(_))
+}
+
 /// Makes a host keep some of its messages to itself.
 struct Withhold(fn(&Message) -> bool);
 
@@ -56,20 +60,22 @@ impl Stage {
 
     /// Lets a host follow the chain and send heartbeats, but no votes.
     fn make_mute(&mut self, host: usize) {
-        let has_votes = |it: &Message| !it.votes().is_empty() || matches!(it, Message::Prepared(_));
         self.world.make_attacker(host, Box::new(Withhold(has_votes)));
     }
 
     /// Tells a host whose addresses its registration should have.
     fn intend(&mut self, host: usize, owner: Option<usize>, reward: Option<usize>) {
         let mut intended = IntendedRegistration::default();
-        [intended.owner, intended.reward] =
-            [owner, reward].map(|it| it.map(|it| address_of(it).to_string()));
+        intended.owner = owner.map(|holder| address_of(holder).to_string());
+        intended.reward = reward.map(|holder| address_of(holder).to_string());
         self.world.deliver(host, Input::Registration(intended), 0);
     }
 
     fn shares(&self, host: usize) -> u64 {
-        self.state().figures.of(&self.world.participants.address(host)).map_or(0, |it| it.shares)
+        self.state()
+            .figures
+            .of(&self.world.participants.address(host))
+            .map_or(0, |member| member.shares)
     }
 
     /// Runs some rounds, and returns what a host has earned in them.
@@ -85,7 +91,7 @@ impl Stage {
     }
 
     fn warning_codes(&self, host: usize) -> Vec<String> {
-        self.holder(host).warnings.into_iter().map(|it| it.code).collect()
+        self.holder(host).warnings.into_iter().map(|warning| warning.code).collect()
     }
 }
 
@@ -123,7 +129,7 @@ fn active_member_forges_nothing_for_a_thief_who_has_copied_its_new_registration(
     stage.world.ledger.send(Transaction::Register { owner: thief, reward: thief, host: 3 });
     stage.run_rounds(2);
     let entry = stage.state().registered(&stage.world.participants.address(3)).copied();
-    assert_eq!(entry.map(|it| it.reward), Some(address_of(thief)));
+    assert_eq!(entry.map(|entry| entry.reward), Some(address_of(thief)));
     assert_eq!(stage.earned_in(5, 3), 0);
     stage.check();
 }
@@ -152,9 +158,11 @@ fn sellers_who_alone_have_tickets_are_not_sent_away_before_the_next_block() {
     }
     for _ in 0..8 * stage.round_ms() / 1_000 {
         stage.run_for(1_000);
-        let has_ended =
-            |host: &usize| stage.holder(*host).registration.title == "Registration ended";
-        let released = Vec::from_iter(stage.running().filter(has_ended));
+        let released = Vec::from_iter(
+            stage
+                .running()
+                .filter(|host| stage.holder(*host).registration.title == "Registration ended"),
+        );
         released.into_iter().for_each(|host| stage.world.switch_off(host));
     }
     assert_eq!(stage.running().min(), Some(SERVERS));
@@ -169,7 +177,9 @@ fn sellers_are_released_beside_a_heavy_newcomer_who_is_told_what_is_missing() {
     stage.run_rounds(5);
     [3, 5].into_iter().for_each(|host| stage.world.ledger.sell(host));
     stage.run_rounds(3);
-    assert!([3, 5].iter().all(|it| stage.holder(*it).registration.title == "Registration ended"));
+    assert!(
+        [3, 5].iter().all(|host| stage.holder(*host).registration.title == "Registration ended")
+    );
     [3, 5].into_iter().for_each(|host| stage.world.switch_off(host));
     stage.run_rounds(2);
     assert!(stage.is_registry_current());
@@ -200,8 +210,9 @@ fn voter_that_has_sold_earns_nothing_also_in_its_last_round() {
     let (world, rounds) = (&stage.world, (Round(0), stage.state().round));
     let (disk, network) = (&world.hosts[WITNESS].disk, &world.participants.network);
     let period = leavers::of_period(disk, network, rounds, &Figures::default()).unwrap();
-    let seller = period.leavers.iter().find(|it| it.entry.address == world.participants.address(3));
-    assert_eq!(seller.map(|it| it.figures.shares), Some(shares));
+    let seller =
+        period.leavers.iter().find(|leaver| leaver.entry.address == world.participants.address(3));
+    assert_eq!(seller.map(|leaver| leaver.figures.shares), Some(shares));
 }
 
 #[test]
@@ -213,7 +224,7 @@ fn heartbeats_from_before_a_restart_count_after_it() {
     let restart = stage.signed_restart(0, false).expect("seals stall");
     stage.submit(0, &restart);
     stage.run_rounds(0);
-    let heard_in = Vec::from_iter(stage.state().heard.iter().map(|it| it.last_round.0));
+    let heard_in = Vec::from_iter(stage.state().heard.iter().map(|member| member.last_round.0));
     assert_eq!(heard_in, [stage.round(); 6]);
 }
 
@@ -231,10 +242,20 @@ fn margin_leaves_out_a_mute_voter_until_it_votes_again() {
 #[test]
 fn node_whose_heartbeats_reach_nobody_says_so() {
     let mut stage = Stage::with_voters("unheard", 5);
-    stage.world.make_attacker(NEWCOMER, Box::new(Withhold(|it| matches!(it, Message::Have(_)))));
+    stage
+        .world
+        .make_attacker(NEWCOMER, Box::new(Withhold(|message| matches!(message, Message::Have(_)))));
     stage.start_newcomer();
     assert_eq!(stage.earned_in(7, NEWCOMER), 0);
-    assert!(stage.world.verdict(NEWCOMER).unwrap().reasons.iter().any(|it| it.code == "not_heard"));
+    assert!(
+        stage
+            .world
+            .verdict(NEWCOMER)
+            .unwrap()
+            .reasons
+            .iter()
+            .any(|reason| reason.code == "not_heard")
+    );
     stage.world.hosts[NEWCOMER].script = None;
     assert_eq!(stage.earned_in(1, NEWCOMER), 1);
     assert!(stage.warning_codes(NEWCOMER).is_empty());

@@ -123,7 +123,10 @@ impl Stage {
     }
 
     pub(super) fn votes(&self, host: usize) -> bool {
-        self.state().voters.iter().any(|it| it.public_key == self.world.hosts[host].public_key())
+        self.state()
+            .voters
+            .iter()
+            .any(|voter| voter.public_key == self.world.hosts[host].public_key())
     }
 
     /// Whether the present round is sealed, with the registry that the true ledger gives for it.
@@ -142,11 +145,13 @@ impl Stage {
     /// Checks that no rule was broken, and that all hosts that go on have the same seals.
     pub(super) fn check(&mut self) {
         let world = &self.world;
-        let going_on = || self.running().filter(|host| !world.checks.seals.halted.contains(host));
-        let newest = going_on().map(|host| adopted_seal_index(world, host)).max().unwrap_or(0);
+        let going_on: Vec<usize> =
+            self.running().filter(|host| !world.checks.seals.halted.contains(host)).collect();
+        let newest =
+            going_on.iter().map(|host| adopted_seal_index(world, *host)).max().unwrap_or(0);
         for index in 1..=newest {
             let mut seals: Vec<_> =
-                going_on().filter_map(|host| seal_of(world, host, index)).collect();
+                going_on.iter().filter_map(|host| seal_of(world, *host, index)).collect();
             seals.dedup();
             assert!(seals.len() <= 1, "{}: seal {index}", self.seed);
         }

@@ -29,7 +29,7 @@ impl Stage {
 
     fn has_signed(&self, host: usize, (index, view, step): (u64, u32, Step)) -> bool {
         let vote = self.world.hosts[host].disk.signed.vote;
-        vote.is_some_and(|it| (it.index, it.view, it.step) >= (index, view, step))
+        vote.is_some_and(|vote| (vote.index, vote.view, vote.step) >= (index, view, step))
     }
 }
 
@@ -41,8 +41,9 @@ fn voters_that_come_back_rounds_later_seal_the_registry_to_which_they_are_bound(
     let index = (index..index + 3).find(|index| {
         // The commits get lost for a while, so that all are bound before anybody decides.
         stage.world.drop_votes(*index, Step::Commit, vec![true; VOTERS], 2_000);
-        stage
-            .run_until(|it| (0..VOTERS).all(|host| it.has_signed(host, (*index, 0, Step::Commit))));
+        stage.run_until(|stage| {
+            (0..VOTERS).all(|host| stage.has_signed(host, (*index, 0, Step::Commit)))
+        });
         let prepared = stage.world.hosts[0].disk.prepare_quorum(*index).expect("it is locked");
         let sealed = tables::seal(&stage.world.hosts[0].disk, index - 1).expect("it is sealed");
         prepared.checkpoint.registry != sealed.checkpoint().registry
@@ -58,7 +59,7 @@ fn voters_that_come_back_rounds_later_seal_the_registry_to_which_they_are_bound(
     stage.run_rounds(3);
 
     let seal = tables::seal(&stage.world.hosts[0].disk, index).expect("it is sealed").seal;
-    assert_eq!(seal.registry.map(|it| it.len()), Some(VOTERS - 1));
+    assert_eq!(seal.registry.map(|registry| registry.len()), Some(VOTERS - 1));
     assert!(all_sealed_round(&stage.world, 0..seller, stage.round()));
     stage.check();
 }
@@ -73,12 +74,11 @@ fn voters_whose_votes_do_not_arrive_are_not_called_away() {
     stage.run_rounds(1);
 
     let (board, round_ms) = (VOTERS - 1, stage.round_ms());
-    let says = |stage: &Stage| stage.world.verdict(board).expect("it runs").reasons.remove(0);
     stage.world.drop_votes(stage.open_index(), Step::Prepare, vec![true; VOTERS], 9 * round_ms);
     (0..SERVERS).for_each(|host| stage.world.make_attacker(host, Box::new(Unchanged)));
     stage.run_rounds(2);
     assert_eq!(stage.node(board).connected_members().count(), SERVERS);
-    let reason = says(&stage);
+    let reason = stage.world.verdict(board).expect("it runs").reasons.remove(0);
     assert!(
         reason.code == "no_seal" && reason.text.contains("100 % of the weight are running"),
         "{reason:?}"
@@ -86,7 +86,7 @@ fn voters_whose_votes_do_not_arrive_are_not_called_away() {
 
     (SERVERS..10).for_each(|host| stage.world.switch_off(host));
     stage.run_rounds(2);
-    let reason = says(&stage);
+    let reason = stage.world.verdict(board).expect("it runs").reasons.remove(0);
     assert!(
         reason.code == "votes_missing" && reason.text.contains("58 % of the weight are heard"),
         "{reason:?}"

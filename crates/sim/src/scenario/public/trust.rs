@@ -3,7 +3,7 @@
 use hypernode_core::contract::event::Input;
 use hypernode_core::node::Consent;
 use hypernode_core::types::hash::Hash;
-use hypernode_core::types::network::trust_list::{ListRefusal, RestartRisk, TrustList};
+use hypernode_core::types::network::trust_list::{ListRefusal, RestartRisk};
 use hypernode_core::types::rng::Rng;
 
 use super::stage::{HOSTS, Stage};
@@ -15,8 +15,8 @@ use crate::honest_network::all_sealed_round;
 
 /// Runs `network trust --alone` beside a host, with `--restart` if one is named.
 fn send_list(stage: &mut Stage, host: usize, named: Option<Hash>) -> Result<(), Refusal> {
-    let name = |list: &mut TrustList| list.restarts.extend(named);
-    let signed = Call::new(host, &first_keys(), TRUST_ALONE).trust(&stage.world, name)?;
+    let signed = Call::new(host, &first_keys(), TRUST_ALONE)
+        .trust(&stage.world, |list| list.restarts.extend(named))?;
     signed.send(&mut stage.world, host);
     Ok(())
 }
@@ -27,11 +27,11 @@ fn refusal(restart: Hash, risk: RestartRisk) -> Refusal {
 
 /// The running hosts whose status has a reason with this code, and with these words in its text.
 fn hosts_that_say(stage: &Stage, code: &str, words: &str) -> Vec<usize> {
-    let says = |host: &usize| {
+    let hosts = stage.running().filter(|host| {
         let reasons = stage.world.verdict(*host).unwrap().reasons;
-        reasons.iter().any(|it| it.code == code && it.text.contains(words))
-    };
-    stage.running().filter(says).collect()
+        reasons.iter().any(|reason| reason.code == code && reason.text.contains(words))
+    });
+    hosts.collect()
 }
 
 fn hosts_that_warn(stage: &Stage) -> usize {
@@ -58,7 +58,8 @@ fn list_that_would_halt_the_sealing_nodes_is_not_signed_unawares() {
     let invented = Hash([7; 32]);
     let unknown = refusal(invented, RestartRisk::Unknown);
     assert_eq!(send_list(&mut stage, 1, Some(invented)), Err(unknown));
-    let edited = Call::new(1, &first_keys(), TRUST).trust(&stage.world, |it| it.previous = None);
+    let edited =
+        Call::new(1, &first_keys(), TRUST).trust(&stage.world, |list| list.previous = None);
     assert_eq!(edited, Err(Refusal::List(ListRefusal::OtherPrevious)));
 
     let reunion = Call::new(0, &first_keys(), PLAIN).restart(&mut stage.world, None);
@@ -113,7 +114,7 @@ fn restart_by_replaced_keys_is_named_only_with_may_halt() {
     stage.world.set_internet_down(0, true);
     let keys = [first_keys(), later_keys()].concat();
     let list = Call::new(1, &keys, TRUST)
-        .trust(&stage.world, |it| replace_keys(it, &later_keys()))
+        .trust(&stage.world, |list| replace_keys(list, &later_keys()))
         .unwrap();
     list.send(&mut stage.world, 1);
     let stolen = stage.signed_restart(0, false).expect("seals stall");
@@ -123,8 +124,8 @@ fn restart_by_replaced_keys_is_named_only_with_may_halt() {
 
     let (id, keys) = (stolen.checkpoint.id(), later_keys());
     let refused = Err(refusal(id, RestartRisk::ReplacedKeys));
-    let name = |list: &mut TrustList| list.restarts.extend([id]);
-    assert_eq!(Call::new(1, &keys, FORCE).trust(&stage.world, name), refused);
+    let named = Call::new(1, &keys, FORCE).trust(&stage.world, |list| list.restarts.extend([id]));
+    assert_eq!(named, refused);
     assert_eq!(Call::new(0, &keys, FORCE).restart(&mut stage.world, None), refused);
     let may_halt = Consent { may_halt: true, ..PLAIN };
     assert!(Call::new(0, &keys, may_halt).restart(&mut stage.world, None).is_ok());

@@ -28,16 +28,17 @@ fn seals_resume_after_most_of_the_weight_was_away_for_a_week() {
     let mut stage = Stage::new("week", participants, MEMBERS, &mut rng);
     stage.run_rounds(4);
     assert!((0..MEMBERS).all(|host| stage.votes(host)));
-    let (before, away) = (stage.state(), || (0..MEMBERS).filter(|it| !STAYING.contains(it)));
+    let before = stage.state();
+    let away = (0..MEMBERS).filter(|host| !STAYING.contains(host));
     let sealed_height = stage.node(0).sealed_height().0;
 
-    away().for_each(|host| stage.world.switch_off(host));
+    away.clone().for_each(|host| stage.world.switch_off(host));
     stage.run_rounds(WEEK_ROUNDS);
     let tip = stage.world.checks.tips[0];
     assert_eq!(tip.height.0, sealed_height + UNSEALED_BLOCKS_MAX);
 
     let (back_in, round_ms) = (stage.round(), stage.round_ms());
-    away().for_each(|host| stage.world.start_at(host, stage.world.now + rng.below(round_ms)));
+    away.for_each(|host| stage.world.start_at(host, stage.world.now + rng.below(round_ms)));
     stage.run_rounds(3);
     assert!(all_sealed_round(&stage.world, 0..MEMBERS, back_in + 3));
     assert!(
@@ -47,10 +48,10 @@ fn seals_resume_after_most_of_the_weight_was_away_for_a_week() {
 
     let (world, after) = (&stage.world, stage.state());
     let chain = world.checks.oracle.chain(&world.checks.tips[0].hash);
-    assert!(chain.iter().any(|it| it.point == tip), "the blocks of the week are dropped");
+    assert!(chain.iter().any(|block| block.point == tip), "the blocks of the week are dropped");
     for host in STAYING {
         let shares = [&before, &after]
-            .map(|it| it.figures.of(&world.participants.address(host)).unwrap().shares);
+            .map(|state| state.figures.of(&world.participants.address(host)).unwrap().shares);
         assert_eq!(
             shares[1] - shares[0],
             after.figures.rounds - before.figures.rounds,

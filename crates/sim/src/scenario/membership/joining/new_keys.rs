@@ -21,7 +21,7 @@ impl JoiningNetwork {
     }
 
     fn has_jumped(&self, host: usize) -> bool {
-        self.world.status(host).unwrap().kept.is_some_and(|it| it.first_seal > 0)
+        self.world.status(host).unwrap().kept.is_some_and(|kept| kept.first_seal > 0)
     }
 
     /// Switches a host off, and gives it an empty disk with a sign state like this.
@@ -51,10 +51,10 @@ impl JoiningNetwork {
         for voter in 0..founders {
             self.world.vote(voter, self.world.round().unwrap_or_default(), decision, true);
         }
-        let is_open =
-            |it: &World| !it.hosts[0].node().unwrap().sealed_state().is_decided(&decision);
         let until = self.world.now + 4 * ROUND_MS;
-        assert!(run_while(&mut self.world, until, 100, is_open));
+        assert!(run_while(&mut self.world, until, 100, |world| {
+            !world.hosts[0].node().unwrap().sealed_state().is_decided(&decision)
+        }));
     }
 
     fn protection(&self, host: usize) -> ProtectionState {
@@ -105,9 +105,10 @@ fn new_key_that_runs_before_its_admission_votes_as_early_as_one_from_join() {
 #[test]
 fn new_key_that_starts_after_its_admission_signs_at_once_with_one_voter_off() {
     for (idle_rounds, jumps) in [(8, false), (305, true)] {
-        let mut village = match jumps {
-            true => JoiningNetwork::pruning("later"),
-            false => JoiningNetwork::running("later", 4, 1),
+        let mut village = if jumps {
+            JoiningNetwork::pruning("later")
+        } else {
+            JoiningNetwork::running("later", 4, 1)
         };
         village.replace_disk(4, ProtectionState::New);
         village.admit(4, 4);
@@ -145,9 +146,10 @@ fn voter_that_lost_its_disk_is_no_newcomer_although_its_only_peer_shows_it_as_on
     village.run_for_ms(4 * ROUND_MS);
     village.world.switch_off(0);
     village.switch_on(7);
-    let has_not_voted = |world: &World| world.hosts[7].disk.signed.vote.is_none();
     let until = village.world.now + 8 * ROUND_MS;
-    assert!(run_while(&mut village.world, until, SECOND_MS, has_not_voted));
+    assert!(run_while(&mut village.world, until, SECOND_MS, |world| {
+        world.hosts[7].disk.signed.vote.is_none()
+    }));
 
     village.replace_disk(7, ProtectionState::New);
     let sides = [0, 1, 1, 1, 1, 1, 1, 0];

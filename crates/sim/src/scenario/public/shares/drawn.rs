@@ -69,7 +69,7 @@ fn drawn_holders_earn_only_with_a_node_that_follows_the_chain() {
         let Run { mut stage, beat_rounds, .. } = run;
         let recent = stage.round() - beat_rounds - 1;
         assert!(
-            all_sealed_round(&stage.world, stage.running().filter(|it| *it != MUTE), recent),
+            all_sealed_round(&stage.world, stage.running().filter(|host| *host != MUTE), recent),
             "{}",
             stage.seed
         );
@@ -124,9 +124,12 @@ impl Run {
     /// Hands two different heartbeats and a ballot to drawn nodes.
     fn submit_signed_ahead(&mut self, host: usize, round: Round) {
         let commitment = Hash::default();
-        let heartbeat = |seal_tag| Body::Heartbeat { version: version::OWN, commitment, seal_tag };
-        for body in self.guesses(host).map(heartbeat).into_iter().chain([Body::Ballot(Vec::new())])
-        {
+        let heartbeats = self.guesses(host).map(|seal_tag| Body::Heartbeat {
+            version: version::OWN,
+            commitment,
+            seal_tag,
+        });
+        for body in heartbeats.into_iter().chain([Body::Ballot(Vec::new())]) {
             let Participants { network, keys, verifier, .. } = &*self.stage.world.participants;
             let tx = Tx::sign(round, body, &keys[host], network, verifier);
             self.stage
@@ -181,8 +184,13 @@ impl Run {
         let has_jumped = Rc::new(Cell::new(false));
         let flag = has_jumped.clone();
         self.stage.world.event_observer = Some(Box::new(move |event: &ObservedEvent| {
-            let is_jump = |it: &Output| matches!(it, Output::Note(Note::Jumped { .. }));
-            flag.set(flag.get() || event.outputs.iter().any(is_jump));
+            if event
+                .outputs
+                .iter()
+                .any(|output| matches!(output, Output::Note(Note::Jumped { .. })))
+            {
+                flag.set(true);
+            }
         }));
         self.switch_on(JUMPER, off_since);
         self.run_for(3 * round_ms);
@@ -199,15 +207,20 @@ impl Run {
     fn is_lucky(&self, host: usize) -> bool {
         let (key, guesses) = (self.stage.world.hosts[host].public_key(), self.guesses(host));
         let chain = self.sealed_chain();
-        chain.iter().any(|it| it.seal.index > 0 && guesses.contains(&tag(&it.seal, &key)))
+        chain.iter().any(|block| block.seal.index > 0 && guesses.contains(&tag(&block.seal, &key)))
     }
 
     fn check_lazy_holders(&self) {
         let (stage, chain) = (&self.stage, self.sealed_chain());
         for host in LAZY {
             let key = stage.world.hosts[host].public_key();
-            let mut sent = chain.iter().flat_map(|it| &it.keys).filter_map(|it| it.statement());
-            assert!(sent.any(|it| it.sender == key), "{}: nothing was handed in", stage.seed);
+            let mut sent =
+                chain.iter().flat_map(|block| &block.keys).filter_map(|key| key.statement());
+            assert!(
+                sent.any(|statement| statement.sender == key),
+                "{}: nothing was handed in",
+                stage.seed
+            );
             let has_nothing = stage.shares(host) == 0 && !stage.votes(host);
             assert!(has_nothing || self.is_lucky(host), "{}", stage.seed);
         }
@@ -224,18 +237,19 @@ impl Run {
             }
             for host in 0..VOTERS {
                 // A heartbeat may miss the first block of a round.
-                let could_reach = |block: &&CheckedBlock| {
+                let could_reach_one = blocks.iter().any(|block| {
                     let at = world.round_start_time(round) + u64::from(block.slot.0) * slot_ms;
                     let ends = [Some(host), world.participants.host_of(&block.forger)];
-                    let mut outages = self.outages.iter().filter(|it| ends.contains(&Some(it.0)));
+                    let mut outages =
+                        self.outages.iter().filter(|(struck, _)| ends.contains(&Some(*struck)));
                     block.slot.0 > 0
-                        && outages.all(|(_, it)| it.end < at || at + slot_ms < it.start)
-                };
+                        && outages.all(|(_, span)| span.end < at || at + slot_ms < span.start)
+                });
                 let key = world.hosts[host].public_key();
                 let is_heard =
-                    blocks.iter().any(|it| it.forger == key || it.senders.contains(&key));
+                    blocks.iter().any(|block| block.forger == key || block.senders.contains(&key));
                 assert!(
-                    is_heard || !blocks.iter().any(could_reach),
+                    is_heard || !could_reach_one,
                     "{}: host {host} has lost round {round}, with the outages {:?}",
                     self.stage.seed,
                     self.outages
