@@ -115,9 +115,8 @@ impl Byzantine {
             return Some(effects);
         }
         let answer = if let Message::WantBodies { request, points } = &**message {
-            let shared = |point: &Point| self.voter.coalition.hidden_body(point);
-            let mine = |point| self.fabricated_bodies.get(point).cloned().or_else(|| shared(point));
-            let bodies: Vec<Vec<Tx>> = points.iter().map_while(mine).collect();
+            let bodies: Vec<Vec<Tx>> =
+                points.iter().map_while(|point| self.secret_body(point)).collect();
             if bodies.is_empty() {
                 let hidden = points.iter().any(|point| self.is_hidden(&point.hash));
                 return hidden.then(Vec::new);
@@ -153,6 +152,12 @@ impl Byzantine {
         replies
     }
 
+    /// The body of a block that the wrapper has made up, or that its coalition has hidden.
+    fn secret_body(&self, point: &Point) -> Option<Vec<Tx>> {
+        let fabricated = self.fabricated_bodies.get(point).cloned();
+        fabricated.or_else(|| self.voter.coalition.hidden_body(point))
+    }
+
     fn is_hidden(&self, hash: &BlockHash) -> bool {
         matches!(self.tactics.get(hash), Some(BlockTactic::Hidden { .. }))
     }
@@ -185,10 +190,12 @@ impl Byzantine {
     fn learn_bodies(&mut self, batch: &Batch) {
         self.written_bodies.clear();
         for ((table, key), value) in &batch.0 {
-            if let (Table::Bodies, Some(point), Some(value)) =
-                (table, tables::parse_point_key(key), value)
+            if *table == Table::Bodies
+                && let Some(point) = tables::parse_point_key(key)
+                && let Some(value) = value
+                && let Some(messages) = tables::parse(value)
             {
-                self.written_bodies.extend(tables::parse(value).map(|messages| (point, messages)));
+                self.written_bodies.insert(point, messages);
             }
         }
     }
@@ -202,7 +209,8 @@ impl Byzantine {
     ) {
         let is_replaced = self.proposer.tamper(&peers, &message, view, out);
         let fabricated = self.proposer.fabricated.drain(..);
-        self.fabricated_bodies.extend(fabricated.map(|it| (it.header.point(), it.messages)));
+        self.fabricated_bodies
+            .extend(fabricated.map(|block| (block.header.point(), block.messages)));
         if is_replaced {
             return;
         }
@@ -243,10 +251,14 @@ impl Byzantine {
     ) {
         let message = message.clone();
         if view.oracle.is_proposers_block(&header.header) {
-            return match self.own_block(header, view).filter(|_| self.proposer.is_active) {
-                Some(block) => self.proposer.hold_back(block),
-                None => out.push(Output::Send { peers, message }),
-            };
+            if self.proposer.is_active
+                && let Some(block) = self.own_block(header, view)
+            {
+                self.proposer.hold_back(block);
+            } else {
+                out.push(Output::Send { peers, message });
+            }
+            return;
         }
         match self.choose_tactic(header, view) {
             BlockTactic::Honest => out.push(Output::Send { peers, message }),
@@ -361,10 +373,10 @@ impl Byzantine {
 
     /// Returns what this host sends in its coalition's newest fork attack.
     pub(crate) fn send_fork_attack(&mut self, peers: &[PeerId], view: &HostView) -> Vec<Output> {
-        match self.misbehaviours.contains(&FaultKind::Byzantine) {
-            true => self.voter.send_attack(peers, view),
-            false => Vec::new(),
+        if !self.misbehaviours.contains(&FaultKind::Byzantine) {
+            return Vec::new();
         }
+        self.voter.send_attack(peers, view)
     }
 
     /// Makes up an invalid block, an invalid transaction or a senseless message, to send to
@@ -383,19 +395,20 @@ impl Byzantine {
         }
         let message = match self.rng.below(4) {
             0 | 1 => {
-                let block = forgery::forge_out_of_turn(tip, &self.key, view);
-                block.map(|block| self.announce(block, true))
+                let Some(block) = forgery::forge_out_of_turn(tip, &self.key, view) else {
+                    return Vec::new();
+                };
+                self.announce(block, true)
             }
             2 => {
                 let message = forgery::inadmissible_tx(&self.key, view, &mut self.rng);
                 let id = message.id();
                 self.fabricated_txs.insert(id, message);
-                Some(Message::Have(vec![id]))
+                Message::Have(vec![id])
             }
-            _ => Some(self.senseless_message()),
+            _ => self.senseless_message(),
         };
-        let message = message.map(Rc::new);
-        message.map(|message| Output::Send { peers, message }).into_iter().collect()
+        vec![Output::Send { peers, message: Rc::new(message) }]
     }
 
     /// Returns a well-formed message that makes no sense to its receiver.

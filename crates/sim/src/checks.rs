@@ -10,6 +10,7 @@ mod prepares;
 mod seals;
 mod votes;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -209,20 +210,24 @@ impl InvariantChecker {
     }
 
     fn on_tx_sent(&mut self, time: u64, tx: &Tx) {
-        let (round, first_round) = (tx.round, tx.first_round());
-        let seen = SentTx { time, round, first_round, sender: tx.sender, key: tx.key() };
-        self.messages.entry(tx.id()).or_insert_with(|| {
-            if matches!(tx.body, Body::TestReports(_)) {
-                self.test_report_txs.push(tx.clone());
-            }
-            seen
+        let Entry::Vacant(entry) = self.messages.entry(tx.id()) else { return };
+        entry.insert(SentTx {
+            time,
+            round: tx.round,
+            first_round: tx.first_round(),
+            sender: tx.sender,
+            key: tx.key(),
         });
+        if matches!(tx.body, Body::TestReports(_)) {
+            self.test_report_txs.push(tx.clone());
+        }
     }
 
     fn on_block_sent(&mut self, time: u64, index: usize, hosts: &[Host], signed: &SignedHeader) {
         let hash = signed.hash();
         let header = &signed.header;
-        if !self.checked_blocks.insert(hash) || !self.honest.contains(&header.forger) {
+        let is_new = self.checked_blocks.insert(hash);
+        if !is_new || !self.honest.contains(&header.forger) {
             return;
         }
         if !signed.is_signed(&self.participants.network, &self.participants.verifier) {
@@ -231,7 +236,8 @@ impl InvariantChecker {
         if self.oracle.is_proposers_block(header) {
             return self.on_proposers_block_sent(time, index, signed);
         }
-        let (round, slot) = (header.round, header.slot);
+        let round = header.round;
+        let slot = header.slot;
         let height = header.is_further().then_some(header.height);
         let other =
             *self.honest_blocks_by_slot.entry((header.forger, round, slot, height)).or_insert(hash);
@@ -259,7 +265,8 @@ impl InvariantChecker {
     /// Checks that an honest proposer forges on a final block. It needs no guard, and may sign
     /// several blocks for one height (§24).
     fn on_proposers_block_sent(&mut self, time: u64, index: usize, signed: &SignedHeader) {
-        let (hash, parent) = (signed.hash(), &signed.header.previous);
+        let hash = signed.hash();
+        let parent = &signed.header.previous;
         self.honest_proposers_blocks.insert(hash);
         // Genesis is final without a certificate.
         let is_final = signed.header.height.0 == 1 || self.seals.is_certified(parent);
@@ -376,7 +383,7 @@ impl InvariantChecker {
         let whole = self.seals.conflicting_indices().next().is_none();
         let conflicting = matches!(why, Refusal::ConflictsWithSeal | Refusal::Seal);
         // A host that has halted over a restart knows none of the seals after it.
-        let is_halted = hosts[index].node().is_some_and(|it| it.halted().is_some());
+        let is_halted = hosts[index].node().is_some_and(|node| node.halted().is_some());
         let conflicting = conflicting || *why == Refusal::UnknownSeal && is_halted;
         let parted = conflicting && self.oracle.has_listed_checkpoint();
         // A forger that had not heard of the seal yet may have made a block that conflicts with it,
@@ -401,8 +408,10 @@ impl InvariantChecker {
     /// old or early.
     fn on_tx_accepted(&mut self, time: u64, index: usize, host: &Host, id: &TxId) {
         // A message that was never sent comes from the host itself or from its client.
-        let Some(seen) = self.messages.get(id).copied().filter(|_| host.honest) else { return };
-        let SentTx { round, sender, key, .. } = seen;
+        let Some(&SentTx { round, sender, key, .. }) = self.messages.get(id) else { return };
+        if !host.honest {
+            return;
+        }
         let clock = self.participants.network.clock;
         let now = clock.at(host.clock.now(time).wall).map_or(Round(0), |(round, _)| round);
         if !self.registered.contains(&sender) {
@@ -426,11 +435,9 @@ impl InvariantChecker {
         key: Option<PublicKey>,
         reason: ByeReason,
     ) {
-        let other = key.and_then(|key| hosts.iter().position(|host| host.public_key() == key));
-        let Some(other) = other.filter(|other| hosts[*other].honest && hosts[index].honest) else {
-            return;
-        };
-        if is_misbehaviour(reason) {
+        let Some(key) = key else { return };
+        let Some(other) = hosts.iter().position(|host| host.public_key() == key) else { return };
+        if hosts[other].honest && hosts[index].honest && is_misbehaviour(reason) {
             let what = format!("blames honest host {other}: {reason}");
             self.blame(time, index, what);
         }
@@ -463,9 +470,11 @@ impl InvariantChecker {
     /// Records, when the network heals, the unexpired messages of honest senders that honest hosts
     /// hold in their chains and mempools. The final chain must include them.
     pub(crate) fn record_expected_messages(&mut self, hosts: &[Host], round: Round) {
-        // A host with a wrong clock may hold messages that are too early for all others.
-        let sound = |host: &Host| host.honest && !host.clock.is_wall_clock_wrong();
-        for (index, host) in hosts.iter().enumerate().filter(|(_, host)| sound(host)) {
+        for (index, host) in hosts.iter().enumerate() {
+            // A host with a wrong clock may hold messages that are too early for all others.
+            if !host.honest || host.clock.is_wall_clock_wrong() {
+                continue;
+            }
             let Some(node) = host.node() else { continue };
             let chain = self.oracle.chain(&self.tips[index].hash);
             let chained = chain.iter().rev().take_while(|block| block.round.next() >= round);
@@ -502,7 +511,8 @@ impl InvariantChecker {
 
 /// Whether `key` is a statement that one of the senders in `by` made for round `from` − 1 or later.
 pub(crate) fn is_recent_statement_by(key: &TxKey, from: Round, by: &BTreeSet<PublicKey>) -> bool {
-    key.statement().is_some_and(|it| it.round.next() >= from && by.contains(&it.sender))
+    key.statement()
+        .is_some_and(|statement| statement.round.next() >= from && by.contains(&statement.sender))
 }
 
 /// Whether a connection that ends for this reason is held against the peer.

@@ -103,7 +103,7 @@ impl CheckedBlock {
     /// The beat schedules of the block's round and the previous one, as the core's type.
     pub(crate) fn beat_schedules(&self) -> BlockBeats {
         let [present, before] = [&self.draw, &self.previous_round_draw]
-            .map(|it| Beats::every(it.as_ref().map_or(1, |it| it.beat_rounds)));
+            .map(|draw| Beats::every(draw.as_ref().map_or(1, |draw| draw.beat_rounds)));
         BlockBeats { round: self.round, present, before }
     }
 }
@@ -185,14 +185,18 @@ impl Oracle {
             let listing = self.listing_of(header);
             let parent = self.blocks.get(&header.previous);
             let below = parent.map_or(0, |parent| parent.weight);
-            let last_proposers_height = match self.is_proposers_block(header) {
-                true => Some(point.height),
-                false => parent.and_then(|parent| parent.last_proposers_height),
+            let last_proposers_height = if self.is_proposers_block(header) {
+                Some(point.height)
+            } else {
+                parent.and_then(|parent| parent.last_proposers_height)
             };
-            let with_sender = |tx: &Tx| {
-                std::iter::repeat(tx.sender_address(&self.network)).zip(reports(tx).to_vec())
-            };
-            let reports = messages.iter().flat_map(with_sender).collect();
+            let reports = messages
+                .iter()
+                .flat_map(|tx| {
+                    std::iter::repeat(tx.sender_address(&self.network)).zip(reports(tx).to_vec())
+                })
+                .collect();
+
             let [draw, previous_round_draw] = [header.round, header.round.previous()]
                 .map(|round| self.draw_on(&header.previous, round, listing));
             let beat_rounds = |round: Round| {
@@ -200,9 +204,16 @@ impl Oracle {
                 draw.as_ref().map_or(1, |draw| draw.beat_rounds)
             };
             let is_in_beat_round = header.round.0.is_multiple_of(beat_rounds(header.round));
-            let due = |(round, key, commitment)| {
-                Some((beats::reveal_round(round, beat_rounds(round))?, key, commitment))
-            };
+            let adds_weight =
+                is_in_beat_round && adds_forger && header.slot.0 < self.network.clock.slots;
+            let commitments = messages
+                .iter()
+                .filter_map(commitment)
+                .filter_map(|(round, key, commitment)| {
+                    Some((beats::reveal_round(round, beat_rounds(round))?, key, commitment))
+                })
+                .collect();
+
             let checked = CheckedBlock {
                 point,
                 previous: header.previous,
@@ -215,15 +226,12 @@ impl Oracle {
                 forger: header.forger,
                 seal: header.seal,
                 listing,
-                reveal: header.reveal.filter(|_| !is_marked),
-                weight: below
-                    + u64::from(
-                        is_in_beat_round && adds_forger && header.slot.0 < self.network.clock.slots,
-                    ),
+                reveal: if is_marked { None } else { header.reveal },
+                weight: below + u64::from(adds_weight),
                 is_in_beat_round,
                 keys: messages.iter().map(Tx::key).collect(),
                 senders: self.heard_senders(header, messages),
-                commitments: messages.iter().filter_map(commitment).filter_map(due).collect(),
+                commitments,
                 ballots: messages.iter().filter_map(ballot).collect(),
                 records: messages.iter().filter_map(record_of).collect(),
                 draw,
@@ -292,22 +300,26 @@ impl Oracle {
 
     /// Which of two chains is better (§9). Genesis is the chain without blocks.
     pub(crate) fn compare_chains(&self, a: &BlockHash, b: &BlockHash) -> Ordering {
-        let weight = |hash: &BlockHash| {
-            self.blocks.get(hash).map_or((0, 0), |block| (block.weight, block.point.height.0))
-        };
-        let by_weight = weight(a).cmp(&weight(b));
+        let by_weight = self.weight_and_height(a).cmp(&self.weight_and_height(b));
         if by_weight != Ordering::Equal || a == b {
             return by_weight;
         }
-        let (mut a, mut b) = (self.blocks.get(a), self.blocks.get(b));
+        let mut a = self.blocks.get(a);
+        let mut b = self.blocks.get(b);
         while let (Some(left), Some(right)) = (a, b) {
             if left.previous == right.previous {
-                let place = |block: &CheckedBlock| (block.round, block.slot, block.point.hash);
-                return place(right).cmp(&place(left));
+                let left_place = (left.round, left.slot, left.point.hash);
+                let right_place = (right.round, right.slot, right.point.hash);
+                return right_place.cmp(&left_place);
             }
-            (a, b) = (self.blocks.get(&left.previous), self.blocks.get(&right.previous));
+            a = self.blocks.get(&left.previous);
+            b = self.blocks.get(&right.previous);
         }
         Ordering::Equal
+    }
+
+    fn weight_and_height(&self, tip: &BlockHash) -> (u64, u64) {
+        self.blocks.get(tip).map_or((0, 0), |block| (block.weight, block.point.height.0))
     }
 }
 
@@ -334,8 +346,9 @@ fn blocks_after_seal<'a>(
 ) -> Vec<&'a CheckedBlock> {
     let from = seals[at].checkpoint.height;
     let to = seals.get(at + 1).map(|next| next.checkpoint.height);
-    let of = |block: &&&CheckedBlock| {
-        block.point.height > from && to.is_none_or(|to| block.point.height <= to)
-    };
-    chain.iter().filter(of).copied().collect()
+    chain
+        .iter()
+        .filter(|block| block.point.height > from && to.is_none_or(|to| block.point.height <= to))
+        .copied()
+        .collect()
 }

@@ -84,7 +84,8 @@ impl Coalition {
         value: Option<Hash>,
         view: &HostView,
     ) -> Vec<Vote> {
-        let (network, verifier) = (&view.participants.network, &view.participants.verifier);
+        let network = &view.participants.network;
+        let verifier = &view.participants.verifier;
         self.keys.iter().map(|key| Vote::sign(step, value, key, network, verifier)).collect()
     }
 
@@ -127,14 +128,18 @@ impl Coalition {
         key: &SecretKey,
         view: &HostView,
     ) -> Vec<Rc<Message>> {
-        let (network, verifier) = (&view.participants.network, &view.participants.verifier);
+        let network = &view.participants.network;
+        let verifier = &view.participants.verifier;
         let value = Some(checkpoint.id());
-        let position = |step| (original.index, original.view, step);
-        let vote = Vote::sign(position(Step::Propose), value, key, network, verifier);
+        let Vote { index, view: number, .. } = *original;
+        let vote = Vote::sign((index, number, Step::Propose), value, key, network, verifier);
         let proposal = Proposal { vote, checkpoint, prepared: None };
-        let votes = |step| Rc::new(Message::Votes(self.sign_votes(position(step), value, view)));
-        let proposal = Rc::new(Message::Proposal(Box::new(proposal)));
-        vec![proposal, votes(Step::Prepare), votes(Step::Commit)]
+        let mut messages = vec![Rc::new(Message::Proposal(Box::new(proposal)))];
+        for step in [Step::Prepare, Step::Commit] {
+            let votes = self.sign_votes((index, number, step), value, view);
+            messages.push(Rc::new(Message::Votes(votes)));
+        }
+        messages
     }
 
     /// Returns true once after each new fork attack has been planned.

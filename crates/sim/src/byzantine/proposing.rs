@@ -133,18 +133,22 @@ impl ByzantineProposer {
 
     /// Answers a request for something that is withheld. `None` if it is about anything else.
     pub(crate) fn intercept_request(&self, peer: PeerId, message: &Message) -> Option<Vec<Output>> {
-        let is_withheld = |hash: &BlockHash| self.withheld_blocks.contains(hash);
         if let Message::WantBodies { points, .. } = message {
-            return points.iter().any(|point| is_withheld(&point.hash)).then(Vec::new);
+            return points
+                .iter()
+                .any(|point| self.withheld_blocks.contains(&point.hash))
+                .then(Vec::new);
         }
         if let Message::WantAncestors { of, .. } = message {
-            return is_withheld(&of.hash).then(Vec::new);
+            return self.withheld_blocks.contains(&of.hash).then(Vec::new);
         }
         let Message::Want(ids) = message else { return None };
         let txs: Vec<Tx> = ids.iter().filter_map(|id| self.half_served.get(id)).cloned().collect();
         let (peers, _) = split_peers(vec![peer]);
-        let is_served = !txs.is_empty() && !peers.is_empty();
-        is_served.then(|| vec![Output::Send { peers, message: Rc::new(Message::Messages(txs)) }])
+        if txs.is_empty() || peers.is_empty() {
+            return None;
+        }
+        Some(vec![Output::Send { peers, message: Rc::new(Message::Messages(txs)) }])
     }
 
     /// Keeps a block of the node until its proposal comes.
@@ -163,19 +167,17 @@ impl ByzantineProposer {
     ) -> bool {
         let own = self.key.public();
         let halves = <[_; 2]>::from(split_peers(peers.to_vec()));
-        let mut send = |peers: &[PeerId], message: Rc<Message>| {
-            out.extend(
-                (!peers.is_empty()).then(|| Output::Send { peers: peers.to_vec(), message }),
-            );
-        };
         if let Message::Vote(vote) = message {
-            let is_own_prepare = vote.voter == own && vote.step == Step::Prepare;
-            let offers = self.offers.get(&(vote.index, vote.view)).filter(|_| is_own_prepare);
-            let Some(Some(offers)) = offers else { return false };
+            if vote.voter != own || vote.step != Step::Prepare {
+                return false;
+            }
+            let Some(Some(offers)) = self.offers.get(&(vote.index, vote.view)) else {
+                return false;
+            };
             for (peers, offer) in halves.iter().zip(offers) {
                 let value = offer.checkpoint.as_ref().map(Checkpoint::id);
                 let vote = self.sign((vote.index, vote.view, vote.step), value, view);
-                send(peers, Rc::new(Message::Vote(vote)));
+                send(out, peers, Rc::new(Message::Vote(vote)));
             }
             return true;
         }
@@ -188,15 +190,21 @@ impl ByzantineProposer {
             let offers = self.plan_view(&proposal.checkpoint, block.clone(), view);
             self.offers.insert(at, offers);
         }
-        let Some(Some(offers)) = self.offers.get(&at).filter(|_| is_fresh) else {
-            block.iter().for_each(|block| send(peers, announcement(block)));
-            return false;
-        };
-        for (peers, offer) in halves.iter().zip(offers) {
-            offer.block.iter().for_each(|block| send(peers, block.clone()));
-            offer.checkpoint.iter().for_each(|it| send(peers, self.propose(*it, at.1, view)));
+        if is_fresh && let Some(Some(offers)) = self.offers.get(&at) {
+            for (peers, offer) in halves.iter().zip(offers) {
+                if let Some(block) = &offer.block {
+                    send(out, peers, block.clone());
+                }
+                if let Some(checkpoint) = offer.checkpoint {
+                    send(out, peers, self.propose(checkpoint, proposal.vote.view, view));
+                }
+            }
+            return true;
         }
-        true
+        if let Some(block) = &block {
+            send(out, peers, announcement(block));
+        }
+        false
     }
 
     /// Answers another voter's proposal with the same checkpoint, in the next view of this one.
@@ -206,13 +214,16 @@ impl ByzantineProposer {
         proposal: &Proposal,
         view: &HostView,
     ) -> Option<Output> {
-        let (own, Vote { index, view: number, voter, .. }) = (self.key.public(), proposal.vote);
+        let own = self.key.public();
+        let Vote { index, view: number, voter, .. } = proposal.vote;
         let copies = self.is_active && self.attacks.contains(&ProposerAttack::CopyProposal);
         let is_worth_it = voter != own && number < COPIED_VIEWS_MAX;
-        (copies && is_worth_it && view.oracle.may_propose_twice(index)).then_some(())?;
+        if !copies || !is_worth_it || !view.oracle.may_propose_twice(index) {
+            return None;
+        }
         let before = view.oracle.seals_at(index.checked_sub(1)?).next()?;
         let mut later = (number + 1..).take(2 * before.state.voters.len());
-        let turn = later.find(|it| view.oracle.proposer(before, *it) == Some(own))?;
+        let turn = later.find(|candidate| view.oracle.proposer(before, *candidate) == Some(own))?;
         if self.copied.insert((index, number)) {
             *self.counts.entry(ProposerAttack::CopyProposal).or_default() += 1;
         }
@@ -229,18 +240,19 @@ impl ByzantineProposer {
         view: &HostView,
     ) -> Option<[Offer; 2]> {
         let before = view.oracle.seals_at(checkpoint.index.checked_sub(1)?).next()?;
-        let (attack, block) = match block {
-            Some(block) => (self.attacks[self.rng.index(self.attacks.len())], block),
-            None => {
-                let attack = ProposerAttack::DropJurorsBlocks;
-                let drops = checkpoint.height > before.checkpoint.height;
-                (drops && self.attacks.contains(&attack)).then_some(())?;
-                let block = self.forge_on_final(before, view)?;
-                *self.counts.entry(attack).or_default() += 1;
-                let offer = self.offer(block, before, view);
-                return Some([offer.clone(), offer]);
+        let Some(block) = block else {
+            let attack = ProposerAttack::DropJurorsBlocks;
+            let drops = checkpoint.height > before.checkpoint.height;
+            if !drops || !self.attacks.contains(&attack) {
+                return None;
             }
+            let block = self.forge_on_final(before, view)?;
+            *self.counts.entry(attack).or_default() += 1;
+            let offer = self.offer(block, before, view);
+            return Some([offer.clone(), offer]);
         };
+
+        let attack = self.attacks[self.rng.index(self.attacks.len())];
         let honest = Offer { block: Some(announcement(&block)), checkpoint: Some(*checkpoint) };
         let offers = match attack {
             ProposerAttack::WithholdBlock => {
@@ -249,7 +261,8 @@ impl ByzantineProposer {
                 [if self.rng.one_in(2) { honest } else { bare.clone() }, bare]
             }
             ProposerAttack::WithholdProposal => {
-                [(); 2].map(|()| Offer { checkpoint: None, ..honest.clone() })
+                let offer = Offer { checkpoint: None, ..honest };
+                [offer.clone(), offer]
             }
             ProposerAttack::Equivocate => {
                 let other = self.corrupt(block, BlockDefect::SecondBlock, view);
@@ -270,8 +283,10 @@ impl ByzantineProposer {
 
     /// The block that all peers get in place of `block`. `None` if the attack changes nothing here.
     fn falsify(&mut self, attack: ProposerAttack, block: Block, view: &HostView) -> Option<Block> {
-        let (network, verifier) = (&view.participants.network, &view.participants.verifier);
-        let (mut header, mut messages) = (block.header.header.clone(), block.messages.clone());
+        let network = &view.participants.network;
+        let verifier = &view.participants.verifier;
+        let mut header = block.header.header.clone();
+        let mut messages = block.messages.clone();
         let mut key = self.key.clone();
         match attack {
             ProposerAttack::WithholdMessage => {
@@ -283,7 +298,9 @@ impl ByzantineProposer {
             }
             ProposerAttack::Censor => {
                 messages.retain(|message| message.sender == header.forger);
-                (messages.len() < block.messages.len()).then_some(())?;
+                if messages.len() == block.messages.len() {
+                    return None;
+                }
             }
             ProposerAttack::FalseTime => {
                 let most = 2 * network.clock.slot_ms;
@@ -311,7 +328,8 @@ impl ByzantineProposer {
     /// An empty proposer's block on the block of `before`. It is dated now, or at the end of the
     /// final block's round if that is over and not sealed.
     fn forge_on_final(&self, before: &ValidSeal, view: &HostView) -> Option<Block> {
-        let (clock, last) = (view.participants.network.clock, before.checkpoint);
+        let clock = view.participants.network.clock;
+        let last = before.checkpoint;
         let parent = view.oracle.get(&last.block)?;
         let mut timestamp = view.now.wall.max(parent.timestamp);
         if last.is_quick() {
@@ -348,8 +366,16 @@ impl ByzantineProposer {
     }
 
     fn sign(&self, position: (u64, u32, Step), value: Option<Hash>, view: &HostView) -> Vote {
-        let (network, verifier) = (&view.participants.network, &view.participants.verifier);
+        let network = &view.participants.network;
+        let verifier = &view.participants.verifier;
         Vote::sign(position, value, &self.key, network, verifier)
+    }
+}
+
+/// Adds a send to `out`, unless there is nobody to send to.
+fn send(out: &mut Vec<Output>, peers: &[PeerId], message: Rc<Message>) {
+    if !peers.is_empty() {
+        out.push(Output::Send { peers: peers.to_vec(), message });
     }
 }
 

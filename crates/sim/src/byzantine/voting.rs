@@ -66,15 +66,14 @@ impl ByzantineVoter {
         if coalition.plans_forks {
             strategies = vec![Strategy::Honest];
         }
-        let (proposed_ids_by_index, echoed_votes) = (BTreeMap::new(), BTreeSet::new());
         ByzantineVoter {
             key,
             rng,
             strategies,
             coalition,
             last_attack_number: 0,
-            proposed_ids_by_index,
-            echoed_votes,
+            proposed_ids_by_index: BTreeMap::new(),
+            echoed_votes: BTreeSet::new(),
         }
     }
 
@@ -105,7 +104,7 @@ impl ByzantineVoter {
         let mut votes = Vec::new();
         for vote in said.iter().filter(|vote| vote.step != Step::Propose && vote.value.is_some()) {
             let step = (vote.index, vote.view, vote.step);
-            if self.echoed_votes.insert((peer, step.0, step.1, step.2, vote.value)) {
+            if self.echoed_votes.insert((peer, vote.index, vote.view, vote.step, vote.value)) {
                 votes.extend(self.coalition.sign_votes(step, vote.value, view));
             }
         }
@@ -137,7 +136,7 @@ impl ByzantineVoter {
             {
                 return Vec::new();
             }
-            if let Some(fresh) = own.then(|| self.propose_against_locks(proposal, view)).flatten() {
+            if own && let Some(fresh) = self.propose_against_locks(proposal, view) {
                 return vec![(now, peers, Rc::new(fresh))];
             }
         }
@@ -153,7 +152,6 @@ impl ByzantineVoter {
         if strategy == Strategy::Silent {
             return Vec::new();
         }
-        let honest = || vec![(now, peers.clone(), message.clone())];
         match (&*message, strategy) {
             (Message::Vote(vote), _) if vote.voter == own => {
                 self.tamper_with_vote(strategy, peers, vote, view)
@@ -165,7 +163,7 @@ impl ByzantineVoter {
                 vec![(now, one, message.clone()), (now, two, other)]
             }
             (Message::Proposal(_), Strategy::Withhold) if self.rng.one_in(2) => Vec::new(),
-            _ => honest(),
+            _ => vec![(now, peers, message.clone())],
         }
     }
 
@@ -224,7 +222,7 @@ impl ByzantineVoter {
     fn invalid_vote(&mut self, vote: &Vote, view: &HostView) -> Vote {
         let founders = &view.participants.network.founders;
         let other = founders[self.rng.index(founders.len())].public_key;
-        let (index, number, step) = (vote.index, vote.view, vote.step);
+        let Vote { index, view: number, step, .. } = *vote;
         match self.rng.below(4) {
             0 => Vote { voter: other, ..*vote },
             1 => self.sign((index + 1, number, step), vote.value, view),
@@ -245,10 +243,12 @@ impl ByzantineVoter {
             return Some(self.replace_proposal(proposal, quick, view));
         }
         let befores = view.oracle.seals_at(checkpoint.index.checked_sub(1)?);
-        let mut of_below =
-            befores.filter_map(|it| view.oracle.compute_checkpoint(&below, &it.checkpoint.id()));
-        let wrong = Checkpoint { state: Hash([9; 32]), ..checkpoint };
-        let other = of_below.next().filter(|_| !self.rng.one_in(3)).unwrap_or(wrong);
+        let mut of_below = befores
+            .filter_map(|before| view.oracle.compute_checkpoint(&below, &before.checkpoint.id()));
+        let other = match of_below.next() {
+            Some(of_parent) if !self.rng.one_in(3) => of_parent,
+            _ => Checkpoint { state: Hash([9; 32]), ..checkpoint },
+        };
         Some(self.replace_proposal(proposal, other, view))
     }
 
@@ -260,7 +260,9 @@ impl ByzantineVoter {
         view: &HostView,
     ) -> Option<Checkpoint> {
         let before = view.oracle.seals_at(checkpoint.index.checked_sub(1)?).next()?;
-        (before.has_rules_2() && !self.rng.one_in(3)).then_some(())?;
+        if !before.has_rules_2() || self.rng.one_in(3) {
+            return None;
+        }
         let blocks = tables::headers(view.disk, before.checkpoint.height.next());
         let seals = blocks.filter_map(|(point, _)| view.oracle.quick_seals(&point.hash, before));
         let seals: Vec<Checkpoint> = seals.flatten().collect();
@@ -275,12 +277,14 @@ impl ByzantineVoter {
         let old = proposal.prepared.as_ref()?.checkpoint;
         let tip: MainRecord = tables::parse(view.disk.rows(Table::Main).last()?.1)?;
         let clock = view.participants.network.clock;
-        let newest =
-            view.oracle.ancestors(&tip.hash).find(|it| clock.is_finished(it.round, view.now.wall));
+        let newest = view
+            .oracle
+            .ancestors(&tip.hash)
+            .find(|block| clock.is_finished(block.round, view.now.wall));
         let block = newest.filter(|block| block.round > old.round)?.point.hash;
         let mut befores = view.oracle.seals_at(old.index.checked_sub(1)?);
-        let fresh =
-            befores.find_map(|it| view.oracle.compute_checkpoint(&block, &it.checkpoint.id()))?;
+        let fresh = befores
+            .find_map(|before| view.oracle.compute_checkpoint(&block, &before.checkpoint.id()))?;
         Some(self.replace_proposal(proposal, fresh, view))
     }
 

@@ -49,11 +49,13 @@ impl HeldBlocks {
     /// Adds a block and its ancestors. Bodies arrive in any order, so the host may not have
     /// reported the parent yet.
     fn insert_chain(&mut self, tip: &Point, oracle: &Oracle) {
-        let is_new = |block: &&CheckedBlock| {
-            block.point.height >= self.sealed_block.height
-                && !self.sealed_and_descendants.contains(&block.point.hash)
-        };
-        let new: Vec<&CheckedBlock> = oracle.ancestors(&tip.hash).take_while(is_new).collect();
+        let new: Vec<&CheckedBlock> = oracle
+            .ancestors(&tip.hash)
+            .take_while(|block| {
+                block.point.height >= self.sealed_block.height
+                    && !self.sealed_and_descendants.contains(&block.point.hash)
+            })
+            .collect();
         for block in new.into_iter().rev().take_while(|block| block.fault.is_none()) {
             self.insert(block);
         }
@@ -130,7 +132,11 @@ impl InvariantChecker {
         waiting.insert(*point);
         // A header is written to disk only after all its ancestors.
         waiting.retain(|point| {
-            tables::header(&host.disk, point).is_none() || !self.mark_held(index, host, point)
+            if tables::header(&host.disk, point).is_none() {
+                return true;
+            }
+            let is_held = self.mark_held(index, host, point);
+            !is_held
         });
         self.blocks_missing_ancestors[index] = waiting;
     }
@@ -149,16 +155,19 @@ impl InvariantChecker {
         if let Err(missing) = self.add_to_oracle(&host.disk, &tip) {
             self.blame(time, index, format!("block {} is not on disk", missing.hash));
         }
-        let fault = self.oracle.get(&tip.hash).and_then(|checked| checked.fault);
-        if let Some(fault) = fault.filter(|_| host.honest) {
+        if !host.honest {
+            return;
+        }
+
+        if let Some(fault) = self.oracle.get(&tip.hash).and_then(|checked| checked.fault) {
             self.blame(time, index, format!("chain with a block {fault}: {}", tip.hash));
         }
         let held = &self.held[index];
-        if host.honest && !held.is_quick_seal_new && held.conflicts_with_seal(&tip, &self.oracle) {
+        if !held.is_quick_seal_new && held.conflicts_with_seal(&tip, &self.oracle) {
             let tip = self.oracle.describe(&tip.hash);
             self.blame(time, index, format!("follows {tip}, which is beside its seal"));
         }
-        let block = self.oracle.get(&tip.hash).filter(|_| host.honest);
+        let block = self.oracle.get(&tip.hash);
         if block.is_some_and(|block| self.held[index].has_uncertified_proposers_block(block)) {
             let tip = self.oracle.describe(&tip.hash);
             let what = format!("follows {tip} through a proposer's block without a certificate");

@@ -64,7 +64,7 @@ fn is_acknowledgement(answer: &Answer) -> bool {
 
 /// Whether a list has a record of the host whose number a power cut would make free again.
 fn has_unflushed_record(host: &Host, list: &[Tx]) -> bool {
-    let is_unflushed = |tx: &Tx| {
+    list.iter().filter(|tx| tx.sender == host.public_key()).any(|tx| {
         let Body::Record(record) = &tx.body else { return false };
         let key = record.number.to_be_bytes();
         // A row that begins with 0 has no text. After a restore, it is made for a record that the
@@ -72,6 +72,5 @@ fn has_unflushed_record(host: &Host, list: &[Tx]) -> bool {
         let has_text =
             host.disk.get(Table::Outbox, &key).is_some_and(|row| row.first() != Some(&0));
         has_text && host.disk.is_unflushed_new_row(Table::Outbox, &key)
-    };
-    list.iter().any(|tx| tx.sender == host.public_key() && is_unflushed(tx))
+    })
 }

@@ -20,7 +20,7 @@ use hypernode_core::types::sign::SignRecord;
 use super::InvariantChecker;
 use crate::disk::Disk;
 use crate::host::Host;
-use crate::oracle::{CheckedBlock, ValidSeal};
+use crate::oracle::ValidSeal;
 
 /// Under rules 2, from this view on a seal advances by only one block, or closes the current round.
 const SINGLE_STEP_FROM_VIEW: u32 = 3;
@@ -40,9 +40,10 @@ impl InvariantChecker {
         let guard = effects.clone().find_map(|effect| {
             if let Output::Guard(SignRecord::Vote(vote)) = effect { Some(vote) } else { None }
         });
-        let Some(record) = guard.filter(|it| it.step == Step::Prepare && host.honest) else {
+        let Some(record) = guard else { return };
+        if record.step != Step::Prepare || !host.honest {
             return;
-        };
+        }
         let Some(value) = record.value else { return };
         let position = (host.public_key(), record.index, record.view, record.step);
         // A vote that was guarded before is only being repeated after a restart.
@@ -64,15 +65,13 @@ impl InvariantChecker {
         let is_proposers = befores.iter().any(|before| {
             self.is_fresh_proposers_block(time, host, &tips, before, (record.view, value))
         });
-        let is_jurors = match befores
-            .first()
-            .filter(|it| it.has_rules_2() && record.view >= SINGLE_STEP_FROM_VIEW)
-        {
-            Some(_) => befores.iter().any(|it| self.advances_seal_one_step(host, batch, it, value)),
-            None => {
-                self.matches_own_proposal(time, host, &tips, record.index, value)
-                    || befores.iter().any(|it| self.is_quick_seal(&tips, it, value))
-            }
+        let is_single_step = record.view >= SINGLE_STEP_FROM_VIEW
+            && befores.first().is_some_and(ValidSeal::has_rules_2);
+        let is_jurors = if is_single_step {
+            befores.iter().any(|before| self.advances_seal_one_step(host, batch, before, value))
+        } else {
+            self.matches_own_proposal(time, host, &tips, record.index, value)
+                || befores.iter().any(|before| self.is_quick_seal(&tips, before, value))
         };
         self.votes.valid_prepares.insert(position, is_proposers || is_jurors);
     }
@@ -117,11 +116,13 @@ impl InvariantChecker {
         (view, value): (u32, Hash),
     ) -> bool {
         let last = before.checkpoint.point();
-        let (now, clock) = (host.clock.now(time).wall, self.participants.network.clock);
+        let now = host.clock.now(time).wall;
+        let clock = self.participants.network.clock;
         // The parent, or the end of a sealed round, may force a later time than clocks allow.
-        let forced = match before.checkpoint.is_quick() {
-            true => self.oracle.get(&last.hash).map_or(now, |parent| parent.timestamp),
-            false => clock.start_of(before.checkpoint.round.next(), Slot(0)),
+        let forced = if before.checkpoint.is_quick() {
+            self.oracle.get(&last.hash).map_or(now, |parent| parent.timestamp)
+        } else {
+            clock.start_of(before.checkpoint.round.next(), Slot(0))
         };
         let latest = now.plus(AHEAD_MS_MAX).max(forced);
         let children = children_on(&host.disk, &last);
@@ -153,9 +154,12 @@ impl InvariantChecker {
     /// Whether `value` is the id of a quick seal of a block on one of these chains, on a network
     /// with a pace.
     fn is_quick_seal(&self, tips: &[Point], before: &ValidSeal, value: Hash) -> bool {
-        let is_open = |it: &&CheckedBlock| it.point.height > before.checkpoint.height;
-        let open = tips.iter().flat_map(|tip| self.oracle.ancestors(&tip.hash).take_while(is_open));
-        let seals = open.filter_map(|it| self.oracle.quick_seals(&it.point.hash, before));
+        let open = tips.iter().flat_map(|tip| {
+            self.oracle
+                .ancestors(&tip.hash)
+                .take_while(|block| block.point.height > before.checkpoint.height)
+        });
+        let seals = open.filter_map(|block| self.oracle.quick_seals(&block.point.hash, before));
         before.is_paced() && seals.flatten().any(|seal| seal.id() == value)
     }
 
@@ -168,7 +172,8 @@ impl InvariantChecker {
         before: &ValidSeal,
         value: Hash,
     ) -> bool {
-        let (disk, last) = (disk_after(host, batch), before.checkpoint);
+        let disk = disk_after(host, batch);
+        let last = before.checkpoint;
         let mut steps = Vec::new();
         for child in children_on(&disk, &last.point()) {
             let _ = self.add_to_oracle(&disk, &child);
@@ -206,8 +211,8 @@ impl InvariantChecker {
             let running = Round(since / (slots * clock.slot_ms));
             let blocks = tips.iter().filter_map(|tip| self.oracle.last_before(&tip.hash, running));
             let blocks = blocks.filter(|block| {
-                let (hash, point) = (&block.point.hash, before.checkpoint.point());
-                before.may_precede(block.round) && self.oracle.chain_contains(hash, &point)
+                before.may_precede(block.round)
+                    && self.oracle.chain_contains(&block.point.hash, &before.checkpoint.point())
             });
             candidates.extend(blocks.map(|block| (block.point.hash, before.checkpoint.id())));
         }

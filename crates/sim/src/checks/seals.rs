@@ -12,13 +12,13 @@ use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::evidence::Evidence;
 use hypernode_core::types::hash::{BlockHash, Hash, hash};
-use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::seal::{Quorum, Seal, Step};
+use hypernode_core::types::seal::{Seal, Step};
 
 use super::InvariantChecker;
 use crate::host::Host;
 use crate::oracle::CALLS_TOPIC;
 use crate::oracle::CertificateVerdict;
+use crate::participants::Participants;
 
 /// Identifies a consensus instance: the index and id of the listed checkpoint with new voters that
 /// it follows, and the seal's index.
@@ -133,9 +133,10 @@ impl InvariantChecker {
             return self.blame(time, index, "writes a seal that cannot be read");
         };
         let checkpoint = *stored.checkpoint();
-        let (number, id) = (checkpoint.index, checkpoint.id());
+        let number = checkpoint.index;
+        let id = checkpoint.id();
         let before = self.seals.stored_by_host.get(&index).and_then(|held| held.get(&number));
-        if before.is_some_and(|it| *it != checkpoint) && host.has_trust_list() {
+        if before.is_some_and(|stored| *stored != checkpoint) && host.has_trust_list() {
             // A voided restart is deleted, and another stored in its place, in one batch.
             let adopted = self.seals.newest_adopted(index).copied();
             self.on_seal_deleted(time, index, host, &tables::index_key(number), adopted.as_ref());
@@ -143,8 +144,8 @@ impl InvariantChecker {
 
         let held = self.seals.stored_by_host.entry(index).or_default();
         let newest = held.last_key_value().is_none_or(|(newest, _)| *newest < number);
-        let other = held.insert(number, checkpoint).filter(|other| *other != checkpoint);
-        if other.is_some() && host.honest {
+        let replaced = held.insert(number, checkpoint);
+        if host.honest && replaced.is_some_and(|replaced| replaced != checkpoint) {
             self.blame(time, index, format!("replaces seal {number}"));
         }
         if stored.is_certified() {
@@ -194,7 +195,8 @@ impl InvariantChecker {
     /// Checks that a stored certificate is valid, and that no other checkpoint is certified for its
     /// instance.
     fn check_certificate(&mut self, time: u64, index: usize, host: &Host, seal: &Seal) {
-        let (number, id) = (seal.certificate.checkpoint.index, seal.certificate.checkpoint.id());
+        let number = seal.certificate.checkpoint.index;
+        let id = seal.certificate.checkpoint.id();
         let ids =
             self.seals.certified.entry((host.followed_checkpoint(number), number)).or_default();
         let first = ids.insert(id);
@@ -225,21 +227,23 @@ impl InvariantChecker {
     /// Checks that a stored state matches its seal and penalises no honest member. The seal then
     /// counts as adopted.
     fn on_state_written(&mut self, time: u64, index: usize, host: &Host, key: &[u8], value: &[u8]) {
+        if !host.honest {
+            return;
+        }
         let Ok(number) = key.try_into().map(u64::from_be_bytes) else { return };
-        let checkpoint =
-            self.seals.stored_by_host.get(&index).and_then(|held| held.get(&number)).copied();
-        let Some(checkpoint) = checkpoint.filter(|_| host.honest) else { return };
+        let Some(held) = self.seals.stored_by_host.get(&index) else { return };
+        let Some(&checkpoint) = held.get(&number) else { return };
         if hash("state", &[value]) != checkpoint.state {
             let what = format!("keeps another state than that of seal {number}");
             self.blame(time, index, what);
         }
         if let Some(sealed) = self.oracle.seal_by_id(&checkpoint.id()) {
             let penalties = &sealed.state.penalties;
-            let is_penalised = |key: &&PublicKey| {
+            let innocent = self.honest.iter().filter(|key| {
                 let address = self.participants.network.address_of(key);
                 penalties.iter().any(|penalty| penalty.address == address)
-            };
-            let innocent: Vec<_> = self.honest.iter().filter(is_penalised).copied().collect();
+            });
+            let innocent: Vec<_> = innocent.copied().collect();
             for key in innocent {
                 let what = format!("seal {number} has a penalty for the honest {key}");
                 self.blame(time, index, what);
@@ -264,16 +268,19 @@ impl InvariantChecker {
         floor: Option<&Checkpoint>,
     ) {
         let Ok(height) = key.try_into().map(u64::from_be_bytes) else { return };
-        let Some(floor) = floor.filter(|floor| height <= floor.height.0 && host.honest) else {
+        let Some(floor) = floor else { return };
+        if height > floor.height.0 || !host.honest {
             return;
-        };
+        }
         let record: Option<MainRecord> = value.and_then(tables::parse);
         let chained =
             self.oracle.ancestors(&floor.block).find(|block| block.point.height.0 == height);
         let is_below = height < Floor::of(&host.disk).height.0;
-        let is_covered = snapshots(&host.disk, CALLS_TOPIC).any(|it| height < it.height.0);
-        let may_go = chained
-            .is_some_and(|block| block.records.iter().all(|it| it.is_program_call && is_covered));
+        let is_covered =
+            snapshots(&host.disk, CALLS_TOPIC).any(|snapshot| height < snapshot.height.0);
+        let may_go = chained.is_some_and(|block| {
+            block.records.iter().all(|record| record.is_program_call && is_covered)
+        });
         let is_evicted = host.retention.room != Room::Ample
             && pruned::records_evicted_below(&host.disk).is_some_and(|below| height < below.0);
         if value.is_none() && is_below && (may_go || is_evicted) {
@@ -305,11 +312,11 @@ impl InvariantChecker {
         }
         let broken =
             self.seals.conflicting_indices().next().is_some() || self.seals.may_break_agreement;
-        let reason = tables::parse::<HaltRecord>(value).map(|it| it.reason);
+        let reason = tables::parse::<HaltRecord>(value).map(|record| record.reason);
         let is_excused = self.hosts_allowed_to_halt.contains(&index)
-            || reason.as_ref().is_some_and(|it| self.is_caused_by_restart(it));
+            || reason.as_ref().is_some_and(|reason| self.is_caused_by_restart(reason));
         if host.honest && !broken && !is_excused {
-            let why = reason.map(|it| it.to_string()).unwrap_or_default();
+            let why = reason.map(|reason| reason.to_string()).unwrap_or_default();
             self.blame(time, index, format!("halts: {why}"));
         }
     }
@@ -318,7 +325,7 @@ impl InvariantChecker {
     fn is_caused_by_restart(&self, reason: &HaltReason) -> bool {
         let HaltReason::Listed { held, listed } = reason else { return false };
         let is_on_chain_of = |seal: &Checkpoint, later: &Checkpoint| {
-            self.oracle.round_seals(&later.id()).iter().any(|it| it.checkpoint == *seal)
+            self.oracle.round_seals(&later.id()).iter().any(|earlier| earlier.checkpoint == *seal)
         };
         !self.participants.network.restart_keys().is_empty()
             && self.oracle.is_listed(&listed.seal())
@@ -330,14 +337,16 @@ impl InvariantChecker {
     fn is_proven_halt(&self, value: &[u8]) -> bool {
         let Some(HaltRecord { reason, voters, .. }) = tables::parse(value) else { return false };
         let electorate = Electorate::new(&voters);
-        let (network, verifier) = (&self.participants.network, &self.participants.verifier);
-        let holds = |it: &&Quorum| electorate.check(it, Step::Commit, network, verifier).is_ok();
+        let Participants { network, verifier, .. } = &*self.participants;
         match &reason {
             HaltReason::Certificates { held, other } => {
-                let (held, other) = (&held.checkpoint, &other.checkpoint);
+                let held = &held.checkpoint;
+                let other = &other.checkpoint;
                 held.index == other.index
                     && held != other
-                    && reason.certificates().iter().all(holds)
+                    && reason.certificates().iter().all(|certificate| {
+                        electorate.check(certificate, Step::Commit, network, verifier).is_ok()
+                    })
             }
             // These reasons depend on the host's own state or network file, so the record alone
             // cannot prove them.

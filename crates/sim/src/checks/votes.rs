@@ -71,16 +71,16 @@ impl VoteTracker {
         voters: &[Voter],
         own: Option<PublicKey>,
     ) -> bool {
-        let votes = |voter: &&Voter| {
+        let preparers = voters.iter().filter(|voter| {
             if own == Some(voter.public_key) {
                 return true;
             }
             let seen = self.sent_values.get(&(voter.public_key, index, view, Step::Prepare));
             seen.is_some_and(|values| values.contains(&Some(value)))
-        };
-        let weight = |voter: &Voter| u64::from(voter.weight);
-        let total: u64 = voters.iter().map(weight).sum();
-        3 * voters.iter().filter(votes).map(weight).sum::<u64>() > 2 * total
+        });
+        let prepared: u64 = preparers.map(|voter| u64::from(voter.weight)).sum();
+        let total: u64 = voters.iter().map(|voter| u64::from(voter.weight)).sum();
+        3 * prepared > 2 * total
     }
 }
 
@@ -129,8 +129,12 @@ impl InvariantChecker {
 
     /// How many voters have been heard to vote in a step of a view.
     pub(crate) fn count_voters_in_step(&self, index: u64, view: u32, step: Step) -> usize {
-        let of = |(_, of, at, what): &&VotePosition| (*of, *at, *what) == (index, view, step);
-        self.votes.sent_values.keys().filter(of).count()
+        let positions = self.votes.sent_values.keys();
+        positions
+            .filter(|&&(_, its_index, its_view, its_step)| {
+                (its_index, its_view, its_step) == (index, view, step)
+            })
+            .count()
     }
 
     /// Checks a vote that a host has written to its sign state and is about to sign.
@@ -181,7 +185,7 @@ impl InvariantChecker {
         // The newest seal may have come in this very event, and not be on disk yet.
         let adopted = host.node().map_or(0, |node| node.newest_seal().index);
         let open = self.seals.next_seal_index(index).max(adopted + 1);
-        let has_voted_ahead = host.disk.signed.vote.is_some_and(|it| it.index > open);
+        let has_voted_ahead = host.disk.signed.vote.is_some_and(|vote| vote.index > open);
         if host.honest && has_voted_ahead && self.participants.network.source == Source::Ledger {
             self.blame(time, index, format!("sends a heartbeat, and cannot vote on seal {open}"));
         }
@@ -224,8 +228,11 @@ impl InvariantChecker {
         let lists: Vec<Vec<Voter>> =
             self.oracle.voters_of(quorum.checkpoint.index).into_iter().map(<[_]>::to_vec).collect();
         for voters in lists {
-            let key_at = |at: u16| voters.get(usize::from(at)).map(|voter| voter.public_key);
-            let votes: Vec<Vote> = quorum.votes(Step::Prepare, key_at).collect();
+            let votes: Vec<Vote> = quorum
+                .votes(Step::Prepare, |at: u16| {
+                    voters.get(usize::from(at)).map(|voter| voter.public_key)
+                })
+                .collect();
             votes.iter().for_each(|vote| self.on_vote_sent(time, index, hosts, vote));
         }
     }
@@ -338,8 +345,10 @@ impl InvariantChecker {
     /// Whether more than two thirds have prepared a value in a view. The prepare of `host` counts
     /// even if nobody was there to hear it.
     fn is_prepared(&self, host: &Host, index: u64, view: u32, value: Hash) -> bool {
-        let own = self.votes.in_sign_state.get(&(host.public_key(), index, view, Step::Prepare));
-        let own = own.filter(|own| own.value == Some(value)).map(|_| host.public_key());
+        let key = host.public_key();
+        let own_prepare = self.votes.in_sign_state.get(&(key, index, view, Step::Prepare));
+        let has_prepared = own_prepare.is_some_and(|prepare| prepare.value == Some(value));
+        let own = has_prepared.then_some(key);
         let lists = self.oracle.voters_of(index);
         lists.iter().any(|voters| self.votes.has_prepare_quorum(index, view, value, voters, own))
     }

@@ -14,8 +14,10 @@ pub(crate) fn rounds_per_beat(network: &Network, state: &SealedState) -> u64 {
 /// The round in which a heartbeat's secret must be revealed. Heartbeats outside beats commit to
 /// nothing.
 pub(crate) fn reveal_round(heartbeat: Round, beat_rounds: u64) -> Option<Round> {
-    let mut beats = (heartbeat.0 + 2..).filter(|round| round % beat_rounds == 0);
-    beats.next().filter(|_| heartbeat.0.is_multiple_of(beat_rounds)).map(Round)
+    if !heartbeat.0.is_multiple_of(beat_rounds) {
+        return None;
+    }
+    Some(Round((heartbeat.0 + 2).next_multiple_of(beat_rounds)))
 }
 
 pub(crate) fn has_rules_2(state: &SealedState) -> bool {
@@ -28,6 +30,9 @@ pub(crate) fn has_switch(state: &SealedState) -> bool {
 
 /// The least time between two blocks of one slot under `state`, or 0 if no pace is set.
 pub(crate) fn pace_ms(state: &SealedState) -> u64 {
+    if !has_rules_2(state) {
+        return 0;
+    }
     let decided = state.later_parameters.iter().find(|setting| setting.parameter == 7);
-    decided.filter(|_| has_rules_2(state)).map_or(0, |setting| setting.value)
+    decided.map_or(0, |setting| setting.value)
 }

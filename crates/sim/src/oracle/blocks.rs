@@ -10,7 +10,7 @@ use hypernode_core::types::codec;
 use hypernode_core::types::evidence::{Evidence, OffenceKind};
 use hypernode_core::types::hash::{BlockHash, hash};
 use hypernode_core::types::header::{Header, SignedHeader};
-use hypernode_core::types::key::{PublicKey, Purpose};
+use hypernode_core::types::key::Purpose;
 use hypernode_core::types::network::Source;
 use hypernode_core::types::point::SealRef;
 use hypernode_core::types::seal::Step;
@@ -19,7 +19,7 @@ use hypernode_core::types::tx::{Body, Tx, TxKey};
 use super::beats::has_rules_2;
 use super::decisions::ballot_error;
 use super::draw::RoundDraw;
-use super::{CheckedBlock, Listing, MARK, Oracle, reports};
+use super::{Listing, MARK, Oracle, reports};
 
 /// For how many rounds or seals evidence stays valid. Its penalty lasts as many beats.
 pub(super) const EVIDENCE_WINDOW: u64 = 24;
@@ -42,16 +42,18 @@ impl Oracle {
             self.check_forger(header)?;
         }
         let bytes = codec::encode(header);
-        let (forger, id) = (header.forger, self.network.id());
-        let is_signed = forger.verify(Purpose::Block, &id, &[&bytes], &signed.signature);
+        let is_signed =
+            header.forger.verify(Purpose::Block, &self.network.id(), &[&bytes], &signed.signature);
         require(is_signed, "without its forger's signature")?;
-        match self.proposers_forge(header) {
-            true => self.check_order_with_proposers(header)?,
-            false => self.check_same_slot_block(header)?,
+        if self.proposers_forge(header) {
+            self.check_order_with_proposers(header)?;
+        } else {
+            self.check_same_slot_block(header)?;
         }
         if !self.is_marked(header) {
             self.check_reveal(header)?;
         }
+
         let ids: Vec<_> = messages.iter().map(Tx::id).collect();
         require(messages_root(&ids) == header.messages_root, "with other messages")?;
         let mut sorted = ids.clone();
@@ -75,7 +77,9 @@ impl Oracle {
             require(header.height.0 == 1, "not at height 1")?;
         } else {
             let parent = self.blocks.get(&header.previous).ok_or("without a parent")?;
-            parent.fault.map_or(Ok(()), Err)?;
+            if let Some(fault) = parent.fault {
+                return Err(fault);
+            }
             require(header.height.0 == parent.point.height.0 + 1, "not one above its parent")?;
             let later = (header.round, header.slot) >= (parent.round, parent.slot);
             require(later, "not later than its parent")?;
@@ -129,7 +133,7 @@ impl Oracle {
         let sender = message.sender_address(&self.network);
         let draw = self.draw(tip, message.round);
         draw.is_some_and(|draw| {
-            reports(message).iter().any(|it| !draw.takes_part_in_test(&sender, it.test))
+            reports(message).iter().any(|report| !draw.takes_part_in_test(&sender, report.test))
         })
     }
 
@@ -160,15 +164,15 @@ impl Oracle {
     /// Checks that a forger's first block of a round, and no other, reveals the secret that its
     /// heartbeat committed to.
     fn check_reveal(&self, header: &Header) -> Result<(), &'static str> {
-        let mine = |key: &PublicKey| *key == header.forger;
-        let again = self.has_forged_in_round(header);
+        let is_first_of_round = !self.has_forged_in_round(header);
         let longest = self.draws.values().map(|draw| draw.beat_rounds).max().unwrap_or(1);
         let committed = self
             .ancestors(&header.previous)
             .take_while(|block| block.round.0 + longest + 2 >= header.round.0)
             .flat_map(|block| block.commitments.iter().rev())
-            .find(|(round, key, _)| *round == header.round && mine(key));
-        match (committed.filter(|_| !again), header.reveal) {
+            .find(|(round, key, _)| *round == header.round && *key == header.forger);
+        let due = if is_first_of_round { committed } else { None };
+        match (due, header.reveal) {
             (None, None) => Ok(()),
             (None, Some(_)) => Err("with a reveal that is not due"),
             (Some(_), None) => Err("without the reveal that is due"),
@@ -185,9 +189,10 @@ impl Oracle {
         let recent = recent.take_while(|block| block.round.next() >= header.round);
         let mut keys: BTreeSet<TxKey> =
             recent.flat_map(|block| block.keys.iter().copied()).collect();
-        let older = |block: &&CheckedBlock| block.round.0 + EVIDENCE_WINDOW * 2 >= header.round.0;
-        let proven =
-            self.ancestors(&header.previous).take_while(older).flat_map(|block| &block.keys);
+        let proven = self
+            .ancestors(&header.previous)
+            .take_while(|block| block.round.0 + EVIDENCE_WINDOW * 2 >= header.round.0)
+            .flat_map(|block| &block.keys);
         keys.extend(proven.filter(|key| matches!(key, TxKey::Offence(_))));
         keys
     }
@@ -201,14 +206,19 @@ impl Oracle {
         let sealed = self.seals.get(&anchor.checkpoint).ok_or("on an unknown anchor")?;
         let state = &sealed.state;
         let longest = if has_rules_2(state) { 60 * 1024 } else { 1024 };
-        let is_void = |address: &Address| state.voids.contains(address);
-        let members = state.registry.iter().map(|hn| hn.address).filter(|it| !is_void(it));
+        let members = state
+            .registry
+            .iter()
+            .map(|hn| hn.address)
+            .filter(|address| !state.voids.contains(address));
         let members: BTreeSet<Address> =
             members.chain(state.leaving.iter().map(|hn| hn.address)).collect();
         require(members.contains(&sender), "with a message of a stranger")?;
         let was_dropped = self.network.source == Source::Members
             && state.leaving.iter().any(|hn| hn.address == sender);
-        require(!was_dropped && !is_void(&sender), "with a message of somebody who was dropped")?;
+        let is_void = state.voids.contains(&sender);
+        require(!was_dropped && !is_void, "with a message of somebody who was dropped")?;
+
         match &message.body {
             Body::Heartbeat { .. } => {}
             Body::TestReports(reports) => {
@@ -229,7 +239,11 @@ impl Oracle {
                 require(members.contains(&offender), "with evidence against a stranger")?;
                 self.check_evidence(header, evidence)?;
             }
-            Body::Ballot(ballot) => ballot_error(ballot, &self.network).map_or(Ok(()), Err)?,
+            Body::Ballot(ballot) => {
+                if let Some(error) = ballot_error(ballot, &self.network) {
+                    return Err(error);
+                }
+            }
             Body::Record(record) => {
                 let is_short = record.content.len() <= longest && record.topic.len() <= 32;
                 require(is_short && record.number > 0, "with a record that is none")?;
@@ -240,20 +254,22 @@ impl Oracle {
     }
 
     fn check_evidence(&self, header: &Header, evidence: &Evidence) -> Result<(), &'static str> {
-        let exclude = match evidence {
+        let is_conflict = match evidence {
             Evidence::Blocks(a, b) => {
-                let slot = |it: &SignedHeader| (it.header.forger, it.header.round, it.header.slot);
-                let height = |it: &SignedHeader| it.header.is_further().then_some(it.header.height);
+                let [a, b] = [&a.header, &b.header];
+                let is_same_slot = (a.forger, a.round, a.slot) == (b.forger, b.round, b.slot);
+                let [height_a, height_b] =
+                    [a, b].map(|header| header.is_further().then_some(header.height));
                 let is_allowed =
-                    height(a) != height(b) && self.anchor_state(header).is_some_and(has_rules_2);
-                slot(a) == slot(b) && a.header != b.header && !is_allowed
+                    height_a != height_b && self.anchor_state(header).is_some_and(has_rules_2);
+                is_same_slot && a != b && !is_allowed
             }
             Evidence::Votes(a, b) => {
                 (a.voter, a.index, a.view, a.step) == (b.voter, b.index, b.view, b.step)
                     && a.value != b.value
             }
         };
-        require(exclude, "with evidence of nothing")?;
+        require(is_conflict, "with evidence of nothing")?;
         let is_of_proposer = match evidence {
             Evidence::Blocks(a, b) => a.header.reveal == MARK && b.header.reveal == MARK,
             Evidence::Votes(a, _) => a.step == Step::Propose,

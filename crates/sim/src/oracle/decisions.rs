@@ -41,20 +41,33 @@ impl GovernedState {
     pub(crate) fn at_genesis(registry: &[Registered], network: &Network) -> GovernedState {
         let mut decided = GovernedState::at_start(registry, &network.parameters);
         let later = network.later_parameters_at_genesis().into_iter();
-        decided.parameter_values.extend(later.map(|it| (it.parameter, it.value)));
+        decided.parameter_values.extend(later.map(|setting| (setting.parameter, setting.value)));
         decided
     }
 
     /// The registry without those who are voided.
     pub(crate) fn unvoided_members(&self) -> Vec<Registered> {
-        let counts = |hn: &&Registered| !self.voids.contains(&hn.address);
-        self.registry.iter().filter(counts).copied().collect()
+        self.registry.iter().filter(|hn| !self.voids.contains(&hn.address)).copied().collect()
+    }
+
+    fn has_member(&self, network: &Network, key: &PublicKey) -> bool {
+        let address = network.address_of(key);
+        self.unvoided_members().iter().any(|hn| hn.address == address)
+    }
+
+    /// Whether the ballot of a voter counts. On a ledger network, voters who have left the ledger
+    /// still count, unless they are voided.
+    fn has_say(&self, network: &Network, key: &PublicKey) -> bool {
+        match network.source {
+            Source::Members => self.has_member(network, key),
+            Source::Ledger => !self.voids.contains(&network.address_of(key)),
+        }
     }
 
     /// Takes the parameters and voided members from `state`, and the members from `registry`.
     pub(crate) fn from_state(state: &SealedState, registry: &[Registered]) -> GovernedState {
         let mut decided = GovernedState::at_start(registry, &state.parameters);
-        let later = state.later_parameters.iter().map(|it| (it.parameter, it.value));
+        let later = state.later_parameters.iter().map(|setting| (setting.parameter, setting.value));
         decided.parameter_values.extend(later);
         decided.voids.extend(&state.voids);
         decided
@@ -107,74 +120,75 @@ impl GovernedState {
 /// decisions carried out, and the ballots that stay open.
 pub(crate) fn count_ballots(
     network: &Network,
-    present: GovernedState,
+    mut present: GovernedState,
     before: &ValidSeal,
     since: &[&CheckedBlock],
     round: Round,
 ) -> (GovernedState, Vec<Ballot>) {
-    let (mut wanted, mut present) = (ballots(before, since), present);
+    let mut wanted = ballots(before, since);
     // The seal after the switch stores the height of the switch.
     if present.parameter_values.contains_key(&9) {
         present.parameter_values.entry(10).or_insert(before.checkpoint.height.0);
     }
     let before = &before.state;
     for choices in wanted.values_mut() {
-        choices.retain(|it| (round.0 - it.since.0) * network.clock.round_ms() < WEEK_MS);
+        choices.retain(|choice| (round.0 - choice.since.0) * network.clock.round_ms() < WEEK_MS);
     }
-    let is_in = |decided: &GovernedState, key: &PublicKey| {
-        let address = network.address_of(key);
-        decided.unvoided_members().iter().any(|hn| hn.address == address)
-    };
-    // On a ledger network, voters who have left the ledger still count, unless they are voided.
-    let has_say = |decided: &GovernedState, key: &PublicKey| match network.source {
-        Source::Members => is_in(decided, key),
-        Source::Ledger => !decided.voids.contains(&network.address_of(key)),
-    };
+
     // Who may decide, and how much each counts.
     let mut weights: BTreeMap<PublicKey, u32> = BTreeMap::new();
-    for voter in before.voters.iter().filter(|voter| has_say(&present, &voter.public_key)) {
+    for voter in before.voters.iter().filter(|voter| present.has_say(network, &voter.public_key)) {
         weights.insert(voter.public_key, u32::from(voter.weight));
     }
     let total: u32 = weights.values().sum();
-    let supporters = |decision: &Decision| {
-        let of =
-            |key: &&PublicKey| wanted.get(*key).is_some_and(|it| contains_decision(it, decision));
-        weights.keys().filter(of).copied().collect::<Vec<_>>()
-    };
-    let all: BTreeSet<Decision> = wanted.values().flatten().map(|it| it.decision).collect();
+    let all: BTreeSet<Decision> = wanted.values().flatten().map(|choice| choice.decision).collect();
     let mut enough: Vec<(Round, Decision)> = Vec::new();
     for decision in all {
-        let keys = supporters(&decision);
+        let supporters = weights.keys().filter(|key| {
+            wanted.get(*key).is_some_and(|choices| contains_decision(choices, &decision))
+        });
+        let keys: Vec<PublicKey> = supporters.copied().collect();
         if 3 * keys.iter().map(|key| weights[key]).sum::<u32>() > 2 * total {
             let ages = keys.iter().flat_map(|key| &wanted[key]);
-            let oldest = ages.filter(|it| it.decision == decision).map(|it| it.since).min();
+            let oldest =
+                ages.filter(|choice| choice.decision == decision).map(|choice| choice.since).min();
             enough.extend(oldest.map(|since| (since, decision)));
         }
     }
     enough.sort();
+
+    // A seal carries out the oldest decision that is possible. Under rules 2, it also carries out
+    // all settings.
     let has_rules_2 = present.parameter_values.contains_key(&6);
-    let (mut decided, mut made) = (present, Vec::new());
-    let mut make = |decision: &Decision| {
-        let after =
-            apply_decision(network, &decided, decision).filter(|after| *after != decided)?;
-        weights.keys().any(|key| has_say(&after, key)).then(|| made.push(*decision))?;
-        decided = after;
-        Some(())
-    };
-    let is_beside = |decision: &Decision| has_rules_2 && matches!(decision, Decision::Set(_));
-    let enough = enough.iter().map(|(_, decision)| decision);
-    enough.clone().filter(|it| !is_beside(it)).find_map(&mut make);
-    for decision in enough.filter(|it| is_beside(it)).collect::<BTreeSet<_>>() {
-        make(decision);
+    let enough = enough.into_iter().map(|(_, decision)| decision);
+    let (settings, others): (Vec<Decision>, Vec<Decision>) =
+        enough.partition(|decision| has_rules_2 && matches!(decision, Decision::Set(_)));
+    let mut decided = present;
+    let mut made = Vec::new();
+    for decision in others {
+        if let Some(after) = try_decision(network, &decided, &decision, &weights) {
+            decided = after;
+            made.push(decision);
+            break;
+        }
     }
+    for decision in BTreeSet::from_iter(settings) {
+        if let Some(after) = try_decision(network, &decided, &decision, &weights) {
+            decided = after;
+            made.push(decision);
+        }
+    }
+
     let mut left = Vec::new();
     for (member, mut choices) in wanted {
-        choices.retain(|it| !made.iter().any(|made| have_same_subject(made, &it.decision)));
-        choices.retain(|it| {
-            apply_decision(network, &decided, &it.decision).as_ref() != Some(&decided)
+        choices.retain(|choice| !made.iter().any(|made| have_same_subject(made, &choice.decision)));
+        choices.retain(|choice| {
+            apply_decision(network, &decided, &choice.decision).as_ref() != Some(&decided)
         });
         let votes = before.voters.iter().any(|voter| voter.public_key == member);
-        if !choices.is_empty() && has_say(&decided, &member) && (votes || is_in(&decided, &member))
+        if !choices.is_empty()
+            && decided.has_say(network, &member)
+            && (votes || decided.has_member(network, &member))
         {
             left.push(Ballot { member, choices });
         }
@@ -182,14 +196,29 @@ pub(crate) fn count_ballots(
     (decided, left)
 }
 
+/// The state after a decision. `None` if the decision is out of bounds, changes nothing, or leaves
+/// none of the `voters` with a say.
+fn try_decision(
+    network: &Network,
+    before: &GovernedState,
+    decision: &Decision,
+    voters: &BTreeMap<PublicKey, u32>,
+) -> Option<GovernedState> {
+    let after = apply_decision(network, before, decision)?;
+    if after == *before || !voters.keys().any(|key| after.has_say(network, key)) {
+        return None;
+    }
+    Some(after)
+}
+
 fn contains_decision(choices: &[Choice], decision: &Decision) -> bool {
-    choices.iter().any(|it| it.decision == *decision)
+    choices.iter().any(|choice| choice.decision == *decision)
 }
 
 /// The ballot of each member that counts after these blocks.
 fn ballots(before: &ValidSeal, since: &[&CheckedBlock]) -> BTreeMap<PublicKey, Vec<Choice>> {
     let mut wanted: BTreeMap<PublicKey, Vec<Choice>> =
-        before.state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect();
+        before.state.ballots.iter().map(|ballot| (ballot.member, ballot.choices.clone())).collect();
     let mut newest: BTreeMap<PublicKey, Round> = BTreeMap::new();
     for (round, member, decisions) in since.iter().flat_map(|block| &block.ballots) {
         let is_sealed = before.checkpoint.index > 0 && *round <= before.checkpoint.round;
@@ -200,7 +229,7 @@ fn ballots(before: &ValidSeal, since: &[&CheckedBlock]) -> BTreeMap<PublicKey, V
         let old = wanted.remove(member).unwrap_or_default();
         let mut choices = Vec::new();
         for decision in decisions {
-            let kept = old.iter().find(|it| it.decision == *decision).copied();
+            let kept = old.iter().find(|choice| choice.decision == *decision).copied();
             choices.push(kept.unwrap_or(Choice { decision: *decision, since: *round }));
         }
         wanted.insert(*member, choices);
@@ -216,7 +245,8 @@ fn apply_decision(
 ) -> Option<GovernedState> {
     let mut entries: BTreeMap<Address, Registered> =
         before.registry.iter().map(|hn| (hn.address, *hn)).collect();
-    let (mut voids, mut parameter_values) = (before.voids.clone(), before.parameter_values.clone());
+    let mut voids = before.voids.clone();
+    let mut parameter_values = before.parameter_values.clone();
     match decision {
         Decision::Void { member } => {
             voids.insert(*member);
@@ -246,37 +276,53 @@ fn apply_decision(
 
 /// Whether two decisions concern the same key, name or parameter.
 fn have_same_subject(one: &Decision, other: &Decision) -> bool {
-    let matters = |decision: &Decision| match decision {
-        Decision::Admit { member, name, .. } => (Some(*member), Some(*name), None),
-        Decision::Drop { member } | Decision::Void { member } | Decision::Unvoid { member } => {
-            (Some(*member), None, None)
+    match (one, other) {
+        (Decision::Set(one), Decision::Set(other)) => one.parameter == other.parameter,
+        (Decision::Admit { name: one, .. }, Decision::Admit { name: other, .. })
+            if one == other =>
+        {
+            true
         }
-        Decision::Set(Setting { parameter, .. }) => (None, None, Some(*parameter)),
-    };
-    let (one, other) = (matters(one), matters(other));
-    one.0.is_some() && one.0 == other.0
-        || one.1.is_some() && one.1 == other.1
-        || one.2.is_some() && one.2 == other.2
+        _ => member_of(one).is_some() && member_of(one) == member_of(other),
+    }
+}
+
+/// The member that a decision concerns, if any.
+fn member_of(decision: &Decision) -> Option<Address> {
+    match decision {
+        Decision::Admit { member, .. }
+        | Decision::Drop { member }
+        | Decision::Void { member }
+        | Decision::Unvoid { member } => Some(*member),
+        Decision::Set(_) => None,
+    }
 }
 
 /// Returns the reason if a ballot is invalid.
 pub(crate) fn ballot_error(ballot: &[Decision], network: &Network) -> Option<&'static str> {
-    let contradicts = |at: usize| ballot[..at].iter().any(|it| have_same_subject(it, &ballot[at]));
-    let is_known = |decision: &Decision| match decision {
+    if ballot.len() > 4 {
+        Some("with a ballot that is too long")
+    } else if contradicts_itself(ballot) {
+        Some("with a ballot that contradicts itself")
+    } else if !ballot.iter().all(|decision| members_can_decide(decision, network)) {
+        Some("with a ballot on what members cannot decide")
+    } else {
+        None
+    }
+}
+
+fn contradicts_itself(ballot: &[Decision]) -> bool {
+    (0..ballot.len())
+        .any(|at| ballot[..at].iter().any(|earlier| have_same_subject(earlier, &ballot[at])))
+}
+
+fn members_can_decide(decision: &Decision, network: &Network) -> bool {
+    match decision {
         Decision::Admit { weight, .. } => {
             network.source == Source::Members && [1, 2, 3].contains(weight)
         }
         Decision::Drop { .. } => network.source == Source::Members,
         Decision::Set(_) => true,
         Decision::Void { .. } | Decision::Unvoid { .. } => network.source == Source::Ledger,
-    };
-    if ballot.len() > 4 {
-        Some("with a ballot that is too long")
-    } else if (0..ballot.len()).any(contradicts) {
-        Some("with a ballot that contradicts itself")
-    } else if !ballot.iter().all(is_known) {
-        Some("with a ballot on what members cannot decide")
-    } else {
-        None
     }
 }

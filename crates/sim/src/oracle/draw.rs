@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::rules::sealed::{Penalty, SealedState};
+use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{Hash, hash};
@@ -31,10 +31,13 @@ impl RoundDraw {
     /// Everything drawn for a round from the state of its anchor.
     pub(crate) fn new(network: &Network, state: &SealedState, round: Round) -> RoundDraw {
         let jurors = draw_jurors(network, state, round);
-        let slots = (0..network.clock.slots).map(Slot);
-        let of = |slot: Slot| draw_tests(network, state, round, slot, jurors.get(slot.0 as usize));
         let beat_rounds = super::beats::rounds_per_beat(network, state);
-        let tests = slots.filter(|_| (round.0 + 1).is_multiple_of(beat_rounds)).map(of).collect();
+        let mut tests = Vec::new();
+        if (round.0 + 1).is_multiple_of(beat_rounds) {
+            for slot in (0..network.clock.slots).map(Slot) {
+                tests.push(draw_tests(network, state, round, slot, jurors.get(slot.0 as usize)));
+            }
+        }
         RoundDraw { jurors, tests, beat_rounds }
     }
 
@@ -53,21 +56,27 @@ impl RoundDraw {
     }
 }
 
+/// The weight of an unvoided member or of a voter that is leaving, and 0 for anybody else.
+fn weight_of(state: &SealedState, address: &Address) -> u64 {
+    let registered = state.registry.iter().filter(|entry| !state.voids.contains(&entry.address));
+    let mut entries = registered.chain(&state.leaving);
+    let entry = entries.find(|entry| entry.address == *address);
+    entry.map_or(0, |entry| u64::from(entry.weight))
+}
+
+fn is_punished(state: &SealedState, address: &Address, round: Round) -> bool {
+    let has_penalty = state
+        .penalties
+        .iter()
+        .any(|penalty| penalty.address == *address && penalty.last_round >= round);
+    has_penalty || state.voids.contains(address)
+}
+
 fn draw_jurors(network: &Network, state: &SealedState, round: Round) -> Vec<Address> {
-    let weight = |address: &Address| {
-        let registered =
-            state.registry.iter().filter(|entry| !state.voids.contains(&entry.address));
-        let mut entries = registered.chain(&state.leaving);
-        let entry = entries.find(|entry| entry.address == *address);
-        entry.map_or(0, |entry| u64::from(entry.weight))
-    };
     let active = state.heard.iter().filter(|hn| hn.last_round >= state.active_since);
     let drawing: Vec<Address> = active.map(|hn| hn.address).collect();
-    let punished = |address: &Address| {
-        let penalty = |it: &Penalty| it.address == *address && it.last_round >= round;
-        state.penalties.iter().any(penalty) || state.voids.contains(address)
-    };
-    let free: Vec<Address> = drawing.iter().copied().filter(|it| !punished(it)).collect();
+    let free: Vec<Address> =
+        drawing.iter().copied().filter(|address| !is_punished(state, address, round)).collect();
     let drawing = if free.is_empty() { drawing } else { free };
     let is_paced = super::beats::pace_ms(state) > 0;
     let slots = (network.clock.slots + u32::from(is_paced) * network.clock.seal_slots) as usize;
@@ -75,7 +84,8 @@ fn draw_jurors(network: &Network, state: &SealedState, round: Round) -> Vec<Addr
     let mut times = 0;
     while !drawing.is_empty() && tickets.len() < slots {
         for address in &drawing {
-            for number in times * weight(address)..(times + 1) * weight(address) {
+            let weight = weight_of(state, address);
+            for number in times * weight..(times + 1) * weight {
                 let round = round.0.to_be_bytes();
                 let number_bytes = number.to_be_bytes();
                 let parts: [&[u8]; 4] = [&state.beacon.0, &round, &address.0, &number_bytes];
@@ -98,20 +108,22 @@ fn draw_tests(
     let most = state.parameters.tests_per_slot as usize;
     let hns = state.registry.iter().map(|entry| entry.address);
     let hns: Vec<Address> = hns.filter(|address| !state.voids.contains(address)).collect();
-    let is_possible =
-        |kind: &TestKind| network.source == Source::Ledger || *kind != TestKind::LedgerSample;
-    let kinds: Vec<TestKind> =
-        network.constants.test_kinds.iter().copied().filter(is_possible).collect();
+    let kinds = network.constants.test_kinds.iter().copied();
+    let kinds: Vec<TestKind> = kinds
+        .filter(|kind| network.source == Source::Ledger || *kind != TestKind::LedgerSample)
+        .collect();
     let mut tests = Vec::new();
     let mut pairs = BTreeSet::new();
     for draw in 0..10 * most as u64 {
         if tests.len() == most || hns.len() < 2 {
             break;
         }
-        let (round, slot) = (round.0.to_be_bytes(), u64::from(slot.0).to_be_bytes());
+        let round = round.0.to_be_bytes();
+        let slot = u64::from(slot.0).to_be_bytes();
         let draw = draw.to_be_bytes();
         let drawn = hash("test", &[&state.beacon.0, &round, &slot, &draw]);
-        let (tester, tested) = (pick(&hns, &drawn, 0), pick(&hns, &drawn, 8));
+        let tester = pick(&hns, &drawn, 0);
+        let tested = pick(&hns, &drawn, 8);
         let is_forger = forger.is_some_and(|forger| [tester, tested].contains(forger));
         if tester != tested && !is_forger && pairs.insert((tester, tested)) {
             tests.push(PlannedTest { tester, tested, kind: pick(&kinds, &drawn, 16) });

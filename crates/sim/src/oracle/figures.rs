@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hypernode_core::rules::figures::{Figures, MemberFigures};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
+use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::member_test::Outcome;
 use hypernode_core::types::network::{Network, TestKind};
@@ -21,11 +22,12 @@ pub(crate) fn compute_member_figures(
     seals: &[&ValidSeal],
     after: &BTreeSet<Address>,
 ) -> Figures {
-    let (mut rounds, mut members) = (0, BTreeMap::new());
+    let mut rounds = 0;
+    let mut members = BTreeMap::new();
     for (at, before) in seals.iter().enumerate() {
         let blocks = blocks_after_seal(chain, seals, at);
         let numbers: BTreeSet<Round> =
-            blocks.iter().filter(|it| it.is_in_beat_round).map(|block| block.round).collect();
+            blocks.iter().filter(|block| block.is_in_beat_round).map(|block| block.round).collect();
         rounds += numbers.len() as u64;
         for number in numbers {
             let of_round = blocks.iter().filter(|block| block.round == number);
@@ -54,26 +56,28 @@ fn count_round(
     state: &SealedState,
     members: &mut BTreeMap<Address, MemberFigures>,
 ) {
-    let address_of = |key| network.address_of(key);
     // A slot counts once, even if its juror has signed a second block after a proposer's.
     let forgers: BTreeMap<Slot, Address> = blocks
         .iter()
-        .filter(|it| !it.is_marked && it.slot.0 < network.clock.slots)
-        .map(|block| (block.slot, address_of(&block.forger)))
+        .filter(|block| !block.is_marked && block.slot.0 < network.clock.slots)
+        .map(|block| (block.slot, network.address_of(&block.forger)))
         .collect();
-    let senders = blocks.iter().flat_map(|block| &block.senders).map(address_of);
-    let unmarked = blocks.iter().filter(|it| !it.is_marked);
+    let senders = blocks.iter().flat_map(|block| &block.senders).map(|key| network.address_of(key));
+    let unmarked = blocks.iter().filter(|block| !block.is_marked);
     let heard: BTreeSet<Address> =
-        senders.chain(unmarked.map(|it| address_of(&it.forger))).collect();
+        senders.chain(unmarked.map(|block| network.address_of(&block.forger))).collect();
     let draw = blocks.iter().find_map(|block| block.draw.as_ref());
     let jurors: &[Address] = draw.map_or(&[], |draw| &draw.jurors);
     let jurors = &jurors[..jurors.len().min(network.clock.slots as usize)];
     let all: BTreeSet<Address> = heard.iter().chain(jurors).copied().collect();
+    let leaving: &[Registered] = if is_new_ledger_network(network) { &[] } else { &state.leaving };
     for address in all {
-        let registered = state.registry.iter().filter(|it| !state.voids.contains(&it.address));
-        let leaving = state.leaving.iter().filter(|_| !is_new_ledger_network(network));
+        let registered =
+            state.registry.iter().filter(|entry| !state.voids.contains(&entry.address));
         let mut entries = registered.chain(leaving);
-        let weight = entries.find(|it| it.address == address).map_or(0, |it| u64::from(it.weight));
+        let weight = entries
+            .find(|entry| entry.address == address)
+            .map_or(0, |entry| u64::from(entry.weight));
         let entry = members.entry(address).or_insert(MemberFigures::new(address, blocks[0].round));
         let is_heard = heard.contains(&address);
         entry.rounds += u64::from(is_heard);
@@ -87,20 +91,24 @@ fn count_round(
 fn count_tests(blocks: &[&CheckedBlock], members: &mut BTreeMap<Address, MemberFigures>) {
     let Some(draw) = &blocks[0].previous_round_draw else { return };
     let reports = blocks.iter().flat_map(|block| &block.reports);
-    let said: BTreeMap<_, _> = reports.map(|(sender, it)| ((it.test, *sender), it)).collect();
-    let new = |address| MemberFigures::new(address, blocks[0].round);
+    let said: BTreeMap<_, _> =
+        reports.map(|(sender, report)| ((report.test, *sender), report)).collect();
+    let round = blocks[0].round;
     for (id, test) in draw.all_tests() {
         let Some(tester) = said.get(&(id, test.tester)) else { continue };
         let is_denied =
-            said.get(&(id, test.tested)).is_some_and(|it| it.outcome != Outcome::Failed);
-        let tested = &mut members.entry(test.tested).or_insert(new(test.tested)).tests;
+            said.get(&(id, test.tested)).is_some_and(|report| report.outcome != Outcome::Failed);
+        let tested =
+            &mut members.entry(test.tested).or_insert(MemberFigures::new(test.tested, round)).tests;
         if tester.outcome == Outcome::Passed {
             tested.passed += 1;
             let exceeded = [5, 10, 20, 50, 100, 200, 500].iter().filter(|ms| tester.took_ms > **ms);
             tested.pings[exceeded.count()] += u64::from(test.kind == TestKind::Ping);
         } else if is_denied {
             tested.disputed += 1;
-            members.entry(test.tester).or_insert(new(test.tester)).tests.disputed_as_tester += 1;
+            let figures =
+                members.entry(test.tester).or_insert(MemberFigures::new(test.tester, round));
+            figures.tests.disputed_as_tester += 1;
         } else {
             tested.failed += 1;
         }

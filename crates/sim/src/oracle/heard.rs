@@ -17,19 +17,24 @@ impl Oracle {
         let mut seals = vec![header.seal];
         if let Some(last) = self.last_before(&header.previous, header.round) {
             seals.push(last.seal);
-            seals
-                .extend(Some(self.anchor(&last.point.hash, last.round)).filter(|it| it.index != 0));
+            let anchor = self.anchor(&last.point.hash, last.round);
+            if anchor.index != 0 {
+                seals.push(anchor);
+            }
         } else {
             seals.push(self.genesis_seal_ref);
         }
-        let has_tag = |tx: &Tx| {
-            let Body::Heartbeat { seal_tag, .. } = tx.body else { return false };
-            seals.iter().any(|seal| tag(seal, &tx.sender) == seal_tag)
-        };
-        let counting =
-            messages.iter().filter(|tx| !is_new_ledger_network(&self.network) || has_tag(tx));
+        let counting = messages
+            .iter()
+            .filter(|tx| !is_new_ledger_network(&self.network) || has_tag(tx, &seals));
         counting.map(|tx| tx.sender).collect()
     }
+}
+
+/// Whether `tx` is a heartbeat with the tag of one of these seals.
+fn has_tag(tx: &Tx, seals: &[SealRef]) -> bool {
+    let Body::Heartbeat { seal_tag, .. } = tx.body else { return false };
+    seals.iter().any(|seal| tag(seal, &tx.sender) == seal_tag)
 }
 
 pub(super) fn is_new_ledger_network(network: &Network) -> bool {

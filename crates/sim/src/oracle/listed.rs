@@ -38,10 +38,10 @@ impl Oracle {
         let Checkpoint { index, round, block, .. } = listed.checkpoint;
         let voters = listed.voters.clone()?;
         let before = self.previous_seal(&listed.checkpoint)?.checkpoint.id();
-        let (chain, seals) = (self.chain(&block), self.round_seals_up_to(&before)?);
+        let chain = self.chain(&block);
+        let seals = self.round_seals_up_to(&before)?;
         let point = chain.last()?.point;
         let last = seals.last()?.state.clone();
-        let registry = last.registry.clone();
         let mut state = self.compute_state(&block, &before, None)?;
         let heard = voters.iter().map(|&Voter { public_key, .. }| Heard {
             address: self.network.address_of(&public_key),
@@ -49,28 +49,32 @@ impl Oracle {
             last_round: round,
         });
         state.heard = heard.collect();
-        let leaving = state.heard.iter().filter(|it| last.registered(&it.address).is_none());
-        state.leaving = leaving.filter_map(|it| state.member(&it.address).copied()).collect();
-        (state.voters, state.full_seals, state.active_since) =
-            (voters.clone(), Vec::new(), Round(0));
-        let parameters = listed.parameters.unwrap_or(last.parameters);
-        (state.registry, state.parameters) = (registry, parameters);
+        let leaving =
+            state.heard.iter().filter(|member| last.registered(&member.address).is_none());
+        state.leaving =
+            leaving.filter_map(|member| state.member(&member.address).copied()).collect();
+        state.voters.clone_from(&voters);
+        state.full_seals = Vec::new();
+        state.active_since = Round(0);
+        state.registry = last.registry.clone();
+        state.parameters = listed.parameters.unwrap_or(last.parameters);
         state.later_parameters.clone_from(&last.later_parameters);
-        for setting in state.later_parameters.iter_mut().filter(|it| it.parameter < 9) {
-            if listed.parameters.is_some() {
+        for setting in &mut state.later_parameters {
+            if listed.parameters.is_some() && setting.parameter < 9 {
                 setting.value = u64::from(setting.parameter == 6);
             }
         }
         // The seal after the switch stores the height of the switch.
-        if state.later_parameters.last().is_some_and(|it| it.parameter == 9) {
+        if state.later_parameters.last().is_some_and(|setting| setting.parameter == 9) {
             let value = seals.last()?.checkpoint.height.0;
             state.later_parameters.push(Setting { parameter: 10, value });
         }
         state.voids.clone_from(&last.voids);
         let checkpoint = checkpoint_of(&state, index, point);
         self.seals.insert(checkpoint.id(), ValidSeal { checkpoint, before, state: state.into() });
-        let (seal, before) = (checkpoint.seal(), self.listing_at(&block));
-        if self.listed_checkpoints.iter().all(|it| it.seal != seal) {
+        let seal = checkpoint.seal();
+        let before = self.listing_at(&block);
+        if self.listed_checkpoints.iter().all(|known| known.seal != seal) {
             self.listed_checkpoints.push(ListedCheckpoint { seal, block, round, voters, before });
         }
         Some(checkpoint)
@@ -83,13 +87,16 @@ impl Oracle {
     }
 
     pub(crate) fn is_listed(&self, seal: &SealRef) -> bool {
-        self.listed_checkpoints.iter().any(|it| it.seal == *seal)
+        self.listed_checkpoints.iter().any(|listed| listed.seal == *seal)
     }
 
     /// The newest listed checkpoint that the forger of a block, or of one of its ancestors, knew.
     pub(super) fn listing_of(&self, header: &Header) -> Listing {
-        let is_on = |it: &ListedCheckpoint| header.previous == it.block && header.seal == it.seal;
-        self.listed_checkpoints.iter().position(is_on).or(self.listing_at(&header.previous))
+        let listing = self
+            .listed_checkpoints
+            .iter()
+            .position(|listed| header.previous == listed.block && header.seal == listed.seal);
+        listing.or(self.listing_at(&header.previous))
     }
 
     /// Like `listing_of`, for a block that was added.
@@ -99,8 +106,13 @@ impl Oracle {
 
     /// The listed checkpoints that a chain follows, newest first.
     fn followed(&self, listing: Listing) -> impl Iterator<Item = &ListedCheckpoint> {
-        let get = |listing: Listing| self.listed_checkpoints.get(listing?);
-        std::iter::successors(get(listing), move |it| get(it.before))
+        let newest = listing.and_then(|at| self.listed_checkpoints.get(at));
+        std::iter::successors(newest, move |listed| self.listed_checkpoints.get(listed.before?))
+    }
+
+    /// Whether the chain of `block` follows this listed checkpoint.
+    fn follows(&self, block: &BlockHash, listed: &ListedCheckpoint) -> bool {
+        self.followed(self.listing_at(block)).any(|followed| followed.seal == listed.seal)
     }
 
     /// The seal that `block` counts as naming. On a chain that follows a listed checkpoint, the
@@ -116,11 +128,10 @@ impl Oracle {
         let is_meant = self.listed_checkpoints.iter().all(|listed| {
             // The old voters may go on to seal the listed block or its ancestors, under the listed
             // index or later ones.
-            let is_above =
-                |block| self.followed(self.listing_at(block)).any(|it| it.seal == listed.seal);
-            match seal.seal() == listed.seal || is_above(&seal.block) {
-                true => *block == listed.block || is_above(block),
-                false => seal.index < listed.seal.index || !is_above(block),
+            if seal.seal() == listed.seal || self.follows(&seal.block, listed) {
+                *block == listed.block || self.follows(block, listed)
+            } else {
+                seal.index < listed.seal.index || !self.follows(block, listed)
             }
         });
         is_meant && self.chain_contains(block, &seal.point())

@@ -40,7 +40,8 @@ impl Oracle {
 
     /// Who proposes in a view of the instance after the seal `before` (§10).
     pub(crate) fn proposer(&self, before: &ValidSeal, view: u32) -> Option<PublicKey> {
-        let mut keys: Vec<PublicKey> = before.state.voters.iter().map(|it| it.public_key).collect();
+        let mut keys: Vec<PublicKey> =
+            before.state.voters.iter().map(|voter| voter.public_key).collect();
         let cycle = u64::from(view).checked_div(keys.len() as u64)?.to_be_bytes();
         let index = (before.checkpoint.index + 1).to_be_bytes();
         keys.sort_by_cached_key(|key| {
@@ -57,7 +58,8 @@ impl Oracle {
         child: &SignedHeader,
         before: &ValidSeal,
     ) -> Checkpoint {
-        let (last, point) = (before.checkpoint, child.point());
+        let last = before.checkpoint;
+        let point = child.point();
         let hashes = self.chain(&last.block).into_iter().map(|block| block.point.hash.0);
         Checkpoint {
             index: last.index + 1,

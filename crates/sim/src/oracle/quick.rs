@@ -38,14 +38,18 @@ impl Oracle {
     ) -> Option<[Checkpoint; 2]> {
         let last = self.blocks.get(block)?;
         let round_seal = self.round_seals_up_to(&before.checkpoint.id())?.last()?.checkpoint;
-        let mut since = self.ancestors(block).take_while(|it| it.point.height > round_seal.height);
+        let mut since =
+            self.ancestors(block).take_while(|ancestor| ancestor.point.height > round_seal.height);
         let may_be = before.has_rules_2()
             && last.fault.is_none()
             && last.point.height > before.checkpoint.height
             && self.chain_contains(block, &before.checkpoint.point())
             && before.may_precede(last.round)
-            && since.all(|it| it.round == last.round);
-        let with_time = |ms: u64| Checkpoint {
+            && since.all(|ancestor| ancestor.round == last.round);
+        if !may_be {
+            return None;
+        }
+        Some([0, last.timestamp.0].map(|ms| Checkpoint {
             index: before.checkpoint.index + 1,
             round: last.round,
             height: last.point.height,
@@ -55,32 +59,33 @@ impl Oracle {
             registry: round_seal.registry,
             signers: round_seal.voters,
             voters: round_seal.voters,
-        };
-        may_be.then(|| [0, last.timestamp.0].map(with_time))
+        }))
     }
 
     fn history_root(&self, last: &CheckedBlock) -> Hash {
-        let root = || merkle::root(self.chain(&last.point.hash).iter().map(|it| it.point.hash.0));
-        *last.history.get_or_init(root)
+        *last.history.get_or_init(|| {
+            merkle::root(self.chain(&last.point.hash).iter().map(|block| block.point.hash.0))
+        })
     }
 
     /// The number of valid quick seals, and of valid marked blocks.
     pub(crate) fn count_quick_seals_and_blocks(&self) -> (u64, u64) {
         let seals = self.seals.values().filter(|seal| seal.checkpoint.is_quick());
-        let blocks = self.blocks.values().filter(|it| it.is_marked && it.fault.is_none());
+        let blocks = self.blocks.values().filter(|block| block.is_marked && block.fault.is_none());
         (seals.count() as u64, blocks.count() as u64)
     }
 
     pub(super) fn shares_parent_slot(&self, header: &Header) -> bool {
         let parent = self.blocks.get(&header.previous);
-        parent.is_some_and(|it| (it.round, it.slot) == (header.round, header.slot))
+        parent.is_some_and(|parent| (parent.round, parent.slot) == (header.round, header.slot))
     }
 
     /// Whether a header is that of a further block or of a proposer's block.
     pub(super) fn is_marked(&self, header: &Header) -> bool {
-        match self.proposers_forge(header) {
-            true => header.reveal == MARK,
-            false => self.shares_parent_slot(header),
+        if self.proposers_forge(header) {
+            header.reveal == MARK
+        } else {
+            self.shares_parent_slot(header)
         }
     }
 
@@ -95,10 +100,14 @@ impl Oracle {
     pub(super) fn check_same_slot_block(&self, header: &Header) -> Result<(), &'static str> {
         let state = self.anchor_state(header).ok_or("on an unknown anchor")?;
         let is_marked = header.reveal == MARK;
-        let Some(parent) =
-            self.blocks.get(&header.previous).filter(|_| self.shares_parent_slot(header))
-        else {
-            return require(!is_marked || !has_rules_2(state), "with the mark of a further block");
+        let parent = match self.blocks.get(&header.previous) {
+            Some(parent) if self.shares_parent_slot(header) => parent,
+            _ => {
+                return require(
+                    !is_marked || !has_rules_2(state),
+                    "with the mark of a further block",
+                );
+            }
         };
         require(is_marked && pace_ms(state) > 0, "not later than its parent")?;
         require(header.timestamp.0 >= parent.timestamp.0 + pace_ms(state), "faster than the pace")

@@ -63,15 +63,16 @@ impl Oracle {
         }
         let chain = self.chain(&header.previous);
         for record in &records {
-            let is_of_sender = |it: &&ChainRecord| it.sender == record.sender;
+            let is_of_sender = |other: &&ChainRecord| other.sender == record.sender;
             let before = chain.iter().flat_map(|block| &block.records).filter(is_of_sender).count();
-            let own = records.iter().filter(is_of_sender).filter(|it| it.number <= record.number);
+            let own =
+                records.iter().filter(is_of_sender).filter(|other| other.number <= record.number);
             if record.number != (before + own.clone().count()) as u64 {
                 return Err("with a record out of its order");
             }
             let of_round = chain.iter().filter(|block| block.round == header.round);
             let earlier = of_round.flat_map(|block| &block.records).filter(is_of_sender);
-            let bytes: u64 = earlier.chain(own).map(|it| it.bytes).sum();
+            let bytes: u64 = earlier.chain(own).map(|counted| counted.bytes).sum();
             let listing = self.listing_of(header);
             let anchor = self.anchor_on(&header.previous, record.round, listing);
             let sealed = self.seals.get(&anchor.checkpoint).ok_or("on an unknown anchor")?;

@@ -9,7 +9,6 @@ use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::network::Network;
-use hypernode_core::types::point::SealRef;
 use hypernode_core::types::seal::{Quorum, Step};
 
 use super::Oracle;
@@ -127,7 +126,7 @@ impl Oracle {
         }
         if checkpoint.is_quick() {
             let valid = self.quick_seals(&checkpoint.block, before);
-            if !valid.is_some_and(|it| it.contains(checkpoint)) {
+            if !valid.is_some_and(|seals| seals.contains(checkpoint)) {
                 return CertificateVerdict::No("as a quick seal that its block cannot have");
             }
             let sealed = ValidSeal {
@@ -143,9 +142,10 @@ impl Oracle {
             return CertificateVerdict::Unknown;
         }
         let point = checkpoint.point();
-        let is_sealed =
-            |state: &Rc<SealedState>| checkpoint_of(state, checkpoint.index, point) == *checkpoint;
-        let Some(state) = states.into_iter().find(is_sealed) else {
+        let sealed = states
+            .into_iter()
+            .find(|state| checkpoint_of(state, checkpoint.index, point) == *checkpoint);
+        let Some(state) = sealed else {
             return CertificateVerdict::No("of another state than its block's");
         };
         let checkpoint = *checkpoint;
@@ -164,13 +164,13 @@ impl Oracle {
 
     fn has_two_thirds(&self, certificate: &Quorum, voters: &[Voter]) -> bool {
         let total: u64 = voters.iter().map(|voter| u64::from(voter.weight)).sum();
-        let voter_at = |at: u16| voters.get(usize::from(at));
-        let key_at = |at: u16| voter_at(at).map(|voter| voter.public_key);
-        let weight: u64 = certificate
-            .positions()
-            .filter_map(|at| voter_at(at).map(|voter| u64::from(voter.weight)))
-            .sum();
-        let votes: Vec<_> = certificate.votes(Step::Commit, key_at).collect();
+        let signers = certificate.positions().filter_map(|at| voters.get(usize::from(at)));
+        let weight: u64 = signers.map(|voter| u64::from(voter.weight)).sum();
+        let votes: Vec<_> = certificate
+            .votes(Step::Commit, |at: u16| {
+                voters.get(usize::from(at)).map(|voter| voter.public_key)
+            })
+            .collect();
         let all = votes.len() == certificate.signatures.len()
             && votes.iter().all(|vote| vote.is_signed(&self.network, &self.verifier));
         all && 3 * weight > 2 * total
@@ -203,7 +203,8 @@ impl Oracle {
     }
 
     fn registries_for(&self, block: &BlockHash) -> &[Vec<Registered>] {
-        let allowed = self.blocks.get(block).and_then(|it| self.ledger_registries.get(&it.round));
+        let allowed =
+            self.blocks.get(block).and_then(|block| self.ledger_registries.get(&block.round));
         allowed.map_or(&[], Vec::as_slice)
     }
 
@@ -221,8 +222,10 @@ impl Oracle {
         registry: Option<&Vec<Registered>>,
     ) -> Option<SealedState> {
         let seals = self.round_seals_up_to(before)?;
-        let is_below = |seal: SealRef| seals.iter().any(|it| it.checkpoint.seal() == seal);
-        let listed = self.listed_checkpoints.iter().rfind(|listed| is_below(listed.seal));
+        let listed = self
+            .listed_checkpoints
+            .iter()
+            .rfind(|listed| seals.iter().any(|seal| seal.checkpoint.seal() == listed.seal));
         let brought = listed.map(ListedCheckpoint::round_and_voters);
         let present = &seals.last()?.state.registry;
         let registry = registry.unwrap_or(present);
@@ -234,7 +237,9 @@ impl Oracle {
         let mut seals = Vec::new();
         let mut at = self.seals.get(newest)?;
         while at.checkpoint.index > 0 {
-            seals.extend(Some(at).filter(|it| !it.checkpoint.is_quick()));
+            if !at.checkpoint.is_quick() {
+                seals.push(at);
+            }
             at = self.seals.get(&at.before)?;
         }
         seals.push(at);
@@ -255,9 +260,10 @@ impl Oracle {
 
     /// All valid round checkpoints of `block` after the seal `before`.
     pub(crate) fn checkpoints_at(&mut self, block: &BlockHash, before: &Hash) -> Vec<Checkpoint> {
-        let index = self.seals.get(before).map(|seal| seal.checkpoint.index + 1);
-        let point = self.blocks.get(block).map(|block| block.point);
-        let (Some(index), Some(point)) = (index, point) else { return Vec::new() };
+        let Some(seal) = self.seals.get(before) else { return Vec::new() };
+        let Some(checked) = self.blocks.get(block) else { return Vec::new() };
+        let index = seal.checkpoint.index + 1;
+        let point = checked.point;
         let states = self.possible_states_at(block, before);
         states.iter().map(|state| checkpoint_of(state, index, point)).collect()
     }

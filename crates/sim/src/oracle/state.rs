@@ -13,7 +13,7 @@ use hypernode_core::types::evidence::{Offence, OffenceKind};
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::merkle::{self, GrowingTree};
-use hypernode_core::types::network::{Founder, Network, Source};
+use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::tx::{Statement, TxKey};
@@ -27,7 +27,8 @@ use super::{CheckedBlock, ValidSeal, blocks_after_seal};
 
 /// The registry entries of the founders.
 fn founders(network: &Network) -> BTreeMap<Address, Registered> {
-    let of = |founder: &Founder| {
+    let mut entries = BTreeMap::new();
+    for founder in &network.founders {
         let address = network.address_of(&founder.public_key);
         let registered = Registered {
             address,
@@ -39,9 +40,9 @@ fn founders(network: &Network) -> BTreeMap<Address, Registered> {
             reward: PowAddress([0; 28]),
             since: 0,
         };
-        (address, registered)
-    };
-    network.founders.iter().map(of).collect()
+        entries.insert(address, registered);
+    }
+    entries
 }
 
 fn genesis_round(network: &Network) -> Round {
@@ -83,11 +84,8 @@ pub(crate) fn state_after(
     // What this seal decides counts from the next one on.
     let values = seals.last().map_or(network.parameters, |before| before.state.parameters);
     let full = full_seal_start_rounds(chain, seals, listed.map(|(round, _)| round));
-    let since = |count: u32| match full.len() < count as usize {
-        true => Round(0),
-        false => full[full.len() - count as usize],
-    };
-    let mut heard = members_heard_since(network, chain, listed, since(values.voting_rounds));
+    let voting_since = window_start(&full, values.voting_rounds);
+    let mut heard = members_heard_since(network, chain, listed, voting_since);
     // A key that a seal has dropped from `heard` must appear in a block again after that seal.
     heard.retain(|address, hn| {
         let mut later = seals.iter().filter(|seal| seal.state.round >= hn.last_round);
@@ -99,7 +97,9 @@ pub(crate) fn state_after(
     let left = voters.iter().map(|voter| network.address_of(&voter.public_key));
     let left = left.filter(|address| !is_registered(address)).filter_map(|address| {
         let mut newest = seals.iter().rev().filter(|seal| !seal.state.voids.contains(&address));
-        newest.find_map(|seal| seal.state.registry.iter().find(|it| it.address == address).copied())
+        newest.find_map(|seal| {
+            seal.state.registry.iter().find(|entry| entry.address == address).copied()
+        })
     });
     let leaving: Vec<Registered> = left.collect();
     let is_member = |address: &Address| {
@@ -119,7 +119,7 @@ pub(crate) fn state_after(
         parameters,
         later_parameters,
         heard: heard.values().filter(|hn| is_member(&hn.address)).copied().collect(),
-        active_since: since(values.activity_rounds),
+        active_since: window_start(&full, values.activity_rounds),
         full_seals: full,
         beacon: next_beacon(network, chain, seals),
         commitments: commitments(chain, round),
@@ -132,6 +132,14 @@ pub(crate) fn state_after(
         registry: decided.registry.into(),
         writers: count_records_by_writer(chain),
         figures,
+    }
+}
+
+/// The round in which the last `count` full seals begin, or round 0 if there are fewer.
+fn window_start(full_seals: &[Round], count: u32) -> Round {
+    match full_seals.len().checked_sub(count as usize) {
+        Some(first) => full_seals[first],
+        None => Round(0),
     }
 }
 
@@ -152,16 +160,26 @@ fn members_heard_since(
         last.extend(block.senders.iter().map(|sender| (*sender, block.round)));
     }
     last.retain(|_, round| *round >= since);
-    let with_address = |(public_key, last_round)| {
+    let heard = last.into_iter().map(|(public_key, last_round)| {
         let address = network.address_of(&public_key);
         (address, Heard { address, public_key, last_round })
-    };
-    last.into_iter().map(with_address).collect()
+    });
+    heard.collect()
 }
 
 /// Whether `key` forged one of these blocks, or has a message that counts in one.
 fn appears_in(blocks: &[&CheckedBlock], key: &PublicKey) -> bool {
     blocks.iter().any(|block| block.forger == *key || block.senders.contains(key))
+}
+
+fn total_weight<'a>(voters: impl IntoIterator<Item = &'a Voter>) -> u32 {
+    voters.into_iter().map(|voter| u32::from(voter.weight)).sum()
+}
+
+/// Whether more than two thirds of the voters' weight appear in these blocks.
+fn quorum_appears_in(blocks: &[&CheckedBlock], voters: &[Voter]) -> bool {
+    let appearing = voters.iter().filter(|voter| appears_in(blocks, &voter.public_key));
+    3 * total_weight(appearing) > 2 * total_weight(voters)
 }
 
 /// The first round of each full seal, including the one being computed. A seal is full if more than
@@ -175,11 +193,9 @@ fn full_seal_start_rounds(
     for (at, before) in seals.iter().enumerate() {
         let mut blocks = blocks_after_seal(chain, seals, at);
         blocks.retain(|block| after.is_none_or(|round| block.round > round));
-        let voters = &before.state.voters;
-        let all: u32 = voters.iter().map(|voter| u32::from(voter.weight)).sum();
-        let there = voters.iter().filter(|voter| appears_in(&blocks, &voter.public_key));
-        let there: u32 = there.map(|voter| u32::from(voter.weight)).sum();
-        if there * 3 > all * 2 && blocks.iter().any(|block| block.is_in_beat_round) {
+        if quorum_appears_in(&blocks, &before.state.voters)
+            && blocks.iter().any(|block| block.is_in_beat_round)
+        {
             full.push(blocks[0].round);
         }
         // What a seal has forgotten does not come back when `voting_rounds` grows.
@@ -205,39 +221,43 @@ fn next_voters(
     let next: Vec<Voter> = known.collect();
     let Some(before) = seals.last() else { return next };
     let blocks = blocks_after_seal(chain, seals, seals.len() - 1);
-    let all: u32 = next.iter().map(|voter| u32::from(voter.weight)).sum();
-    let there: Vec<&Voter> = next.iter().filter(|it| appears_in(&blocks, &it.public_key)).collect();
-    let without = |lost: &&Voter| -> u32 {
-        let left = there.iter().filter(|voter| voter.public_key != lost.public_key);
-        left.map(|voter| u32::from(voter.weight)).sum()
-    };
-    let is_safe = !there.is_empty() && there.iter().all(|lost| without(lost) * 3 > all * 2);
+    let all = total_weight(&next);
+    let there: Vec<&Voter> =
+        next.iter().filter(|voter| appears_in(&blocks, &voter.public_key)).collect();
+    let is_safe = !there.is_empty()
+        && there.iter().all(|lost| {
+            let left = there.iter().copied().filter(|voter| voter.public_key != lost.public_key);
+            3 * total_weight(left) > 2 * all
+        });
     if is_safe {
         return next;
     }
+
     let old = &before.state.voters;
-    let sum = |voters: &mut dyn Iterator<Item = &Voter>| -> u32 {
-        voters.map(|voter| u32::from(voter.weight)).sum()
-    };
-    let can_seal = |voters: &[Voter]| {
-        let here = sum(&mut voters.iter().filter(|voter| appears_in(&blocks, &voter.public_key)));
-        here * 3 > 2 * sum(&mut voters.iter())
-    };
     if network.source == Source::Ledger {
         // From revision 1 on, four voters are enough to release those who are no candidates.
-        let is_candidate = |voter: &&Voter| next.iter().any(|it| it.public_key == voter.public_key);
-        let stay: Vec<Voter> = old.iter().filter(is_candidate).copied().collect();
-        let releases = network.genesis_rules().is_some_and(|it| it.revision() > 0) && stay != *old;
-        let others = [stay, next].into_iter().find(|it| releases && it.len() > 3 && can_seal(it));
-        return others.unwrap_or(old.clone());
+        let stay = old
+            .iter()
+            .filter(|voter| next.iter().any(|candidate| candidate.public_key == voter.public_key));
+        let stay: Vec<Voter> = stay.copied().collect();
+        let releases =
+            network.genesis_rules().is_some_and(|rules| rules.revision() > 0) && stay != *old;
+        if releases {
+            for voters in [stay, next] {
+                if voters.len() > 3 && quorum_appears_in(&blocks, &voters) {
+                    return voters;
+                }
+            }
+        }
+        return old.clone();
     }
     // A member that was voted out still loses its vote if a quorum of the others was heard.
-    let may_stay = |voter: &&Voter| {
+    let stay = old.iter().filter(|voter| {
         let address = network.address_of(&voter.public_key);
         registry.iter().any(|entry| entry.address == address)
-    };
-    let stay: Vec<Voter> = old.iter().filter(may_stay).copied().collect();
-    if can_seal(&stay) { stay } else { old.clone() }
+    });
+    let stay: Vec<Voter> = stay.copied().collect();
+    if quorum_appears_in(&blocks, &stay) { stay } else { old.clone() }
 }
 
 /// The new beacon: the hash of the previous seal's beacon and the secrets revealed since.
@@ -267,7 +287,7 @@ fn commitments(chain: &[&CheckedBlock], round: Round) -> Vec<Commitment> {
 /// The statements for `round` that the chain includes.
 fn statements(chain: &[&CheckedBlock], round: Round) -> Vec<Statement> {
     let all = chain.iter().flat_map(|block| &block.keys).filter_map(TxKey::statement);
-    let of_round: BTreeSet<Statement> = all.filter(|it| it.round == round).collect();
+    let of_round: BTreeSet<Statement> = all.filter(|statement| statement.round == round).collect();
     of_round.into_iter().collect()
 }
 
@@ -284,11 +304,11 @@ fn unexpired_offences(chain: &[&CheckedBlock], round: Round) -> Vec<Offence> {
     let named = chain.last().map_or(0, |block| block.seal.index);
     let all: BTreeSet<Offence> =
         chain.iter().flat_map(|block| proven_offences(block)).copied().collect();
-    let again = |offence: &Offence| match offence.kind {
+    let unexpired = all.into_iter().filter(|offence| match offence.kind {
         OffenceKind::Blocks { round: of } => round.0 < of.0 + EVIDENCE_WINDOW,
         OffenceKind::Votes { index } => named < index + EVIDENCE_WINDOW,
-    };
-    all.into_iter().filter(again).collect()
+    });
+    unexpired.collect()
 }
 
 /// The penalties that last beyond `round`. Each starts at the seal that covers its evidence, and

@@ -78,7 +78,8 @@ fn final_write_outlives_a_power_cut_of_all_and_no_fresh_read_denies_it() {
     time_write_ms(&mut world, 0);
     world.run_until(world.now + 2_000);
     time_write_ms(&mut world, 0);
-    let (height, lowest_fresh) = (final_height(&world, 0), Rc::new(Cell::new(None)));
+    let height = final_height(&world, 0);
+    let lowest_fresh = Rc::new(Cell::new(None));
     for host in 0..NODES {
         world.lose_unflushed_batches(host, 0);
         world.switch_off(host);
@@ -108,7 +109,8 @@ fn final_write_outlives_a_power_cut_of_all_and_no_fresh_read_denies_it() {
 #[test]
 fn power_cuts_during_writes_lose_and_repeat_nothing_acknowledged() {
     for seed in ["a", "b", "c", "d"] {
-        let (mut world, mut rng) = (journaling_network(seed), Rng::from_text(seed));
+        let mut world = journaling_network(seed);
+        let mut rng = Rng::from_text(seed);
         for _ in 0..30 {
             // One host or several, each at another step of the next writes.
             for _ in 0..=rng.below(NODES as u64) {

@@ -98,8 +98,10 @@ fn count_records_in_chain(world: &World, host: usize) -> usize {
 
 #[test]
 fn beat_under_steady_load_has_the_figures_of_an_idle_one() {
-    let (beat, last) = (FIRST_ROUND + 1, FIRST_ROUND + 1 + ROUNDS_PER_BEAT);
-    let (mut idle, mut busy) = (switched_network("steady"), switched_network("steady"));
+    let beat = FIRST_ROUND + 1;
+    let last = FIRST_ROUND + 1 + ROUNDS_PER_BEAT;
+    let mut idle = switched_network("steady");
+    let mut busy = switched_network("steady");
     run_to(&mut idle, beat + 1);
     for round in beat..=last + 1 {
         let until = busy.round_start_time(round) + SLOT_MS / 2;
@@ -131,13 +133,15 @@ fn jurors_forge_the_records_while_there_is_no_quorum() {
     let mut world = switched_network("no quorum");
     run_to(&mut world, FIRST_ROUND + 2);
     [3, 4].into_iter().for_each(|host| world.switch_off(host));
-    let (before, seal) = (final_record_count(&world, 0), last_seal(&world, 0));
+    let before = final_record_count(&world, 0);
+    let seal = last_seal(&world, 0);
     for written in 1..=2 {
         world.write_texts(0, world.round().unwrap(), 1);
         // The record waits for a slot, and then for a juror that runs.
         let until = world.now + 7 * SLOT_MS;
-        assert!(run_while(&mut world, until, 100, |world| count_records_in_chain(world, 2)
-            < before + written));
+        assert!(run_while(&mut world, until, 100, |world| {
+            count_records_in_chain(world, 2) < before + written
+        }));
         assert!(!tip(&world, 2).is_marked);
     }
     assert_eq!(last_seal(&world, 0), seal);
@@ -176,13 +180,14 @@ fn export_holds_every_final_block_and_the_one_that_the_voters_are_locked_on() {
     let last = last_seal(&world, 0);
     assert!(last.index > world.status(0).unwrap().seal.index + 30);
     world.write_texts(0, world.round().unwrap(), 1);
-    let (until, next) = (world.now + SLOT_MS, last.index + 1);
-    assert!(run_while(&mut world, until, 1, |world| world.hosts[0]
-        .disk
-        .prepare_quorum(next)
-        .is_none()));
+    let until = world.now + SLOT_MS;
+    let next = last.index + 1;
+    assert!(run_while(&mut world, until, 1, |world| {
+        world.hosts[0].disk.prepare_quorum(next).is_none()
+    }));
 
-    let (host, network) = (&world.hosts[0], &world.participants.network);
+    let host = &world.hosts[0];
+    let network = &world.participants.network;
     let items = export(&host.disk, network).unwrap();
     let disk = import(items, network, host.clock.now(world.now)).unwrap();
     assert_eq!(tables::main_hash(&disk, last.height), Some(last.block));
@@ -224,7 +229,8 @@ fn answered_write_survives_when_all_voters_lose_power() {
 #[test]
 fn answered_write_survives_when_its_writer_and_the_quorum_are_gone_for_good() {
     let mut world = switched_network("gone");
-    let (writer, stayers) = (NODES - 1, 0..2);
+    let writer = NODES - 1;
+    let stayers = 0..2;
     // The two who stay lock on the block, but never hear the commits.
     let index = last_seal(&world, 0).index + 1;
     let to = (0..world.hosts.len()).map(|host| stayers.contains(&host)).collect();
@@ -294,7 +300,8 @@ fn restarted_member_rejoins_the_voting_under_steady_load() {
 fn hostile_proposer_cannot_drop_the_blocks_of_a_beat_in_an_early_view() {
     let mut world = switched_network("drops");
     make_hostile_proposer(&mut world, ProposerAttack::DropJurorsBlocks);
-    let (before, beats) = (count_blocks(&world), 12);
+    let before = count_blocks(&world);
+    let beats = 12;
     for beat in (0..beats).map(|number| FIRST_ROUND + 1 + number * ROUNDS_PER_BEAT) {
         // Each write needs a seal of the jurors' blocks that have come since the last one.
         for slot in [1, 3] {

@@ -137,7 +137,8 @@ fn newcomer_with_a_ledger_finds_the_members_when_all_founders_have_left() {
 #[test]
 fn one_restart_brings_seals_back_pays_all_rounds_and_lets_others_in() {
     let mut stage = stalled("restart");
-    let (restart, round) = (stage.signed_restart(0, false).expect("seals stall"), stage.round());
+    let restart = stage.signed_restart(0, false).expect("seals stall");
+    let round = stage.round();
     assert_eq!(restart.voters.len(), 7);
     stage.submit(0, &restart);
     stage.run_rounds(1);
@@ -200,7 +201,8 @@ fn two_restarts_for_one_seal_halt_all_nodes() {
 fn drawn_public_networks_never_go_on_with_different_seals() {
     for seed in hypernode_seeds::seeds(1..7) {
         let seed = format!("public-{seed}");
-        let (mut stage, mut rng) = (Stage::launched(&seed), Rng::from_text(&seed));
+        let mut stage = Stage::launched(&seed);
+        let mut rng = Rng::from_text(&seed);
         trouble_readers(&mut stage, &mut rng);
         restart_beside_returning_voters(&mut stage, &mut rng);
         stage.check();
@@ -249,7 +251,8 @@ fn restart_beside_returning_voters(stage: &mut Stage, rng: &mut Rng) {
         stage.world.heal_partition(&sides);
     }
     stage.run_rounds(3);
-    let (world, listed) = (&stage.world, restart.checkpoint);
+    let world = &stage.world;
+    let listed = restart.checkpoint;
     for host in 0..HOSTS {
         let follows = seal_of(world, host, listed.index) == Some(listed);
         let is_halted = world.checks.seals.halted.contains(&host);

@@ -52,7 +52,8 @@ pub(crate) fn final_record_count(world: &World, host: usize) -> usize {
 
 /// Writes one record, and returns the milliseconds until it is final there.
 pub(crate) fn time_write_ms(world: &mut World, host: usize) -> u64 {
-    let (since, before) = (world.now, final_record_count(world, host));
+    let since = world.now;
+    let before = final_record_count(world, host);
     world.write_texts(host, world.round().unwrap(), 1);
     let until = since + 3 * round_ms(world);
     assert!(run_while(world, until, 5, |world| final_record_count(world, host) == before));
@@ -173,7 +174,8 @@ fn proof_ends_with_a_time_that_the_voters_vouch_for() {
     let mut world = paced_network("proof", 10, 30, 1_000);
     let asked = world.hosts[0].clock.now(world.now).wall;
     let waited = time_write_ms(&mut world, 0);
-    let (host, network) = (&world.hosts[0], &world.participants.network);
+    let host = &world.hosts[0];
+    let network = &world.participants.network;
     let point = world.checks.tips[0];
     let id = tables::body(&host.disk, &point).unwrap()[0].id();
     let proof = host.node().unwrap().prove(&host.disk, point.height, &id).unwrap();
@@ -186,7 +188,8 @@ fn proof_ends_with_a_time_that_the_voters_vouch_for() {
 fn juror_forges_again_and_again_in_its_slot_and_earns_one_block() {
     let mut world = paced_network("programs", 1, 1, 1);
     world.net.set_latency(1);
-    let (before, mut rng) = (state_of(&world, 0).unwrap().figures, Rng::from_text("again"));
+    let before = state_of(&world, 0).unwrap().figures;
+    let mut rng = Rng::from_text("again");
     let begun = world.now;
     for number in 0..200 {
         // A second record comes while the block of the first is not sealed yet.

@@ -74,9 +74,11 @@ pub(crate) fn assert_no_violations(mut world: World) {
 
 #[test]
 fn idle_network_writes_nothing_between_beats_and_is_healthy() {
-    let (mut world, writes) = (quiet_network("idle"), Rc::new(RefCell::new(Vec::new())));
-    let (seen, clock, start) =
-        (writes.clone(), world.participants.network.clock, world.round_start_time(0));
+    let mut world = quiet_network("idle");
+    let writes = Rc::new(RefCell::new(Vec::new()));
+    let seen = writes.clone();
+    let clock = world.participants.network.clock;
+    let start = world.round_start_time(0);
     world.event_observer = Some(Box::new(move |event| {
         let written = event
             .outputs
@@ -91,7 +93,8 @@ fn idle_network_writes_nothing_between_beats_and_is_healthy() {
     writes.borrow_mut().dedup();
     assert_eq!(*writes.borrow(), [20, 30, 40, 50]);
     assert_eq!(rounds_with_blocks(&world, ROUNDS_PER_BEAT + 1), [20, 30, 40, 50]);
-    let (status, figures) = (world.status(0).unwrap(), state_of(&world, 0).unwrap().figures);
+    let status = world.status(0).unwrap();
+    let figures = state_of(&world, 0).unwrap().figures;
     assert_eq!((status.duties.missed, status.seal.round), (0, Round(50)));
     assert!(
         figures
@@ -110,7 +113,8 @@ fn idle_network_writes_nothing_between_beats_and_is_healthy() {
 #[test]
 fn record_between_beats_is_sealed_in_its_round_and_earns_nothing() {
     let mut world = quiet_network("record");
-    let (before, weight) = (state_of(&world, 0).unwrap(), world.status(0).unwrap().tip.weight);
+    let before = state_of(&world, 0).unwrap();
+    let weight = world.status(0).unwrap().tip.weight;
     run_to(&mut world, 17);
     world.write_texts(3, Round(17), 1);
     run_to(&mut world, 19);
@@ -189,8 +193,8 @@ fn node_that_may_have_a_twin_listens_through_a_beat() {
 #[test]
 fn members_come_and_go_and_write_while_the_beat_changes() {
     for seed in 0..4 {
-        let (mut world, mut rng) =
-            (quiet_network(&seed.to_string()), Rng::from_text(&seed.to_string()));
+        let mut world = quiet_network(&seed.to_string());
+        let mut rng = Rng::from_text(&seed.to_string());
         let mut away = None;
         for round in ROUNDS_PER_BEAT + 3..80 {
             world.run_until(world.round_start_time(round) + rng.below(60_000));

@@ -68,7 +68,8 @@ fn sealed_record_count(world: &World, writer: usize) -> u64 {
 
 /// Lets host 0 write during the flood, and returns the seconds until its record is final.
 fn time_write_seconds(world: &mut World) -> u64 {
-    let (since, number) = (world.now, sealed_record_count(world, 0) + 1);
+    let since = world.now;
+    let number = sealed_record_count(world, 0) + 1;
     world.write_texts(0, world.round().unwrap(), 1);
     while !world.hosts[0].node().unwrap().is_sealed_record(&world.hosts[0].disk, number) {
         assert!(world.now < since + 10 * round_ms(world), "seals have stopped");
@@ -244,10 +245,12 @@ fn two_small_disks_do_not_rely_on_each_other() {
 #[test]
 fn vote_to_drop_a_member_follows_its_seat_to_a_new_key() {
     let mut world = paced_network("cold key", 10, 30, 1_000);
-    let (cold, new) = (SecretKey::from_seed([71; 32]), SecretKey::from_seed([72; 32]));
-    let (board, id) =
-        (world.participants.keys[HEAVY_WRITER].clone(), world.participants.network.id());
-    let (former, present) = (address(&world, &board), address(&world, &new));
+    let cold = SecretKey::from_seed([71; 32]);
+    let new = SecretKey::from_seed([72; 32]);
+    let board = world.participants.keys[HEAVY_WRITER].clone();
+    let id = world.participants.network.id();
+    let former = address(&world, &board);
+    let present = address(&world, &new);
     // Only a member with a name can change its key.
     let named = Decision::Admit { member: former, name: "hog".parse().unwrap(), weight: 1 };
     (0..NODES).for_each(|host| world.vote(host, world.round().unwrap(), named, true));

@@ -7,7 +7,7 @@ use hypernode_core::coin::registry::leavers;
 use hypernode_core::contract::event::Request;
 use hypernode_core::contract::tables::{self, Table};
 use hypernode_core::report::health::Health;
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Height, Round};
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, PRIVATE, Parameter, Setting};
 
@@ -23,12 +23,17 @@ fn vote_on_upgrade(world: &mut World, host: usize, is_for: bool) {
     world.send_request(host, world.round().unwrap(), Request::Upgrade { is_for });
 }
 
+fn is_offered(world: &World, host: usize) -> bool {
+    world.verdict(host).unwrap().reasons.iter().any(|reason| reason.code == "upgrade_ready")
+}
+
+fn switch_height(world: &World) -> Option<Height> {
+    state_of(world, 0).unwrap().rule_switch_height()
+}
+
 #[test]
 fn switch_is_offered_after_a_day_and_brings_the_values_for_friends() {
     let mut world = network_with_settings("offer", 900, &[]);
-    let is_offered = |world: &World, host| {
-        world.verdict(host).unwrap().reasons.iter().any(|it| it.code == "upgrade_ready")
-    };
     assert!(!is_offered(&world, 0), "after 18 hours");
     run_to(&mut world, 17);
     assert!((0..NODES).all(|host| is_offered(&world, host)));
@@ -51,16 +56,18 @@ fn switch_is_offered_after_a_day_and_brings_the_values_for_friends() {
 #[test]
 fn nodes_vote_for_the_rules_of_this_release_after_a_day_unless_their_operators_refuse() {
     let mut world = network_with_settings("day", 900, &[RULES_2_SETTING]);
-    let height = |world: &World| state_of(world, 0).unwrap().rule_switch_height();
     (0..2).for_each(|host| vote_on_upgrade(&mut world, host, false));
     assert_eq!(state_of(&world, 0).unwrap().ballots, [], "after 18 hours");
     run_to(&mut world, 20);
-    assert_eq!((state_of(&world, 0).unwrap().ballots.len(), height(&world)), (NODES - 2, None));
+    assert_eq!(
+        (state_of(&world, 0).unwrap().ballots.len(), switch_height(&world)),
+        (NODES - 2, None)
+    );
     vote_on_upgrade(&mut world, 0, true);
     run_to(&mut world, 22);
-    let switch = height(&world).unwrap();
+    let switch = switch_height(&world).unwrap();
     run_to(&mut world, 25);
-    assert_eq!(height(&world), Some(switch));
+    assert_eq!(switch_height(&world), Some(switch));
     assert_no_violations(world);
 }
 
@@ -74,9 +81,9 @@ fn member_that_leaves_between_beats_earns_nothing_by_its_writes() {
     let before = state_of(&world, 0).unwrap().figures;
     for round in 12..24 {
         run_to(&mut world, round);
-        (0..4)
-            .filter(|_| round == 14)
-            .for_each(|host| world.vote(host, Round(round), Decision::Drop { member }, true));
+        if round == 14 {
+            (0..4).for_each(|host| world.vote(host, Round(round), Decision::Drop { member }, true));
+        }
         world.write_texts(if round < 15 { 4 } else { 0 }, Round(round), 1);
     }
     run_to(&mut world, 25);
@@ -84,7 +91,7 @@ fn member_that_leaves_between_beats_earns_nothing_by_its_writes() {
         leavers::of_period(&world.hosts[0].disk, &network, (Round(11), Round(23)), &before)
             .unwrap();
     let left: Vec<_> =
-        period.leavers.iter().map(|it| (it.entry.address, it.figures.shares)).collect();
+        period.leavers.iter().map(|leaver| (leaver.entry.address, leaver.figures.shares)).collect();
     assert_eq!((left, period.figures.rounds), (vec![(member, 0)], 1));
     assert_no_violations(world);
 }
@@ -124,7 +131,9 @@ fn one_seal_sets_all_parameters_and_a_share_that_rules_1_refuse() {
         1 << 20
     );
     let mut world = network_with_settings("share", 10, &[RULES_2_SETTING]);
-    for (host, setting) in (0..NODES).flat_map(|host| [share, pace, private].map(|it| (host, it))) {
+    for (host, setting) in
+        (0..NODES).flat_map(|host| [share, pace, private].map(|setting| (host, setting)))
+    {
         world.vote_on_setting(host, Round(12), setting);
     }
     let until = world.now + 3 * round_ms(&world);
@@ -174,8 +183,10 @@ fn stranger_follows_the_seals_of_a_private_network_and_reads_nothing() {
             tables::last_seal(disk).unwrap().unwrap().checkpoint().index,
             adopted_seal_index(&world, 0)
         );
-        let has_text = |(_, body): (_, &Vec<u8>)| body.windows(6).any(|it| it == b", text");
-        assert_eq!(disk.rows(Table::Bodies).any(has_text), value == 0);
+        let has_text = disk
+            .rows(Table::Bodies)
+            .any(|(_, body)| body.windows(6).any(|bytes| bytes == b", text"));
+        assert_eq!(has_text, value == 0);
         assert_eq!(disk.rows(Table::States).count() == 0, value == 1);
         assert_no_violations(world);
     }

@@ -133,7 +133,8 @@ fn measure(
         votes: 0,
         violations: Vec::new(),
     };
-    let (begin, last) = (world.now, world.settled_start_time(WARM_UP_ROUNDS + rounds));
+    let begin = world.now;
+    let last = world.settled_start_time(WARM_UP_ROUNDS + rounds);
     let mut pass = |world: &mut World, until: u64| {
         while world.now < until {
             world.run_until(until.min(world.now + PROGRESS_INTERVAL_MS));
@@ -154,18 +155,19 @@ fn measure(
     }
     pass(&mut world, last);
     let after = Traffic::sum(&world.traffic);
-    let per_host =
-        |of: &dyn Fn(&Traffic) -> u64| (of(&after) - of(&before)) / (nodes as u64 * rounds);
-    let of_voting = |traffic: &Traffic| {
-        traffic.received.range(VOTING_FRAME_KINDS).map(|(_, it)| it.bytes).sum()
-    };
-    found.votes = per_host(&|traffic| traffic.votes_received);
-    found.vote_bytes = per_host(&of_voting);
-    found.bytes = per_host(&Traffic::bytes_received);
+    let host_rounds = nodes as u64 * rounds;
+    found.votes = (after.votes_received - before.votes_received) / host_rounds;
+    found.vote_bytes = (voting_bytes(&after) - voting_bytes(&before)) / host_rounds;
+    found.bytes = (after.bytes_received() - before.bytes_received()) / host_rounds;
     found.views = world.checks.seals.total_views();
     found.seals = world.common_seal_index();
     found.violations = world.checks.violations;
     found
+}
+
+/// The received bytes of votes, proposals and quorums.
+fn voting_bytes(traffic: &Traffic) -> u64 {
+    traffic.received.range(VOTING_FRAME_KINDS).map(|(_, count)| count.bytes).sum()
 }
 
 /// Runs until all hosts have the seal of `round`, or until a slot after `end`. Returns, sorted, how

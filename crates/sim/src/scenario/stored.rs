@@ -12,13 +12,16 @@ use crate::participants::{NetworkKind, NetworkSpec};
 pub fn stored(nodes: usize, rounds: u64) -> Vec<Batch> {
     let mut world =
         honest_network("stored", &NetworkSpec::new(nodes).with_kind(NetworkKind::Rules1));
-    let after = |round: u64| {
+    let mut databases = Vec::new();
+    for round in 1..=rounds {
         world.run_until(world.round_start_time(round) - 1_000);
-        let disk = &world.hosts[0].disk;
-        let rows = |table| {
-            disk.rows(table).map(move |(key, value)| ((table, key.clone()), Some(value.clone())))
-        };
-        Batch(Table::ALL.into_iter().flat_map(rows).collect())
-    };
-    (1..=rounds).map(after).collect()
+        let mut database = Batch::default();
+        for table in Table::ALL {
+            for (key, value) in world.hosts[0].disk.rows(table) {
+                database.0.insert((table, key.clone()), Some(value.clone()));
+            }
+        }
+        databases.push(database);
+    }
+    databases
 }

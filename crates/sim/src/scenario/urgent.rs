@@ -36,7 +36,8 @@ fn member_whose_clock_is_behind_refuses_writes_at_once() {
     world.run_until(world.now + 5 * round_ms(&world));
     world.step_clock(0, -90_000);
     for _ in 0..3 {
-        let (topic, content) = ("sim".to_owned(), "late".to_owned());
+        let topic = "sim".to_owned();
+        let content = "late".to_owned();
         let order = WriteOrder { topic, content, number: None, key: None };
         let answer = world.request_blocking(0, Request::Write(Box::new(order)));
         assert_eq!(answer, Some(Answer::Written(Err(WriteRefusal::NotReady))));
@@ -57,7 +58,9 @@ fn large_records_cross_no_relayed_connection() {
     let seen = receivers.clone();
     world.event_observer = Some(Box::new(move |event| {
         for (peers, bytes) in event.outputs.iter().filter_map(sent_messages) {
-            seen.borrow_mut().extend(peers.iter().copied().filter(|_| bytes >= RECORD_BYTES));
+            if bytes >= RECORD_BYTES {
+                seen.borrow_mut().extend(peers.iter().copied());
+            }
         }
     }));
     for _ in 0..20 {

@@ -127,6 +127,7 @@ impl Script for HeaderSender {
             {
                 if !self.has_scheduled {
                     self.has_scheduled = true;
+                    self.schedule_headers(header, ids, context);
                 }
                 true
             }

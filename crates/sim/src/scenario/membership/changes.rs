@@ -128,7 +128,11 @@ pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
     }
     world.start_mining(POW_BLOCK_INTERVAL_MS);
     let mut orders = rng.fork("ledger");
-    let (mut with_blocks, mut sealed, mut registries, mut electorates, mut voids) = (0, 0, 0, 0, 0);
+    let mut with_blocks = 0;
+    let mut sealed = 0;
+    let mut registries = 0;
+    let mut electorates = 0;
+    let mut voids = 0;
     let mut opinions = rng.clone().fork("opinions");
     let mut before = participants.anchor.state.clone();
     let mut away: Option<(usize, u64)> = None;

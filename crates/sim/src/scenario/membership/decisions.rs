@@ -51,7 +51,10 @@ pub fn decisions(seed: &str, kind: NetworkKind, rounds: u64) -> Decisions {
     let mut world = start_hosts(&spec, 0..nodes, &mut rng);
     let participants = world.participants.clone();
     let stubborn = nodes.saturating_sub(1) / 3;
-    let (mut sealed, mut registries, mut electorates, mut parameters) = (0, 0, 0, 0);
+    let mut sealed = 0;
+    let mut registries = 0;
+    let mut electorates = 0;
+    let mut parameters = 0;
     let mut before = participants.anchor.state.clone();
     let mut shut_out = BTreeSet::new();
     for round in 0..rounds {

@@ -148,7 +148,8 @@ impl Friends {
 
     /// A hostile host says that it has written to the owner of a member.
     pub fn say_told(&mut self, host: usize, member: PublicKey, occasion: Occasion, at: Timestamp) {
-        let (key, participants) = (self.key(host), self.world.participants.clone());
+        let key = self.key(host);
+        let participants = self.world.participants.clone();
         let identity = (&key, &*participants.network, &participants.verifier);
         self.say(host, WatchMessage::Told(Told::sign(identity, member, occasion, at)));
     }

@@ -82,10 +82,12 @@ impl JoiningNetwork {
     fn ask_to_join(&mut self, host: usize) -> OpenInvitation {
         let mut seed = [u8::try_from(host).unwrap(); 32];
         seed[..8].copy_from_slice(&self.world.now.to_be_bytes());
-        let (key, all) = (SecretKey::from_seed(seed), self.world.participants.clone());
+        let key = SecretKey::from_seed(seed);
+        let all = self.world.participants.clone();
         let now = self.world.hosts[0].clock.now(self.world.now);
         let voucher = self.node(0).invite(&key.public(), now).expect("a member may invite");
-        let (applicant, id) = (self.node(host).public_key(), all.network.id());
+        let applicant = self.node(host).public_key();
+        let id = all.network.id();
         let request = JoinRequest::sign(&key, voucher, applicant, name(host), &id, &all.verifier);
         self.world.broadcast(host, Message::Join(Box::new(request)));
         self.run_for_ms(3 * SECOND_MS);
@@ -93,7 +95,8 @@ impl JoiningNetwork {
     }
 
     fn vote(&mut self, voter: usize, host: usize, is_for: bool) {
-        let (member, key) = (self.node(host).address(), self.node(host).public_key());
+        let member = self.node(host).address();
+        let key = self.node(host).public_key();
         self.world.checks.expect_member(key);
         let decision = Decision::Admit { member, name: name(host), weight: 1 };
         self.world.vote(voter, self.world.round().unwrap_or_default(), decision, is_for);

@@ -23,7 +23,8 @@ impl Village {
     pub fn listed_outages(&self, at: usize) -> Vec<ListedOutage> {
         let world = &self.world;
         let observer = &world.hosts[at];
-        let (node, now) = (observer.node().expect("the host runs"), observer.clock.now(world.now));
+        let node = observer.node().expect("the host runs");
+        let now = observer.clock.now(world.now);
         let second = |time: Timestamp| world.now.saturating_sub(now.wall.since(time)) / 1000;
         let mut listed = Vec::new();
         for (host, key) in world.participants.keys.iter().enumerate() {

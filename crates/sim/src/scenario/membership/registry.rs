@@ -58,7 +58,8 @@ pub fn late_registry(
     world.hosts[knowing.clone()].iter_mut().for_each(|host| host.ledger_view = LedgerView::True);
     (0..NODES - dropped).for_each(|host| world.ledger.register(host, 1));
     world.start_mining(POW_BLOCK_INTERVAL_MS);
-    let (mut sealed, running) = (0, OFFLINE_MEMBERS..NODES);
+    let mut sealed = 0;
+    let running = OFFLINE_MEMBERS..NODES;
     for round in 0..ROUNDS {
         let late = world.end_of_forging(round) + participants.network.clock.round_ms() / 2;
         world.run_until(late);

@@ -44,7 +44,8 @@ pub fn vanish(seed: &str, kind: NetworkKind, nodes: usize, loss: u64) -> Vanishe
     let spec = NetworkSpec { kind, beats_every_round: false, ..small_spec(nodes) };
     let mut world = honest_network(seed, &spec);
     let seen: Rc<RefCell<Vec<PresenceReport>>> = Rc::default();
-    let (noted, victim) = (seen.clone(), world.participants.keys[VICTIM].public());
+    let noted = seen.clone();
+    let victim = world.participants.keys[VICTIM].public();
     world.event_observer = Some(Box::new(move |event| {
         for effect in event.outputs {
             let (is_away, member) = if let Output::Note(Note::MemberAway { member, .. }) = effect {

@@ -35,7 +35,8 @@ struct Sent {
 impl Stage {
     /// Runs `hypernode watch` on those of these hosts that are up, and returns what they have sent.
     fn watch(&mut self, hosts: Range<usize>, ms: u64) -> Vec<Sent> {
-        let (start, mut all) = (self.world.now, Vec::new());
+        let start = self.world.now;
+        let mut all = Vec::new();
         while self.world.now < start + ms {
             for by in hosts.clone() {
                 let call = WatchCall { can_tell: true, ..WatchCall::default() };
@@ -124,7 +125,8 @@ fn events(sent: &[Sent]) -> Vec<(usize, Occasion)> {
 
 #[test]
 fn only_readers_learn_a_contact_and_its_owner_can_test_it_at_once() {
-    let (mut stage, board) = (watched_crowd("private", 30, 6), 20);
+    let mut stage = watched_crowd("private", 30, 6);
+    let board = 20;
     stage.use_web_contact(board);
     assert_eq!(stage.alert_status(board).watchers.len(), SERVERS);
 
@@ -154,7 +156,8 @@ fn only_readers_learn_a_contact_and_its_owner_can_test_it_at_once() {
 
 #[test]
 fn owner_gets_one_alarm_from_a_reader_and_one_all_clear_from_the_board() {
-    let (mut stage, board) = (watched_crowd("alerts", 30, 6), 20);
+    let mut stage = watched_crowd("alerts", 30, 6);
+    let board = 20;
     stage.assert_all_are_well();
     stage.use_web_contact(board);
 
@@ -206,7 +209,8 @@ fn wrong_clock_of_a_reader_or_a_board_gets_no_running_board_called_away() {
 
 #[test]
 fn reader_sends_the_all_clear_by_mail_at_once_and_else_if_the_board_does_not() {
-    let (mut stage, board) = (watched_crowd("silent", 20, 5), 15);
+    let mut stage = watched_crowd("silent", 20, 5);
+    let board = 15;
     for expected_ms in [0..MINUTE_MS, 3 * MINUTE_MS..4 * MINUTE_MS] {
         stage.world.switch_off(board);
         assert_eq!(events(&stage.watch(0..SERVERS, stage.round_ms())), [(board, Away)]);
@@ -225,7 +229,8 @@ fn forty_boards_fail_at_once_while_a_reader_is_down_and_each_owner_is_told_once(
     stage.world.switch_off(READERS[0]);
     assert_eq!(events(&stage.watch(0..125, 5 * MINUTE_MS)), [(READERS[0], Away)]);
 
-    let (mut rng, mut dead) = (Rng::from_text("forty"), BTreeSet::new());
+    let mut rng = Rng::from_text("forty");
+    let mut dead = BTreeSet::new();
     while dead.len() < 40 {
         dead.insert(SERVERS + rng.index(125 - SERVERS));
     }
@@ -242,14 +247,16 @@ fn forty_boards_fail_at_once_while_a_reader_is_down_and_each_owner_is_told_once(
 
 #[test]
 fn readers_that_have_missed_the_search_find_the_dead_board_by_its_heartbeat() {
-    let (mut stage, dead) = (watched_crowd("roll call", 20, 5), 15);
+    let mut stage = watched_crowd("roll call", 20, 5);
+    let dead = 15;
     READERS.into_iter().chain([dead]).for_each(|host| stage.world.switch_off(host));
     stage.run_for(3 * SLOT_MS);
     READERS.into_iter().for_each(|host| stage.world.start_at(host, stage.world.now));
     assert_eq!(events(&stage.watch(0..SERVERS, 2 * stage.round_ms())), [(dead, Away)]);
 
     // A board that starts now has never been connected with the dead one.
-    let (late, key) = (16, stage.world.hosts[dead].public_key());
+    let late = 16;
+    let key = stage.world.hosts[dead].public_key();
     stage.world.restart(late, 1_000);
     assert_eq!(stage.watch(0..SERVERS, 3 * SLOT_MS), []);
     let presence = stage.node(late).presence();
@@ -261,7 +268,9 @@ fn readers_that_have_missed_the_search_find_the_dead_board_by_its_heartbeat() {
 
 #[test]
 fn inherited_watchers_stay_until_two_readers_confirm_and_then_the_owner_is_asked() {
-    let (mut stage, board, strangers) = (launch("inherited", 20, 8, 1), 15, [4, 5, 6]);
+    let mut stage = launch("inherited", 20, 8, 1);
+    let board = 15;
+    let strangers = [4, 5, 6];
     let is_asked = |stage: &Stage| stage.reason_codes(board).contains(&"contact_exposed".into());
     stage.inherit(board, strangers);
 
@@ -284,7 +293,8 @@ fn inherited_watchers_stay_until_two_readers_confirm_and_then_the_owner_is_asked
 #[test]
 fn inherited_watchers_learn_no_new_contact_although_no_reader_can_send() {
     for is_set_while_off in [false, true] {
-        let (mut stage, board) = (launch("no senders", 20, 8, 1), 15);
+        let mut stage = launch("no senders", 20, 8, 1);
+        let board = 15;
         stage.inherit(board, [4, 5, 6]);
         if is_set_while_off {
             stage.world.hosts[board].contact = Contact::parse(NEW_CONTACT).ok();

@@ -133,7 +133,8 @@ fn starved_crowd_sends_little_more_than_usual_and_seals_soon_afterwards() {
 fn overload_gets_no_board_called_away_and_a_dead_one_is_found_afterwards() {
     for (open, slowdown) in [(6, 9_000), (6, 12_000), (6, 25_000), (30, 12_000)] {
         let mut stage = launch("overload", 30, open, 1);
-        let (round_ms, dead) = (stage.round_ms(), 20);
+        let round_ms = stage.round_ms();
+        let dead = 20;
         let called_away = stage.record_absences();
         stage.set_slowdown(slowdown);
         stage.run_for(4 * round_ms);
@@ -173,7 +174,8 @@ fn boards_say_that_the_network_has_too_few_open_ports() {
 #[test]
 fn cloned_card_signs_only_with_substitutes_that_bring_seals() {
     let mut stage = launch("island", 40, 4, 1);
-    let (hub, clones) = (3, [30, 31, 32, 33, 34]);
+    let hub = 3;
+    let clones = [30, 31, 32, 33, 34];
     let island =
         Vec::from_iter((0..40).map(|host| usize::from(host == hub || clones.contains(&host))));
     stage.world.partition(&island, true);

@@ -18,7 +18,8 @@ fn crowded_launch_keeps_the_founders_together_and_makes_no_board_a_hub() {
     stage.world.limits.accepted = ACCEPTED;
     stage.run_rounds(0);
     let founders = Vec::from_iter((0..SERVERS).map(|host| stage.world.hosts[host].public_key()));
-    let (mut fewest_founders, mut most_peers) = (SERVERS, 0);
+    let mut fewest_founders = SERVERS;
+    let mut most_peers = 0;
     while stage.round() < 3 {
         for host in 0..MEMBERS {
             let peers = stage.node(host).connected_members();

@@ -65,9 +65,11 @@ impl Stage {
 
     /// Tells a host whose addresses its registration should have.
     fn intend(&mut self, host: usize, owner: Option<usize>, reward: Option<usize>) {
-        let mut intended = IntendedRegistration::default();
-        intended.owner = owner.map(|holder| address_of(holder).to_string());
-        intended.reward = reward.map(|holder| address_of(holder).to_string());
+        let intended = IntendedRegistration {
+            owner: owner.map(|holder| address_of(holder).to_string()),
+            reward: reward.map(|holder| address_of(holder).to_string()),
+            ..IntendedRegistration::default()
+        };
         self.world.deliver(host, Input::Registration(intended), 0);
     }
 
@@ -122,7 +124,8 @@ fn copied_registration_earns_nothing_but_a_later_change_of_mind_only_warns() {
 
 #[test]
 fn active_member_forges_nothing_for_a_thief_who_has_copied_its_new_registration() {
-    let (mut stage, thief) = (Stage::with_voters("thief", 5), HOSTS);
+    let mut stage = Stage::with_voters("thief", 5);
+    let thief = HOSTS;
     stage.intend(3, Some(3), None);
     stage.world.ledger.fund(thief, 3);
     stage.world.ledger.send(Transaction::Unregister { owner: 3, host: 3 });
@@ -207,8 +210,10 @@ fn voter_that_has_sold_earns_nothing_also_in_its_last_round() {
     let shares = stage.shares(3);
     stage.world.ledger.register(WITNESS, 1);
     stage.run_rounds(5);
-    let (world, rounds) = (&stage.world, (Round(0), stage.state().round));
-    let (disk, network) = (&world.hosts[WITNESS].disk, &world.participants.network);
+    let world = &stage.world;
+    let rounds = (Round(0), stage.state().round);
+    let disk = &world.hosts[WITNESS].disk;
+    let network = &world.participants.network;
     let period = leavers::of_period(disk, network, rounds, &Figures::default()).unwrap();
     let seller =
         period.leavers.iter().find(|leaver| leaver.entry.address == world.participants.address(3));

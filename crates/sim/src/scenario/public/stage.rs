@@ -82,7 +82,8 @@ impl Stage {
         host: usize,
         is_forced: bool,
     ) -> Result<Restart, RestartRefusal> {
-        let (node, machine) = (self.node(host), &self.world.hosts[host]);
+        let node = self.node(host);
+        let machine = &self.world.hosts[host];
         let now = machine.clock.now(self.world.now);
         let standstill = Standstill::find(node, &[], is_forced, now)?;
         let mut restart = standstill.examine(None, &machine.disk)?;

@@ -36,7 +36,8 @@ impl Stage {
 #[test]
 fn voters_that_come_back_rounds_later_seal_the_registry_to_which_they_are_bound() {
     let mut stage = launch("bound", VOTERS, VOTERS, 1);
-    let (index, seller) = (stage.open_index(), VOTERS - 1);
+    let index = stage.open_index();
+    let seller = VOTERS - 1;
     stage.world.ledger.sell(seller);
     let index = (index..index + 3).find(|index| {
         // The commits get lost for a while, so that all are bound before anybody decides.
@@ -73,7 +74,8 @@ fn voters_whose_votes_do_not_arrive_are_not_called_away() {
     }
     stage.run_rounds(1);
 
-    let (board, round_ms) = (VOTERS - 1, stage.round_ms());
+    let board = VOTERS - 1;
+    let round_ms = stage.round_ms();
     stage.world.drop_votes(stage.open_index(), Step::Prepare, vec![true; VOTERS], 9 * round_ms);
     (0..SERVERS).for_each(|host| stage.world.make_attacker(host, Box::new(Unchanged)));
     stage.run_rounds(2);

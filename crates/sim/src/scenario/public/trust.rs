@@ -122,7 +122,8 @@ fn restart_by_replaced_keys_is_named_only_with_may_halt() {
     stage.world.set_internet_down(0, false);
     stage.run_rounds(2);
 
-    let (id, keys) = (stolen.checkpoint.id(), later_keys());
+    let id = stolen.checkpoint.id();
+    let keys = later_keys();
     let refused = Err(refusal(id, RestartRisk::ReplacedKeys));
     let named = Call::new(1, &keys, FORCE).trust(&stage.world, |list| list.restarts.extend([id]));
     assert_eq!(named, refused);
@@ -190,7 +191,8 @@ fn voided_restart_counts_again_when_the_keepers_sign_it_anew() {
 fn nodes_that_a_list_has_divided_say_so_and_the_next_list_reunites_them() {
     for number in hypernode_seeds::seeds(0..6) {
         let seed = format!("race-{number}");
-        let (mut stage, mut rng) = (stalled(&seed), Rng::from_text(&seed));
+        let mut stage = stalled(&seed);
+        let mut rng = Rng::from_text(&seed);
         let restart = stage.signed_restart(0, false).expect("seals stall");
         let sides = Vec::from_iter((0..HOSTS).map(|host| usize::from(host as u64 > number % 6)));
         stage.world.partition(&sides, true);

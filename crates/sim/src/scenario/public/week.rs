@@ -37,7 +37,8 @@ fn seals_resume_after_most_of_the_weight_was_away_for_a_week() {
     let tip = stage.world.checks.tips[0];
     assert_eq!(tip.height.0, sealed_height + UNSEALED_BLOCKS_MAX);
 
-    let (back_in, round_ms) = (stage.round(), stage.round_ms());
+    let back_in = stage.round();
+    let round_ms = stage.round_ms();
     away.for_each(|host| stage.world.start_at(host, stage.world.now + rng.below(round_ms)));
     stage.run_rounds(3);
     assert!(all_sealed_round(&stage.world, 0..MEMBERS, back_in + 3));
@@ -46,7 +47,8 @@ fn seals_resume_after_most_of_the_weight_was_away_for_a_week() {
             .all(|host| stage.votes(host) && stage.node(host).network().checkpoints.is_empty())
     );
 
-    let (world, after) = (&stage.world, stage.state());
+    let world = &stage.world;
+    let after = stage.state();
     let chain = world.checks.oracle.chain(&world.checks.tips[0].hash);
     assert!(chain.iter().any(|block| block.point == tip), "the blocks of the week are dropped");
     for host in STAYING {

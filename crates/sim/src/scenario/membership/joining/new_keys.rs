@@ -181,7 +181,8 @@ fn key_that_was_dropped_and_admitted_again_signs_only_after_all_that_it_has_sign
     let mut village = JoiningNetwork::pruning("back");
     village.admit(4, 4);
     village.wait_for_first_vote(4, 5);
-    let (member, old) = (village.node(4).address(), village.world.hosts[4].disk.signed);
+    let member = village.node(4).address();
+    let old = village.world.hosts[4].disk.signed;
     village.replace_disk(4, ProtectionState::New);
     village.decide(4, Decision::Drop { member });
     village.world.run_until(village.world.round_start_time(305));

@@ -48,7 +48,8 @@ struct Run {
 fn drawn_holders_earn_only_with_a_node_that_follows_the_chain() {
     for seed in hypernode_seeds::seeds(1..21) {
         let mut run = Run::launched(&format!("holders-{seed}"));
-        let (off_since, seals) = (run.stage.world.now, run.seals());
+        let off_since = run.stage.world.now;
+        let seals = run.seals();
         run.stage.world.switch_off(JUMPER);
         // Once a voter is mute as well, any further trouble stops the seals.
         let mute_from = run.rng.below(3);
@@ -151,7 +152,8 @@ impl Run {
 
     /// Switches `count` hosts off for up to eight rounds.
     fn cut_power(&mut self, count: usize) {
-        let (first, from) = (self.rng.index(WITNESS + 1 - count), self.stage.world.now);
+        let first = self.rng.index(WITNESS + 1 - count);
+        let from = self.stage.world.now;
         (first..first + count).for_each(|host| self.stage.world.switch_off(host));
         self.run_up_to_rounds(8);
         (first..first + count).for_each(|host| self.switch_on(host, from));
@@ -205,13 +207,15 @@ impl Run {
 
     /// Whether a lazy holder has guessed a seal's tag, as one guess in 65,536 does.
     fn is_lucky(&self, host: usize) -> bool {
-        let (key, guesses) = (self.stage.world.hosts[host].public_key(), self.guesses(host));
+        let key = self.stage.world.hosts[host].public_key();
+        let guesses = self.guesses(host);
         let chain = self.sealed_chain();
         chain.iter().any(|block| block.seal.index > 0 && guesses.contains(&tag(&block.seal, &key)))
     }
 
     fn check_lazy_holders(&self) {
-        let (stage, chain) = (&self.stage, self.sealed_chain());
+        let stage = &self.stage;
+        let chain = self.sealed_chain();
         for host in LAZY {
             let key = stage.world.hosts[host].public_key();
             let mut sent =
@@ -228,7 +232,8 @@ impl Run {
 
     /// A board must be heard in each beat that has a block to which it could send its heartbeat.
     fn check_honest_shares(&self) {
-        let (world, chain) = (&self.stage.world, self.sealed_chain());
+        let world = &self.stage.world;
+        let chain = self.sealed_chain();
         let slot_ms = world.participants.network.clock.slot_ms;
         for blocks in chain.chunk_by(|a, b| a.round == b.round) {
             let round = blocks[0].round.0;
