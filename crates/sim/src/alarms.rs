@@ -93,7 +93,8 @@ struct Outage {
 impl fmt::Display for Mail {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Mail { at, by, to, subject_host: about, occasion } = *self;
-        let (at, says) = (Elapsed(at), occasion.name());
+        let at = Elapsed(at);
+        let says = occasion.name();
         write!(f, "{at} host {by} to the owner of host {to}: {says} {about}")
     }
 }
@@ -122,8 +123,8 @@ impl AlertChecker {
         let witnesses = if self.is_up_long_enough(host, now) { witnesses } else { Vec::new() };
         let Some(member) = self.members.get_mut(host) else { return };
         if member.up_since.take().is_some() {
-            let alert_deadline =
-                now + ALERT_DEADLINE_MS + if is_leaving { RESTART_GRACE_MS } else { 0 };
+            let grace_ms = if is_leaving { RESTART_GRACE_MS } else { 0 };
+            let alert_deadline = now + ALERT_DEADLINE_MS + grace_ms;
             member.outage = Outage { began: now, alert_deadline, witnesses, last_alert: None };
         }
     }
@@ -140,23 +141,35 @@ impl AlertChecker {
         let member = &mut self.members[about];
         let is_alarm = occasion == Occasion::Away && to == about;
         let before = if is_alarm { member.outage.last_alert.replace(mail) } else { None };
+
         let since = member.up_since.unwrap_or(member.outage.began);
         let is_stale = at >= since.max(self.checks_begin_at) + DETECTION_DELAY_MS_MAX;
-        let (says, state) = (occasion.name(), member.up_since.map_or("down", |_| "up"));
-        if is_stale && (occasion == Occasion::Away) == member.up_since.is_some() {
+        let is_up = member.up_since.is_some();
+        if is_stale && (occasion == Occasion::Away) == is_up {
+            let says = occasion.name();
+            let state = if is_up { "up" } else { "down" };
             let seconds = (at - since) / 1000;
             return Some(format!(
                 "false alarm: tells the owner of host {to} {says} about host {about}, which has been {state} for {seconds} s"
             ));
         }
+
         let began = member.outage.began;
-        let before = before.filter(|_| began >= self.checks_begin_at)?;
+        if began < self.checks_begin_at {
+            return None;
+        }
+        let before = before?;
         let has_stayed = |host: &usize| self.is_up_since(*host, began);
         let can_know_of_first = has_stayed(&before.by) || open_ports.iter().any(has_stayed);
-        (before.by == by || (has_stayed(&by) && can_know_of_first)).then(|| {
-            let (first, seconds) = (before.by, (at - before.at) / 1000);
-            format!("told twice: tells the owner of host {to} what host {first} has told {seconds} s before")
-        })
+        let is_duplicate = before.by == by || (has_stayed(&by) && can_know_of_first);
+        if !is_duplicate {
+            return None;
+        }
+        let first = before.by;
+        let seconds = (at - before.at) / 1000;
+        Some(format!(
+            "told twice: tells the owner of host {to} what host {first} has told {seconds} s before"
+        ))
     }
 
     /// Returns a violation if a member's outage is past its deadline and the owner was not alerted.
@@ -171,32 +184,38 @@ impl AlertChecker {
         if member.up_since.is_some() || now < alert_deadline {
             return None;
         }
+
         let has_stayed = |host: &usize| self.is_up_long_enough(*host, began);
-        let is_due = |it: &&ConnectedWatcher| {
-            let may_wait = !it.unheard.iter().all(has_stayed) && !open_ports.iter().any(has_stayed);
+        let due_witness = member.outage.witnesses.iter().find(|witness| {
+            let unheard = &witness.unheard;
+            let may_wait = !unheard.iter().all(has_stayed) && !open_ports.iter().any(has_stayed);
             let wait_ms =
-                if may_wait { WAIT_PER_SILENT_WATCHER_MS * it.unheard.len() as u64 } else { 0 };
-            has_stayed(&it.watcher)
-                && it.relay.iter().all(has_stayed)
+                if may_wait { WAIT_PER_SILENT_WATCHER_MS * unheard.len() as u64 } else { 0 };
+            has_stayed(&witness.watcher)
+                && witness.relay.iter().all(has_stayed)
                 && now >= alert_deadline + wait_ms
-        };
-        let watcher = member.outage.witnesses.iter().find(is_due)?.watcher;
+        });
+        let watcher = due_witness?.watcher;
         self.members[host].outage.witnesses.clear();
         self.outages_checked += 1;
+
+        if last_alert.is_some() {
+            return None;
+        }
         let seconds = (now - began) / 1000;
-        last_alert.is_none().then(|| {
-            format!("untold outage: down for {seconds} s, and its owner is not told, although its watcher {watcher} is up")
-        })
+        Some(format!(
+            "untold outage: down for {seconds} s, and its owner is not told, although its watcher {watcher} is up"
+        ))
     }
 
     /// Whether a member has been up without a break since at least `CONNECT_GRACE_MS` before `at`.
     fn is_up_long_enough(&self, host: usize, at: u64) -> bool {
-        let since = at.checked_sub(CONNECT_GRACE_MS).filter(|since| *since >= self.checks_begin_at);
-        since.is_some_and(|since| self.is_up_since(host, since))
+        let Some(since) = at.checked_sub(CONNECT_GRACE_MS) else { return false };
+        since >= self.checks_begin_at && self.is_up_since(host, since)
     }
 
     fn is_up_since(&self, host: usize, time: u64) -> bool {
-        self.members.get(host).and_then(|it| it.up_since).is_some_and(|since| since <= time)
+        self.members.get(host).and_then(|member| member.up_since).is_some_and(|since| since <= time)
     }
 }
 

@@ -60,9 +60,14 @@ impl ClosedPortsReport {
 
 impl fmt::Display for Outage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let time = |seconds: u64| Elapsed(seconds * 1000);
         let Outage { host, cause, from, until } = *self;
-        write!(f, "{} to {} host {host}: {}", time(from), time(until), cause.name())
+        write!(
+            f,
+            "{} to {} host {host}: {}",
+            Elapsed(from * 1000),
+            Elapsed(until * 1000),
+            cause.name()
+        )
     }
 }
 
@@ -102,36 +107,38 @@ pub fn run_closed_ports(seed: &str, nodes: Option<u32>, rounds: Option<u32>) -> 
 /// another host.
 fn draw_outages(hosts: usize, end: u64, rng: &mut Rng) -> Vec<Outage> {
     let last = end.saturating_sub(OUTAGE_GAP_SECONDS);
-    let draw = |host: usize, from: u64, rng: &mut Rng| {
-        let causes = [
-            OutageCause::PowerCut,
-            OutageCause::PowerCut,
-            OutageCause::DeadLine,
-            OutageCause::DeadLine,
-            OutageCause::Stop,
-        ];
-        let longest = OUTAGE_SECONDS[rng.index(OUTAGE_SECONDS.len())];
-        let until = (from + longest - rng.below(longest / 2)).min(last);
-        Outage { host, cause: causes[rng.index(causes.len())], from, until }
-    };
     let mut outages = Vec::new();
     let mut from = WARM_UP_SECONDS + rng.below(60);
     while from < last {
         // Prefer the founder, because the others depend on its open port.
         let host = if rng.one_in(4) { 0 } else { rng.index(hosts) };
-        let first = draw(host, from, rng);
+        let first = draw_outage(host, from, last, rng);
         outages.push(first);
         let mut until = first.until;
         if rng.one_in(3) {
             let other = (host + 1 + rng.index(hosts - 1)) % hosts;
             let later = if rng.one_in(3) { 0 } else { rng.below(first.until - from) };
-            let second = draw(other, from + later, rng);
+            let second = draw_outage(other, from + later, last, rng);
             outages.push(second);
             until = until.max(second.until);
         }
         from = until + OUTAGE_GAP_SECONDS + rng.below(60);
     }
     outages
+}
+
+/// An outage that begins at second `from`, and ends at second `last` at the latest.
+fn draw_outage(host: usize, from: u64, last: u64, rng: &mut Rng) -> Outage {
+    let causes = [
+        OutageCause::PowerCut,
+        OutageCause::PowerCut,
+        OutageCause::DeadLine,
+        OutageCause::DeadLine,
+        OutageCause::Stop,
+    ];
+    let longest = OUTAGE_SECONDS[rng.index(OUTAGE_SECONDS.len())];
+    let until = (from + longest - rng.below(longest / 2)).min(last);
+    Outage { host, cause: causes[rng.index(causes.len())], from, until }
 }
 
 /// Runs the network until second `end`, with these outages and a write every few minutes.

@@ -162,7 +162,8 @@ fn healing_time(options: &Options) -> u64 {
 }
 
 fn run_plan(options: &Options, plan: Vec<Fault>) -> CoinReport {
-    let (story, mut rng) = (Story::draw(options), options.rng().fork("run"));
+    let story = Story::draw(options);
+    let mut rng = options.rng().fork("run");
     let strangers = plan.iter().filter(|fault| fault.kind == FaultKind::Stranger);
     let hosts = strangers.map(|fault| fault.host + 1).fold(options.nodes as usize, usize::max);
     let participants = Rc::new(draw_participants(&story, hosts, &mut rng.fork("cast")));
@@ -194,8 +195,8 @@ fn run_plan(options: &Options, plan: Vec<Fault>) -> CoinReport {
     run.log.tell_statuses(&run.world);
     let story = run.log.story(&plan);
     let sent = run.world.honest_hosts().map(|host| run.world.traffic[host].bytes_sent());
-    let (most_bytes_sent, report) =
-        (sent.max().unwrap_or(0), build_report(options, plan, &run.world));
+    let most_bytes_sent = sent.max().unwrap_or(0);
+    let report = build_report(options, plan, &run.world);
     CoinReport { report, counts: run.log.counts, story, most_bytes_sent }
 }
 
@@ -214,7 +215,9 @@ fn draw_participants(story: &Story, hosts: usize, rng: &mut Rng) -> Participants
         ("depth = 2", format!("depth = {}", 2 + rng.below(5))),
         ("step = 1", format!("step = {}", [1, 1, 4, 10][rng.index(4)])),
     ];
-    edits.extend(story.has_older_revision.then(|| ("revision = 1", "revision = 0".to_owned())));
+    if story.has_older_revision {
+        edits.push(("revision = 1", "revision = 0".to_owned()));
+    }
     let founded = Participants::new(&spec, rng).with_edited_file(&edits);
     founded.into_public(story.weights().len(), &story.readers)
 }
@@ -237,7 +240,30 @@ fn draw_machines(world: &mut World, story: &Story, rng: &mut Rng) {
 /// What a host says of a trouble that must not last, if it has one.
 fn lasting_trouble(world: &World, host: usize) -> Option<String> {
     let mut reasons = world.verdict(host)?.reasons.into_iter();
-    reasons.find(|it| LASTING_TROUBLES.contains(&&*it.code)).map(|it| it.text)
+    reasons.find(|reason| LASTING_TROUBLES.contains(&&*reason.code)).map(|reason| reason.text)
+}
+
+/// The first thing that is wrong with a host, which should have sealed `round` by now.
+fn trouble_of_host(world: &World, index: usize, round: Round) -> Option<String> {
+    let host = &world.hosts[index];
+    let Some(node) = host.node() else { return Some("does not run".to_owned()) };
+    let state = node.sealed_state();
+    let holder = Facts::gather(node, host.clock.now(world.now)).holder?;
+    let is_told_why = holder.registration.voting || holder.quorum.missing_weight.is_some();
+
+    if let Some(text) = lasting_trouble(world, index) {
+        Some(format!("says: {text}"))
+    } else if state.round < round {
+        let first_reason = world.verdict(index)?.reasons.into_iter().next();
+        let text = first_reason.map(|reason| reason.text).unwrap_or_default();
+        Some(format!("has no seal after round {}: {text}", state.round))
+    } else if state.registry != world.ledger.book().registry() {
+        Some("has not sealed the ledger's registry".to_owned())
+    } else if state.registered(&node.address()).is_some() && !is_told_why {
+        Some("has no vote, and is not told what is missing".to_owned())
+    } else {
+        None
+    }
 }
 
 impl Run {
@@ -268,13 +294,15 @@ impl Run {
         self.troubled_until = self.troubled_until.max(round_start(signed.unwrap_or(0)));
         let first = (self.troubled_until.max(self.world.now) - WARM_UP_MS).div_ceil(ROUND_MS);
 
-        let (mut good_rounds, mut trouble) = (0, String::new());
+        let mut good_rounds = 0;
+        let mut trouble = String::new();
         for round in first..first + SETTLING_ROUNDS_MAX {
             // The seal of the round before has had time for some views by the end of the last slot.
             self.run_until(round_start(round) + u64::from(SLOTS) * SLOT_MS - 1_000);
             good_rounds += 1;
             if let Some(found) = self.find_trouble(Round(round - 1)) {
-                (good_rounds, trouble) = (0, found);
+                good_rounds = 0;
+                trouble = found;
             }
             if good_rounds == SETTLED_ROUNDS || self.world.checks.should_stop() {
                 return good_rounds == SETTLED_ROUNDS;
@@ -294,30 +322,10 @@ impl Run {
         if self.owners.is_busy() || self.keepers.is_busy() {
             return Some("somebody has yet to act".to_owned());
         }
-        let trouble_of = |index: usize| {
-            let host = &world.hosts[index];
-            let Some(node) = host.node() else { return Some("does not run".to_owned()) };
-            let state = node.sealed_state();
-            let holder = Facts::gather(node, host.clock.now(world.now)).holder?;
-            let is_told_why = holder.registration.voting || holder.quorum.missing_weight.is_some();
-            if let Some(text) = lasting_trouble(world, index) {
-                Some(format!("says: {text}"))
-            } else if state.round < round {
-                let reason = world.verdict(index)?.reasons.into_iter().next().map(|it| it.text);
-                Some(format!(
-                    "has no seal after round {}: {}",
-                    state.round,
-                    reason.unwrap_or_default()
-                ))
-            } else if state.registry != world.ledger.book().registry() {
-                Some("has not sealed the ledger's registry".to_owned())
-            } else if state.registered(&node.address()).is_some() && !is_told_why {
-                Some("has no vote, and is not told what is missing".to_owned())
-            } else {
-                None
-            }
-        };
-        world.honest_hosts().find_map(|host| Some(format!("host {host} {}", trouble_of(host)?)))
+        world.honest_hosts().find_map(|host| {
+            let trouble = trouble_of_host(world, host, round)?;
+            Some(format!("host {host} {trouble}"))
+        })
     }
 
     fn check_keepers_were_quick(&mut self) {

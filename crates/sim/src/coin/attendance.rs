@@ -34,55 +34,64 @@ pub(crate) struct Attendance {
 impl Attendance {
     /// Notes who has had no trouble since the last call.
     pub(crate) fn take(&mut self, world: &World) {
-        let time = std::mem::replace(&mut self.taken_at, world.now)..world.now;
+        let time = self.taken_at..world.now;
+        self.taken_at = world.now;
         for index in world.honest_hosts().filter(|host| is_well(world, *host, time.start)) {
-            let (incarnation, restarts) =
-                (world.hosts[index].incarnation, restarts_of(world, index));
+            let incarnation = world.hosts[index].incarnation;
+            let restarts = restarts_of(world, index);
             let stretches = self.stretches.entry(index).or_default();
-            match stretches.last_mut() {
-                Some(last)
-                    if (last.time.end, last.incarnation, &last.restarts)
-                        == (time.start, incarnation, &restarts) =>
-                {
-                    last.time.end = time.end;
-                }
-                _ => stretches.push(Stretch { time: time.end..time.end, incarnation, restarts }),
+            if let Some(last) = stretches.last_mut()
+                && last.time.end == time.start
+                && last.incarnation == incarnation
+                && last.restarts == restarts
+            {
+                last.time.end = time.end;
+            } else {
+                stretches.push(Stretch { time: time.end..time.end, incarnation, restarts });
             }
         }
     }
 
     /// Whether a host has had no trouble in all this time, and has followed the same restarts.
     pub(crate) fn has_been_well(&self, host: usize, time: Range<u64>) -> bool {
-        let last = self.stretches.get(&host).and_then(|it| it.last());
-        last.is_some_and(|it| it.time.start <= time.start && time.end <= it.time.end)
+        let last = self.stretches.get(&host).and_then(|stretches| stretches.last());
+        last.is_some_and(|stretch| stretch.time.start <= time.start && time.end <= stretch.time.end)
     }
 
     /// Checks the sealed chain, and returns how many rounds were owed to all hosts together.
     pub(crate) fn check_shares(&self, world: &mut World) -> u64 {
-        let (oracle, mut owed, mut lost) = (&world.checks.oracle, 0, Vec::new());
+        let oracle = &world.checks.oracle;
         let Some(newest) = world.newest_honest_seal() else { return 0 };
-        let (chain, seals) =
-            (oracle.chain(&newest.checkpoint.block), oracle.round_seals(&newest.checkpoint.id()));
+        let chain = oracle.chain(&newest.checkpoint.block);
+        let seals = oracle.round_seals(&newest.checkpoint.id());
+
+        let mut owed = 0;
+        let mut lost = Vec::new();
         for blocks in chain.chunk_by(|a, b| a.round == b.round) {
             let round = blocks[0].round;
             let anchor = oracle.seal_by_id(&oracle.anchor(&blocks[0].point.hash, round).checkpoint);
             // Blocks take the messages of the anchor's members, and the newest seal says who earns.
-            let counting = [anchor, seals.iter().copied().rfind(|it| it.checkpoint.round < round)];
+            let counting =
+                [anchor, seals.iter().copied().rfind(|seal| seal.checkpoint.round < round)];
             for host in 0..world.participants.nodes {
-                let (key, address) =
-                    (world.hosts[host].public_key(), world.participants.address(host));
+                let key = world.hosts[host].public_key();
+                let address = world.participants.address(host);
                 let is_registered = counting
                     .iter()
-                    .all(|it| it.is_some_and(|it| it.state.registered(&address).is_some()));
+                    .all(|seal| seal.is_some_and(|seal| seal.state.registered(&address).is_some()));
                 if is_registered && blocks.iter().any(|block| self.could_reach(world, host, block))
                 {
                     owed += 1;
-                    let is_heard =
-                        blocks.iter().any(|it| it.forger == key || it.senders.contains(&key));
-                    lost.extend((!is_heard).then_some((host, round)));
+                    let is_heard = blocks
+                        .iter()
+                        .any(|block| block.forger == key || block.senders.contains(&key));
+                    if !is_heard {
+                        lost.push((host, round));
+                    }
                 }
             }
         }
+
         for (host, round) in lost.into_iter().take(3) {
             world.checks.blame(
                 world.now,
@@ -96,23 +105,29 @@ impl Attendance {
     /// Whether a host and the forger of a block were well from before its round until the block.
     fn could_reach(&self, world: &World, host: usize, block: &CheckedBlock) -> bool {
         let start = world.round_start_time(block.round.0);
-        let forged_at = world.checks.forged.get(&block.point.hash).filter(|at| **at > start);
-        let Some(until) = forged_at.filter(|_| block.slot.0 >= FIRST_CERTAIN_SLOT) else {
+        let Some(&forged_at) = world.checks.forged.get(&block.point.hash) else { return false };
+        if forged_at <= start || block.slot.0 < FIRST_CERTAIN_SLOT {
             return false;
-        };
-        let restarts_of = |host: usize| {
-            let covers =
-                |it: &&Stretch| it.time.start + RECOVERY_MS <= start && *until <= it.time.end;
-            Some(&self.stretches.get(&host)?.iter().find(covers)?.restarts)
-        };
-        let forger = world.participants.host_of(&block.forger).and_then(restarts_of);
-        forger.is_some() && forger == restarts_of(host)
+        }
+        let Some(forger) = world.participants.host_of(&block.forger) else { return false };
+        let forger_restarts = self.restarts_while_well(forger, start..forged_at);
+        forger_restarts.is_some()
+            && forger_restarts == self.restarts_while_well(host, start..forged_at)
+    }
+
+    /// The restarts that a host followed, if it was well in all this time and had recovered before.
+    fn restarts_while_well(&self, host: usize, time: Range<u64>) -> Option<&[Hash]> {
+        let stretch = self.stretches.get(&host)?.iter().find(|stretch| {
+            stretch.time.start + RECOVERY_MS <= time.start && time.end <= stretch.time.end
+        })?;
+        Some(&stretch.restarts)
     }
 }
 
 /// Whether a host runs, has a member as its peer, and has met no fault since a time.
 fn is_well(world: &World, index: usize, since: u64) -> bool {
-    let (host, link) = (&world.hosts[index], &world.net.impairments[index]);
+    let host = &world.hosts[index];
+    let link = &world.net.impairments[index];
     let is_connected = host.node().is_some_and(|node| {
         let mut peers =
             node.connected_members().map(|(peer, _)| &world.hosts[world.net.remote_host(peer)]);
@@ -125,11 +140,11 @@ fn is_well(world: &World, index: usize, since: u64) -> bool {
         && world.silence_excused_until(index, since).is_none();
     // Such a host rightly sends no heartbeats.
     let open = world.checks.seals.next_seal_index(index);
-    let has_voted_ahead = host.disk.signed.vote.is_some_and(|it| it.index > open);
+    let has_voted_ahead = host.disk.signed.vote.is_some_and(|vote| vote.index > open);
     !has_voted_ahead && is_connected && !is_impaired && !is_cut && has_clock && !host.disk.full
 }
 
 fn restarts_of(world: &World, host: usize) -> Vec<Hash> {
     let listed = world.hosts[host].node().into_iter().flat_map(|node| &node.network().checkpoints);
-    listed.map(|it| it.checkpoint.id()).collect()
+    listed.map(|listed| listed.checkpoint.id()).collect()
 }

@@ -88,17 +88,22 @@ impl<'a> Call<'a> {
             None => None,
         };
 
-        let (node, machine) = (node_of(world, self.host), &world.hosts[self.host]);
-        let (now, is_forced) = (machine.clock.now(world.now), self.consent.may_undo_seals);
+        let node = node_of(world, self.host);
+        let machine = &world.hosts[self.host];
+        let now = machine.clock.now(world.now);
+        let is_forced = self.consent.may_undo_seals;
         let examined = Standstill::find(node, self.without, is_forced, now)
             .and_then(|standstill| standstill.examine(given, &machine.disk));
 
         match examined {
             Ok(mut restart) => {
-                let keys = self.keys_among(node.network().restart_keys());
-                keys.for_each(|key| restart.sign(key, node.network()));
-                let is_signed = restart.missing_signatures(node.network()) == 0;
-                is_signed.then(|| Signed::Restart(Box::new(restart))).ok_or(Refusal::OtherKeys)
+                for key in self.keys_among(node.network().restart_keys()) {
+                    restart.sign(key, node.network());
+                }
+                if restart.missing_signatures(node.network()) != 0 {
+                    return Err(Refusal::OtherKeys);
+                }
+                Ok(Signed::Restart(Box::new(restart)))
             }
             Err(RestartRefusal::NeedsList) if given.is_none() => self.trust(world, |_| {}),
             Err(objection) => {
@@ -131,15 +136,20 @@ impl<'a> Call<'a> {
     }
 
     fn sign_list(&self, world: &World, list: TrustList) -> Result<Signed, Refusal> {
-        let (node, now) = (node_of(world, self.host), world.hosts[self.host].clock.now(world.now));
+        let node = node_of(world, self.host);
+        let now = world.hosts[self.host].clock.now(world.now);
         let mut signed = SignedList { list, signatures: Default::default() };
         node.check_list(&signed, self.consent, now).map_err(Refusal::List)?;
 
-        let rivals = node.rival_list().map_or(&[][..], |it| &it.restart_keys);
+        let rivals = node.rival_list().map_or(&[][..], |rival| &rival.restart_keys);
         let asked = [node.network().restart_keys(), &signed.list.restart_keys, rivals].concat();
-        self.keys_among(&asked).for_each(|key| signed.sign(key, node.network()));
-        let is_signed = signed.is_signed_for(node.network());
-        is_signed.then_some(Signed::List(signed)).ok_or(Refusal::OtherKeys)
+        for key in self.keys_among(&asked) {
+            signed.sign(key, node.network());
+        }
+        if !signed.is_signed_for(node.network()) {
+            return Err(Refusal::OtherKeys);
+        }
+        Ok(Signed::List(signed))
     }
 
     /// The commands take only the keys that they ask for.
@@ -169,12 +179,13 @@ impl fmt::Display for Signed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Signed::Restart(restart) => {
-                let (checkpoint, voters) = (restart.checkpoint, restart.voters.len());
+                let checkpoint = restart.checkpoint;
+                let voters = restart.voters.len();
                 let id = checkpoint.id().short();
                 write!(f, "restart {id} for seal {}, with {voters} voters", checkpoint.index)
             }
             Signed::List(SignedList { list, .. }) => {
-                let named = Vec::from_iter(list.restarts.iter().map(|it| it.short()));
+                let named = Vec::from_iter(list.restarts.iter().map(|restart| restart.short()));
                 write!(f, "list {}, which names the restarts [{}]", list.number, named.join(" "))
             }
         }
@@ -192,6 +203,6 @@ pub(super) fn node_of(world: &World, host: usize) -> &Node {
 
 /// Whether the status of a host has a reason with these words in its code or its text.
 pub(super) fn says(world: &World, host: usize, words: &str) -> bool {
-    let mut reasons = world.verdict(host).into_iter().flat_map(|it| it.reasons);
-    reasons.any(|it| it.code == words || it.text.contains(words))
+    let mut reasons = world.verdict(host).into_iter().flat_map(|verdict| verdict.reasons);
+    reasons.any(|reason| reason.code == words || reason.text.contains(words))
 }

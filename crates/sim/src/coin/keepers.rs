@@ -6,7 +6,7 @@
 //! each. Once all is healed, two runs of their command must be enough.
 
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::network::trust_list::{SignedList, TrustList};
+use hypernode_core::types::network::trust_list::SignedList;
 use hypernode_core::types::rng::Rng;
 
 use super::ROUND_MS;
@@ -120,25 +120,35 @@ impl Keepers {
         }
         if let Some(remedy) = self.half_signed.take() {
             self.sign_and_send(world, remedy, host, attendance, log);
-        } else if !self.repeat_list(world, host, log)
-            && !self.change_trust(world, host, log)
-            && !self.hesitate(world)
-        {
-            self.half_signed = self.way_out.find(world, &self.keys);
+            return;
         }
+        if self.repeat_list(world, host, log) {
+            return;
+        }
+        if self.change_trust(world, host, log) {
+            return;
+        }
+        if self.hesitate(world) {
+            return;
+        }
+        self.half_signed = self.way_out.find(world, &self.keys);
     }
 
     /// Returns whether slow keepers still leave the advice to restart aside.
     fn hesitate(&mut self, world: &World) -> bool {
         let is_advised = self.is_slow && advises_restart(world);
-        self.advised_since = is_advised.then(|| self.advised_since.unwrap_or(world.now));
-        self.advised_since.is_some_and(|it| world.now < it + SLOW_KEEPERS_ROUNDS * ROUND_MS)
+        if !is_advised {
+            self.advised_since = None;
+            return false;
+        }
+        let since = *self.advised_since.get_or_insert(world.now);
+        world.now < since + SLOW_KEEPERS_ROUNDS * ROUND_MS
     }
 
     /// Sends a list again beside a node that has missed it. Returns whether there was one.
     fn repeat_list(&self, world: &mut World, host: usize, log: &mut Log) -> bool {
         let number = node_of(world, host).network().list_number();
-        let Some(missed) = self.lists.iter().find(|it| it.list.number > number) else {
+        let Some(missed) = self.lists.iter().find(|signed| signed.list.number > number) else {
             return false;
         };
 
@@ -172,24 +182,26 @@ impl Keepers {
         if self.wants_new_keys {
             keys.extend(later_keys());
         }
-        let change = |list: &mut TrustList| {
+        let signed = Call::new(host, &keys, TRUST).trust(world, |list| {
             if let Some(reader) = self.wanted_reader {
                 list.readers[0] = world.participants.reader(reader);
             }
             if self.wants_new_keys {
                 replace_keys(list, &later_keys());
             }
-        };
-        let Ok(signed) = Call::new(host, &keys, TRUST).trust(world, change) else { return false };
+        });
+        let Ok(signed) = signed else { return false };
 
         if self.wanted_reader.take().is_some() {
             log.count("reader_lists");
         }
-        if std::mem::take(&mut self.wants_new_keys) {
+        if self.wants_new_keys {
+            self.wants_new_keys = false;
             log.count("keys_replaced");
             self.keys = later_keys();
         }
-        if std::mem::take(&mut self.wants_to_void) {
+        if self.wants_to_void {
+            self.wants_to_void = false;
             log.count("restarts_voided");
         }
         self.send(world, host, &signed, "network trust", log);

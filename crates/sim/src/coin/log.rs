@@ -33,8 +33,10 @@ impl Log {
                 }
                 continue;
             };
-            let reasons = verdict.reasons.iter().map(|it| format!("; {}: {}", it.code, it.text));
-            let (seal, peers) = (status.seal.adopted, status.peers.masternodes);
+            let reasons =
+                verdict.reasons.iter().map(|reason| format!("; {}: {}", reason.code, reason.text));
+            let seal = status.seal.adopted;
+            let peers = status.peers.masternodes;
             let what = format!("host {host} has seal {seal} and {peers} peers");
             self.tell(world.now, what + &String::from_iter(reasons));
         }

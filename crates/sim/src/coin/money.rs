@@ -11,27 +11,32 @@ use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::pow::PowAddress;
 
-use super::commands::running_hosts;
+use super::commands::{node_of, running_hosts};
 use crate::oracle::{Payout, ValidSeal};
 use crate::world::World;
 
 /// Checks that each host computes the oracle's payout: for all rounds, for both halves of them, and
 /// for each seal by itself. Returns how many payouts were compared.
 pub(crate) fn check_payouts(world: &mut World) -> u64 {
-    let (seals, mut compared, mut wrong) = (common_seals(world), 0, Vec::new());
-    let (whole, half) = (&seals[..], seals.len() / 2);
+    let seals = common_seals(world);
+    let whole = &seals[..];
+    let half = seals.len() / 2;
     // There is no seal if no honest host runs.
     let first_half = whole.get(..=half).unwrap_or_default();
     let periods = [whole, first_half, &whole[half..]].into_iter().chain(whole.windows(2));
+
+    let mut compared = 0;
+    let mut wrong = Vec::new();
     for seals in periods.filter(|seals| seals.len() > 1) {
         let expected = world.checks.oracle.payout(seals);
-        // A node that has jumped to a recent seal refuses to pay for the rounds before that.
-        for host in
-            running_hosts(world).filter(|it| Floor::of(&world.hosts[*it].disk) == Floor::default())
-        {
+        for host in running_hosts(world) {
+            // A node that has jumped to a recent seal refuses to pay for the rounds before that.
+            if Floor::of(&world.hosts[host].disk) != Floor::default() {
+                continue;
+            }
             compared += 1;
-            if read_period(world, host, seals).map(|it| to_payout(&it)).as_ref() != Some(&expected)
-            {
+            let payout = read_period(world, host, seals).map(|period| to_payout(&period));
+            if payout.as_ref() != Some(&expected) {
                 wrong.push((
                     host,
                     seals[0].checkpoint.index,
@@ -40,6 +45,7 @@ pub(crate) fn check_payouts(world: &mut World) -> u64 {
             }
         }
     }
+
     for (host, from, to) in wrong.into_iter().take(3) {
         world.checks.blame(
             world.now,
@@ -58,18 +64,9 @@ pub(super) fn check_no_collateral_earns_twice(
     world: &mut World,
     collateral_of: &BTreeMap<PowAddress, usize>,
 ) {
-    let pays_twice = |seals: &&[&ValidSeal]| {
-        let Some(period) = running_hosts(world).find_map(|host| read_period(world, host, seals))
-        else {
-            return false;
-        };
-        let mut paid = BTreeSet::new();
-        let mut collaterals =
-            earners(&period).filter_map(|(entry, _)| collateral_of.get(&entry.owner));
-        collaterals.any(|collateral| !paid.insert(collateral))
-    };
-    let found = common_seals(world).windows(2).find(pays_twice).map(|it| it[1].checkpoint.index);
-    if let Some(index) = found {
+    let seals = common_seals(world);
+    if let Some(pair) = seals.windows(2).find(|pair| pays_twice(world, pair, collateral_of)) {
+        let index = pair[1].checkpoint.index;
         world.checks.report_violation(
             world.now,
             None,
@@ -78,48 +75,69 @@ pub(super) fn check_no_collateral_earns_twice(
     }
 }
 
+/// Whether one collateral earns under two entries in the rounds after the first of these seals.
+fn pays_twice(
+    world: &World,
+    seals: &[&ValidSeal],
+    collateral_of: &BTreeMap<PowAddress, usize>,
+) -> bool {
+    let Some(period) = running_hosts(world).find_map(|host| read_period(world, host, seals)) else {
+        return false;
+    };
+    let mut paid = BTreeSet::new();
+    let mut collaterals = earners(&period).filter_map(|(entry, _)| collateral_of.get(&entry.owner));
+    collaterals.any(|collateral| !paid.insert(collateral))
+}
+
 /// Checks that no seal has kept a seller voting while four registered nodes ran and were a quorum.
 pub(super) fn check_sellers_are_released(world: &mut World) {
-    let restarts = running_hosts(world)
-        .next()
-        .and_then(|host| world.hosts[host].node())
-        .map(|it| it.network().clone());
-    let keeps_seller = |seal: &&ValidSeal| {
-        let state = &seal.state;
-        let heard = || {
-            state
-                .heard
-                .iter()
-                .filter_map(|it| Some((it.last_round, state.registered(&it.address)?)))
-        };
-        let running = || heard().filter(|(round, _)| *round == state.round);
-        let weight = |(_, entry): (_, &Registered)| u64::from(entry.weight);
-        !state.leaving.is_empty()
-            && restarts.as_ref().is_none_or(|it| it.listed(seal.checkpoint.index).is_none())
-            && running().count() >= 4
-            && is_two_thirds(running().map(weight).sum(), heard().map(weight).sum())
-    };
-    if let Some(index) =
-        common_seals(world).into_iter().find(keeps_seller).map(|it| it.checkpoint.index)
-    {
+    let network = running_hosts(world).next().map(|host| node_of(world, host).network());
+    let keeping_seller = common_seals(world).into_iter().find(|seal| {
+        !seal.state.leaving.is_empty()
+            && network.is_none_or(|network| network.listed(seal.checkpoint.index).is_none())
+            && has_running_quorum(seal)
+    });
+    if let Some(seal) = keeping_seller {
+        let index = seal.checkpoint.index;
         let what =
             format!("seal {index} keeps a seller voting, although four registered nodes run");
         world.checks.report_violation(world.now, None, what);
     }
 }
 
+/// Whether at least four registered nodes were heard in a seal's round, and have a quorum among all
+/// registered nodes that were heard.
+fn has_running_quorum(seal: &ValidSeal) -> bool {
+    let state = &seal.state;
+    let mut running = 0;
+    let mut running_weight = 0;
+    let mut heard_weight = 0;
+    for heard in state.heard.iter() {
+        let Some(entry) = state.registered(&heard.address) else { continue };
+        heard_weight += u64::from(entry.weight);
+        if heard.last_round == state.round {
+            running += 1;
+            running_weight += u64::from(entry.weight);
+        }
+    }
+    running >= 4 && is_two_thirds(running_weight, heard_weight)
+}
+
 /// The round seals that all running honest hosts have adopted, from genesis on.
 fn common_seals(world: &World) -> Vec<&ValidSeal> {
     let adopted = running_hosts(world).filter_map(|host| world.checks.seals.newest_adopted(host));
-    adopted
-        .min_by_key(|it| it.index)
-        .map_or(Vec::new(), |it| world.checks.oracle.round_seals(&it.id()))
+    match adopted.min_by_key(|checkpoint| checkpoint.index) {
+        Some(oldest) => world.checks.oracle.round_seals(&oldest.id()),
+        None => Vec::new(),
+    }
 }
 
 /// What `hypernode rewards` reads on a host, for the rounds after the first of these seals.
 fn read_period(world: &World, host: usize, seals: &[&ValidSeal]) -> Option<Period> {
-    let (disk, network) = (&world.hosts[host].disk, world.hosts[host].node()?.network());
-    let (first, last) = (seals.first()?.checkpoint, seals.last()?.checkpoint);
+    let disk = &world.hosts[host].disk;
+    let network = world.hosts[host].node()?.network();
+    let first = seals.first()?.checkpoint;
+    let last = seals.last()?.checkpoint;
     let (from, before) = match first.index {
         0 => (network.first_round, Figures::default()),
         _ => (first.round.next(), tables::figures_from(disk, first.round)?.1),
@@ -130,8 +148,9 @@ fn read_period(world: &World, host: usize, seals: &[&ValidSeal]) -> Option<Perio
 /// The entries under which shares were earned in a period, with those shares.
 fn earners(period: &Period) -> impl Iterator<Item = (&Registered, u64)> {
     let members = period.figures.members.iter();
-    let members = members.filter_map(|it| Some((period.entries.get(&it.address)?, it.shares)));
-    let left = period.leavers.iter().map(|it| (&it.entry, it.figures.shares));
+    let members =
+        members.filter_map(|member| Some((period.entries.get(&member.address)?, member.shares)));
+    let left = period.leavers.iter().map(|leaver| (&leaver.entry, leaver.figures.shares));
     members.chain(left).filter(|(_, shares)| *shares > 0)
 }
 

@@ -3,7 +3,7 @@
 
 use hypernode_core::contract::tables;
 use hypernode_core::rules::quorum::is_two_thirds;
-use hypernode_core::types::checkpoint::{Checkpoint, Voter};
+use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::sign::Lock;
 
 use super::ROUND_MS;
@@ -17,17 +17,17 @@ const ROUNDS_TO_SEAL: u64 = 3;
 /// Checks that no host lacks seals while a quorum of its voters has long been able to make one.
 pub(super) fn check_able_voters_seal(world: &mut World, attendance: &Attendance) {
     let since = world.now.saturating_sub(ROUNDS_TO_SEAL * ROUND_MS);
-    let is_stuck = |host: &usize| {
+    let stuck = running_hosts(world).find(|host| {
         let next_round = node_of(world, *host).sealed_state().round.0 + 1;
         world.end_of_forging(next_round) < since
             && attendance.has_been_well(*host, since..world.now)
             && !is_restart_needed(world, attendance, *host)
-    };
+    });
 
-    let stuck = running_hosts(world).find(is_stuck);
     if let Some(host) = stuck {
-        let view_of = |host| Some(world.status(host)?.seal.open?.view);
-        let views = Vec::from_iter((0..world.participants.nodes).map(view_of));
+        let views = Vec::from_iter(
+            (0..world.participants.nodes).map(|host| Some(world.status(host)?.seal.open?.view)),
+        );
         let what = format!("gets no seal, although a quorum runs; the views are {views:?}");
         world.checks.blame(world.now, host, what);
     }
@@ -35,24 +35,30 @@ pub(super) fn check_able_voters_seal(world: &mut World, attendance: &Attendance)
 
 /// Whether the voters of a host's chain have lacked a quorum that was able to seal.
 pub(super) fn is_restart_needed(world: &World, attendance: &Attendance, host: usize) -> bool {
-    let Some(sealed) = world.hosts[host].node().and(world.checks.seals.newest_adopted(host)) else {
+    if world.hosts[host].node().is_none() {
         return true;
-    };
+    }
+    let Some(sealed) = world.checks.seals.newest_adopted(host) else { return true };
 
     let since = world.now.saturating_sub(ROUNDS_TO_SEAL * ROUND_MS);
-    let is_able = |voter: &&Voter| {
-        world.participants.host_of(&voter.public_key).is_some_and(|it| {
-            attendance.has_been_well(it, since..world.now) && can_vote_after(world, it, sealed)
-        })
-    };
-    let voters = &node_of(world, host).sealed_state().voters;
-    let weight = |voter: &Voter| u64::from(voter.weight);
-    !is_two_thirds(voters.iter().filter(is_able).map(weight).sum(), voters.iter().map(weight).sum())
+    let mut able_weight = 0;
+    let mut all_weight = 0;
+    for voter in node_of(world, host).sealed_state().voters.iter() {
+        all_weight += u64::from(voter.weight);
+        if let Some(voter_host) = world.participants.host_of(&voter.public_key)
+            && attendance.has_been_well(voter_host, since..world.now)
+            && can_vote_after(world, voter_host, sealed)
+        {
+            able_weight += u64::from(voter.weight);
+        }
+    }
+    !is_two_thirds(able_weight, all_weight)
 }
 
 /// Whether a host has this seal, and nothing that it has signed binds it to what is lost.
 fn can_vote_after(world: &World, host: usize, sealed: &Checkpoint) -> bool {
-    let (machine, open) = (&world.hosts[host], world.checks.seals.next_seal_index(host));
+    let machine = &world.hosts[host];
+    let open = world.checks.seals.next_seal_index(host);
     if world.checks.seals.newest_adopted(host) != Some(sealed) {
         return false;
     }
@@ -62,7 +68,7 @@ fn can_vote_after(world: &World, host: usize, sealed: &Checkpoint) -> bool {
 
     match machine.disk.signed.vote {
         Some(vote) if vote.index > open => false,
-        Some(vote) if vote.index == open => vote.lock.is_none_or(|it| is_kept(world, open, it)),
+        Some(vote) if vote.index == open => vote.lock.is_none_or(|lock| is_kept(world, open, lock)),
         _ => true,
     }
 }

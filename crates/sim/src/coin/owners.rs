@@ -57,8 +57,8 @@ impl Owners {
         let Some(until) = self.sellers.get(&host) else { return };
         let machine = &world.hosts[host];
         let facts = machine.node().map(|node| Facts::gather(node, machine.clock.now(world.now)));
-        let holder = facts.and_then(|it| it.holder);
-        let is_released = holder.is_some_and(|it| it.registration.stage == Stage::Ended);
+        let holder = facts.and_then(|facts| facts.holder);
+        let is_released = holder.is_some_and(|holder| holder.registration.stage == Stage::Ended);
         if !is_released && world.now < *until {
             return;
         }
