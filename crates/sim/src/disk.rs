@@ -108,7 +108,8 @@ impl Disk {
             self.apply(&rows);
             self.seen = seen;
             self.lost_batch_count += 1;
-            seals.extend(rows.0.into_keys().filter(|it| it.0 == Table::Seals).map(|it| it.1));
+            let seal_rows = rows.0.into_keys().filter(|(table, _)| *table == Table::Seals);
+            seals.extend(seal_rows.map(|(_, key)| key));
         }
         seals
     }
@@ -137,25 +138,30 @@ impl Disk {
 
     /// Makes a backup of the tables and the sign state.
     pub(crate) fn back_up(&mut self) {
-        let (tables, sign_state, sign_state_at_last_batch) =
-            (self.tables.clone(), self.signed, self.seen);
-        self.backup = Some(Box::new(Backup { tables, sign_state, sign_state_at_last_batch }));
+        self.backup = Some(Box::new(Backup {
+            tables: self.tables.clone(),
+            sign_state: self.signed,
+            sign_state_at_last_batch: self.seen,
+        }));
     }
 
     /// Restores the backup, if there is one.
     pub(crate) fn restore(&mut self) {
-        if let Some(backup) = self.backup.take() {
-            let Backup { tables, sign_state, sign_state_at_last_batch } = *backup;
-            self.restore_count += 1;
-            self.unflushed.clear();
-            match self.sign_state_restore_mode {
-                // Only the sign state's file is overwritten. The tables stay.
-                Some(ProtectionState::Proven) => self.signed = sign_state,
-                Some(protection) => {
-                    (self.tables, self.seen) = (tables, sign_state_at_last_batch);
-                    self.signed = SignState { protection, ..sign_state };
-                }
-                None => (self.tables, self.seen) = (tables, sign_state_at_last_batch),
+        let Some(backup) = self.backup.take() else { return };
+        let Backup { tables, sign_state, sign_state_at_last_batch } = *backup;
+        self.restore_count += 1;
+        self.unflushed.clear();
+        match self.sign_state_restore_mode {
+            // Only the sign state's file is overwritten. The tables stay.
+            Some(ProtectionState::Proven) => self.signed = sign_state,
+            Some(protection) => {
+                self.tables = tables;
+                self.seen = sign_state_at_last_batch;
+                self.signed = SignState { protection, ..sign_state };
+            }
+            None => {
+                self.tables = tables;
+                self.seen = sign_state_at_last_batch;
             }
         }
     }
@@ -169,7 +175,9 @@ impl Disk {
 
     /// Empties the database. The sign state stays, since it is stored elsewhere.
     pub(crate) fn wipe(&mut self) {
-        (self.tables, self.seen, self.unflushed) = Default::default();
+        self.tables = Default::default();
+        self.seen = SignState::default();
+        self.unflushed.clear();
         self.restore_count += 1;
     }
 

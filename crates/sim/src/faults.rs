@@ -225,9 +225,11 @@ impl FromStr for Mix {
 }
 
 fn parse_count(text: &str, most: u32) -> Result<u32, String> {
-    let digits = text.bytes().all(|byte| byte.is_ascii_digit());
-    let number = text.parse().ok().filter(|number| digits && *number <= most);
-    number.ok_or_else(|| format!("{text:?} is not a number up to {most}"))
+    let is_digits = text.bytes().all(|byte| byte.is_ascii_digit());
+    match text.parse::<u32>() {
+        Ok(number) if is_digits && number <= most => Ok(number),
+        _ => Err(format!("{text:?} is not a number up to {most}")),
+    }
 }
 
 impl Mix {
@@ -279,9 +281,10 @@ pub(crate) fn draw_fault_plan(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> V
                 FaultKind::Stranger => scope.nodes + number,
                 FaultKind::Byzantine => {
                     // Exceed the safe number of Byzantine voters only if the mix asks for that.
-                    let host =
-                        order.get(number).filter(|_| mix.may_break_agreement() || number < most);
-                    let Some(host) = host else { break };
+                    if number >= most && !mix.may_break_agreement() {
+                        break;
+                    }
+                    let Some(host) = order.get(number) else { break };
                     *host
                 }
                 kind if kind.is_byzantine() => {
@@ -311,7 +314,10 @@ pub(crate) fn draw_fault_plan(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> V
 }
 
 fn pick(from: &[usize], rng: &mut Rng) -> Option<usize> {
-    (!from.is_empty()).then(|| from[rng.index(from.len())])
+    if from.is_empty() {
+        return None;
+    }
+    Some(from[rng.index(from.len())])
 }
 
 /// Whether the hosts in `bad` can break agreement, which takes a third of the weight. If absent
@@ -332,7 +338,8 @@ fn byzantine_order(scope: &FaultScope, rng: &mut Rng) -> (Vec<usize>, usize) {
     }
     let mut chosen = BTreeSet::new();
     // A host that would make the Byzantine weight too large moves to the end.
-    let (mut bad, mut rest) = (Vec::new(), Vec::new());
+    let mut bad = Vec::new();
+    let mut rest = Vec::new();
     for host in order {
         chosen.insert(host);
         if can_break_agreement(&scope.weights, scope.voters_go, &chosen) {
@@ -348,7 +355,8 @@ fn byzantine_order(scope: &FaultScope, rng: &mut Rng) -> (Vec<usize>, usize) {
 }
 
 fn draw_fault(kind: FaultKind, host: usize, scope: &FaultScope, rng: &mut Rng) -> Fault {
-    let (slot, round) = (scope.slot_ms, scope.round_ms);
+    let slot = scope.slot_ms;
+    let round = scope.round_ms;
     let phase = scope.heal.saturating_sub(scope.start).max(1);
     let at = scope.start + rng.below(phase);
     let sign = if rng.one_in(2) { 1 } else { -1 };

@@ -12,7 +12,6 @@ use std::rc::Rc;
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::network::trust_list::TrustList;
 use hypernode_core::types::rng::Rng;
 
 use super::commands::{
@@ -90,8 +89,9 @@ struct Trial {
 
 /// Runs the sequence with this number, which is below [`SEQUENCES`].
 pub fn try_sequence(number: u64) -> Outcome {
-    let kind_at = |place: u32| number / STEP_KINDS.pow(place) % STEP_KINDS;
-    let steps = Vec::from_iter((0..STEPS_PER_SEQUENCE).rev().map(kind_at).map(Step::numbered));
+    let kinds =
+        (0..STEPS_PER_SEQUENCE).rev().map(|place| number / STEP_KINDS.pow(place) % STEP_KINDS);
+    let steps = Vec::from_iter(kinds.map(Step::numbered));
     // Neighbouring sequences differ only in a member, so the keeper's node must not follow from that.
     try_steps(&steps, Rng::from_text(&number.to_string()).index(MEMBERS))
 }
@@ -123,15 +123,14 @@ fn try_steps(steps: &[Step], home: usize) -> Outcome {
 impl Step {
     fn numbered(kind: u64) -> Step {
         let kind = u8::try_from(kind).expect("there are few kinds");
-        let member = |first: u8| usize::from(kind - first);
         match kind {
             // Member 0 is always on the near side.
             0..8 => Step::Cut(kind << 1),
             8 => Step::Rounds,
-            9..13 => Step::Restart(member(9)),
-            13..17 => Step::List(member(13)),
-            17..21 => Step::Thief(member(17)),
-            _ => Step::RivalList(member(21)),
+            9..13 => Step::Restart(usize::from(kind - 9)),
+            13..17 => Step::List(usize::from(kind - 13)),
+            17..21 => Step::Thief(usize::from(kind - 17)),
+            _ => Step::RivalList(usize::from(kind - 21)),
         }
     }
 }
@@ -157,8 +156,13 @@ impl Trial {
         world.start_mining(SLOT_SECONDS * 1_000);
         world.run_until(world.round_start_time(2));
 
-        let (strays, log) = Default::default();
-        let mut trial = Trial { world, sides: vec![0; MEMBERS], keys: first_keys(), strays, log };
+        let mut trial = Trial {
+            world,
+            sides: vec![0; MEMBERS],
+            keys: first_keys(),
+            strays: Strays::default(),
+            log: Log::default(),
+        };
         trial.cut(FIRST_CUT);
         trial.run_rounds(3);
         trial
@@ -188,22 +192,34 @@ impl Trial {
             Step::RivalList(host) => {
                 let new_keys = [6, 7].map(|byte| SecretKey::from_seed([byte; 32]));
                 let new_keys = if host % 2 == 1 { &new_keys[..] } else { &[] };
-                node_of(&self.world, host).network().list_number() == 0
-                    && self.send_list(host, &first_keys(), new_keys)
+                if node_of(&self.world, host).network().list_number() != 0 {
+                    return false;
+                }
+                self.send_list(host, &first_keys(), new_keys)
             }
             Step::Thief(host) => {
-                let far = (0..MEMBERS).find(|it| self.sides[*it] != self.sides[host]);
-                let are_replaced =
-                    !self.holds(&first_keys()) || far.is_some_and(|it| self.send_next_list(it));
-                let is_sent = are_replaced && self.send_restart(host, Author::Thief, &first_keys());
+                let is_sent = self.send_stolen_restart(host);
                 self.run_slot();
                 is_sent
             }
         }
     }
 
+    /// Lets a thief send a restart beside `host`. If the keepers still hold their first keys, they
+    /// replace them before that, on the other side of the cut.
+    fn send_stolen_restart(&mut self, host: usize) -> bool {
+        if self.holds(&first_keys()) {
+            let far = (0..MEMBERS).find(|other| self.sides[*other] != self.sides[host]);
+            let Some(far) = far else { return false };
+            if !self.send_next_list(far) {
+                return false;
+            }
+        }
+        self.send_restart(host, Author::Thief, &first_keys())
+    }
+
     fn holds(&self, keys: &[SecretKey]) -> bool {
-        self.keys.iter().any(|it| it.public() == keys[0].public())
+        self.keys.iter().any(|key| key.public() == keys[0].public())
     }
 
     fn send_restart(&mut self, host: usize, author: Author, keys: &[SecretKey]) -> bool {
@@ -218,25 +234,24 @@ impl Trial {
     }
 
     fn send_next_list(&mut self, host: usize) -> bool {
-        match self.holds(&later_keys()) {
-            true => self.send_list(host, &self.keys.clone(), &[]),
-            false => self.send_list(host, &first_keys(), &later_keys()),
+        if self.holds(&later_keys()) {
+            self.send_list(host, &self.keys.clone(), &[])
+        } else {
+            self.send_list(host, &first_keys(), &later_keys())
         }
     }
 
     /// Sends a list that puts `new_keys` in the place of the first keys, unless there are none.
     fn send_list(&mut self, host: usize, keys: &[SecretKey], new_keys: &[SecretKey]) -> bool {
-        let change = |list: &mut TrustList| {
+        let signers = [keys, new_keys].concat();
+        let signed = Call::new(host, &signers, TRUST_ALONE).trust(&self.world, |list| {
             // Lists from different members must differ.
             list.readers.rotate_left(host % 3);
             if !new_keys.is_empty() {
                 replace_keys(list, new_keys);
             }
-        };
-        let signers = [keys, new_keys].concat();
-        let Ok(signed) = Call::new(host, &signers, TRUST_ALONE).trust(&self.world, change) else {
-            return false;
-        };
+        });
+        let Ok(signed) = signed else { return false };
 
         self.log.tell(self.world.now, format!("network trust at host {host} sends {signed}"));
         signed.send(&mut self.world, host);
@@ -244,7 +259,8 @@ impl Trial {
             self.strays.note_new_keys_have_signed(&signed);
         }
         if !new_keys.is_empty() && !self.holds(new_keys) {
-            self.keys.retain(|held| first_keys().iter().all(|it| it.public() != held.public()));
+            self.keys
+                .retain(|held| first_keys().iter().all(|first| first.public() != held.public()));
             self.keys.extend_from_slice(new_keys);
         }
         self.run_slot();
@@ -258,20 +274,25 @@ impl Trial {
         self.cut(0);
         self.run_rounds(1);
 
-        let (mut runs, mut good_rounds, mut looks_from) = (0, 0, 0);
+        let mut runs = 0;
+        let mut good_rounds = 0;
+        let mut looks_from = 0;
         for round in 0..ROUNDS_TO_SETTLE_MAX {
             self.run_rounds(1);
             self.press_buttons();
 
-            let remedy = (round >= looks_from).then(|| keeper.find(&mut self.world, &self.keys));
-            if let Some(remedy) = remedy.flatten() {
-                let (host, signed) = (remedy.host, &remedy.signed);
+            if round >= looks_from
+                && let Some(remedy) = keeper.find(&mut self.world, &self.keys)
+            {
+                let host = remedy.host;
+                let signed = &remedy.signed;
                 self.log.tell(
                     self.world.now,
                     format!("{} at host {host} sends {signed}", remedy.command()),
                 );
                 signed.send(&mut self.world, host);
-                (runs, looks_from) = (runs + 1, round + 2);
+                runs += 1;
+                looks_from = round + 2;
             }
 
             good_rounds = if self.find_trouble().is_none() { good_rounds + 1 } else { 0 };
@@ -280,9 +301,10 @@ impl Trial {
             }
         }
 
-        let failure = match self.find_trouble() {
-            _ if runs > RUNS_AFTER_HEALING_MAX => Some(format!("needs {runs} runs of the command")),
-            trouble => trouble.map(|it| format!("has no way out: {it}")),
+        let failure = if runs > RUNS_AFTER_HEALING_MAX {
+            Some(format!("needs {runs} runs of the command"))
+        } else {
+            self.find_trouble().map(|trouble| format!("has no way out: {trouble}"))
         };
         if let Some(failure) = failure {
             self.world.checks.report_violation(self.world.now, None, failure);
@@ -304,8 +326,9 @@ impl Trial {
 
     /// The keepers publish the file of their newest list, and its line.
     fn paste_newest_line(&mut self, host: usize) {
-        let networks = running_hosts(&self.world).map(|it| node_of(&self.world, it).network());
-        let newest = networks.max_by_key(|it| it.list_number()).cloned();
+        let networks =
+            running_hosts(&self.world).map(|other| node_of(&self.world, other).network());
+        let newest = networks.max_by_key(|network| network.list_number()).cloned();
         self.log.tell(self.world.now, format!("host {host} gets the newest join line"));
         self.world.hosts[host].network = newest;
         self.world.restart(host, 1_000);
@@ -339,7 +362,8 @@ impl Trial {
     fn divide(&mut self, sides: Vec<usize>) {
         // The new cut comes first, so that nothing slips through between the two.
         self.world.partition(&sides, true);
-        self.world.heal_partition(&std::mem::replace(&mut self.sides, sides));
+        self.world.heal_partition(&self.sides);
+        self.sides = sides;
     }
 
     fn run_slot(&mut self) {

@@ -23,22 +23,23 @@ pub(super) fn check_words(world: &mut World) {
 }
 
 fn find_fault(world: &World, host: usize) -> Option<String> {
-    let (status, reasons) = (world.status(host)?, world.verdict(host)?.reasons);
-    let causes = Vec::from_iter(reasons.iter().filter(|it| CAUSES.contains(&&*it.code)));
-    let cause = causes.first().filter(|_| status.peers.masternodes > 0)?;
+    let status = world.status(host)?;
+    let reasons = world.verdict(host)?.reasons;
+    if status.peers.masternodes == 0 {
+        return None;
+    }
+
+    let causes = Vec::from_iter(reasons.iter().filter(|reason| CAUSES.contains(&&*reason.code)));
+    let cause = causes.first()?;
     if causes.len() > 1 {
         return Some(format!("gives two reasons for a standstill: {causes:?}"));
     }
-    if let Some(blame) = reasons.iter().find(|it| SELF_BLAME.contains(&&*it.code)) {
+    if let Some(blame) = reasons.iter().find(|reason| SELF_BLAME.contains(&&*reason.code)) {
         return Some(format!("blames itself for a standstill: {}", blame.text));
     }
 
-    let unsealed = status
-        .tip
-        .point
-        .height
-        .0
-        .saturating_sub(status.seal.quick.map_or(status.seal.height, |it| it.height).0);
+    let sealed_height = status.seal.quick.map_or(status.seal.height, |quick| quick.height);
+    let unsealed = status.tip.point.height.0.saturating_sub(sealed_height.0);
     let slots = u64::from(world.participants.network.clock.slots);
     if unsealed < UNSEALED_ROUNDS_MAX * slots || status.sync.behind {
         return None;
@@ -49,7 +50,7 @@ fn find_fault(world: &World, host: usize) -> Option<String> {
 
     let last_block = status.tip.round.zip(status.tip.slot);
     let mut later_turns =
-        status.duties.recent.iter().filter(|it| Some((it.round, it.slot)) > last_block);
-    let missed = later_turns.find(|it| it.missed == Some(MissReason::Behind))?;
+        status.duties.recent.iter().filter(|duty| Some((duty.round, duty.slot)) > last_block);
+    let missed = later_turns.find(|duty| duty.missed == Some(MissReason::Behind))?;
     Some(format!("blames its turn in round {} on blocks that nobody may forge", missed.round))
 }

@@ -72,7 +72,8 @@ pub(super) struct Story {
 
 impl Story {
     pub(super) fn draw(options: &Options) -> Story {
-        let (mut rng, nodes) = (options.rng().fork("story"), options.nodes as usize);
+        let mut rng = options.rng().fork("story");
+        let nodes = options.nodes as usize;
         let founders = [3, 3, 3, 4, 5][rng.index(5)].min(nodes - 1);
         let is_large = nodes > FULL_MESH_MEMBERS_MAX;
         let mut story = Story {
@@ -85,7 +86,9 @@ impl Story {
             faulty: round_start(LAUNCH_ROUNDS)..healing_time(options),
         };
         if story.has_light_relays {
-            story.holders[..founders].iter_mut().for_each(|it| it.weight = 1);
+            for founder in &mut story.holders[..founders] {
+                founder.weight = 1;
+            }
         }
 
         story.draw_trade(&mut rng.fork("trade"));
@@ -98,13 +101,13 @@ impl Story {
     }
 
     pub(super) fn weights(&self) -> Vec<u64> {
-        self.holders.iter().map(|it| it.weight).collect()
+        self.holders.iter().map(|holder| holder.weight).collect()
     }
 
     /// For each owner's address, a number that all owners of the same collateral share.
     pub(super) fn collateral_of_owner(&self) -> BTreeMap<PowAddress, usize> {
         let holders = self.holders.iter().enumerate();
-        holders.map(|(host, it)| (address_of(host), it.collateral)).collect()
+        holders.map(|(host, holder)| (address_of(host), holder.collateral)).collect()
     }
 
     /// When the last drawn thing happens.
@@ -124,7 +127,9 @@ impl Story {
                 world.ledger.send(self.registration(host));
             }
         }
-        (0..world.hosts.len()).for_each(|host| world.start_at(host, rng.below(START_WINDOW_MS)));
+        for host in 0..world.hosts.len() {
+            world.start_at(host, rng.below(START_WINDOW_MS));
+        }
     }
 
     /// Lets all happen whose time has come.
@@ -136,8 +141,8 @@ impl Story {
         strays: &mut Strays,
         log: &mut Log,
     ) {
-        while let Some((_, happening)) =
-            self.happenings.front().copied().filter(|(at, _)| *at <= world.now)
+        while let Some(&(at, happening)) = self.happenings.front()
+            && at <= world.now
         {
             self.happenings.pop_front();
             match happening {
@@ -149,7 +154,7 @@ impl Story {
                 Happening::PlugIn(host) if owners.has_left(host) => {}
                 Happening::PlugIn(host) => world.plug_in(host),
                 Happening::View(host, view) => {
-                    if world.hosts.iter().all(|it| it.ledger_view != LedgerView::Forked) {
+                    if world.hosts.iter().all(|machine| machine.ledger_view != LedgerView::Forked) {
                         world.ledger.fork_off();
                     }
                     world.hosts[host].ledger_view = view;
@@ -167,7 +172,9 @@ impl Story {
                 }
             }
             log.tell(world.now, format!("{happening:?}"));
-            happening.name().into_iter().for_each(|name| log.count(name));
+            if let Some(name) = happening.name() {
+                log.count(name);
+            }
         }
     }
 
@@ -186,21 +193,27 @@ impl Story {
     /// Draws who comes late, who sells, and who registers anew.
     fn draw_trade(&mut self, rng: &mut Rng) {
         let boards = self.founders..self.holders.len();
-        let (mut latecomers, early): (Vec<usize>, Vec<usize>) = boards.partition(|_| rng.one_in(4));
+        let (mut latecomers, mut early): (Vec<usize>, Vec<usize>) =
+            boards.partition(|_| rng.one_in(4));
         let sellers_in_ten = [1, 3, 6][rng.index(3)];
         // Half of the sellers sell together, as they do when the price falls.
         let crash_at = self.draw_time(rng);
-        for host in early.into_iter().chain(rng.one_in(4).then_some(self.founders - 1)) {
+        // Now and then the last founder trades too.
+        if rng.one_in(4) {
+            early.push(self.founders - 1);
+        }
+        for host in early {
             let at = if rng.one_in(2) { crash_at } else { self.draw_time(rng) };
             if rng.below(10) < sellers_in_ten {
-                let buyer = rng.one_in(2).then(|| latecomers.pop()).flatten();
+                let buyer = if rng.one_in(2) { latecomers.pop() } else { None };
                 self.add_sale(at, host, buyer, rng);
             } else if rng.one_in(4) {
                 self.add_new_registration(at, host, rng);
             }
         }
         for host in latecomers {
-            let (at, coins) = (self.draw_time(rng), self.holders[host].weight * COLLATERAL);
+            let at = self.draw_time(rng);
+            let coins = self.holders[host].weight * COLLATERAL;
             self.add(
                 at,
                 Happening::Send(Transaction::Transfer { from: None, to: Some(host), coins }),
@@ -219,7 +232,8 @@ impl Story {
             self.add(at, Happening::WaitForRelease(host, (4 + rng.below(8)) * ROUND_MS));
         }
         if let Some(buyer) = buyer {
-            (self.holders[buyer].weight, self.holders[buyer].collateral) = (weight, host);
+            self.holders[buyer].weight = weight;
+            self.holders[buyer].collateral = host;
             self.add_newcomer(at, buyer, rng);
         }
     }
@@ -234,8 +248,9 @@ impl Story {
     /// An owner unregisters, and registers again with another reward address, perhaps with more coins.
     fn add_new_registration(&mut self, at: u64, host: usize, rng: &mut Rng) {
         self.add(at, Happening::Send(Transaction::Unregister { owner: host, host }));
-        let (at, coins) =
-            (at + [0, rng.below(4 * ROUND_MS)][rng.index(2)], rng.below(3) * COLLATERAL);
+        let delays_ms = [0, rng.below(4 * ROUND_MS)];
+        let at = at + delays_ms[rng.index(2)];
+        let coins = rng.below(3) * COLLATERAL;
         self.add(at, Happening::Send(Transaction::Transfer { from: None, to: Some(host), coins }));
         let reward = OTHER_ACCOUNTS + host;
         self.add(at, Happening::Send(Transaction::Register { owner: host, reward, host }));
@@ -243,8 +258,9 @@ impl Story {
 
     /// Draws requests that the ledger must refuse as long as the first founder is registered.
     fn draw_refused_requests(&mut self, rng: &mut Rng) {
-        let (rich, poor, host) =
-            (OTHER_ACCOUNTS - 2, OTHER_ACCOUNTS - 3, rng.index(self.holders.len()));
+        let rich = OTHER_ACCOUNTS - 2;
+        let poor = OTHER_ACCOUNTS - 3;
+        let host = rng.index(self.holders.len());
         for (to, coins) in [(rich, 3 * COLLATERAL), (poor, COLLATERAL - 1)] {
             self.add(0, Happening::Send(Transaction::Transfer { from: None, to: Some(to), coins }));
         }
@@ -262,9 +278,10 @@ impl Story {
     /// Draws up to two groups that vanish at once. Their hosts come back together, one by one, or never.
     fn draw_absences(&mut self, rng: &mut Rng) {
         for _ in 0..[0, 1, 1, 1, 2][rng.index(5)] {
-            let (at, percent) = (self.draw_time(rng), [0, 30, 50, 50, 87][rng.index(5)]);
-            let (away_ms, spread_ms) =
-                (ROUND_MS + rng.below(8 * ROUND_MS), [1, ROUND_MS, 6 * ROUND_MS][rng.index(3)]);
+            let at = self.draw_time(rng);
+            let percent = [0, 30, 50, 50, 87][rng.index(5)];
+            let away_ms = ROUND_MS + rng.below(8 * ROUND_MS);
+            let spread_ms = [1, ROUND_MS, 6 * ROUND_MS][rng.index(3)];
             let is_for_good = rng.one_in(5);
             for host in 0..self.holders.len() {
                 let Holder { reward, joins_at, has_ledger, .. } = self.holders[host];
@@ -302,9 +319,10 @@ impl Story {
 
     fn draw_ledger_troubles(&mut self, rng: &mut Rng) {
         let servers =
-            Vec::from_iter((0..self.holders.len()).filter(|it| self.holders[*it].has_ledger));
+            Vec::from_iter((0..self.holders.len()).filter(|host| self.holders[*host].has_ledger));
         for _ in 0..rng.below(4) {
-            let (host, at) = (servers[rng.index(servers.len())], self.draw_time(rng));
+            let host = servers[rng.index(servers.len())];
+            let at = self.draw_time(rng);
             let views = [
                 LedgerView::Late(1 + rng.index(30)),
                 LedgerView::Frozen,
@@ -322,8 +340,9 @@ impl Story {
         }
         if rng.one_in(2) {
             // The first founder does not sell. If it is drawn, the list changes nothing.
-            let others =
-                servers.iter().filter(|it| **it < self.founders && !self.readers[1..].contains(it));
+            let others = servers
+                .iter()
+                .filter(|server| **server < self.founders && !self.readers[1..].contains(server));
             let host = others.copied().next_back().unwrap_or(0);
             self.add(self.draw_time(rng), Happening::ReplaceReader(host));
         }
@@ -348,15 +367,16 @@ impl Happening {
 fn draw_holders(nodes: usize, founders: usize, rng: &mut Rng) -> Vec<Holder> {
     let weights: &[u64] = [&[3, 3, 3, 3, 2, 1][..], &[1, 1, 1, 1, 1, 3], &[1, 2, 3]][rng.index(3)];
     let large_holders_percent = [0, 0, 40, 70][rng.index(4)];
-    let holder = |host: usize| {
+    let mut holders = Vec::new();
+    for host in 0..nodes {
         let is_large = host >= founders && rng.below(100) < large_holders_percent;
-        Holder {
+        holders.push(Holder {
             weight: weights[rng.index(weights.len())],
             reward: if is_large { LARGE_HOLDER } else { host },
             has_ledger: host < founders || rng.one_in(6),
             joins_at: 0,
             collateral: host,
-        }
-    };
-    (0..nodes).map(holder).collect()
+        });
+    }
+    holders
 }

@@ -32,7 +32,7 @@ impl Strays {
     }
 
     pub(super) fn end_attempt(&mut self, host: usize) {
-        self.attempts.retain(|(it, _)| *it != host);
+        self.attempts.retain(|(other, _)| *other != host);
     }
 
     pub(super) fn act(&mut self, world: &mut World, keepers: &Keepers, log: &mut Log) {
@@ -63,8 +63,8 @@ impl Strays {
         }
 
         let others =
-            (0..world.participants.nodes).filter(|it| *it != host && author == Author::Thief);
-        let without = Vec::from_iter(others.map(|it| world.participants.address(it)));
+            (0..world.participants.nodes).filter(|other| author == Author::Thief && *other != host);
+        let without = Vec::from_iter(others.map(|other| world.participants.address(other)));
         let call = Call { without: &without, ..Call::new(host, keys, FORCE) };
         let Ok(signed) = call.restart(world, None) else { return false };
         let Signed::Restart(restart) = &signed else { return false };
@@ -91,7 +91,7 @@ impl Strays {
         for host in Vec::from_iter(world.honest_hosts()) {
             let Some(newest) = world.checks.seals.newest_adopted(host) else { continue };
             let seals = world.checks.oracle.round_seals(&newest.id());
-            if seals.iter().any(|it| self.stolen.contains(&it.checkpoint.id())) {
+            if seals.iter().any(|seal| self.stolen.contains(&seal.checkpoint.id())) {
                 world.checks.blame(
                     world.now,
                     host,

@@ -81,7 +81,8 @@ impl WayOut {
         let mut hosts = Vec::from_iter(running_members(world));
         // Only the nodes that follow the older of two rival lists may know of the other.
         hosts.sort_by_key(|host| (!knows_rival(world, *host), *host != self.home, *host));
-        let (mut thiefs_follower, mut has_other_chain) = (None, false);
+        let mut thiefs_follower = None;
+        let mut has_other_chain = false;
         for host in hosts {
             match self.try_beside(world, host, keys) {
                 Ok(remedy) => return Some(remedy),
@@ -95,7 +96,10 @@ impl WayOut {
             }
         }
 
-        let host = thiefs_follower.filter(|_| !has_other_chain)?;
+        if has_other_chain {
+            return None;
+        }
+        let host = thiefs_follower?;
         if !are_all_running(world) && !self.has_lost_hope(world) {
             return None;
         }
@@ -212,7 +216,7 @@ fn knows_rival(world: &World, host: usize) -> bool {
 }
 
 fn running_members(world: &World) -> impl Iterator<Item = usize> {
-    running_hosts(world).filter(|host| world.status(*host).is_some_and(|it| it.masternode))
+    running_hosts(world).filter(|host| world.status(*host).is_some_and(|status| status.masternode))
 }
 
 /// Whether no member that is only away for a while could still turn up.
