@@ -9,7 +9,6 @@ use hypernode_core::contract::note::ClockDistrust;
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables::{self, Reader, StoredSeal, Table};
 use hypernode_core::node::{Node, Setup};
-use hypernode_core::report::health::Reason;
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::rules::state::ChainState;
@@ -49,27 +48,32 @@ impl World {
     /// As `check_seals`, unless a round that is not over is prepared. Then the hosts that know of
     /// it must say so.
     pub(crate) fn check_sealed_or_explained(&mut self, round: Round) {
-        let prepared = |index: usize| self.checks.prepared_round(index, &self.hosts[index]);
-        let is_awaited = |prepared: Round| {
-            let is_to_come = Some(prepared) > self.round();
-            is_to_come
-                || (self.now < self.end_of_forging(prepared.0) && !self.all_have_sealed(round))
-        };
         let waiting: Vec<usize> =
-            self.honest_hosts().filter(|it| prepared(*it).is_some_and(is_awaited)).collect();
-        match waiting.is_empty() {
-            true => self.check_seals(round),
-            false => self.check_health_reason(waiting, "prepared_ahead"),
+            self.honest_hosts().filter(|host| self.awaits_prepared_round(*host, round)).collect();
+        if waiting.is_empty() {
+            self.check_seals(round);
+        } else {
+            self.check_health_reason(waiting, "prepared_ahead");
         }
+    }
+
+    /// Whether a host knows of a prepared round that is not over, and so may lack a seal of `round`.
+    fn awaits_prepared_round(&self, host: usize, round: Round) -> bool {
+        let Some(prepared) = self.checks.prepared_round(host, &self.hosts[host]) else {
+            return false;
+        };
+        let is_to_come = Some(prepared) > self.round();
+        is_to_come || (self.now < self.end_of_forging(prepared.0) && !self.all_have_sealed(round))
     }
 
     /// Checks that each of these hosts reports the health reason `code`. It may report `clock`
     /// instead, if its own key has signed later slots.
     fn check_health_reason(&mut self, hosts: Vec<usize>, code: &str) {
         for index in hosts {
-            let reasons = self.verdict(index).map(|verdict| verdict.reasons);
-            let says_so = |reason: &Reason| reason.code == code || reason.code == "clock";
-            if !reasons.is_some_and(|it| it.iter().any(says_so)) {
+            let says_so = self.verdict(index).is_some_and(|verdict| {
+                verdict.reasons.iter().any(|reason| reason.code == code || reason.code == "clock")
+            });
+            if !says_so {
                 let what = format!("does not say why it waits ({code})");
                 self.checks.blame(self.now, index, what);
             }
@@ -91,7 +95,8 @@ impl World {
     fn final_round(&self, host: usize) -> Option<Round> {
         let tip = self.checks.oracle.get(&self.checks.tips[host].hash);
         let tip = tip.filter(|tip| self.checks.seals.is_certified(&tip.point.hash));
-        tip.map(|it| it.round).max(self.checks.seals.newest_adopted(host).map(|it| it.round))
+        let sealed_round = self.checks.seals.newest_adopted(host).map(|seal| seal.round);
+        tip.map(|tip| tip.round).max(sealed_round)
     }
 
     /// Checks that the honest hosts share one chain, that it reaches `round`, and that none of them
@@ -136,20 +141,26 @@ impl World {
     /// wait is short and ends with `round`, because the next round could hide a stuck host.
     fn wait_for_agreement(&mut self, round: Round) -> BTreeSet<BlockHash> {
         // A host that has signed future slots stays on its own blocks until their time comes.
-        let waits = |index: usize| {
-            let distrust = self.status(index).and_then(|status| status.clock.distrust);
-            distrust == Some(ClockDistrust::BeforeLastSignature)
-        };
-        let settled: Vec<usize> = self.honest_hosts().filter(|index| !waits(*index)).collect();
+        let settled: Vec<usize> = self
+            .honest_hosts()
+            .filter(|index| {
+                let distrust = self.status(*index).and_then(|status| status.clock.distrust);
+                distrust != Some(ClockDistrust::BeforeLastSignature)
+            })
+            .collect();
         let heights = settled.iter().map(|index| self.checks.tips[*index].height);
         let height = heights.max().unwrap_or(Height(0));
-        let blocks = |world: &World| -> BTreeSet<BlockHash> {
-            let tips = settled.iter().map(|index| &world.checks.tips[*index].hash);
-            tips.map(|tip| world.checks.oracle.last_up_to(tip, height)).collect()
-        };
         let until = (self.now + AGREEMENT_DEADLINE_MS).min(self.round_start_time(round.0 + 1) - 1);
-        run_while(self, until, AGREEMENT_POLL_MS, |world| blocks(world).len() > 1);
-        blocks(self)
+        run_while(self, until, AGREEMENT_POLL_MS, |world| {
+            world.last_blocks_up_to(&settled, height).len() > 1
+        });
+        self.last_blocks_up_to(&settled, height)
+    }
+
+    /// The last block up to `height` on the chain of each of these hosts.
+    fn last_blocks_up_to(&self, hosts: &[usize], height: Height) -> BTreeSet<BlockHash> {
+        let tips = hosts.iter().map(|index| &self.checks.tips[*index].hash);
+        tips.map(|tip| self.checks.oracle.last_up_to(tip, height)).collect()
     }
 
     /// Checks that the chain includes the messages that honest hosts held when the network healed,
@@ -161,6 +172,7 @@ impl World {
             chain.iter().flat_map(|block| block.keys.iter().copied()).collect();
         let honest: BTreeSet<_> =
             self.hosts.iter().filter(|host| host.honest).map(Host::public_key).collect();
+
         // A message of the last round may still be on its way.
         let later = self.checks.messages.values().filter(|seen| seen.time >= heal);
         // A host whose clock was ahead may have signed a message for a future round, and send it
@@ -181,11 +193,14 @@ impl World {
             })
             .filter(|key| !chained.contains(key))
             .collect();
+
         // A clock that was ahead by a round may have filled all slots in which a message could
         // still come into a block.
         let forged = &self.checks.forged;
-        let since = |hash: &BlockHash| forged.get(hash).is_some_and(|at| *at >= heal);
-        let blocks = chain.iter().filter(|it| honest.contains(&it.forger) && since(&it.point.hash));
+        let blocks = chain.iter().filter(|block| {
+            honest.contains(&block.forger)
+                && forged.get(&block.point.hash).is_some_and(|at| *at >= heal)
+        });
         let rounds: BTreeSet<Round> = blocks.clone().map(|block| block.round).collect();
         due.retain(|key| match key.statement() {
             Some(said) if said.subject == Subject::TestReports => {
@@ -202,23 +217,29 @@ impl World {
             Some(said) => rounds.contains(&said.round) || rounds.contains(&said.round.next()),
             None => true,
         });
+
         // When all hosts restart at once, the mempools are gone. Each host sends its heartbeat of
         // the present round again, but no older one.
-        let is_lost = |said: Statement| {
-            said.subject == Subject::Heartbeat
-                && self.all_restarted_at >= Some(self.round_start_time(said.round.0 + 1))
-        };
-        due.retain(|key| !key.statement().is_some_and(is_lost));
+        due.retain(|key| {
+            let is_lost = key.statement().is_some_and(|said| {
+                said.subject == Subject::Heartbeat
+                    && self.all_restarted_at >= Some(self.round_start_time(said.round.0 + 1))
+            });
+            !is_lost
+        });
+
         // A ballot can be lost when its host starts again. The host sends another one as long as
         // the sealed state does not show it.
         let ballots = chained.iter().filter_map(TxKey::statement);
-        let ballots: Vec<Statement> = ballots.filter(|it| it.subject == Subject::Ballot).collect();
+        let ballots: Vec<Statement> =
+            ballots.filter(|said| said.subject == Subject::Ballot).collect();
         due.retain(|key| match key.statement() {
             Some(Statement { subject: Subject::Ballot, sender, round }) => {
-                !ballots.iter().any(|it| it.sender == sender && it.round > round)
+                !ballots.iter().any(|later| later.sender == sender && later.round > round)
             }
             Some(_) | None => true,
         });
+
         // A fork with another anchor plans other tests, and this chain may not include reports on
         // them. All blocks of a round on one chain have the same anchor, so it is enough to ask at
         // the tip.
@@ -227,6 +248,7 @@ impl World {
                 due.remove(&reports.key());
             }
         }
+
         for key in due.into_iter().take(3) {
             let what = format!("a message never came into a block: {key:?}");
             self.checks.report_violation(self.now, None, what);
@@ -245,15 +267,17 @@ impl World {
         }
         let mut wrong = Vec::new();
         for (host, round, text) in &self.checks.acked_writes {
+            if !self.hosts[*host].honest {
+                continue;
+            }
             let may_be_lost = self.hosts[*host].disk.restore_count > 0 || round.0 + 4 > last.0;
-            match times.get(text.as_str()) {
-                _ if !self.hosts[*host].honest => {}
-                None if may_be_lost => {}
-                Some(1) => {}
-                count => wrong.push((
-                    *host,
-                    format!("{text:?} of round {round} is written {} times", count.unwrap_or(&0)),
-                )),
+            match times.get(text.as_str()).copied().unwrap_or(0) {
+                0 if may_be_lost => {}
+                1 => {}
+                count => {
+                    let what = format!("{text:?} of round {round} is written {count} times");
+                    wrong.push((*host, what));
+                }
             }
         }
         for (host, what) in wrong.into_iter().take(3) {
@@ -264,7 +288,8 @@ impl World {
     /// Checks that honest jurors fill at least half of their slots in `rounds`, and give a reason
     /// for each one that they miss.
     pub(crate) fn check_duties(&mut self, rounds: std::ops::Range<u64>) {
-        let (mut filled, mut all) = (0, 0);
+        let mut filled = 0;
+        let mut all = 0;
         let Some(tip) = self.honest_tip() else { return };
         for round in rounds.clone().map(Round) {
             let Some(draw) = self.checks.oracle.draw(&tip.hash, round) else { continue };
@@ -275,11 +300,11 @@ impl World {
                 draw.jurors.iter().enumerate().take(self.participants.network.clock.slots as usize)
             {
                 let slot = Slot(u32::try_from(slot).expect("few slots"));
-                let is_juror = |host: &Host| {
+                let host = self.hosts.iter().position(|host| {
                     host.honest
                         && self.participants.network.address_of(&host.public_key()) == *juror
-                };
-                let Some(host) = self.hosts.iter().position(is_juror) else { continue };
+                });
+                let Some(host) = host else { continue };
                 all += 1;
                 match self.checks.duties.get(&(host, round, slot)) {
                     Some(None) => filled += 1,
@@ -309,7 +334,10 @@ impl World {
     pub(crate) fn check_disks(&mut self) {
         for index in 0..self.hosts.len() {
             let host = &self.hosts[index];
-            let Some(node) = host.node().filter(|_| host.honest) else { continue };
+            if !host.honest {
+                continue;
+            }
+            let Some(node) = host.node() else { continue };
             let now = host.clock.now(self.now);
             let setup = Setup {
                 network: host.network.as_ref().unwrap_or(&self.participants.network).clone(),
@@ -360,15 +388,16 @@ impl World {
     /// may time out twice: before the prepares and after the commits.
     pub(crate) fn time_to_honest_proposer_ms(&self) -> u64 {
         let Some(sealed) = self.newest_honest_seal() else { return 0 };
-        let (network, state) = (&self.participants.network, &sealed.state);
-        let (electorate, index) = (Electorate::new(&state.voters), sealed.checkpoint.index + 1);
-        let is_honest = |view: u32| {
-            let proposer = electorate.proposer(network, &state.beacon, index, view);
+        let network = &self.participants.network;
+        let state = &sealed.state;
+        let electorate = Electorate::new(&state.voters);
+        let index = sealed.checkpoint.index + 1;
+        let lost = (0..PROPOSER_SEARCH_VIEWS_MAX).take_while(|view| {
+            let proposer = electorate.proposer(network, &state.beacon, index, *view);
             let key = proposer.and_then(|at| electorate.voter(at)).map(|voter| voter.public_key);
             let host = key.and_then(|key| self.participants.host_of(&key));
-            host.is_none_or(|host| self.hosts[host].honest)
-        };
-        let lost = (0..PROPOSER_SEARCH_VIEWS_MAX).take_while(|view| !is_honest(*view));
+            host.is_some_and(|host| !self.hosts[host].honest)
+        });
         lost.map(|view| 2 * timeout_ms(network.clock.slot_ms, view)).sum()
     }
 
@@ -381,10 +410,10 @@ impl World {
             if is_passed || adopted.is_some_and(|checkpoint| checkpoint.round >= round) {
                 continue;
             }
-            let newest = adopted.map_or_else(
-                || "no seal".to_owned(),
-                |it| format!("seal {} of round {}", it.index, it.round),
-            );
+            let newest = match adopted {
+                Some(seal) => format!("seal {} of round {}", seal.index, seal.round),
+                None => "no seal".to_owned(),
+            };
             let what = format!("has {newest}, and not one of round {round}");
             self.checks.blame(self.now, index, what);
         }
@@ -395,15 +424,15 @@ impl World {
     pub(crate) fn check_halts_on_conflict(&mut self) {
         let conflicts: Vec<u64> = self.checks.seals.conflicting_indices().collect();
         let Some(first) = conflicts.first() else { return };
-        let is_honest = |host: &usize| self.hosts[*host].honest;
-        let (halted, noticed) = (&self.checks.seals.halted, &self.checks.seals.noticed);
-        let nobody = !halted.iter().any(is_honest);
-        let on: Vec<usize> = noticed.difference(halted).copied().filter(is_honest).collect();
-        if nobody {
+        let halted = &self.checks.seals.halted;
+        let has_any_halted = halted.iter().any(|host| self.hosts[*host].honest);
+        let unhalted = self.checks.seals.noticed.difference(halted).copied();
+        let going_on: Vec<usize> = unhalted.filter(|host| self.hosts[*host].honest).collect();
+        if !has_any_halted {
             let what = format!("two checkpoints are certified for seal {first}, and nobody halts");
             self.checks.report_violation(self.now, None, what);
         }
-        for host in on {
+        for host in going_on {
             let what = "goes on with two checkpoints for its last seal";
             self.checks.blame(self.now, host, what);
         }
@@ -450,6 +479,9 @@ fn find_replay_mismatch(host: &Host, chain: &[&CheckedBlock], genesis: &Anchor) 
             return Some(format!("would undo the block at height {height} wrongly"));
         }
     }
-    let above = host.disk.rows(Table::Main).count();
-    (above != chain.len()).then(|| format!("has {above} blocks in a chain of {}", chain.len()))
+    let stored = host.disk.rows(Table::Main).count();
+    if stored != chain.len() {
+        return Some(format!("has {stored} blocks in a chain of {}", chain.len()));
+    }
+    None
 }

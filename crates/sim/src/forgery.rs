@@ -79,7 +79,8 @@ fn heartbeat(round: u64, seal_tag: u16, key: &SecretKey, participants: &Particip
 
 fn record_tx(round: u64, number: u64, key: &SecretKey, participants: &Participants) -> Tx {
     let record = Record { number, topic: String::new(), content: "forged".to_owned() };
-    let (network, verifier) = (&participants.network, &participants.verifier);
+    let network = &participants.network;
+    let verifier = &participants.verifier;
     Tx::sign(Round(round), Body::Record(record), key, network, verifier)
 }
 

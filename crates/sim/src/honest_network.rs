@@ -106,12 +106,17 @@ pub(crate) fn state_of(world: &World, host: usize) -> Option<SealedState> {
 /// slots, in percent, by the newest state on the disk of `host`.
 pub(crate) fn vote_and_slot_percent(world: &World, host: usize, count: usize) -> Option<[u64; 2]> {
     let state = state_of(world, host)?;
-    let is_one = |key: &PublicKey| world.participants.host_of(key).is_some_and(|host| host < count);
-    let percent = |keys: Vec<&PublicKey>| {
-        let theirs = keys.iter().filter(|key| is_one(key)).count();
-        theirs as u64 * 100 / keys.len().max(1) as u64
-    };
     let voting = state.voters.iter().map(|voter| &voter.public_key).collect();
-    let drawing = state.active().map(|hn| &hn.public_key).collect();
-    Some([percent(voting), percent(drawing)])
+    let drawing = state.active().map(|member| &member.public_key).collect();
+    Some([
+        percent_of_first_hosts(world, voting, count),
+        percent_of_first_hosts(world, drawing, count),
+    ])
+}
+
+/// The percentage of `keys` that belong to the first `count` hosts.
+fn percent_of_first_hosts(world: &World, keys: Vec<&PublicKey>, count: usize) -> u64 {
+    let hosts = keys.iter().filter_map(|key| world.participants.host_of(key));
+    let theirs = hosts.filter(|host| *host < count).count();
+    theirs as u64 * 100 / keys.len().max(1) as u64
 }

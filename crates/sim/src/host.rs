@@ -184,8 +184,9 @@ impl Host {
 
     /// Forgets all clock steps, because a node that has just started cannot know of them.
     pub(crate) fn forget_clock_steps(&mut self) {
-        (self.clock_jump_seen_at, self.tolerated_steps_ms, self.unseen_clock_steps) =
-            (None, 0, None);
+        self.clock_jump_seen_at = None;
+        self.tolerated_steps_ms = 0;
+        self.unseen_clock_steps = None;
     }
 
     /// Records that the wall clock was stepped by `ms` at `time`.
@@ -201,7 +202,8 @@ impl Host {
         if ms.unsigned_abs() > TOLERATED_CLOCK_STEP_MS
             && moved.unsigned_abs() > TOLERATED_CLOCK_STEP_MS
         {
-            (self.clock_jump_seen_at, self.tolerated_steps_ms) = (Some(time), 0);
+            self.clock_jump_seen_at = Some(time);
+            self.tolerated_steps_ms = 0;
         } else {
             self.tolerated_steps_ms = moved;
         }
@@ -214,7 +216,8 @@ impl Host {
     /// Notes which restarts the node follows. The checks treat them as part of its network file.
     pub(crate) fn note_restarts(&mut self) {
         let network = self.node().map(Node::network);
-        self.restarted_network = network.filter(|it| !it.restart_keys().is_empty()).cloned();
+        self.restarted_network =
+            network.filter(|network| !network.restart_keys().is_empty()).cloned();
     }
 
     fn own_network(&self) -> Option<&Network> {
@@ -236,7 +239,7 @@ impl Host {
     }
 
     pub(crate) fn has_trust_list(&self) -> bool {
-        self.own_network().is_some_and(|it| it.list_number() > 0)
+        self.own_network().is_some_and(|network| network.list_number() > 0)
     }
 
     /// Whether the host's network file lists a checkpoint with new voters at this index.
@@ -253,11 +256,9 @@ impl Host {
     /// The newest listed checkpoint with new voters that the host's seal `index` is or follows.
     pub(crate) fn followed_checkpoint(&self, index: u64) -> Option<(u64, Hash)> {
         let below = self.listed_checkpoints().filter(|listed| listed.index <= index);
-        let followed = below.filter(|listed| {
-            let held = tables::seal(&self.disk, listed.index);
-            held.map_or(Floor::of(&self.disk).seal > listed.index, |held| {
-                held.checkpoint() == *listed
-            })
+        let followed = below.filter(|listed| match tables::seal(&self.disk, listed.index) {
+            Some(held) => held.checkpoint() == *listed,
+            None => Floor::of(&self.disk).seal > listed.index,
         });
         followed.map(|listed| (listed.index, listed.id())).max()
     }
@@ -270,20 +271,23 @@ impl Host {
             self.crash = None;
             return;
         }
-        let comes = |effect: &Output| match crash.trigger {
+        let is_triggered = outputs.iter().any(|effect| match crash.trigger {
             CrashTrigger::Any => true,
             CrashTrigger::Forging => is_forging(effect, &own),
             CrashTrigger::Voting => is_voting(effect, &own),
             CrashTrigger::Locking => is_locking(effect),
-        };
-        if outputs.iter().any(comes) {
+        });
+        if is_triggered {
             crash.trigger = CrashTrigger::Any;
         }
     }
 
     /// Counts down one effect. Returns the crash if it happens before that effect.
     pub(crate) fn count_down_crash(&mut self) -> Option<ScheduledCrash> {
-        let crash = self.crash.as_mut().filter(|crash| crash.trigger == CrashTrigger::Any)?;
+        let crash = self.crash.as_mut()?;
+        if crash.trigger != CrashTrigger::Any {
+            return None;
+        }
         if crash.effects_left > 0 {
             crash.effects_left -= 1;
             return None;
@@ -296,9 +300,10 @@ impl Host {
 pub(crate) fn unpack_votes(sender: &Host, message: &Message) -> Option<Vec<Vote>> {
     let Message::Compact(CompactMessage::Votes(packed)) = message else { return None };
     let voters = &sender.node()?.sealed_state().voters;
-
-    let key_at = |position: u16| Some(voters.get(usize::from(position))?.public_key);
-    (packed.voters == VotersTag::of(&voters_digest(voters))).then(|| packed.unpack(key_at))
+    if packed.voters != VotersTag::of(&voters_digest(voters)) {
+        return None;
+    }
+    Some(packed.unpack(|position: u16| Some(voters.get(usize::from(position))?.public_key)))
 }
 
 fn is_forging(effect: &Output, own: &PublicKey) -> bool {

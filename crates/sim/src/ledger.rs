@@ -82,8 +82,14 @@ pub(crate) fn address_of(account: Account) -> PowAddress {
 
 impl Ledger {
     pub(crate) fn new(participants: Rc<Participants>) -> Ledger {
-        let (chain, fork, pending, new_registries) = Default::default();
-        Ledger { participants, chain, fork, pending, block_count: 0, new_registries }
+        Ledger {
+            participants,
+            chain: Branch::default(),
+            fork: Branch::default(),
+            pending: Vec::new(),
+            block_count: 0,
+            new_registries: Vec::new(),
+        }
     }
 
     /// Sends a transaction, which the next block takes.
@@ -111,11 +117,13 @@ impl Ledger {
 
     /// Adds a block to both chains.
     pub(crate) fn mine(&mut self, at: Timestamp) {
-        let (is_first, transactions) = (self.chain.0.is_empty(), std::mem::take(&mut self.pending));
+        let is_first = self.chain.0.is_empty();
+        let transactions = std::mem::take(&mut self.pending);
         self.extend(LedgerView::True, at, transactions);
-        match is_first {
-            true => self.fork_off(),
-            false => self.extend(LedgerView::Forked, at, Vec::new()),
+        if is_first {
+            self.fork_off();
+        } else {
+            self.extend(LedgerView::Forked, at, Vec::new());
         }
     }
 
@@ -127,13 +135,15 @@ impl Ledger {
     /// Replaces the newest blocks by empty ones. Their transactions are mined again with the next.
     pub(crate) fn roll_back(&mut self, blocks: usize) {
         let lost = self.chain.0.split_off(self.chain.0.len().saturating_sub(blocks));
-        self.pending.splice(..0, lost.iter().flat_map(|it| it.transactions.iter().copied()));
-        lost.iter().for_each(|it| self.extend(LedgerView::True, it.mined_at, Vec::new()));
+        self.pending.splice(..0, lost.iter().flat_map(|block| block.transactions.iter().copied()));
+        for block in &lost {
+            self.extend(LedgerView::True, block.mined_at, Vec::new());
+        }
     }
 
     /// The balances and registrations at the end of the chain.
     pub(crate) fn book(&self) -> Book {
-        self.chain.0.last().map(|it| it.book.clone()).unwrap_or_default()
+        self.chain.0.last().map(|block| block.book.clone()).unwrap_or_default()
     }
 
     /// The registry that the seal of a round should have, by the blocks so far.
@@ -153,15 +163,17 @@ impl Ledger {
             LedgerView::Forked => (&self.fork.0, 0),
             LedgerView::Frozen | LedgerView::Lying => return None,
         };
-        let after = tip.map(|it| it.id);
+        let after = tip.map(|tip| tip.id);
         let read = blocks.iter().rposition(|block| Some(block.pow.id) == after).map(|at| at + 1);
-        if let (Some(id), None) = (after, read) {
+        if let Some(id) = after
+            && read.is_none()
+        {
             return Some(LedgerNews::Gone { id });
         }
         let new = blocks.iter().take(blocks.len().saturating_sub(missing)).skip(read.unwrap_or(0));
         Some(LedgerNews::Blocks {
             after,
-            blocks: new.map(|it| it.pow.clone()).collect(),
+            blocks: new.map(|block| block.pow.clone()).collect(),
             end: true,
         })
     }
@@ -170,7 +182,8 @@ impl Ledger {
     fn extend(&mut self, view: LedgerView, mined_at: Timestamp, transactions: Vec<Transaction>) {
         let participants = &*self.participants;
         let branch = if view == LedgerView::Forked { &mut self.fork } else { &mut self.chain };
-        let (before, height) = (branch.0.last().cloned(), branch.0.len() as u64 + 1);
+        let before = branch.0.last().cloned();
+        let height = branch.0.len() as u64 + 1;
         self.block_count += 1;
         let last_row = i64::try_from(height).expect("few blocks");
         let pow = PowBlock {
@@ -179,18 +192,22 @@ impl Ledger {
             mined_at: Some(mined_at),
             last_row,
             damage: None,
-            rows: transactions.iter().map(|it| it.to_row(last_row, participants)).collect(),
+            rows: transactions
+                .iter()
+                .map(|transaction| transaction.to_row(last_row, participants))
+                .collect(),
         };
-        let mut book = before.as_ref().map(|it| it.book.clone()).unwrap_or_default();
+        let mut book = before.as_ref().map(|block| block.book.clone()).unwrap_or_default();
         book.apply(height, &transactions, participants);
         branch.0.push(Rc::new(MinedBlock { pow, mined_at, transactions, book }));
+
         // The first block after the start of a round settles the registry of its seal.
         let clock = participants.network.clock;
-        let first = before.map_or(Round(0), |it| clock.first_round_from(it.mined_at));
-        let settled =
-            (first.0..).map(Round).take_while(|it| clock.start_of(*it, Slot(0)) < mined_at);
-        self.new_registries
-            .extend(settled.map(|it| (it, branch.registry_for_seal(it, participants))));
+        let mut round = before.map_or(Round(0), |block| clock.first_round_from(block.mined_at));
+        while clock.start_of(round, Slot(0)) < mined_at {
+            self.new_registries.push((round, branch.registry_for_seal(round, participants)));
+            round = round.next();
+        }
     }
 }
 
@@ -202,35 +219,40 @@ impl Branch {
         let deep = in_time.saturating_sub(network.ledger.depth);
         let height = deep - deep % network.ledger.step;
         let block = self.0.iter().find(|block| block.pow.height == height);
-        block.map(|it| it.book.registry()).unwrap_or_default()
+        block.map(|block| block.book.registry()).unwrap_or_default()
     }
 }
 
 impl Transaction {
     fn to_row(self, height: i64, participants: &Participants) -> PowRow {
-        let data = |host| {
-            let (ip, port) = participants.registered_endpoint(host);
-            format!("{ip}:{port}:{}", participants.address(host))
-        };
         let (owner, kind, data) = match self {
             Transaction::Transfer { from, to, coins } => {
-                let ([sender, recipient], units) =
-                    ([from, to].map(|it| it.map(address_of)), i128::from(coins) * COIN);
+                let sender = from.map(address_of);
+                let recipient = to.map(address_of);
+                let units = i128::from(coins) * COIN;
                 return PowRow { sender, recipient, sent: units, received: units, order: None };
             }
             Transaction::Register { owner, reward, host } if reward == owner => {
-                (owner, OrderKind::Register, data(host))
+                (owner, OrderKind::Register, order_data(host, participants))
             }
-            Transaction::Register { owner, reward, host } => (
-                owner,
-                OrderKind::Register,
-                format!("{},reward={}", data(host), address_of(reward)),
-            ),
-            Transaction::Unregister { owner, host } => (owner, OrderKind::Unregister, data(host)),
+            Transaction::Register { owner, reward, host } => {
+                let data = order_data(host, participants);
+                (owner, OrderKind::Register, format!("{data},reward={}", address_of(reward)))
+            }
+            Transaction::Unregister { owner, host } => {
+                (owner, OrderKind::Unregister, order_data(host, participants))
+            }
         };
         let sender = address_of(owner);
         let order = Some(Box::new(Order { height, sender: sender.to_string(), kind, data }));
         PowRow { sender: Some(sender), recipient: None, sent: 0, received: 0, order }
     }
 }
+
+/// The text with which an order on the ledger names a host.
+fn order_data(host: usize, participants: &Participants) -> String {
+    let (ip, port) = participants.registered_endpoint(host);
+    format!("{ip}:{port}:{}", participants.address(host))
+}
+
 pub(crate) mod book;

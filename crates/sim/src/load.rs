@@ -32,25 +32,26 @@ impl RulesSwitch {
     /// Draws a switch for half of the runs that are long enough. `first_healed_round` is the first
     /// round without faults.
     pub(crate) fn draw(first_healed_round: u64, rounds: u64, rng: &mut Rng) -> Option<RulesSwitch> {
-        (rounds >= RULES_SWITCH_ROUNDS_MIN && rng.one_in(2)).then_some(())?;
+        if rounds < RULES_SWITCH_ROUNDS_MIN || !rng.one_in(2) {
+            return None;
+        }
+
         let first = rng.below(first_healed_round / 2);
-        let beats = |value| Setting { parameter: BEAT_ROUNDS, value };
-        let pace = |rng: &mut Rng| Setting {
-            parameter: PACE_MS,
-            value: [0, 1, 1_000, 30_000][rng.index(4)],
-        };
         let votes = vec![
-            (first, beats(2 + rng.below(4))),
-            (first + 4 + rng.below(rounds), beats(1 + rng.below(4))),
-            (first + rng.below(2), pace(rng)),
-            (first + 6 + rng.below(rounds), pace(rng)),
+            (first, beat_rounds(2 + rng.below(4))),
+            (first + 4 + rng.below(rounds), beat_rounds(1 + rng.below(4))),
+            (first + rng.below(2), draw_pace(rng)),
+            (first + 6 + rng.below(rounds), draw_pace(rng)),
         ];
-        Some(RulesSwitch {
-            votes,
-            idle_rounds: (first + 2..first_healed_round).filter(|_| !rng.one_in(3)).collect(),
-            first_healed_round,
-            switch_round: (!rng.one_in(3)).then(|| first + rng.below(first_healed_round - first)),
-        })
+        let mut idle_rounds = BTreeSet::new();
+        for round in first + 2..first_healed_round {
+            if !rng.one_in(3) {
+                idle_rounds.insert(round);
+            }
+        }
+        let switch_round =
+            if rng.one_in(3) { None } else { Some(first + rng.below(first_healed_round - first)) };
+        Some(RulesSwitch { votes, idle_rounds, first_healed_round, switch_round })
     }
 
     /// Schedules the operators' votes. It also schedules writes in each round after healing,
@@ -73,6 +74,14 @@ impl RulesSwitch {
     }
 }
 
+fn beat_rounds(value: u64) -> Setting {
+    Setting { parameter: BEAT_ROUNDS, value }
+}
+
+fn draw_pace(rng: &mut Rng) -> Setting {
+    Setting { parameter: PACE_MS, value: [0, 1, 1_000, 30_000][rng.index(4)] }
+}
+
 /// Schedules the test reports, writes and votes of a whole run.
 pub(crate) fn schedule_workload(
     world: &mut World,
@@ -81,9 +90,13 @@ pub(crate) fn schedule_workload(
     rng: &mut Rng,
 ) {
     let clock = world.participants.network.clock;
-    switch.into_iter().for_each(|switch| switch.schedule(world, rounds));
-    for round in (0..rounds).filter(|round| switch.is_none_or(|it| !it.idle_rounds.contains(round)))
-    {
+    if let Some(switch) = switch {
+        switch.schedule(world, rounds);
+    }
+    for round in 0..rounds {
+        if switch.is_some_and(|switch| switch.idle_rounds.contains(&round)) {
+            continue;
+        }
         for _ in 0..world.participants.nodes.min(REPORTS_PER_ROUND_MAX) {
             let draw = rng.next_u64();
             // Submit at about the time at which nodes send their own reports.

@@ -25,24 +25,32 @@ impl Book {
     ) {
         for transaction in transactions {
             let Transaction::Transfer { from, to, coins } = *transaction else { continue };
-            for (account, change) in [(from, -i128::from(coins)), (to, i128::from(coins))] {
-                account.into_iter().for_each(|it| *self.coins.entry(it).or_default() += change);
+            if let Some(from) = from {
+                *self.coins.entry(from).or_default() -= i128::from(coins);
+            }
+            if let Some(to) = to {
+                *self.coins.entry(to).or_default() += i128::from(coins);
             }
         }
+
         let collateral = i128::from(participants.network.collateral());
         let covers = |owner: &Account, weight: u8| {
             self.coins.get(owner).is_some_and(|coins| *coins >= i128::from(weight) * collateral)
         };
         self.entries.retain(|owner, entry| covers(owner, entry.weight));
+
         for transaction in transactions {
             match *transaction {
                 Transaction::Transfer { .. } => {}
                 Transaction::Register { owner, reward, host } => {
                     let address = participants.address(host);
                     let is_taken = self.entries.contains_key(&owner)
-                        || self.entries.values().any(|it| it.address == address);
-                    let weight = [3, 2, 1].into_iter().find(|it| covers(&owner, *it));
-                    let Some(weight) = weight.filter(|_| !is_taken) else { continue };
+                        || self.entries.values().any(|entry| entry.address == address);
+                    if is_taken {
+                        continue;
+                    }
+                    let weight = [3, 2, 1].into_iter().find(|weight| covers(&owner, *weight));
+                    let Some(weight) = weight else { continue };
                     let (ip, port) = participants.registered_endpoint(host);
                     let entry = Registered {
                         address,
@@ -57,8 +65,8 @@ impl Book {
                     self.entries.insert(owner, entry);
                 }
                 Transaction::Unregister { owner, host } => {
-                    self.entries.retain(|it, entry| {
-                        *it != owner || entry.address != participants.address(host)
+                    self.entries.retain(|account, entry| {
+                        *account != owner || entry.address != participants.address(host)
                     });
                 }
             }
@@ -68,7 +76,7 @@ impl Book {
     /// The registered members, sorted by address.
     pub(crate) fn registry(&self) -> Vec<Registered> {
         let mut entries: Vec<Registered> = self.entries.values().copied().collect();
-        entries.sort_by_key(|it| it.address);
+        entries.sort_by_key(|entry| entry.address);
         entries
     }
 
