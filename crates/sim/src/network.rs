@@ -177,7 +177,9 @@ impl Net {
         link.ends[side].open = true;
         link.lanes[1 - side].last_arrival = link.lanes[1 - side].last_arrival.max(now);
         self.open_ends_by_host[link.ends[side].host].insert(peer);
-        self.relayed_ends.extend(link.relay.map(|_| peer));
+        if link.relay.is_some() {
+            self.relayed_ends.insert(peer);
+        }
     }
 
     /// Makes sure that no frame reaches an end before `time`, at which it will open.
@@ -216,8 +218,8 @@ impl Net {
 
     /// Both ends of the connections that a host relays.
     pub(crate) fn relayed_by(&self, relay: usize) -> Vec<PeerId> {
-        let is_its = |peer: &PeerId| self.relay(*peer).is_some_and(|it| it.host == relay);
-        self.relayed_ends.iter().copied().filter(is_its).collect()
+        let ends = self.relayed_ends.iter().copied();
+        ends.filter(|peer| self.relay(*peer).is_some_and(|process| process.host == relay)).collect()
     }
 
     /// The ends whose frames travel from host `from` to host `to`, directly or as one hop.
@@ -228,8 +230,9 @@ impl Net {
 
     /// The one or two hops, as pairs of hosts, that the frames of an end take.
     fn hops(&self, peer: PeerId) -> impl Iterator<Item = (usize, usize)> + use<> {
-        let (from, to) = (self.end(peer).host, self.remote_host(peer));
-        let relay = self.relay(peer).map(|it| it.host);
+        let from = self.end(peer).host;
+        let to = self.remote_host(peer);
+        let relay = self.relay(peer).map(|relay| relay.host);
         std::iter::once((from, relay.unwrap_or(to))).chain(relay.map(|relay| (relay, to)))
     }
 
@@ -267,11 +270,12 @@ impl Net {
         if !ends[side].open {
             return Delivery::Dropped;
         }
+
         let mut delay = self.draw_one_way_ms(peer);
-        let loss_of = |(from, to): (usize, usize)| {
+        let losses = self.hops(peer).map(|(from, to)| {
             self.impairments[from].loss_per_mille + self.impairments[to].loss_per_mille
-        };
-        let loss: u64 = self.hops(peer).map(loss_of).sum();
+        });
+        let loss: u64 = losses.sum();
         if loss > 0 && self.rng.below(1000) < loss {
             if self.rng.one_in(30) {
                 // TCP delivers in order: behind a frame that is lost for good, no other one
@@ -281,6 +285,7 @@ impl Net {
             }
             delay += 200 << self.rng.below(4);
         }
+
         let twice = self.draw_duplicate(&frame.message, ends[side].host);
         let rates = self.hops(peer).map(|(from, _)| self.impairments[from].rate);
         let rate = rates.filter(|rate| *rate > 0).min().unwrap_or(BYTES_PER_SECOND);
@@ -293,6 +298,7 @@ impl Net {
             lane.held.push(frame.clone());
             return Delivery::Held;
         }
+
         let start = lane.busy_until.max(now);
         if (start - now).saturating_mul(rate) / 1000 > BACKLOG_BYTES_MAX {
             return Delivery::Stuck;
@@ -308,10 +314,10 @@ impl Net {
     }
 
     fn draw_duplicate(&mut self, message: &Message, from: usize) -> bool {
-        let often = self.impairments[from].duplicates_per_mille;
-        let gossip =
+        let per_mille = self.impairments[from].duplicates_per_mille;
+        let is_gossip =
             matches!(message, Message::Tip(_) | Message::Have(_) | Message::NewBlock { .. });
-        often > 0 && gossip && self.rng.below(1000) < often
+        per_mille > 0 && is_gossip && self.rng.below(1000) < per_mille
     }
 
     /// Whether what was sent to this end still reaches it.
@@ -324,7 +330,8 @@ impl Net {
     /// its frames in flight are lost.
     pub(crate) fn close(&mut self, peer: PeerId, now: u64, lose: bool) -> u64 {
         let (link, side) = link_and_side(peer);
-        let (delay, cut) = (self.draw_one_way_ms(peer), self.is_outbound_cut(peer));
+        let delay = self.draw_one_way_ms(peer);
+        let cut = self.is_outbound_cut(peer);
         let link = &mut self.links[link];
         debug_assert!(link.ends[side].open, "only an open end is closed");
         link.ends[side].open = false;
@@ -353,11 +360,11 @@ impl Net {
 
     /// The connections of a host whose send queue takes more than a second to drain.
     pub(crate) fn congested_connections(&self, host: usize, now: u64) -> Vec<PeerId> {
-        let waits = |peer: &&PeerId| {
+        let congested = self.open_ends_by_host[host].iter().filter(|peer| {
             let (link, side) = link_and_side(**peer);
             self.links[link].lanes[side].busy_until > now + 1000
-        };
-        self.open_ends_by_host[host].iter().filter(waits).copied().collect()
+        });
+        congested.copied().collect()
     }
 
     /// Whether nothing gets from one host to the other.

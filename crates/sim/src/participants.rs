@@ -166,7 +166,9 @@ pub(crate) fn restart_keys() -> [SecretKey; 3] {
 
 pub(crate) fn random_bytes(rng: &mut Rng) -> [u8; 32] {
     let mut bytes = [0; 32];
-    bytes.chunks_mut(8).for_each(|part| part.copy_from_slice(&rng.next_u64().to_be_bytes()));
+    for part in bytes.chunks_mut(8) {
+        part.copy_from_slice(&rng.next_u64().to_be_bytes());
+    }
     bytes
 }
 

@@ -49,7 +49,10 @@ impl Processor {
         } else if !matches!(input, Input::Wake) {
             return Some((input, frame));
         }
-        let (input, frame, _) = if is_busy { None } else { self.backlog.pop_front() }?;
+        if is_busy {
+            return None;
+        }
+        let (input, frame, _) = self.backlog.pop_front()?;
         Some((input, frame))
     }
 

@@ -14,7 +14,7 @@ use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Now;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::rng::Rng;
-use hypernode_core::types::tx::{Body, Tx};
+use hypernode_core::types::tx::Body;
 
 use super::disk::Disk;
 use super::faults::{Fault, FaultKind, FaultScope};
@@ -30,7 +30,9 @@ const LONG_ABSENCE_ROUNDS: u64 = 15;
 
 /// Makes all hosts prune as early as they can. In a third of the runs, one host keeps more.
 pub(crate) fn draw_pruning_settings(world: &mut World, rng: &mut Rng) {
-    world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
+    for host in &mut world.hosts {
+        host.retention.keep = Keep::For(0);
+    }
     if rng.one_in(3) {
         let host = rng.index(world.hosts.len());
         world.hosts[host].retention.keep = [Keep::All, Keep::Auto][rng.index(2)];
@@ -41,13 +43,13 @@ pub(crate) fn draw_pruning_settings(world: &mut World, rng: &mut Rng) {
 pub(crate) fn long_absence(scope: &FaultScope, rng: &mut Rng) -> Fault {
     let away_ms = LONG_ABSENCE_ROUNDS * scope.round_ms;
     let at = scope.start + rng.below((scope.heal - scope.start).saturating_sub(away_ms).max(1));
-    let (host, seed) = (rng.index(scope.nodes), rng.next_u64());
+    let host = rng.index(scope.nodes);
+    let seed = rng.next_u64();
     let amount = i64::try_from(away_ms).expect("hours");
-    match rng.one_in(2) {
-        true => Fault { kind: FaultKind::Late, at: 0, until: at + away_ms, host, amount: 0, seed },
-        false => {
-            Fault { kind: FaultKind::Crash, at, until: at + scope.round_ms, host, amount, seed }
-        }
+    if rng.one_in(2) {
+        Fault { kind: FaultKind::Late, at: 0, until: at + away_ms, host, amount: 0, seed }
+    } else {
+        Fault { kind: FaultKind::Crash, at, until: at + scope.round_ms, host, amount, seed }
     }
 }
 
@@ -81,23 +83,29 @@ impl World {
     ) -> Result<(), String> {
         let floor = Floor::of(disk);
         for index in floor.seal.max(1)..=sealed.index {
-            tables::seal(disk, index).ok_or(format!("has lost seal {index}"))?;
+            if tables::seal(disk, index).is_none() {
+                return Err(format!("has lost seal {index}"));
+            }
         }
-        for block in chain.iter().filter(|it| it.point.height <= sealed.height) {
+
+        for block in chain.iter().filter(|block| block.point.height <= sealed.height) {
             let height = block.point.height;
             let is_gone = height < calls_gone_below(disk, CALLS_TOPIC)
                 && tables::main_hash(disk, height).is_none();
             if floor.is_above(height)
-                && block.records.iter().all(|it| it.is_program_call && is_gone)
+                && block.records.iter().all(|record| record.is_program_call && is_gone)
             {
                 continue;
             }
             let is_main = tables::main_hash(disk, height) == Some(block.point.hash);
-            let body = tables::body(disk, &block.point)
-                .filter(|_| is_main)
-                .ok_or(format!("has lost block {height}"))?;
-            let is_record = |message: &&Tx| matches!(message.body, Body::Record(_));
-            if let Some(record) = body.iter().find(is_record) {
+            if !is_main {
+                return Err(format!("has lost block {height}"));
+            }
+            let body =
+                tables::body(disk, &block.point).ok_or(format!("has lost block {height}"))?;
+            if let Some(record) =
+                body.iter().find(|message| matches!(message.body, Body::Record(_)))
+            {
                 let proof = proofs::prove(disk, network, sealed, (height, &record.id()));
                 let proof = proof.ok_or(format!("cannot prove the records of block {height}"))?;
                 let checked = proof.check(network, &self.participants.verifier);
@@ -106,26 +114,30 @@ impl World {
                     .name;
                 let named = self.checks.oracle.seal_by_id(&proof.header.header.seal.checkpoint);
                 let entry =
-                    named.and_then(|it| it.state.registered(&record.sender_address(network)));
+                    named.and_then(|seal| seal.state.registered(&record.sender_address(network)));
                 if entry.is_some_and(|entry| entry.name != name) {
                     return Err(format!("proves another name for the writer in block {height}"));
                 }
             }
         }
-        let is_other = |(key, _): (&Vec<u8>, _)| {
-            let point = tables::parse_point_key(key).filter(|it| it.height <= sealed.height);
-            point.is_some_and(|it| tables::main_hash(disk, it.height) != Some(it.hash))
-        };
-        match disk.rows(Table::Headers).any(is_other) {
-            true => Err("keeps a header beside the sealed chain".to_owned()),
-            false => Ok(()),
+
+        let has_stray_header = disk.rows(Table::Headers).any(|(key, _)| {
+            tables::parse_point_key(key).is_some_and(|point| {
+                point.height <= sealed.height
+                    && tables::main_hash(disk, point.height) != Some(point.hash)
+            })
+        });
+        if has_stray_header {
+            return Err("keeps a header beside the sealed chain".to_owned());
         }
+        Ok(())
     }
 }
 
 /// Exports a disk into a list of items.
 pub(crate) fn export(disk: &Disk, network: &Network) -> Result<Vec<Item>, ExportError> {
-    let (export, mut items) = (Export::new(disk, network)?, Vec::new());
+    let export = Export::new(disk, network)?;
+    let mut items = Vec::new();
     let mut sink = |item, _| {
         items.push(item);
         true
@@ -147,7 +159,8 @@ pub(crate) fn import(
         let batch = import.take(&disk, now, [item])?;
         disk.persist(&batch).expect("it is not full");
     }
-    import.finish().map(|_| disk)
+    import.finish()?;
+    Ok(disk)
 }
 
 #[cfg(test)]

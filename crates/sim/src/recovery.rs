@@ -104,9 +104,10 @@ pub fn run_recovery(seed: &str) -> RecoveryReport {
     let mut rng = Rng::from_text(&format!("recovery {seed}"));
     let nodes = NODE_COUNT_CHOICES[rng.index(NODE_COUNT_CHOICES.len())];
     let profile = if rng.one_in(3) { Profile::Friends } else { Profile::Programs };
-    let routers = match profile == Profile::Friends && rng.one_in(2) {
-        true => draw_routers(nodes as usize, 0, &mut rng),
-        false => vec![Router::Open; nodes as usize],
+    let routers = if profile == Profile::Friends && rng.one_in(2) {
+        draw_routers(nodes as usize, 0, &mut rng)
+    } else {
+        vec![Router::Open; nodes as usize]
     };
     let mut faults = rng.fork("faults");
     let mut network = BusyNetwork::start(seed, profile, &routers, rng);
@@ -128,19 +129,24 @@ pub fn run_recovery(seed: &str) -> RecoveryReport {
 
 /// Draws the outages of one fault, the shortest first. In half of the faults all are alike.
 fn draw_outages(hosts: usize, rng: &mut Rng) -> Vec<Outage> {
-    let (count, first) = ([1, 2, 2, hosts][rng.index(4)], rng.index(hosts));
-    let draw = |rng: &mut Rng| {
-        let kinds = [OutageKind::Kill, OutageKind::Freeze, OutageKind::Cut];
-        (kinds[rng.index(kinds.len())], 1_000 + rng.below(29_001))
-    };
-    let common = rng.one_in(2).then(|| draw(rng));
-    let outages = (first..first + count).map(|host| {
-        let (kind, length_ms) = common.unwrap_or_else(|| draw(rng));
-        Outage { host: host % hosts, kind, length_ms }
-    });
-    let mut outages: Vec<Outage> = outages.collect();
-    outages.sort_by_key(|it| it.length_ms);
+    let count = [1, 2, 2, hosts][rng.index(4)];
+    let first = rng.index(hosts);
+    let common = if rng.one_in(2) { Some(draw_kind_and_length_ms(rng)) } else { None };
+
+    let mut outages = Vec::new();
+    for host in first..first + count {
+        let (kind, length_ms) = common.unwrap_or_else(|| draw_kind_and_length_ms(rng));
+        outages.push(Outage { host: host % hosts, kind, length_ms });
+    }
+    outages.sort_by_key(|outage| outage.length_ms);
     outages
+}
+
+fn draw_kind_and_length_ms(rng: &mut Rng) -> (OutageKind, u64) {
+    let kinds = [OutageKind::Kill, OutageKind::Freeze, OutageKind::Cut];
+    let kind = kinds[rng.index(kinds.len())];
+    let length_ms = 1_000 + rng.below(29_001);
+    (kind, length_ms)
 }
 
 impl BusyNetwork {
@@ -157,7 +163,8 @@ impl BusyNetwork {
         world.net.set_latency(latency_ms);
         world.net.has_tcp_timers = true;
         for (host, router) in world.hosts.iter_mut().zip(routers) {
-            (host.router, host.flush_ms) = (*router, rng.below(2 * latency_ms).min(15));
+            host.router = *router;
+            host.flush_ms = rng.below(2 * latency_ms).min(15);
         }
         world.run_until(world.round_start_time(SET_UP_ROUNDS));
         BusyNetwork { world, rng }
@@ -204,8 +211,10 @@ impl BusyNetwork {
     fn check_nobody_is_healthy(&mut self) {
         let world = &mut self.world;
         for host in 0..world.hosts.len() {
-            let verdict = world.verdict(host).filter(|_| world.hosts[host].frozen_inputs.is_none());
-            if verdict.is_some_and(|it| it.health == Health::Healthy) {
+            if world.hosts[host].frozen_inputs.is_some() {
+                continue;
+            }
+            if world.verdict(host).is_some_and(|verdict| verdict.health == Health::Healthy) {
                 world.checks.blame(world.now, host, "is healthy without a quorum");
             }
         }
@@ -213,13 +222,15 @@ impl BusyNetwork {
 
     /// Runs until all members have served, and reports a violation if that takes too long.
     fn time_recovery_ms(&mut self) -> u64 {
-        let (repaired, clients) = (self.world.now, Clients::new(&mut self.world));
+        let repaired = self.world.now;
+        let clients = Clients::new(&mut self.world);
         let mut story = String::new();
         while !clients.advance(&mut self.world) && self.world.now < repaired + PATIENCE_MS {
             let waited_ms = self.world.now - repaired;
             if waited_ms.is_multiple_of(2_000) && waited_ms <= RECOVERY_MS_MAX {
                 for host in 0..self.world.hosts.len() {
-                    let (progress, state) = (clients.progress(host), self.describe(host));
+                    let progress = clients.progress(host);
+                    let state = self.describe(host);
                     story +=
                         &format!("\n    at {waited_ms} ms, host {host}: {progress:?}, {state}");
                 }
@@ -237,10 +248,10 @@ impl BusyNetwork {
     /// What a host may be waiting for.
     fn describe(&self, host: usize) -> String {
         let Some(status) = self.world.status(host) else { return "not running".to_owned() };
-        let reasons = self.world.verdict(host).into_iter().flat_map(|it| it.reasons);
-        let reasons: Vec<String> = reasons.map(|it| it.code).collect();
-        let voting = status.seal.open.as_ref().map(|it| (it.view, it.step));
-        let newest = status.seal.quick.map(|it| (it.index, it.height));
+        let reasons = self.world.verdict(host).into_iter().flat_map(|verdict| verdict.reasons);
+        let reasons: Vec<String> = reasons.map(|reason| reason.code).collect();
+        let voting = status.seal.open.as_ref().map(|open| (open.view, open.step));
+        let newest = status.seal.quick.map(|quick| (quick.index, quick.height));
         let (seal, sealed) = newest.unwrap_or((status.seal.index, status.seal.height));
         format!(
             "{} peers, seal {seal} at {sealed} of {}, {} messages, voting {voting:?}, {reasons:?}",

@@ -99,12 +99,8 @@ impl Options {
     /// A network whose size, length and amount of faults the seed decides.
     pub fn drawn(seed: String) -> Options {
         let mut rng = Rng::from_text(&format!("drawn {seed}"));
-        let mut lowest = |draws: u32, least: u32, most: u32| {
-            let draws = (0..draws).map(|_| least + rng.below_u32(most - least + 1));
-            draws.min().expect("there is a draw")
-        };
-        let nodes = lowest(NODE_COUNT_DRAWS, 1, DRAWN_NODES_MAX);
-        let rounds = lowest(ROUND_COUNT_DRAWS, DRAWN_ROUNDS_MIN, DRAWN_ROUNDS_MAX);
+        let nodes = draw_lowest(NODE_COUNT_DRAWS, 1, DRAWN_NODES_MAX, &mut rng);
+        let rounds = draw_lowest(ROUND_COUNT_DRAWS, DRAWN_ROUNDS_MIN, DRAWN_ROUNDS_MAX, &mut rng);
         let faults = match FAULT_PERCENT_CHOICES[rng.index(FAULT_PERCENT_CHOICES.len())] {
             100 => Mix::Default,
             percent => Mix::Percent(percent),
@@ -126,9 +122,10 @@ impl Options {
     /// The kind of network that [`run`] makes of these options: mostly a coin's or one of friends.
     pub fn kind(&self) -> NetworkKind {
         let mut rng = self.rng().fork("kind");
-        match NetworkKind::draw_is_older(&mut rng) {
-            true => NetworkKind::Rules1,
-            false => NetworkKind::BOTH[rng.index(2)],
+        if NetworkKind::draw_is_older(&mut rng) {
+            NetworkKind::Rules1
+        } else {
+            NetworkKind::BOTH[rng.index(2)]
         }
     }
 
@@ -140,6 +137,12 @@ impl Options {
     pub(crate) fn rng(&self) -> Rng {
         Rng::from_text(&format!("{} {} {}", self.seed, self.nodes, self.rounds))
     }
+}
+
+/// The lowest of `draws` random numbers from `least` to `most`.
+fn draw_lowest(draws: u32, least: u32, most: u32, rng: &mut Rng) -> u32 {
+    let numbers = (0..draws).map(|_| least + rng.below_u32(most - least + 1));
+    numbers.min().expect("there is a draw")
 }
 
 impl Report {
@@ -266,6 +269,7 @@ pub fn run_plan_on(kind: NetworkKind, options: &Options, plan: Vec<Fault>) -> Re
     let rounds = u64::from(options.rounds);
     let healed = rounds - options.fault_free_final_rounds();
     let switch = RulesSwitch::draw(healed, rounds, &mut options.rng().fork("switch"));
+
     let mut rng = options.rng();
     let participants = Rc::new(Participants::new(&spec, &mut rng.fork("cast")));
     let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
@@ -278,6 +282,7 @@ pub fn run_plan_on(kind: NetworkKind, options: &Options, plan: Vec<Fault>) -> Re
     for host in 0..world.hosts.len() {
         world.start_at(host, starts.below(START_WINDOW_MS));
     }
+
     let scope = fault_scope(options);
     world.checks.seals.may_break_agreement = may_break_agreement(&plan, &scope);
     let heal = world.round_start_time(healed);
@@ -331,20 +336,19 @@ pub(crate) fn close_ports(world: &mut World, options: &Options, heal: u64) {
 pub(crate) fn run_and_check(world: &mut World, scope: &FaultScope, healed: u64, rounds: u64) {
     let waits_for_ahead = needs_hosts_that_were_ahead(&world.plan, scope);
     let clock = world.participants.network.clock;
-    // Check progress two rounds after healing and at the end, in the middle of the seal slot, when
-    // the blocks of the forging slots have arrived.
-    let quiet = |world: &World, round: u64| {
-        world.round_start_time(round) + clock.slot_ms * (2 * u64::from(clock.slots) + 1) / 2
-    };
     let heal = world.round_start_time(healed);
     world.run_until(heal);
     // Clocks that were ahead may have sealed rounds that come only after healing.
     let waits = world.newest_sealed_round() >= Round(healed);
+
+    // Check progress two rounds after healing and at the end, in the middle of the seal slot, when
+    // the blocks of the forging slots have arrived.
+    let mid_seal_slot_ms = clock.slot_ms * (2 * u64::from(clock.slots) + 1) / 2;
     // A check may advance the time, so no round is checked twice.
     let mut checked = vec![healed + 1, rounds - 1];
     checked.dedup();
     for round in checked {
-        world.run_until(quiet(world, round));
+        world.run_until(world.round_start_time(round) + mid_seal_slot_ms);
         if !world.checks.should_stop() && !world.checks.seals.may_break_agreement {
             world.check_progress(Round(round));
         }
@@ -357,6 +361,7 @@ pub(crate) fn run_and_check(world: &mut World, scope: &FaultScope, healed: u64, 
         }
         world.check_disks();
     }
+
     // The seal of the last round comes after its last block.
     world.run_until(world.round_start_time(rounds));
     // The first proposers may be formerly Byzantine hosts that cannot sign yet. Each costs a view,
@@ -369,8 +374,10 @@ pub(crate) fn run_and_check(world: &mut World, scope: &FaultScope, healed: u64, 
         free += clock.slot_ms;
     }
     let late = free.max(world.round_start_time(rounds) + extra) + allowed;
-    let may_go_on = |world: &World| world.now < late && !world.checks.should_stop();
-    while may_go_on(world) && !world.all_have_sealed(Round(rounds - 1)) {
+    while world.now < late
+        && !world.checks.should_stop()
+        && !world.all_have_sealed(Round(rounds - 1))
+    {
         world.run_until(world.now + clock.slot_ms);
     }
     if !world.checks.should_stop() && !world.checks.seals.may_break_agreement {
@@ -384,8 +391,10 @@ pub(crate) fn build_report(options: &Options, plan: Vec<Fault>, world: &World) -
     let mut missed: BTreeMap<&'static str, u64> = BTreeMap::new();
     let mut forged = 0;
     for ((host, ..), why) in &world.checks.duties {
+        if !world.hosts[*host].honest {
+            continue;
+        }
         match why {
-            _ if !world.hosts[*host].honest => {}
             None => forged += 1,
             Some(why) => *missed.entry(why.name()).or_default() += 1,
         }

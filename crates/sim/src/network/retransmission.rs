@@ -38,6 +38,9 @@ impl Net {
         if now >= next {
             lane.retransmission = Some((since, now + (now - since) + first_wait_ms));
         }
-        (now - since < UNACKNOWLEDGED_TIMEOUT_MS).then(Vec::new)
+        if now - since >= UNACKNOWLEDGED_TIMEOUT_MS {
+            return None;
+        }
+        Some(Vec::new())
     }
 }

@@ -40,15 +40,20 @@ impl Clients {
         self.0.borrow()[host]
     }
 
+    fn set_progress(&self, host: usize, progress: Progress) {
+        self.0.borrow_mut()[host] = progress;
+    }
+
     /// Lets each client take its next step. Returns whether all are served.
     pub(super) fn advance(&self, world: &mut World) -> bool {
-        (0..world.hosts.len()).for_each(|host| self.advance_one(world, host));
-        self.0.borrow().iter().all(|it| *it == Progress::Served)
+        for host in 0..world.hosts.len() {
+            self.advance_one(world, host);
+        }
+        self.0.borrow().iter().all(|progress| *progress == Progress::Served)
     }
 
     fn advance_one(&self, world: &mut World, host: usize) {
         let Some(node) = world.hosts[host].node() else { return };
-        let set = |progress| self.0.borrow_mut()[host] = progress;
         match self.progress(host) {
             Progress::MustWrite => {
                 let content = format!("host {host} at {}", world.now);
@@ -56,13 +61,13 @@ impl Clients {
                     WriteOrder { topic: "sim".to_owned(), content, number: None, key: None };
                 let answer = world.request_blocking(host, Request::Write(Box::new(order)));
                 if let Some(Answer::Written(Ok(number))) = answer {
-                    set(Progress::Writing(number));
+                    self.set_progress(host, Progress::Writing(number));
                 }
             }
             Progress::Writing(number)
                 if !node.is_sealed_record(&world.hosts[host].disk, number) => {}
             Progress::Writing(_) | Progress::MustRead => {
-                set(Progress::Reading);
+                self.set_progress(host, Progress::Reading);
                 world.send_request(host, world.round().unwrap_or_default(), Request::Fresh);
             }
             Progress::Reading | Progress::Served => {}
