@@ -15,11 +15,13 @@ use std::collections::BTreeMap;
 use hypernode_core::contract::event::Input;
 use hypernode_core::contract::tables;
 use hypernode_core::contract::tables::Table;
+use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::VoteRecord;
 
+use super::disk::Disk;
 use super::faults::Mix;
 use super::honest_network::{round_ms, start_hosts};
 use super::participants::{NetworkKind, NetworkSpec};
@@ -106,8 +108,8 @@ pub fn run_retries(options: &Options) -> RetriesReport {
     let first = [0, 6, 8][rng.index(3)];
     world.run_until(world.round_start_time(first) + TICK_MS);
     let end = world.round_start_time(first + u64::from(options.rounds));
-    let (clients, hosts) =
-        (Clients::new(rng.fork("clients")), vec![HostFacts::default(); spec.nodes]);
+    let clients = Clients::new(rng.fork("clients"));
+    let hosts = vec![HostFacts::default(); spec.nodes];
     let mut run = Run { world, clients, rng, hosts, counts: BTreeMap::new() };
     while run.world.now < end {
         run.cause_trouble();
@@ -115,6 +117,12 @@ pub fn run_retries(options: &Options) -> RetriesReport {
     run.finish();
     run.counts.extend(run.clients.counts());
     RetriesReport { report: build_report(options, Vec::new(), &run.world), counts: run.counts }
+}
+
+/// The checkpoint of the newest seal on a disk.
+fn newest_seal(disk: &Disk) -> Option<Checkpoint> {
+    let stored = tables::last_seal(disk).ok()??;
+    Some(*stored.checkpoint())
 }
 
 impl Run {
@@ -148,11 +156,8 @@ impl Run {
         // After a slot a lone member would seal the future, and then have to wait for it (§3).
         let clock = self.world.participants.network.clock;
         let is_alone_ahead = self.hosts.len() == 1 && step > 0;
-        self.pass_up_to(&[if is_alone_ahead {
-            clock.slot_ms - TICK_MS
-        } else {
-            2 * clock.round_ms()
-        }]);
+        let limit_ms = if is_alone_ahead { clock.slot_ms - TICK_MS } else { 2 * clock.round_ms() };
+        self.pass_up_to(&[limit_ms]);
         self.world.step_clock(host, -step);
         "clock_steps"
     }
@@ -162,9 +167,10 @@ impl Run {
         self.world.switch_off(host);
         self.pass_up_to(&[1_000, 1_000, 5_000, 150_000]);
         let is_replicated = self.is_replicated(host);
-        let (disk, facts) = (&mut self.world.hosts[host].disk, &mut self.hosts[host]);
+        let disk = &mut self.world.hosts[host].disk;
+        let facts = &mut self.hosts[host];
         let may_restore =
-            facts.vote_at_backup.is_some_and(|it| is_replicated || it == disk.signed.vote);
+            facts.vote_at_backup.is_some_and(|vote| is_replicated || vote == disk.signed.vote);
         let restores_before = disk.restore_count;
         let name = match self.rng.below(5) {
             0 | 1 if is_replicated => {
@@ -194,11 +200,11 @@ impl Run {
         let hosts = &self.world.hosts;
         let Some(vote) = hosts[host].disk.signed.vote else { return true };
         let committed = vote.index - u64::from(vote.lock.is_none());
-        let newest = |disk| tables::last_seal(disk).ok().flatten().map(|it| *it.checkpoint());
-        let needed = newest(&hosts[host].disk).map_or(0, |it| it.index).max(committed);
+        let needed = newest_seal(&hosts[host].disk).map_or(0, |seal| seal.index).max(committed);
         hosts.iter().any(|other| {
-            let seal = newest(&other.disk).filter(|it| it.index >= needed);
-            other.node().zip(seal).is_some_and(|(node, seal)| node.sealed_height() >= seal.height)
+            let Some(node) = other.node() else { return false };
+            newest_seal(&other.disk)
+                .is_some_and(|seal| seal.index >= needed && node.sealed_height() >= seal.height)
         })
     }
 
@@ -224,8 +230,10 @@ impl Run {
         for (host, facts) in self.hosts.iter_mut().enumerate() {
             let Some(node) = self.world.hosts[host].node() else { continue };
             if let Some(number) = node.last_record_number() {
-                (facts.last_record_number, facts.may_be_recovering) = (number, false);
-            } else if !std::mem::replace(&mut facts.may_be_recovering, true) {
+                facts.last_record_number = number;
+                facts.may_be_recovering = false;
+            } else if !facts.may_be_recovering {
+                facts.may_be_recovering = true;
                 let what = "takes its database for a restored one";
                 self.world.checks.blame(self.world.now, host, what);
             }

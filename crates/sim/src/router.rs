@@ -78,8 +78,12 @@ impl NatHoles {
         incarnation: u32,
         dialled_by: u64,
     ) -> bool {
-        let hole = self.dials.get_mut(&(from, to)).filter(|hole| hole.dialled_at <= dialled_by);
-        hole.is_some_and(|hole| hole.waiting_incarnation.take() == Some(incarnation))
+        let Some(hole) = self.dials.get_mut(&(from, to)) else { return false };
+        if hole.dialled_at > dialled_by {
+            return false;
+        }
+        let waiting = hole.waiting_incarnation.take();
+        waiting == Some(incarnation)
     }
 
     /// Closes all holes of the router at this endpoint, as a power cut does.

@@ -60,5 +60,5 @@ pub(crate) type EventObserver = Box<dyn FnMut(&ObservedEvent)>;
 
 /// Drops the effects that send a message for which `is_dropped` holds.
 pub(crate) fn drop_sends(effects: &mut Vec<Output>, mut is_dropped: impl FnMut(&Message) -> bool) {
-    effects.retain(|it| !matches!(it, Output::Send { message, .. } if is_dropped(message)));
+    effects.retain(|effect| !matches!(effect, Output::Send { message, .. } if is_dropped(message)));
 }

@@ -28,7 +28,7 @@ impl World {
             (signed_at + clock.slot_ms < start).then_some(start)
         });
         let silences = merge_silent_slots(early, clock.slot_ms, clock.round_ms());
-        silences.iter().find(|it| it.contains(&time)).map(|it| it.end)
+        silences.iter().find(|silence| silence.contains(&time)).map(|silence| silence.end)
     }
 
     /// Whether all honest hosts may be silent in all forging slots of a round.
@@ -58,15 +58,21 @@ impl World {
     /// selects, but not without them.
     pub(crate) fn quorum_needs_any(&self, is_one: impl Fn(usize) -> bool) -> bool {
         let sealed = self.newest_honest_seal();
-        let voters = sealed.map_or(&self.participants.anchor.state.voters, |it| &it.state.voters);
-        let (mut total, mut with, mut without) = (0, 0, 0);
+        let voters =
+            sealed.map_or(&self.participants.anchor.state.voters, |seal| &seal.state.voters);
+        let mut total = 0;
+        let mut with = 0;
+        let mut without = 0;
         for voter in voters.iter() {
             let weight = u64::from(voter.weight);
             total += weight;
-            let host = self.participants.host_of(&voter.public_key);
-            if let Some(host) = host.filter(|host| self.hosts[*host].honest) {
+            if let Some(host) = self.participants.host_of(&voter.public_key)
+                && self.hosts[host].honest
+            {
                 with += weight;
-                without += if is_one(host) { 0 } else { weight };
+                if !is_one(host) {
+                    without += weight;
+                }
             }
         }
         is_two_thirds(with, total) && !is_two_thirds(without, total)

@@ -96,6 +96,7 @@ pub fn run_switch(options: &Options) -> SwitchReport {
     let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
     let mut world = World::new(participants, plan.clone(), start, rng.fork("world"));
     draw_hosts(&mut world, &mut rng.fork("hosts"));
+
     world.checks.seals.may_break_agreement = may_break_agreement(&plan, &scope);
     close_ports(&mut world, options, scope.heal + RECOVERY_MS[1]);
     world.schedule_task(scope.heal, Task::Heal);
@@ -106,6 +107,7 @@ pub fn run_switch(options: &Options) -> SwitchReport {
         Mix::Default | Mix::Percent(_) => schedule_blackouts(&mut world, &scope, &mut rng),
         Mix::None | Mix::Of(_) => 0,
     };
+
     let recovered = run_until_recovered(&mut world, &scope, faulty.end);
     // The checks expect blocks and seals in each round.
     for round in recovered..recovered + CHECKED_ROUNDS {
@@ -148,9 +150,12 @@ fn draw_plan(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> Vec<Fault> {
         let kinds = plan.iter().map(|fault| fault.kind).filter(|kind| kind.is_byzantine());
         let kinds: BTreeSet<FaultKind> = kinds.collect();
         let kept = kinds.iter().nth(rng.index(kinds.len().max(1))).copied();
-        plan.retain(|fault| match fault.kind.is_byzantine() {
-            true => Some(fault.kind) == kept,
-            false => rng.one_in(FAULTS_KEPT_ONE_IN),
+        plan.retain(|fault| {
+            if fault.kind.is_byzantine() {
+                Some(fault.kind) == kept
+            } else {
+                rng.one_in(FAULTS_KEPT_ONE_IN)
+            }
         });
     }
     plan
@@ -164,18 +169,17 @@ fn draw_hosts(world: &mut World, rng: &mut Rng) {
     }
 }
 
-/// Lets the operators vote for rules 2 and a pace at the start, and for the switch within a
-/// round of the first faults. In a quarter of the runs they vote for another pace later, which may be none.
+/// Lets the operators vote for rules 2 and a pace at the start, and for the switch within a round
+/// of the first faults. In a quarter of the runs they vote for another pace later, which may be none.
 fn schedule_votes(world: &mut World, scope: &FaultScope, rng: &mut Rng) {
     let length = scope.heal - scope.start;
-    let pace = |value| Setting { parameter: PACE_MS, value };
     let mut votes = vec![
         (WARM_UP_MS, Setting { parameter: BEAT_ROUNDS, value: 1 + rng.below(6) }),
-        (WARM_UP_MS, pace([1, 100, 1_000][rng.index(3)])),
+        (WARM_UP_MS, Setting { parameter: PACE_MS, value: [1, 100, 1_000][rng.index(3)] }),
     ];
     if rng.one_in(4) {
         let at = scope.start + length / 2 + rng.below(length / 2);
-        votes.push((at, pace([0, 1, 3_000][rng.index(3)])));
+        votes.push((at, Setting { parameter: PACE_MS, value: [0, 1, 3_000][rng.index(3)] }));
     }
     let switch_at = scope.start - scope.round_ms + rng.below(2 * scope.round_ms);
     for host in 0..world.participants.nodes {
@@ -191,7 +195,9 @@ fn schedule_votes(world: &mut World, scope: &FaultScope, rng: &mut Rng) {
 /// single writes, too.
 fn schedule_writes(world: &mut World, rounds: Range<u64>, rng: &mut Rng) {
     let round_ms = world.participants.network.clock.round_ms();
-    rounds.clone().for_each(|round| schedule_burst(world, round, rng));
+    for round in rounds.clone() {
+        schedule_burst(world, round, rng);
+    }
     for round in rounds.skip(2).flat_map(|round| [round; SINGLE_WRITES_PER_ROUND]) {
         let at = world.round_start_time(round) + rng.below(round_ms);
         let host = rng.index(world.participants.nodes);
@@ -203,35 +209,43 @@ fn schedule_writes(world: &mut World, rounds: Range<u64>, rng: &mut Rng) {
 /// `RECOVERY_MS`. Returns the round that begins then.
 fn run_until_recovered(world: &mut World, scope: &FaultScope, healed: u64) -> u64 {
     let [first, last] = RECOVERY_MS.map(|ms| healed + ms.div_ceil(scope.round_ms));
-    let has_recovered = |round: &u64| {
-        world.run_until(world.round_start_time(*round));
-        let is_connected = |one: usize| {
-            let mut others = world.honest_hosts().filter(|other| *other != one);
-            others.all(|other| !world.net.connections_between(one, other).is_empty())
-        };
-        world.honest_hosts().all(is_connected)
-    };
-    (first..last).find(has_recovered).unwrap_or(last)
+    for round in first..last {
+        world.run_until(world.round_start_time(round));
+        if are_honest_hosts_connected(world) {
+            return round;
+        }
+    }
+    last
+}
+
+fn are_honest_hosts_connected(world: &World) -> bool {
+    world.honest_hosts().all(|one| {
+        let mut others = world.honest_hosts().filter(|other| *other != one);
+        others.all(|other| !world.net.connections_between(one, other).is_empty())
+    })
 }
 
 /// In a third of the runs, cuts the power of all hosts while a write is on its way. Returns how
 /// often.
 fn schedule_blackouts(world: &mut World, scope: &FaultScope, rng: &mut Rng) -> u64 {
-    let count = u64::from(rng.one_in(3));
-    for _ in 0..count {
-        let half = (scope.heal - scope.start) / 2;
-        let at = scope.start + half + rng.below(half - scope.slot_ms);
-        let (host, round) = (rng.index(scope.nodes), Round((at - WARM_UP_MS) / scope.round_ms));
-        world.schedule_task(at, Task::Write { host, round, count: 1 });
-        world.schedule_task(at + rng.below(1_000), Task::Blackout);
+    if !rng.one_in(3) {
+        return 0;
     }
-    count
+    let half = (scope.heal - scope.start) / 2;
+    let at = scope.start + half + rng.below(half - scope.slot_ms);
+    let host = rng.index(scope.nodes);
+    let round = Round((at - WARM_UP_MS) / scope.round_ms);
+    world.schedule_task(at, Task::Write { host, round, count: 1 });
+    world.schedule_task(at + rng.below(1_000), Task::Blackout);
+    1
 }
 
 fn count_attacks(world: &World) -> BTreeMap<&'static str, u64> {
-    let count = |attack: ProposerAttack| {
+    let mut counts = BTreeMap::new();
+    for attack in ProposerAttack::ALL {
         let wrappers = world.hosts.iter().filter_map(|host| host.byzantine.as_ref());
-        wrappers.filter_map(|wrapper| wrapper.proposer.counts.get(&attack)).sum()
-    };
-    ProposerAttack::ALL.into_iter().map(|attack| (attack.name(), count(attack))).collect()
+        let count: u64 = wrappers.filter_map(|wrapper| wrapper.proposer.counts.get(&attack)).sum();
+        counts.insert(attack.name(), count);
+    }
+    counts
 }

@@ -38,7 +38,7 @@ fn count_frame(counts: &mut BTreeMap<u8, FrameTotals>, frame: &Frame) {
 pub(crate) fn count_votes(message: &Message) -> u64 {
     let count = match message {
         Message::Compact(CompactMessage::Votes(votes)) => {
-            votes.groups.iter().map(|it| it.signatures.len()).sum()
+            votes.groups.iter().map(|group| group.signatures.len()).sum()
         }
         _ => message.votes().len(),
     };

@@ -105,9 +105,11 @@ impl Village {
 
     /// How one host is connected with another.
     pub fn route(&self, from: usize, to: usize) -> Route {
-        self.world
-            .relay_between(from, to)
-            .map_or(Route::None, |it| it.map_or(Route::Direct, Route::Relayed))
+        match self.world.relay_between(from, to) {
+            None => Route::None,
+            Some(None) => Route::Direct,
+            Some(Some(relay)) => Route::Relayed(relay),
+        }
     }
 
     /// All messages that have reached owners.

@@ -52,11 +52,14 @@ impl WatchClient {
         if self.isolated_last_two_polls == [false; 2] {
             return true;
         }
-        let (tried_at, works_since) =
-            match self.last_probe_and_online_since.filter(|(at, _)| now <= at + PROBE_EXPIRY_MS) {
-                Some(line) if now < line.0 + PROBE_INTERVAL_MS => line,
-                before => (now, has_line.then(|| before.and_then(|it| it.1).unwrap_or(now))),
-            };
+        let recent = self.last_probe_and_online_since.filter(|(at, _)| now <= at + PROBE_EXPIRY_MS);
+        let (tried_at, works_since) = match recent {
+            // It is too early for another probe.
+            Some((at, since)) if now < at + PROBE_INTERVAL_MS => (at, since),
+            _ if !has_line => (now, None),
+            Some((_, Some(since))) => (now, Some(since)),
+            Some((_, None)) | None => (now, Some(now)),
+        };
         self.last_probe_and_online_since = Some((tried_at, works_since));
         works_since.is_some_and(|since| tried_at >= since + ONLINE_BEFORE_ALERT_MS)
     }
@@ -71,7 +74,10 @@ impl WatchClient {
         now: u64,
     ) -> bool {
         let (due, wait) = self.retries.get(&(to, occasion)).copied().unwrap_or_default();
-        if now < due || occasion == Occasion::Away && !self.trusts_connection(has_line, now) {
+        if now < due {
+            return false;
+        }
+        if occasion == Occasion::Away && !self.trusts_connection(has_line, now) {
             return false;
         }
         if has_line {

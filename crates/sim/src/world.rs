@@ -179,29 +179,28 @@ impl World {
         mut rng: Rng,
     ) -> World {
         let mut clocks = rng.fork("clocks");
-        let colludes = |fault: &&Fault| fault.kind == FaultKind::Byzantine && fault.amount != 0;
-        let coalition =
-            plan.iter().filter(colludes).map(|fault| participants.keys[fault.host].clone());
-        let plans_forks = plan.iter().any(|fault| colludes(&fault) && fault.amount == 2);
-        let coalition = Coalition::new(coalition.collect(), plans_forks);
-        let hosts: Vec<Host> = participants
-            .keys
-            .iter()
-            .enumerate()
-            .map(|(index, key)| {
-                let clock = HostClock::new(start, &mut clocks);
-                let endpoint = super::participants::endpoint(index);
-                let mut host = Host::new(key.clone(), endpoint, clock, rng.fork("host"));
-                let is_byzantine =
-                    plan.iter().any(|fault| fault.host == index && fault.kind.is_byzantine());
-                host.honest = index < participants.nodes && !is_byzantine;
-                let shared = coalition.keys.iter().any(|other| other.public() == key.public());
-                let coalition = if shared { coalition.clone() } else { Rc::default() };
-                host.byzantine = (!host.honest)
-                    .then(|| Byzantine::new(key.clone(), coalition, rng.fork("wrapper")));
-                host
-            })
-            .collect();
+        let mut colluding =
+            plan.iter().filter(|fault| fault.kind == FaultKind::Byzantine && fault.amount != 0);
+        let keys = colluding.clone().map(|fault| participants.keys[fault.host].clone()).collect();
+        let plans_forks = colluding.any(|fault| fault.amount == 2);
+        let coalition = Coalition::new(keys, plans_forks);
+
+        let mut hosts = Vec::new();
+        for (index, key) in participants.keys.iter().enumerate() {
+            let clock = HostClock::new(start, &mut clocks);
+            let endpoint = super::participants::endpoint(index);
+            let mut host = Host::new(key.clone(), endpoint, clock, rng.fork("host"));
+            let is_byzantine =
+                plan.iter().any(|fault| fault.host == index && fault.kind.is_byzantine());
+            host.honest = index < participants.nodes && !is_byzantine;
+            if !host.honest {
+                let colludes = coalition.keys.iter().any(|other| other.public() == key.public());
+                let coalition = if colludes { coalition.clone() } else { Rc::default() };
+                host.byzantine = Some(Byzantine::new(key.clone(), coalition, rng.fork("wrapper")));
+            }
+            hosts.push(host);
+        }
+
         let mut world = World {
             net: Net::new(hosts.len(), rng.fork("net")),
             nat_holes: NatHoles::default(),
@@ -300,7 +299,8 @@ impl World {
     /// has begun with a pace, that is only after the seal slots, since these can have blocks too.
     pub(crate) fn finish_time(&self, round: u64) -> u64 {
         let settings = self.participants.network.later_parameters_at_genesis();
-        let has_pace = settings.iter().any(|it| it.parameter == PACE_MS && it.value > 0);
+        let has_pace =
+            settings.iter().any(|setting| setting.parameter == PACE_MS && setting.value > 0);
         if has_pace { self.round_start_time(round + 1) } else { self.end_of_forging(round) }
     }
 
@@ -325,7 +325,8 @@ impl World {
     /// What a host's wrapper sees.
     fn host_view(&self, host: usize) -> HostView<'_> {
         let now = self.hosts[host].clock.now(self.now);
-        let (disk, oracle) = (&self.hosts[host].disk, &self.checks.oracle);
+        let disk = &self.hosts[host].disk;
+        let oracle = &self.checks.oracle;
         let participants = &self.participants;
         HostView { participants, disk, oracle, net: &self.net, now, time: self.now }
     }
@@ -381,18 +382,21 @@ impl World {
             Task::RecoverByOperators => self.recover_by_operators(),
             Task::Mine { interval_ms } => self.mine(interval_ms),
             Task::Inspect => self.check_limits_and_tips(),
-            Task::CheckTipSwitched { process: Process { host, incarnation }, than } => {
-                let stays =
-                    self.hosts[host].incarnation == incarnation && self.checks.tips[host] == than;
-                if let Some(better) =
-                    self.checks.find_better_tip(host, &self.hosts[host], self.now).filter(|_| stays)
-                {
-                    let oracle = &self.checks.oracle;
-                    let [worse, better] = [than.hash, better].map(|hash| oracle.describe(&hash));
-                    let what = format!("follows {worse} and holds the better {better}");
-                    self.checks.blame(self.now, host, what);
-                }
-            }
+            Task::CheckTipSwitched { process, than } => self.check_tip_switched(process, than),
+        }
+    }
+
+    /// Blames a process that still follows the tip `than`, although it holds a better chain.
+    fn check_tip_switched(&mut self, process: Process, than: Point) {
+        let Process { host, incarnation } = process;
+        let stays = self.hosts[host].incarnation == incarnation && self.checks.tips[host] == than;
+        if stays
+            && let Some(better) = self.checks.find_better_tip(host, &self.hosts[host], self.now)
+        {
+            let worse = self.checks.oracle.describe(&than.hash);
+            let better = self.checks.oracle.describe(&better);
+            let what = format!("follows {worse} and holds the better {better}");
+            self.checks.blame(self.now, host, what);
         }
     }
 }

@@ -50,7 +50,8 @@ impl Clients {
     /// Makes a few new writes through a host. Some differ only in their keys.
     pub(super) fn add_burst(&mut self, world: &mut World, host: usize) {
         for _ in 0..=self.rng.below(3) {
-            let (id, is_store_call) = (self.writes.len() as u64, self.rng.one_in(3));
+            let id = self.writes.len() as u64;
+            let is_store_call = self.rng.one_in(3);
             let is_alike = !is_store_call && self.rng.one_in(3);
             let content = if is_alike { "pay".to_owned() } else { format!("text {id}") };
             let kind =
@@ -74,7 +75,7 @@ impl Clients {
     /// Lets each client ask again whose pause is over.
     pub(super) fn tick(&mut self, world: &mut World) {
         let now = world.now;
-        for write in self.writes.iter_mut().filter(|it| it.next_try_at <= now) {
+        for write in self.writes.iter_mut().filter(|write| write.next_try_at <= now) {
             let number = if write.is_store_call {
                 let node = world.hosts[write.host].node();
                 node.zip(write.order.key).and_then(|(node, key)| node.record_number_of(&key))
@@ -94,7 +95,8 @@ impl Clients {
     /// Makes all clients with retries act as if their answers had been lost.
     pub(super) fn retry_all(&mut self) {
         for write in &mut self.writes {
-            (write.is_waiting, write.next_try_at) = (!write.is_store_call, 0);
+            write.is_waiting = !write.is_store_call;
+            write.next_try_at = 0;
         }
     }
 
@@ -103,7 +105,7 @@ impl Clients {
     }
 
     pub(super) fn counts(&self) -> [(&'static str, u64); 3] {
-        let expired = self.writes.iter().filter(|it| it.outcome == Some(Outcome::Expired));
+        let expired = self.writes.iter().filter(|write| write.outcome == Some(Outcome::Expired));
         [
             ("writes", self.writes.len() as u64),
             ("retries", self.retry_count),
@@ -118,12 +120,18 @@ impl Clients {
         let mut wrong = Vec::new();
         for write in &self.writes {
             let text = &write.order.content;
-            let mut alike = records.iter().filter(|(at, it)| at.0 == write.host && it.0 == *text);
+            let mut alike = records
+                .iter()
+                .filter(|((host, _), (sealed_text, _))| *host == write.host && sealed_text == text);
             let found = match write.outcome {
-                Some(Outcome::Sealed { number }) => alike.find(|(at, _)| at.1 == number),
+                Some(Outcome::Sealed { number }) => alike.find(|((_, other), _)| *other == number),
                 Some(Outcome::Expired) | None => alike.next(),
             };
-            let round = found.map(|(at, _)| *at).and_then(|at| records.remove(&at)).map(|it| it.1);
+            let mut round = None;
+            if let Some((&key, &(_, sealed_round))) = found {
+                records.remove(&key);
+                round = Some(sealed_round);
+            }
             if let Some(what) = write.find_fault(world, round) {
                 wrong.push((write.host, format!("{text:?} {what}")));
             }
@@ -179,7 +187,8 @@ impl Write {
             (Some(Outcome::Sealed { .. }), None) => Some("was called sealed, and is missing"),
             (Some(Outcome::Expired), Some(_)) => Some("was called expired, and is sealed"),
             _ if self.is_store_call && round > last_round => Some("is sealed after its end"),
-            _ => self.is_waiting.then_some("gets no final answer"),
+            _ if self.is_waiting => Some("gets no final answer"),
+            _ => None,
         }
     }
 }
@@ -188,11 +197,14 @@ impl Write {
 fn final_records(world: &World) -> BTreeMap<(usize, u64), (String, Round)> {
     let heights = world.hosts.iter().map(|host| host.node().map(|node| node.sealed_height()));
     let (height, tip) =
-        heights.zip(&world.checks.tips).max_by_key(|it| it.0).expect("it has hosts");
+        heights.zip(&world.checks.tips).max_by_key(|(height, _)| *height).expect("it has hosts");
     let mut records = BTreeMap::new();
     for block in world.checks.oracle.chain(&tip.hash) {
         let is_final = Some(block.point.height) <= height;
-        for record in block.records.iter().filter(|it| is_final && !it.text.is_empty()) {
+        if !is_final {
+            continue;
+        }
+        for record in block.records.iter().filter(|record| !record.text.is_empty()) {
             let host = world.participants.host_of(&record.sender).expect("only hosts write");
             records.insert((host, record.number), (record.text.clone(), block.round));
         }
