@@ -66,7 +66,7 @@ impl World {
         let lists = lists.map(Box::new).map(Input::TrustList);
         let restarts = stored_restarts(&host.disk).into_iter().map(Box::new).map(Input::Restart);
         host.way_back = lists.chain(restarts).collect();
-        host.last_vote_on_lost_chain = host.disk.signed.vote.map(|it| it.index);
+        host.last_vote_on_lost_chain = host.disk.signed.vote.map(|vote| vote.index);
         self.replace_database(index);
     }
 
@@ -102,7 +102,9 @@ impl World {
             self.send(host, &self.net.connections(host), Rc::new(farewell));
         }
         self.send(host, &self.net.connections(host), Rc::new(Message::Bye(ByeReason::Stopping)));
-        self.net.connections(host).into_iter().for_each(|peer| self.close(peer, Fault::None));
+        for peer in self.net.connections(host) {
+            self.close(peer, Fault::None);
+        }
         self.kill(host, false);
     }
 
@@ -127,9 +129,11 @@ impl World {
     /// Takes a host's internet connection down or up. The host keeps running, and no node is
     /// notified.
     pub(crate) fn set_internet_down(&mut self, host: usize, is_dead: bool) {
-        if std::mem::replace(&mut self.hosts[host].is_internet_down, is_dead) == is_dead {
+        if self.hosts[host].is_internet_down == is_dead {
             return;
         }
+        self.hosts[host].is_internet_down = is_dead;
+
         let sides: Vec<_> = (0..self.hosts.len()).map(|other| usize::from(other == host)).collect();
         if is_dead {
             self.record_member_down(host, false);
@@ -154,7 +158,9 @@ impl World {
             self.net.drop_frames(peer);
             self.net.drop_frames(other_end(peer));
         }
-        self.net.relayed_by(host).into_iter().for_each(|peer| self.net.drop_frames(peer));
+        for peer in self.net.relayed_by(host) {
+            self.net.drop_frames(peer);
+        }
     }
 
     pub(crate) fn schedule_crash(&mut self, host: usize, crash: ScheduledCrash) {
@@ -188,7 +194,8 @@ impl World {
         if self.vote_drop_rules.is_empty() {
             return false;
         }
-        let (to, now) = (self.net.remote_host(peer), self.now);
+        let to = self.net.remote_host(peer);
+        let now = self.now;
         let mut lost = 0;
         for loss in &mut self.vote_drop_rules {
             let votes = count_matching_votes(message, loss);
@@ -215,7 +222,6 @@ fn connection_of(input: &Input) -> Option<PeerId> {
 
 /// Counts the votes in a message that match `loss`, including those in a prepare quorum.
 fn count_matching_votes(message: &Message, loss: &VoteDropRule) -> u64 {
-    let ours = |index: u64, step: Step| (index, step) == (loss.index, loss.step);
     let mut quorum = None;
     if let Message::Prepared(prepared) = message {
         quorum = Some(&**prepared);
@@ -223,8 +229,16 @@ fn count_matching_votes(message: &Message, loss: &VoteDropRule) -> u64 {
     if let Message::Proposal(proposal) = message {
         quorum = proposal.prepared.as_ref();
     }
-    let whole = quorum.filter(|it| ours(it.checkpoint.index, Step::Prepare));
-    let whole = whole.map_or(0, |quorum| quorum.signatures.len());
-    let single = message.votes().iter().filter(|vote| ours(vote.index, vote.step)).count();
+    let whole = match quorum {
+        Some(quorum) if quorum.checkpoint.index == loss.index && loss.step == Step::Prepare => {
+            quorum.signatures.len()
+        }
+        Some(_) | None => 0,
+    };
+    let single = message
+        .votes()
+        .iter()
+        .filter(|vote| vote.index == loss.index && vote.step == loss.step)
+        .count();
     (single + whole) as u64
 }

@@ -81,10 +81,10 @@ impl World {
     /// `is_out` says.
     pub(super) fn trigger_vote_partition(&mut self, message: &Message, is_out: bool) {
         let Some(trigger) = trigger_of(message) else { return };
-        let waits = |cut: &VotePartition| {
+        let waiting = self.vote_partitions.iter().position(|cut| {
             cut.until.is_none() && cut.trigger == trigger && cut.starts_after_send == is_out
-        };
-        let Some(at) = self.vote_partitions.iter().position(waits) else { return };
+        });
+        let Some(at) = waiting else { return };
         let cut = self.vote_partitions[at];
         let fault = self.plan[cut.fault];
         let until = (self.now + cut.length_ms).min(fault.until);

@@ -110,6 +110,7 @@ impl World {
         if self.kill_if_spinning(index) {
             return;
         }
+
         let time = self.now;
         let unpacked = self.unpack_received_votes(index, &input);
         let event = unpacked.as_ref().unwrap_or(&input);
@@ -118,21 +119,24 @@ impl World {
             let context = self.context(index, event);
             context.received.is_some_and(|(from, message)| script.hides(from, message, &context))
         });
+
         let host = &mut self.hosts[index];
         host.script = script;
         host.on_clock_read();
         let Some(node) = host.supervisor.as_mut().and_then(Supervisor::node_mut) else {
-            let (now, incarnation) = (host.clock.now(time).mono, host.incarnation);
+            let now = host.clock.now(time).mono;
+            let incarnation = host.incarnation;
             if host.supervisor.as_ref().is_some_and(|supervisor| now >= supervisor.next_wake()) {
                 self.start_node(index, incarnation);
             }
             return;
         };
+
         self.trace.record_input(time, index, &input, frame);
         let answer = host.byzantine.as_mut().and_then(|wrapper| wrapper.intercept_event(event));
         let is_tampered = host.byzantine.is_some() || host.script.is_some();
-        let overheard = is_tampered || self.event_observer.is_some();
-        let heard = overheard.then(|| event.clone());
+        let is_overheard = is_tampered || self.event_observer.is_some();
+        let heard = if is_overheard { Some(event.clone()) } else { None };
         let mut outputs = match answer {
             Some(outputs) => outputs,
             None if hidden => Vec::new(),
@@ -140,6 +144,7 @@ impl World {
         };
         host.processor.spend_event(time, node.signatures_of_last_event());
         host.note_restarts();
+
         if let Some(event) = &heard {
             if is_tampered {
                 outputs = self.tamper(index, event, outputs);
@@ -154,8 +159,9 @@ impl World {
 
     /// Lets a host's wrapper or script change the node's outputs.
     fn tamper(&mut self, index: usize, event: &Input, outputs: Vec<Output>) -> Vec<Output> {
-        let mut outputs =
-            Vec::from_iter(outputs.into_iter().map(|it| self.with_votes_unpacked(index, it)));
+        let mut outputs = Vec::from_iter(
+            outputs.into_iter().map(|output| self.with_votes_unpacked(index, output)),
+        );
 
         if let Some(mut wrapper) = self.hosts[index].byzantine.take() {
             let (spared, exposed): (Vec<Output>, _) = outputs.into_iter().partition(is_spared);
@@ -164,8 +170,9 @@ impl World {
             outputs.extend(spared);
             self.hosts[index].byzantine = Some(wrapper);
             if self.coalition.take_new_attack() {
-                (0..self.hosts.len())
-                    .for_each(|host| self.queue.add(self.now, Task::ForkAttack(host)));
+                for host in 0..self.hosts.len() {
+                    self.queue.add(self.now, Task::ForkAttack(host));
+                }
             }
         }
 
@@ -213,7 +220,8 @@ impl World {
             + BUSY_LOOP_EVENTS_PER_HOST * u32::try_from(self.hosts.len()).unwrap_or(0);
         let (since, events) = &mut self.busy_loop_counters[index];
         if self.now >= *since + BUSY_LOOP_WINDOW_MS {
-            (*since, *events) = (self.now, 0);
+            *since = self.now;
+            *events = 0;
         }
         *events += 1;
         if *events < allowed {
@@ -273,7 +281,6 @@ impl World {
         self.checks.on_seals_lost(index, &seals);
     }
 
-    #[allow(clippy::too_many_lines, reason = "one table with a row for each output")]
     fn apply_output(&mut self, index: usize, output: Output) -> Result<(), DiskError> {
         let time = self.now;
         self.trace.record_output(index, &output);
@@ -306,7 +313,7 @@ impl World {
             // A reset follows this goodbye, and a busy peer fails to write before it reads it.
             Output::Send { peers, message }
                 if *message == Message::Bye(ByeReason::Timeout)
-                    && peers.iter().all(|it| self.is_remote_host_busy(*it)) => {}
+                    && peers.iter().all(|peer| self.is_remote_host_busy(*peer)) => {}
             Output::Send { peers, message } => self.send(index, &peers, message),
             Output::Dial { endpoint } => self.dial(index, endpoint, false),
             Output::DialMember { endpoint } => self.dial(index, endpoint, true),
@@ -326,8 +333,8 @@ impl World {
                 let round = usize::try_from(id.0).ok().and_then(|at| self.request_rounds.get(at));
                 let round = round.copied().unwrap_or_default();
                 self.checks.on_replied(time, index, &self.hosts[index], &answer, round);
-                if let (Answer::Written(Ok(_)), Some(text)) =
-                    (&answer, self.write_request_texts.get(&id))
+                if let Answer::Written(Ok(_)) = &answer
+                    && let Some(text) = self.write_request_texts.get(&id)
                 {
                     self.checks.acked_writes.push((index, round, text.clone()));
                 }

@@ -118,7 +118,9 @@ impl World {
     pub(super) fn heal_paths(&mut self, paths: &[(usize, usize)]) {
         for (from, to) in paths.iter().copied() {
             for (peer, frames) in self.net.heal(from, to) {
-                frames.iter().for_each(|frame| self.transmit(peer, frame));
+                for frame in &frames {
+                    self.transmit(peer, frame);
+                }
             }
         }
     }
@@ -268,7 +270,10 @@ impl World {
     pub(super) fn check_limits_and_tips(&mut self) {
         for index in 0..self.hosts.len() {
             let host = &self.hosts[index];
-            let Some(node) = host.node().filter(|_| host.honest) else { continue };
+            if !host.honest {
+                continue;
+            }
+            let Some(node) = host.node() else { continue };
             let status = node.status(host.clock.now(self.now));
             self.checks.check_limits(self.now, index, &status);
             if self.checks.find_better_tip(index, host, self.now).is_some() {

@@ -39,23 +39,20 @@ impl World {
     /// Dials `endpoint` from a host. If `punches` is set, it also dials from its listening port, to
     /// punch a hole.
     pub(super) fn dial(&mut self, index: usize, endpoint: Endpoint, punches: bool) {
-        let (now, process) = (self.now, self.current_process(index));
+        let now = self.now;
+        let process = self.current_process(index);
         let Host { incarnation, endpoint: own, router, .. } = self.hosts[index];
         let punches = punches && router != Router::Random;
-        let entry = |target: usize| match self.hosts[target].router {
-            Router::Open => Some((target, ConnectionOrigin::Dialled(endpoint))),
-            Router::Ordinary if punches && self.nat_holes.lets_in(endpoint, own, now) => {
-                Some((target, ConnectionOrigin::Punched(endpoint)))
-            }
-            Router::Ordinary | Router::Random => None,
-        };
-        let failed = |why| Task::DialFailed { process, endpoint, why };
-        if let Some((target, origin)) = self.host_at(endpoint).and_then(entry) {
+
+        if let Some(target) = self.host_at(endpoint)
+            && let Some(origin) = self.origin_if_let_in(own, target, punches)
+        {
             let round_trip =
                 self.net.draw_latency(index, target) + self.net.draw_latency(target, index);
             if !self.net.is_partitioned(index, target) {
                 if self.hosts[target].node().is_none() {
-                    return self.queue.add(now + round_trip, failed(DialFailure::Refused));
+                    let task = Task::DialFailed { process, endpoint, why: DialFailure::Refused };
+                    return self.queue.add(now + round_trip, task);
                 }
                 let ends = [process, self.current_process(target)];
                 let peer = self.net.connect(ends, None);
@@ -63,12 +60,31 @@ impl World {
                 return self.queue.add(now + 2 * round_trip, Task::Open { peer, origin });
             }
         }
+
         if punches && !self.hosts[index].is_internet_down {
             self.nat_holes.punch(own, endpoint, incarnation, now);
             let task = Task::PunchFailed { process, endpoint };
             return self.queue.add(now + self.net.dial_timeout_ms(), task);
         }
-        self.queue.add(now + self.net.dial_timeout_ms(), failed(DialFailure::Silent));
+        let task = Task::DialFailed { process, endpoint, why: DialFailure::Silent };
+        self.queue.add(now + self.net.dial_timeout_ms(), task);
+    }
+
+    /// How a dial from the endpoint `from` passes the router of `target`. `None` if that drops it.
+    fn origin_if_let_in(
+        &self,
+        from: Endpoint,
+        target: usize,
+        punches: bool,
+    ) -> Option<ConnectionOrigin> {
+        let Host { endpoint, router, .. } = self.hosts[target];
+        match router {
+            Router::Open => Some(ConnectionOrigin::Dialled(endpoint)),
+            Router::Ordinary if punches && self.nat_holes.lets_in(endpoint, from, self.now) => {
+                Some(ConnectionOrigin::Punched(endpoint))
+            }
+            Router::Ordinary | Router::Random => None,
+        }
     }
 
     /// A dial from the listening port has timed out, unless the other side's dial has ended it
@@ -110,7 +126,7 @@ impl World {
     fn is_end_alive(&self, peer: PeerId) -> bool {
         let end = self.net.end(peer);
         self.is_running(Process { host: end.host, incarnation: end.incarnation })
-            && self.net.relay(peer).is_none_or(|it| self.is_running(it))
+            && self.net.relay(peer).is_none_or(|relay| self.is_running(relay))
     }
 
     pub(super) fn open_dialling_end(&mut self, peer: PeerId, origin: ConnectionOrigin) {
@@ -135,10 +151,10 @@ impl World {
             }
             return;
         }
-        let stands = self.now + self.net.draw_one_way_ms(peer);
+        let accepted_at = self.now + self.net.draw_one_way_ms(peer);
         self.net.open(peer, self.now);
-        self.net.hold_frames_until(other_end(peer), stands);
-        self.queue.add(stands, Task::Accept { peer: other_end(peer), origin });
+        self.net.hold_frames_until(other_end(peer), accepted_at);
+        self.queue.add(accepted_at, Task::Accept { peer: other_end(peer), origin });
         self.notify_connected(peer, origin, true);
     }
 
@@ -165,7 +181,9 @@ impl World {
         let lives = [end.incarnation, far.incarnation]
             .map(|incarnation| u64::from(incarnation).to_be_bytes());
         let channel = hash("channel", &[&ends.concat(), &lives.concat()]);
-        let (host, dialler) = (self.net.end(peer).host, self.hosts[end.host].endpoint);
+
+        let host = self.net.end(peer).host;
+        let dialler = self.hosts[end.host].endpoint;
         let endpoint = match origin {
             ConnectionOrigin::Relayed(ticket) => {
                 let channel = hash("relayed", &[&channel.0]);
@@ -190,7 +208,8 @@ impl World {
             self.votes_lost += count_votes(&frame.message);
             return;
         }
-        let (host, bytes) = (self.net.end(peer).host, frame.bytes);
+        let host = self.net.end(peer).host;
+        let bytes = frame.bytes;
         self.traffic[host].received(&frame);
         if let Some(relay) = self.net.relay(peer) {
             self.traffic[relay.host].count_relayed(&frame);
@@ -222,9 +241,12 @@ impl World {
     pub(crate) fn run_tcp_timers(&mut self) {
         for host in 0..self.hosts.len() {
             for peer in self.net.connections(host) {
-                match self.net.retransmit(peer, self.now) {
-                    Some(frames) => frames.iter().for_each(|frame| self.transmit(peer, frame)),
-                    None => self.on_connection_lost(peer, Fault::None),
+                let Some(frames) = self.net.retransmit(peer, self.now) else {
+                    self.on_connection_lost(peer, Fault::None);
+                    continue;
+                };
+                for frame in &frames {
+                    self.transmit(peer, frame);
                 }
             }
         }

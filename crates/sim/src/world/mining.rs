@@ -26,7 +26,9 @@ impl World {
         for (host, founder) in network.founders.iter().enumerate() {
             self.ledger.register(host, u64::from(founder.weight));
         }
-        self.hosts.iter_mut().for_each(|host| host.ledger_view = LedgerView::True);
+        for host in &mut self.hosts {
+            host.ledger_view = LedgerView::True;
+        }
         self.start_mining(network.clock.slot_ms);
     }
 
@@ -40,7 +42,9 @@ impl World {
         for (round, registry) in self.ledger.take_new_registries() {
             self.checks.oracle.allow_registry(round, registry);
         }
-        (0..self.hosts.len()).for_each(|host| self.feed_ledger(host));
+        for host in 0..self.hosts.len() {
+            self.feed_ledger(host);
+        }
         self.schedule_task(self.now + interval_ms, Task::Mine { interval_ms });
     }
 
@@ -48,7 +52,10 @@ impl World {
     fn feed_ledger(&mut self, index: usize) {
         loop {
             let host = &self.hosts[index];
-            let Some(node) = host.node().filter(|_| host.frozen_inputs.is_none()) else { return };
+            if host.frozen_inputs.is_some() {
+                return;
+            }
+            let Some(node) = host.node() else { return };
             if host.ledger_view == LedgerView::Lying {
                 return self.send_false_readings(index);
             }
@@ -67,8 +74,8 @@ impl World {
     fn send_false_readings(&mut self, host: usize) {
         let round = self.round().unwrap_or_default();
         let truth = self.ledger.registry_for_seal(round);
-        let (digest, entries) =
-            (registry_digest(&truth), Vec::from_iter(truth.into_iter().skip(1)));
+        let digest = registry_digest(&truth);
+        let entries = Vec::from_iter(truth.into_iter().skip(1));
         let mut outputs = Vec::new();
         for peer in self.ready_peers(host) {
             // No other package can build a `Reading`, so this goes through its bytes.
@@ -76,9 +83,10 @@ impl World {
             let reading = codec::decode(&codec::encode(&fields), 100).expect("it is a reading");
             let part =
                 ReadingMessage::RegistryPart { digest, entries: entries.clone(), is_last: true };
-            outputs.extend([ReadingMessage::Readings(vec![reading]), part].map(|it| {
-                Output::Send { peers: vec![peer], message: Rc::new(Message::Reading(it)) }
-            }));
+            for lie in [ReadingMessage::Readings(vec![reading]), part] {
+                let message = Rc::new(Message::Reading(lie));
+                outputs.push(Output::Send { peers: vec![peer], message });
+            }
         }
         self.apply_outputs(host, outputs);
     }

@@ -19,10 +19,8 @@ use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::{Listed, Network};
-use hypernode_core::types::seal::Quorum;
 
 use super::{Task, World};
-use crate::host::Host;
 
 /// The voters of a listed checkpoint are the members that were heard within this many rounds before
 /// it.
@@ -36,9 +34,10 @@ impl World {
     /// slot later if there is no block to list yet, or if a further seal is lost.
     pub(crate) fn recover_by_operators(&mut self) {
         if !self.is_newest_seal_lost() && !self.is_lone_founder_bound() {
-            let is_stuck =
-                |host| self.has_lost_prepare_quorum(host) || self.has_lost_certificate(host);
-            if !self.quorum_needs_any(is_stuck) {
+            let is_stuck = self.quorum_needs_any(|host| {
+                self.has_lost_prepare_quorum(host) || self.has_lost_certificate(host)
+            });
+            if !is_stuck {
                 return;
             }
             let patience = OPERATOR_WAIT_SLOTS * self.participants.network.clock.slot_ms;
@@ -51,7 +50,9 @@ impl World {
         if let Some(listed) = self.checkpoint_to_list() {
             self.checks.oracle.add_listed_checkpoint(&listed);
             self.all_restarted_at = Some(self.now);
-            (0..self.hosts.len()).for_each(|host| self.restart_with_checkpoint(host, &listed));
+            for host in 0..self.hosts.len() {
+                self.restart_with_checkpoint(host, &listed);
+            }
             if !self.has_voted_beyond(listed.checkpoint.index) {
                 return;
             }
@@ -71,7 +72,9 @@ impl World {
         let is_waiting = host.disk.get(Table::Seals, &tables::index_key(index + 1)).is_some();
         let has_block_to_list = host.disk.get(Table::Main, &(height + 1).to_be_bytes()).is_some();
         if is_waiting && !has_block_to_list {
-            (0..self.hosts.len()).for_each(|host| self.switch_off(host));
+            for host in 0..self.hosts.len() {
+                self.switch_off(host);
+            }
             self.hosts[founder].disk.restore_to_before_seal(index + 1);
             self.start_at(founder, self.now + 3_000);
         }
@@ -103,11 +106,11 @@ impl World {
     /// itself, which is of no use alone.
     fn is_newest_seal_lost(&self) -> bool {
         let newest: Vec<Checkpoint> = self.checks.newest_certified();
-        let has = |seal: &Checkpoint| {
+        let is_held = newest.iter().any(|seal| {
             let mut honest = self.hosts.iter().filter(|host| host.honest);
             honest.any(|host| tables::header(&host.disk, &seal.point()).is_some())
-        };
-        !newest.is_empty() && !newest.iter().any(has)
+        });
+        !newest.is_empty() && !is_held
     }
 
     /// Whether a founder that seals without the others, with more than two thirds of the weight,
@@ -116,11 +119,14 @@ impl World {
     fn is_lone_founder_bound(&self) -> bool {
         let founders = &self.participants.network.founders;
         let total = founders.iter().map(|founder| u64::from(founder.weight)).sum();
-        let lone = founders.iter().find(|it| is_two_thirds(u64::from(it.weight), total));
-        let is_lone = |host: &&Host| lone.is_some_and(|it| it.public_key == host.key.public());
-        let Some(host) = self.hosts.iter().filter(|host| host.honest).find(is_lone) else {
+        let lone = founders.iter().find(|founder| is_two_thirds(u64::from(founder.weight), total));
+        let Some(lone) = lone else { return false };
+        let host =
+            self.hosts.iter().find(|host| host.honest && host.key.public() == lone.public_key);
+        let Some(host) = host else {
             return false;
         };
+
         let Some(vote) = host.disk.signed.vote else { return false };
         let newest = tables::last_seal(&host.disk).ok().flatten();
         if vote.index > newest.map_or(0, |seal| seal.checkpoint().index) + 1 {
@@ -131,12 +137,12 @@ impl World {
         if vote.lock.is_none() {
             return false;
         }
-        let key = tables::index_key(vote.index);
-        let quorum = host.disk.prepare_quorum(vote.index);
-        let has_block =
-            |quorum: &Quorum| tables::header(&host.disk, &quorum.checkpoint.point()).is_some();
-        let is_sealed = host.disk.get(Table::Seals, &key).is_some();
-        !is_sealed && !quorum.as_ref().is_some_and(has_block)
+
+        if host.disk.get(Table::Seals, &tables::index_key(vote.index)).is_some() {
+            return false;
+        }
+        let Some(quorum) = host.disk.prepare_quorum(vote.index) else { return true };
+        tables::header(&host.disk, &quorum.checkpoint.point()).is_none()
     }
 
     /// Whether a host with an old database is locked in an open instance, and no honest host has
@@ -144,22 +150,28 @@ impl World {
     /// has a fault, which operators must not hide.
     fn has_lost_prepare_quorum(&self, host: usize) -> bool {
         let disk = &self.hosts[host].disk;
-        let Some(vote) = disk.signed.vote.filter(|_| disk.restore_count > 0) else { return false };
+        if disk.restore_count == 0 {
+            return false;
+        }
+        let Some(vote) = disk.signed.vote else { return false };
         let Some(lock) = vote.lock else { return false };
         let key = tables::index_key(vote.index);
-        let can_help = |host: &Host| {
-            host.disk.prepare_quorum(vote.index).is_some_and(|it| it.view >= lock.view)
+        let can_any_help = self.hosts.iter().filter(|host| host.honest).any(|host| {
+            host.disk.prepare_quorum(vote.index).is_some_and(|quorum| quorum.view >= lock.view)
                 || host.disk.get(Table::Seals, &key).is_some()
-        };
-        !self.hosts.iter().filter(|host| host.honest).any(can_help)
+        });
+        !can_any_help
     }
 
     /// Whether a host with an old database has voted on a seal, and no honest host has the
     /// certificate of the seal before.
     fn has_lost_certificate(&self, host: usize) -> bool {
         let disk = &self.hosts[host].disk;
-        let vote = disk.signed.vote.filter(|vote| disk.restore_count > 0 && vote.index > 1);
-        let Some(key) = vote.map(|vote| tables::index_key(vote.index - 1)) else { return false };
+        let Some(vote) = disk.signed.vote else { return false };
+        if disk.restore_count == 0 || vote.index <= 1 {
+            return false;
+        }
+        let key = tables::index_key(vote.index - 1);
         !self.hosts.iter().any(|host| host.honest && host.disk.get(Table::Seals, &key).is_some())
     }
 

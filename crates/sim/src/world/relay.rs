@@ -32,7 +32,8 @@ impl World {
     /// A relay gives out a ticket for a pair of members. Their earlier ticket and their connection
     /// through it end.
     pub(super) fn open_relay(&mut self, host: usize, ticket: Ticket, pair: [PublicKey; 2]) {
-        let (relay, now) = (self.current_process(host), self.now);
+        let relay = self.current_process(host);
+        let now = self.now;
         self.relay_tickets
             .retain(|_, open| now < open.expires_at && (open.relay, open.pair) != (relay, pair));
         self.relay_tickets.insert(
@@ -60,10 +61,10 @@ impl World {
         ticket: Ticket,
         is_dialler: bool,
     ) {
-        let relay = self.host_at(endpoint).filter(|it| self.hosts[*it].router == Router::Open);
-        let Some(relay) = relay.filter(|relay| !self.net.is_partitioned(host, *relay)) else {
+        let Some(relay) = self.host_at(endpoint) else { return };
+        if self.hosts[relay].router != Router::Open || self.net.is_partitioned(host, relay) {
             return;
-        };
+        }
         // One round trip for TCP, and then the ticket is on its way.
         let delay = 2 * self.net.draw_latency(host, relay) + self.net.draw_latency(relay, host);
         let holder = TicketHolder { process: self.current_process(host), is_dialler };
@@ -90,8 +91,8 @@ impl World {
         }
         let ends = if first.is_dialler { [first, holder] } else { [holder, first] };
         let peer = self.net.connect(ends.map(|end| end.process), Some(relay));
-        let stands = self.now + self.net.draw_round_trip_ms(peer);
-        self.queue.add(stands, Task::Open { peer, origin: ConnectionOrigin::Relayed(ticket) });
+        let opens_at = self.now + self.net.draw_round_trip_ms(peer);
+        self.queue.add(opens_at, Task::Open { peer, origin: ConnectionOrigin::Relayed(ticket) });
     }
 
     /// Ends all connections through a relay whose process has ended. After a power cut they must

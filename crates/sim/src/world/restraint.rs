@@ -17,9 +17,11 @@ impl World {
         let nodes = self.hosts.iter().filter_map(|host| host.node());
         let mut electorates = nodes.map(|node| &node.sealed_state().voters);
         let must_behave = electorates.any(|voters| self.are_a_third_byzantine(voters));
-        let has_behaved = std::mem::replace(&mut self.are_byzantine_restrained, must_behave);
-        let faults = self.plan.iter().filter(|it| it.kind.is_byzantine());
-        for fault in faults.filter(|it| (it.at..it.until).contains(&self.now)) {
+        let has_behaved = self.are_byzantine_restrained;
+        self.are_byzantine_restrained = must_behave;
+
+        let faults = self.plan.iter().filter(|fault| fault.kind.is_byzantine());
+        for fault in faults.filter(|fault| (fault.at..fault.until).contains(&self.now)) {
             let Some(wrapper) = &mut self.hosts[fault.host].byzantine else { continue };
             if must_behave {
                 wrapper.stop_misbehaving(fault.kind);
@@ -31,13 +33,18 @@ impl World {
     }
 
     fn are_a_third_byzantine(&self, voters: &[Voter]) -> bool {
-        let is_byzantine = |voter: &&Voter| {
-            self.hosts
+        let mut byzantine_weight = 0;
+        let mut all_weight = 0;
+        for voter in voters {
+            all_weight += u64::from(voter.weight);
+            let is_byzantine = self
+                .hosts
                 .iter()
-                .any(|host| host.byzantine.is_some() && host.public_key() == voter.public_key)
-        };
-        let weight = |voter: &Voter| u64::from(voter.weight);
-        3 * voters.iter().filter(is_byzantine).map(weight).sum::<u64>()
-            >= voters.iter().map(weight).sum()
+                .any(|host| host.byzantine.is_some() && host.public_key() == voter.public_key);
+            if is_byzantine {
+                byzantine_weight += u64::from(voter.weight);
+            }
+        }
+        3 * byzantine_weight >= all_weight
     }
 }

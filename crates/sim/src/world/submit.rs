@@ -25,7 +25,7 @@ impl World {
         self.submit_reports(host, round, |_| {
             let outcome = [Outcome::Passed, Outcome::Failed, Outcome::Absent][rng.index(3)];
             let took_ms = u16::try_from(rng.below(600)).expect("small");
-            (!rng.one_in(4)).then_some((outcome, took_ms))
+            if rng.one_in(4) { None } else { Some((outcome, took_ms)) }
         });
     }
 
@@ -68,14 +68,14 @@ impl World {
     /// The operator of a host votes for the switch. If the node is down or has rules 1, the operator
     /// tries again a slot later.
     pub(crate) fn vote_on_switch(&mut self, host: usize) {
-        let is_ready =
-            self.hosts[host].node().is_some_and(|it| it.sealed_state().rule_set().has_rules_2());
-        match self.round().filter(|_| is_ready) {
-            Some(round) => self.send_request(host, round, Request::Upgrade { is_for: true }),
-            None => {
-                let again = self.now + self.participants.network.clock.slot_ms;
-                self.schedule_task(again, Task::VoteOnSwitch(host));
-            }
+        let is_ready = self.hosts[host]
+            .node()
+            .is_some_and(|node| node.sealed_state().rule_set().has_rules_2());
+        if is_ready && let Some(round) = self.round() {
+            self.send_request(host, round, Request::Upgrade { is_for: true });
+        } else {
+            let again = self.now + self.participants.network.clock.slot_ms;
+            self.schedule_task(again, Task::VoteOnSwitch(host));
         }
     }
 
@@ -99,7 +99,9 @@ impl World {
 
     /// Writes `count` records with distinct texts through a host.
     pub(crate) fn write_texts(&mut self, host: usize, round: Round, count: usize) {
-        (0..count).for_each(|_| self.write_padded(host, round, 0));
+        for _ in 0..count {
+            self.write_padded(host, round, 0);
+        }
     }
 
     /// Writes one record through a host, with its text padded to `bytes`.
@@ -107,8 +109,7 @@ impl World {
         let id = RequestId(self.request_rounds.len() as u64);
         let content = format!("{:bytes$}", format!("host {host}, text {}", id.0));
         self.write_request_texts.insert(id, content.clone());
-        let (topic, number, key) = ("sim".to_owned(), None, None);
-        let order = WriteOrder { topic, content, number, key };
+        let order = WriteOrder { topic: "sim".to_owned(), content, number: None, key: None };
         self.send_request(host, round, Request::Write(Box::new(order)));
     }
 

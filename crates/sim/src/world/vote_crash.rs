@@ -39,13 +39,13 @@ impl World {
     }
 
     pub(super) fn disarm_vote_crash(&mut self, fault: usize) {
-        self.vote_crashes.retain(|it| it.fault != fault);
+        self.vote_crashes.retain(|crash| crash.fault != fault);
     }
 
     /// Whether this is a proposal that gets lost, so that the view of the next crash is reached.
     pub(super) fn is_lost_before_crash(&self, message: &Message) -> bool {
         let Message::Proposal(proposal) = message else { return false };
-        self.vote_crashes.first().is_some_and(|it| proposal.vote.view < it.view)
+        self.vote_crashes.first().is_some_and(|crash| proposal.vote.view < crash.view)
     }
 
     /// Sets the next crash off if it waits for this message.
@@ -63,7 +63,7 @@ impl World {
     }
 
     fn trigger_crash(&mut self, view: u32, step: Option<Step>) {
-        if self.vote_crashes.first().is_some_and(|it| it.view <= view && it.step == step) {
+        if self.vote_crashes.first().is_some_and(|crash| crash.view <= view && crash.step == step) {
             let VoteCrash { fault, delay_ms, .. } = self.vote_crashes.remove(0);
             self.queue.add(self.now + delay_ms, Task::CrashVoters(fault));
         }

@@ -3,6 +3,7 @@
 
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::node::Node;
+use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Source;
 use hypernode_core::types::watch::{Notice, Occasion, WATCHERS_MAX, WatchCall};
 
@@ -51,13 +52,15 @@ impl World {
     /// the node says goodbye.
     pub(super) fn record_member_down(&mut self, host: usize, is_leaving: bool) {
         let watchers = self.watchers_of(host);
-        let witness = |(turn, &watcher): (usize, &usize)| {
+        let mut witnesses = Vec::new();
+        for (turn, &watcher) in watchers.iter().enumerate() {
+            let Some(relay) = self.relay_between(watcher, host) else { continue };
             let router = self.hosts[watcher].router;
-            let is_unheard = |other: &usize| !router.connects_with(self.hosts[*other].router);
-            let unheard = watchers[..turn].iter().copied().filter(is_unheard).collect();
-            Some(ConnectedWatcher { watcher, relay: self.relay_between(watcher, host)?, unheard })
-        };
-        let witnesses = watchers.iter().enumerate().filter_map(witness).collect();
+            let earlier = watchers[..turn].iter().copied();
+            let unheard =
+                earlier.filter(|other| !router.connects_with(self.hosts[*other].router)).collect();
+            witnesses.push(ConnectedWatcher { watcher, relay, unheard });
+        }
         self.alarms.on_member_down(host, self.now, is_leaving, witnesses);
     }
 
@@ -77,15 +80,14 @@ impl World {
     }
 
     fn hosts_with_open_port(&self) -> Vec<usize> {
-        let is_open = |host: &usize| self.hosts[*host].router == Router::Open;
-        (0..self.participants.nodes).filter(is_open).collect()
+        (0..self.participants.nodes)
+            .filter(|host| self.hosts[*host].router == Router::Open)
+            .collect()
     }
 
     fn alert_other_owners(&mut self, host: usize) {
-        let call = |sent| {
-            Request::Watch(Box::new(WatchCall { can_tell: true, sent, ..WatchCall::default() }))
-        };
-        let Some(Answer::Watched(notices)) = self.request_blocking(host, call(Vec::new())) else {
+        let Some(Answer::Watched(notices)) = self.request_blocking(host, watch_request(Vec::new()))
+        else {
             return;
         };
         let has_line = !self.hosts[host].is_internet_down;
@@ -99,43 +101,57 @@ impl World {
                     subject_host,
                     occasion,
                 });
-                self.request_blocking(host, call(vec![(member, occasion)]));
+                self.request_blocking(host, watch_request(vec![(member, occasion)]));
             }
         }
     }
 
     /// Tells the owner of a host which other members its node calls away, and which are back.
     fn alert_own_owner(&mut self, host: usize) {
-        let (has_line, now) = (!self.hosts[host].is_internet_down, self.now);
+        let has_line = !self.hosts[host].is_internet_down;
+        let now = self.now;
         for about in 0..self.participants.nodes {
             let Some(presence) = self.hosts[host].node().map(Node::presence) else { return };
-            let (key, client) = (self.hosts[about].public_key(), &mut self.clients[host]);
+            let key = self.hosts[about].public_key();
+            let client = &mut self.clients[host];
             let occasion = if client.called_away.contains(&about) {
-                (presence.is_there(&key) && has_line).then_some(Occasion::Back)
+                if !presence.is_there(&key) || !has_line {
+                    continue;
+                }
+                client.called_away.remove(&about);
+                Occasion::Back
             } else {
-                let is_away =
-                    presence.away(&key).is_some() && client.trusts_connection(has_line, now);
-                (is_away && has_line).then_some(Occasion::Away)
-            };
-            let Some(occasion) = occasion else { continue };
-            if !client.called_away.remove(&about) {
+                if presence.away(&key).is_none() {
+                    continue;
+                }
+                // The client probes its line even while that is dead.
+                let trusts_line = client.trusts_connection(has_line, now);
+                if !trusts_line || !has_line {
+                    continue;
+                }
                 client.called_away.insert(about);
-            }
+                Occasion::Away
+            };
             self.deliver_mail(Mail { at: now, by: host, to: host, subject_host: about, occasion });
         }
     }
 
     /// Whether a host's node is connected with no member, or calls itself cut off.
     fn is_isolated(&self, host: usize) -> bool {
-        let is_member = |peer| self.net.remote_host(peer) < self.participants.nodes;
         let cut_off = self.hosts[host].node().and_then(|node| node.presence().cut_off());
-        cut_off.is_some() || !self.ready_peers(host).into_iter().any(is_member)
+        if cut_off.is_some() {
+            return true;
+        }
+        let mut peers = self.ready_peers(host).into_iter();
+        !peers.any(|peer| self.net.remote_host(peer) < self.participants.nodes)
     }
 
     fn deliver_mail(&mut self, mail: Mail) {
         let wrong = self.alarms.record_mail(mail, &self.hosts_with_open_port());
         // A Byzantine host may be banned, and then it rightly counts as away.
-        self.report_violation_once(mail.by, wrong.filter(|_| self.hosts[mail.subject_host].honest));
+        if self.hosts[mail.subject_host].honest {
+            self.report_violation_once(mail.by, wrong);
+        }
     }
 
     /// Returns a violation if a host lacks connections or watchers, or says so, although all
@@ -149,27 +165,31 @@ impl World {
         }
         let status = self.status(host)?;
         let mut reasons = self.verdict(host)?.reasons.into_iter();
-        if let Some(reason) = reasons.find(|it| CUT_OFF_REASONS.contains(&it.code.as_str())) {
+        if let Some(reason) = reasons.find(|reason| CUT_OFF_REASONS.contains(&reason.code.as_str()))
+        {
             return Some(format!("false alarm: is unhealthy while all are up: {}", reason.code));
         }
         if status.beats.is_some_and(|beat| beat.lacks_voters) {
             return Some("false alarm: misses a third of the voters while all are up".to_owned());
         }
-        let others =
-            (0..self.participants.nodes).filter(|it| *it != host && self.hosts[*it].honest);
+        let others = (0..self.participants.nodes)
+            .filter(|other| *other != host && self.hosts[*other].honest);
         if let Some(other) = others.clone().find(|other| self.relay_between(host, *other).is_none())
         {
             return Some(format!("is not connected with host {other} while all are up"));
         }
 
         let network = &self.participants.network;
-        let may_watch = |other: &usize| {
+        let candidates = others.filter(|other| {
             let key = self.hosts[*other].public_key();
-            network.source != Source::Ledger || network.readers().iter().any(|it| it.key == key)
-        };
+            network.source != Source::Ledger
+                || network.readers().iter().any(|reader| reader.key == key)
+        });
         let watchers = self.watchers_of(host).len();
-        (watchers < others.filter(may_watch).count().min(WATCHERS_MAX))
-            .then(|| format!("has only {watchers} watchers while all are up"))
+        if watchers < candidates.count().min(WATCHERS_MAX) {
+            return Some(format!("has only {watchers} watchers while all are up"));
+        }
+        None
     }
 
     /// The hosts that a host has asked to write to its owner.
@@ -181,10 +201,18 @@ impl World {
 
     /// Notes a violation by an honest host, unless it is the same as the last one of that host.
     fn report_violation_once(&mut self, host: usize, what: Option<String>) {
-        let Some(what) = what.filter(|_| self.hosts[host].honest) else { return };
-        let last = self.checks.violations.iter().rfind(|it| it.host == Some(host));
+        let Some(what) = what else { return };
+        if !self.hosts[host].honest {
+            return;
+        }
+        let last = self.checks.violations.iter().rfind(|violation| violation.host == Some(host));
         if last.is_none_or(|last| last.what != what) {
             self.checks.blame(self.now, host, what);
         }
     }
+}
+
+/// The request with which a watch client asks for notices, and says which it has `sent`.
+fn watch_request(sent: Vec<(PublicKey, Occasion)>) -> Request {
+    Request::Watch(Box::new(WatchCall { can_tell: true, sent, ..WatchCall::default() }))
 }
