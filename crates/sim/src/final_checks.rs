@@ -57,7 +57,7 @@ impl World {
         }
     }
 
-    /// Whether a host knows of a prepared round that is not over, and so may lack a seal of `round`.
+    /// Whether a host knows of a prepared round that is not over, and so may lack `round`'s seal.
     fn awaits_prepared_round(&self, host: usize, round: Round) -> bool {
         let Some(prepared) = self.checks.prepared_round(host, &self.hosts[host]) else {
             return false;

@@ -1,6 +1,8 @@
 //! The PoW coin of a simulated network: its chain, and a fork that misses all transactions
 //! (`docs/protocol.md` §5). `world/mining.rs` mines it and feeds it to the hosts.
 
+pub(crate) mod book;
+
 use std::rc::Rc;
 
 use book::Book;
@@ -254,5 +256,3 @@ fn order_data(host: usize, participants: &Participants) -> String {
     let (ip, port) = participants.registered_endpoint(host);
     format!("{ip}:{port}:{}", participants.address(host))
 }
-
-pub(crate) mod book;

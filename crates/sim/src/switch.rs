@@ -170,7 +170,8 @@ fn draw_hosts(world: &mut World, rng: &mut Rng) {
 }
 
 /// Lets the operators vote for rules 2 and a pace at the start, and for the switch within a round
-/// of the first faults. In a quarter of the runs they vote for another pace later, which may be none.
+/// of the first faults. In a quarter of the runs they vote for another pace later, which may be
+/// none.
 fn schedule_votes(world: &mut World, scope: &FaultScope, rng: &mut Rng) {
     let length = scope.heal - scope.start;
     let mut votes = vec![

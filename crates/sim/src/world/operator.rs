@@ -123,9 +123,7 @@ impl World {
         let Some(lone) = lone else { return false };
         let host =
             self.hosts.iter().find(|host| host.honest && host.key.public() == lone.public_key);
-        let Some(host) = host else {
-            return false;
-        };
+        let Some(host) = host else { return false };
 
         let Some(vote) = host.disk.signed.vote else { return false };
         let newest = tables::last_seal(&host.disk).ok().flatten();
